@@ -132,7 +132,7 @@ export interface HttpRequest {
   readonly identity?: { readonly certificate: string; readonly privateKey: Secret };
   /** JSON: then it is a POST, and goes nowhere but to `url`. */
   readonly post?: string;
-  /** The caller pins the content by hash, so neither chain nor scheme decides. */
+  /** The caller pins the content by hash, or trusts nothing in it, so neither chain nor scheme decides. */
   readonly isPinned?: boolean;
 }
 

@@ -24,6 +24,13 @@ export interface JoinStep extends StepBase {
   readonly joining: Joining;
 }
 
+/** Asks whether the cluster that this node would found is there already. Changes nothing. */
+export interface FoundStep extends StepBase {
+  readonly kind: "node:found";
+  /** `https://HOST:PORT` of cluster.endpoint. */
+  readonly server: string;
+}
+
 export interface HostnameStep extends StepBase {
   readonly kind: "node:hostname";
   readonly hostname: string;
@@ -66,4 +73,4 @@ export interface MarkerStep extends StepBase {
 }
 
 export type NodeStep =
-  ClockStep | SecretsStep | JoinStep | HostnameStep | EarlierStep | TimersStep | BaselineStep | MarkerStep;
+  ClockStep | SecretsStep | JoinStep | FoundStep | HostnameStep | EarlierStep | TimersStep | BaselineStep | MarkerStep;

@@ -16,11 +16,12 @@ import type { VolumeFacts } from "./storage-part.ts";
 import type { StorageStep } from "./storage.ts";
 import type { WireguardStep } from "../wireguard/model.ts";
 import { readJoinToken } from "../config/token.ts";
+import { valueAt } from "../k0s/merge.ts";
 import { planK0s } from "../k0s/plan.ts";
 import { renderK0s } from "../k0s/render.ts";
 import { hasErrors } from "../kit/finding.ts";
 import { planWireguard } from "../wireguard/plan.ts";
-import { recordAddresses } from "./addresses.ts";
+import { isSameAddress, recordAddresses } from "./addresses.ts";
 import { type Earlier, planEarlier } from "./earlier/plan.ts";
 import { lintInstalled } from "./installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
@@ -93,18 +94,18 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const base = { findings, rendered, addresses, owned: storage.owned };
   if (hasErrors(findings)) return { ...base, steps: [], owned: [] };
   const [direct, behindOverlay] = splitSecrets(input);
-  const join = joinSteps(input, rendered.hostname, addresses);
-  const isLate = isJoinedThroughOverlay(input);
+  const ask = [...joinSteps(input, rendered.hostname, addresses), ...foundSteps(input)];
+  const isLate = isAskedThroughOverlay(input);
   const steps: readonly ProvisionStep[] = [
     { kind: "node:clock", id: "clock", title: "make sure of the time" },
     ...secretsStep("secrets", direct, ""),
-    ...(isLate ? [] : join),
+    ...(isLate ? [] : ask),
     { kind: "node:hostname", id: "hostname", title: `name the node ${rendered.hostname}`, hostname: rendered.hostname },
     ...storage.steps,
     ...earlier.steps,
     ...overlays.steps,
     ...secretsStep("secrets:overlay", behindOverlay, " through the overlay"),
-    ...(isLate ? join : []),
+    ...(isLate ? ask : []),
     ...planK0s(document, renderK0s({ document, addresses })),
     ...lastSteps(input, rendered, addresses),
   ];
@@ -183,10 +184,28 @@ function joinSteps(
   ];
 }
 
+/** Not once k0s began here: then the cluster that answers may be this node's. */
+function foundSteps({ document, hasK0sRecord }: BootstrapInput): readonly NodeStep[] {
+  const server = serverToFound(document);
+  if (server === undefined || hasK0sRecord) return [];
+  return [{ kind: "node:found", id: "found", title: `make sure no cluster answers at ${server}`, server }];
+}
+
+/** The API server of a founder's cluster.endpoint, unless that is the virtual address: `lintBootstrap` judges that one. */
+function serverToFound({ cluster: { endpoint }, join, ha, k0s }: Document): string | undefined {
+  if (endpoint === undefined || join !== undefined) return undefined;
+  const vip = ha.enabled ? ha.virtualIP?.split("/")[0] : undefined;
+  if (vip !== undefined && (isIP(endpoint) === 0 || isSameAddress(endpoint, vip))) return undefined;
+  const port = valueAt(k0s.patch, ["spec", "api", "port"]);
+  const server = `https://${isIP(endpoint) === 6 ? `[${endpoint}]` : endpoint}:${typeof port === "number" ? port : 6443}`;
+  return URL.canParse(server) ? server : undefined;
+}
+
 /** Where it can't be told that the cluster is reached without the tunnel, it is asked once the tunnel is there. */
-function isJoinedThroughOverlay({ document }: BootstrapInput): boolean {
+function isAskedThroughOverlay({ document }: BootstrapInput): boolean {
   if (document.wireguard.length === 0) return false;
-  const server = document.join?.token === undefined ? undefined : readJoinToken(document.join.token)?.server;
+  const token = document.join?.token;
+  const server = token === undefined ? serverToFound(document) : readJoinToken(token)?.server;
   return server === undefined || !isIpUrl(server) || isBehindOverlay(server, document);
 }
 

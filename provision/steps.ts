@@ -14,6 +14,7 @@ import { resolveSecrets, waitForClock } from "./driver.ts";
 import { earlierExecutor } from "./earlier/driver.ts";
 import { renderHosts } from "./hostname.ts";
 import { askCluster } from "./join/driver.ts";
+import { isKubernetesAt } from "./probe/driver.ts";
 import { sha256Of } from "../kit/sha256.ts";
 
 export interface NodePorts {
@@ -81,6 +82,19 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
         const asked = await askCluster(host, { token, joining }, report);
         if (!asked.ok) return asked;
         if (asked.value !== undefined) ports.warn(asked.value);
+        hasAsked = true;
+        return ok(undefined);
+      },
+    },
+    "node:found": {
+      argv: () => [],
+      check: async () => ok(hasAsked ? "done" : "todo"),
+      run: async ({ server }, { host }) => {
+        if (await isKubernetesAt(host, server)) {
+          return fail("cluster-exists", `cluster.endpoint: this cluster exists already: ${server} answers`, {
+            hint: "give this node a join token; or another cluster.endpoint, if it is to found a cluster of its own",
+          });
+        }
         hasAsked = true;
         return ok(undefined);
       },

@@ -83,6 +83,15 @@ async function isAnswering(host: Host, target: string): Promise<boolean> {
   return answer.ok || !["refused", "timeout", "dns", "unreachable"].includes(answer.error.code);
 }
 
+/**
+ * Only an API server's own words count: its version, or the Status with which it turns a stranger away. A load balancer
+ * that waits for its first controller takes connections too. The CA is unknown here, and nothing is sent but the question.
+ */
+export async function isKubernetesAt(host: Host, server: string): Promise<boolean> {
+  const answer = await host.http({ url: `${server}/version`, isPinned: true, timeoutMs: 10_000, maxBytes: 65_536 });
+  return answer.ok && /"gitVersion"\s*:|"kind"\s*:\s*"Status"/.test(new TextDecoder().decode(answer.value.body));
+}
+
 async function resolveName(host: Host, name: string, timeoutMs = 15_000): Promise<readonly string[]> {
   const ran = await host.exec({ argv: ["getent", "ahosts", name], timeoutMs });
   return [...new Set([...ran.stdout.matchAll(/^(\S+)\s/gm)].map((match) => match[1] ?? ""))];

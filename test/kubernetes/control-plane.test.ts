@@ -15,6 +15,7 @@ import type { Host } from "../../kit/ports.ts";
 import { Secret } from "../../kit/secret.ts";
 import { issueReader } from "../../pki/joining/driver.ts";
 import { askCluster } from "../../provision/join/driver.ts";
+import { isKubernetesAt } from "../../provision/probe/driver.ts";
 import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
 import { freePort } from "../qemu/harness/vm.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
@@ -41,6 +42,11 @@ describe("the control plane", () => {
     kind: "Lease",
     metadata: { name, namespace: "kube-node-lease" },
     spec: { holderIdentity },
+  });
+
+  testNeeding(KUBERNETES, "is known as one by a founder that has neither its CA nor a token", async () => {
+    expect(await isKubernetesAt(cluster.host, cluster.server)).toBe(true);
+    expect(await isKubernetesAt(cluster.host, `https://127.0.0.1:${await freePort()}`)).toBe(false);
   });
 
   testNeeding(KUBERNETES, "has the members that etcd has, and the leader that the leases name", async () => {
