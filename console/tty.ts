@@ -13,20 +13,31 @@ export interface Tty {
   /** Resolves when the device took it; a stalled line blocks its own console only. */
   write(text: string): Promise<void>;
   onLine(listener: (line: string) => void): void;
+  /** Resolves when nothing can be typed any more: the line hung up. */
+  readonly ended: Promise<void>;
   close(): void;
 }
+
+/**
+ * No key sends a signal (Ctrl+C, Ctrl+\, Ctrl+Z) or ends the input (Ctrl+D), and any key undoes Ctrl+S. Echo is on again
+ * where the console before this one ended in the middle of a passphrase.
+ */
+const PLAIN_KEYS = ["-isig", "eof", "undef", "ixany", "echo"];
 
 /** `tty1`, `ttyS0`, `hvc0`, or a path. */
 export function openTty(name: string, term: string | undefined): Tty {
   const path = name.startsWith("/") ? name : `/dev/${name}`;
   // Not our controlling terminal: a hang-up of the line must not end the process.
   const fd = openSync(path, constants.O_RDWR | constants.O_NOCTTY);
+  Bun.spawnSync(["stty", ...PLAIN_KEYS], { stdio: [fd, "ignore", "ignore"], timeout: 10_000 });
   const input = createReadStream("", { fd, autoClose: false });
   // A line that hangs up ends the input; the unit restarts the console.
-  input.on("error", () => input.destroy());
   const lines = createInterface({ input });
+  const ended = new Promise<void>((resolve) => lines.on("close", resolve).on("error", () => resolve()));
+  input.on("error", () => input.destroy());
   return {
     path,
+    ended,
     isScreen: /^tty\d+$/.test(name) && term !== "dumb",
     write: (text) => writeAll(fd, Buffer.from(text, "latin1")),
     onLine: (listener) => void lines.on("line", listener),
@@ -58,7 +69,7 @@ export async function onTty(name: string, io: CommandIo, use: (tty: Tty) => Prom
     return 1;
   }
   try {
-    await use(tty);
+    await Promise.race([use(tty), tty.ended]);
   } finally {
     tty.close();
   }

@@ -2,7 +2,7 @@
 
 export type Typed =
   | { readonly kind: "text"; readonly text: string }
-  /** Escape alone, or several. */
+  /** Escape alone, or several; or Ctrl+C at the end. */
   | { readonly kind: "cancel" }
   | { readonly kind: "empty" }
   /** Nobody typed that: control characters (arrow keys, answers of a terminal), not ASCII, too long. */
@@ -12,7 +12,10 @@ export type Typed =
 const LONGEST = 128;
 
 export function readTyped(line: string): Typed {
-  const text = line.replace(/[\r\n]+$/, "").trim();
+  // Ctrl+C takes back what was typed before it.
+  const from = line.lastIndexOf("\u0003") + 1;
+  const text = line.slice(from).trim();
+  if (from > 0 && text === "") return { kind: "cancel" };
   // trim() keeps Escape: it is no white space.
   if (text.startsWith("\u001b") && [...text].every((char) => char === "\u001b")) return { kind: "cancel" };
   if (text === "") return { kind: "empty" };
