@@ -113,6 +113,21 @@ describe("k0s", () => {
   });
 });
 
+describe("what ends or hangs", () => {
+  test("systemd gave up on a unit of ours that had ended five times in ten seconds", () => {
+    expect(unit("corium-.service.d/10-no-start-limit.conf")).toContain("[Unit]\nStartLimitIntervalSec=0\n");
+    expect(valuesOf(unit("corium-bootstrap.service"), "Restart")).toEqual(["on-abnormal"]);
+  });
+
+  test("a machine without a hardware watchdog had none; one with it keeps its own as the first", () => {
+    expect(readFileSync(join(lib, "system-preset/00-corium.preset"), "utf8")).toContain(
+      "enable corium-softdog.service",
+    );
+    expect(unit("corium-softdog.service")).toContain("udevadm settle; [ -e /dev/watchdog0 ] || exec modprobe softdog");
+    expect(readFileSync(join(lib, "../modules-load.d/corium.conf"), "utf8")).not.toContain("softdog");
+  });
+});
+
 describe("a reset", () => {
   const { resetIntent, resetErasing } = nodePaths();
 

@@ -294,8 +294,10 @@ test(
     await nameHub(14, "192.168.77.21");
     const gone = async () => (await operator.status("n14"))?.overlay[0];
     while ((await gone())?.up !== false) await Bun.sleep(2000);
-    // Five minutes, and then the wait for it has failed.
-    await each.vm().shell.must("until systemctl is-failed -q corium-overlay@wg0; do sleep 2; done", LONG_MS);
+    // Five minutes, and then the wait for it begins anew.
+    await each
+      .vm()
+      .shell.must("until [ $(systemctl show -P NRestarts corium-overlay@wg0) != 0 ]; do sleep 2; done", LONG_MS);
     expect(await on(14, "systemctl is-active k0sworker || true")).toBe("inactive");
     const checks = (await operator.status("n14"))?.health.checks;
     const k0s = { name: "k0s", ok: false, message: expect.stringContaining("it is not started without overlay wg0") };
@@ -303,7 +305,6 @@ test(
     await on(14, `cp /var/lib/away/*wg0.netdev ${kept}/ && cp -p /var/lib/away/*wg0.netdev /etc/systemd/network/`);
     await on(14, "chown root:systemd-network /etc/systemd/network/*wg0.netdev && networkctl reload");
     while ((await gone())?.up !== true) await Bun.sleep(2000);
-    await operator.must(["restart", "n14", "k0sworker", "--yes"], SLOW_MS);
     await on(14, "until [ $(systemctl is-active k0sworker) = active ]; do sleep 2; done");
   },
   LONG_MS,
