@@ -128,7 +128,7 @@ export const PLANNING_CODES = {
     cure: "take a spare at least as large as the smallest member",
   },
   "write-hole": {
-    meaning: "levels 5 and 6 can lose what is being written at a power cut",
+    meaning: "level 6, and level 5 of over 64 disks, can lose data at a power cut while degraded",
     cure: "level 1 or 10, or a UPS",
   },
   "sector-size": {

@@ -11,9 +11,18 @@ export const arrayPath = (uuid: string): string => `/dev/disk/by-id/md-uuid-${uu
 
 export const mdConfig = "/etc/mdadm/mdadm.conf";
 
+/** The kernel keeps a partial parity log for RAID 5 alone, of at most 64 members (raid5-ppl.c, ppl_init_log). */
+export const hasParityLog = (level: number, memberCount: number): boolean => level === 5 && memberCount <= 64;
+
+/** With the log md starts an array that is dirty and degraded. It excludes a bitmap; RAID 0 can have neither. */
+function consistencyArgv(level: number, memberCount: number): string[] {
+  if (hasParityLog(level, memberCount)) return ["--bitmap=none", "--consistency-policy=ppl"];
+  return level === 0 ? [] : ["--bitmap=internal"];
+}
+
 /**
  * `--homehost=any`: the array is nobody's, so that a renamed node still owns it. `--run` answers the questions that
- * mdadm would ask. An explicit bitmap, because mdadm 4.4 asks for one when none is given; RAID 0 can't have one.
+ * mdadm would ask. An explicit bitmap, because mdadm 4.4 asks for one when none is given.
  * Never `--assume-clean`: a wiped member is not a zeroed one, so the members differ where nothing was written yet,
  * each scrub would report that, and on RAID 5 and 6 parity would rebuild garbage.
  */
@@ -28,7 +37,7 @@ export function createArgv(step: Pick<RaidCreateStep, "name" | "level" | "uuid" 
     `--uuid=${step.uuid}`,
     `--level=${step.level}`,
     `--raid-devices=${step.members.length}`,
-    ...(step.level === 0 ? [] : ["--bitmap=internal"]),
+    ...consistencyArgv(step.level, step.members.length),
     ...(step.spares.length === 0 ? [] : [`--spare-devices=${step.spares.length}`]),
     "--run",
     ...step.members.map((member) => member.path),

@@ -153,6 +153,16 @@ describe("raid:assemble and raid:config", () => {
 });
 
 describe("argv", () => {
+  test.each([
+    [5, 3, "--bitmap=none --consistency-policy=ppl"],
+    [5, 64, "--bitmap=none --consistency-policy=ppl"],
+    [5, 65, "--bitmap=internal"],
+    [6, 4, "--bitmap=internal"],
+  ] as const)("RAID 5 never started after a cut in its first build: level %d of %d gets %s", (level, length, flags) => {
+    const members = Array.from({ length }, (_, at) => ({ path: `/dev/d${at}`, identity: { sizeBytes: 1 } }));
+    expect(createArgv({ ...step, level, members }).join(" ")).toContain(`--raid-devices=${length} ${flags} --run`);
+  });
+
   test("a mirror has a bitmap and nobody's name; a stripe can't have one; nothing assumes clean members", () => {
     expect(createArgv(step)).toEqual([
       "mdadm",

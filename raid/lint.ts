@@ -1,6 +1,7 @@
 import type { RaidSpec } from "../config/document.ts";
 import type { Disk } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
+import { hasParityLog } from "./argv.ts";
 
 /** What is wrong, or lossy, with these disks as one array; `members` in the order declared, spares apart. */
 export function lintArray(
@@ -47,12 +48,12 @@ export function lintArray(
       hint: "take a spare at least as large as the smallest member: mdadm would refuse it",
     });
   }
-  if (spec.level === 5 || spec.level === 6) {
+  if ((spec.level === 5 || spec.level === 6) && !hasParityLog(spec.level, members.length)) {
     findings.push({
       severity: "warning",
       code: "write-hole",
       path: `${field}.level`,
-      message: `RAID ${spec.level} has a write hole: a power cut on a degraded array can damage data that was not being written`,
+      message: `RAID ${spec.level} has a write hole: a power cut on a degraded array can damage data that was not being written, and the array then waits for a confirmed start`,
       hint: "use level 1 or 10, or a UPS",
     });
   }

@@ -110,13 +110,13 @@ describe("arrays at run time", () => {
     expect(await see()).toEqual([]);
   });
 
-  test("too old to be taken back as it is: it comes as a new one", async () => {
+  test("too old to be taken back as it is: it comes as a new one, and is never blank in between", async () => {
     const { kernel, see } = watched();
     kernel.reAdds = false;
     await see();
     await see(() => kernel.disks.delete("vdc"));
     await see(() => kernel.disks.set("vdd", "B"));
-    expect(kernel.told.slice(2)).toEqual(["--zero-superblock /dev/vdd", "/dev/md127 --add /dev/vdd"]);
+    expect(kernel.told.slice(2)).toEqual(["/dev/md127 --add /dev/vdd"]);
   });
 
   test("a disk that is not recorded is not even opened, whatever it carries: a clone of a member", async () => {

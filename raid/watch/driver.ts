@@ -93,10 +93,10 @@ export async function carryOut(host: Host, action: ArrayAction): Promise<Result<
     case "re-add": {
       const back = await mdadm(host, [action.path, "--re-add", action.device]);
       if (back.ok) return back;
-      // Too old for the bitmap, or its place is taken: then what is on it is stale, and it comes as a new one. mdadm refuses
-      // to turn a member into a spare as long as the superblock is there.
-      const cleared = await mdadm(host, ["--zero-superblock", action.device]);
-      return cleared.ok ? mdadm(host, [action.path, "--add", action.device]) : cleared;
+      // No bitmap, too old for it, or its place is taken: the disk comes as a new one. Its superblock is not cleared
+      // first: a power cut then would leave a blank disk that nobody takes back, and mdadm refuses `--add` where the array
+      // has failed meanwhile and this disk is its last hope.
+      return mdadm(host, [action.path, "--add", action.device]);
     }
     default: {
       const never: never = action;

@@ -41,7 +41,8 @@ describe("arrays", () => {
       const details = await shell.must(`for array in /dev/md/*; do mdadm --detail $array; done`, 120_000);
       expect(details.match(/Version : 1\.2/g)).toHaveLength(5);
       expect(details.match(/Name : any:/g)).toHaveLength(5);
-      expect(details.match(/Intent Bitmap : Internal/g)).toHaveLength(4);
+      expect(details.match(/Intent Bitmap : Internal/g)).toHaveLength(3);
+      expect(details.match(/Consistency Policy : ppl/g)).toHaveLength(1);
       await machine.write();
     },
     LIMIT_MS,
