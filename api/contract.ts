@@ -8,6 +8,7 @@ import type { VipState } from "../k0s/vip/watch.ts";
 import type { PeerState } from "../wireguard/peers.ts";
 import type { AuditRecord, EventRecord, HandoverCondition, Operation } from "../state/model.ts";
 
+export type * from "./contract-arrays.ts";
 export type * from "./contract-cluster.ts";
 
 export const API_PORT = 7443;
@@ -117,6 +118,8 @@ export interface NodeAnswer {
       readonly active: number;
       readonly expected: number;
       readonly progressPercent?: number;
+      /** It does not run until a person starts it: `POST /v1/arrays/NAME/start`. */
+      readonly awaitsStart?: "safe" | "at-risk";
       /** Absent in what an older node says. */
       readonly members?: readonly {
         readonly device?: string;

@@ -318,6 +318,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     caChallenge: caChallenge(host),
     volumes,
     disks: duty.disks,
+    arrayStarts: duty.starts,
     halfMembers: halves,
     ...(isAdoptable ? { adopt: adoptThenRestart(gate, () => adopted.abort()) } : {}),
     ...(boot?.mode === "live"

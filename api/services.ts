@@ -39,6 +39,7 @@ export interface ApiServices {
   readonly volumes: VolumeService;
   /** One disk in the place of another. */
   readonly disks: ArrayDuty["disks"];
+  readonly arrayStarts: ArrayDuty["starts"];
   /** Joins of other controllers that were cut off. */
   readonly halfMembers: Pick<HalfMembers, "free">;
   /** Only on a node in service whose record of what it runs is gone. */

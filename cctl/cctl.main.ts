@@ -20,6 +20,7 @@ import { enrollCommand } from "./enroll.ts";
 import { forgetCommand } from "./forget.ts";
 import { handoverCommand } from "./handover.ts";
 import { commandHelp, completion, overview } from "./help.ts";
+import { arrayStartCommand } from "./array-start.ts";
 import { luksCommands } from "./luks.ts";
 import { pkiCommands } from "./pki.ts";
 import { coloured, plain, printable } from "./printable.ts";
@@ -95,6 +96,7 @@ export const commands: readonly CctlCommand[] = [
   handoverCommand,
   ...accessCommands,
   resetCommand,
+  arrayStartCommand,
   ...luksCommands,
   versionCommand,
   completionCommand,

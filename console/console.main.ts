@@ -7,6 +7,7 @@ import { realHost } from "../host/real.ts";
 import { nodePaths } from "../kit/paths.ts";
 import { version } from "../kit/version.ts";
 import { beginPower, beginRetry, stepAction } from "./action-dialogue.ts";
+import { beginArray, stepArray } from "./array-dialogue.ts";
 import { converse } from "./converse.ts";
 import { bridge, hasLocked, isInService, keysLine, nameShown, renderLines, renderScreen } from "./frame.ts";
 import { beginInstall, stepInstall } from "./install-dialogue.ts";
@@ -105,6 +106,9 @@ async function show(tty: Tty, io: CommandIo): Promise<void> {
 /** `false`: the key begins no dialogue. */
 async function talk(key: string, view: ConsoleView, terminal: QueuedTerminal, signal: AbortSignal): Promise<boolean> {
   switch (key) {
+    case "a":
+      await converse(terminal, beginArray(), { step: stepArray, perform: call, signal });
+      return true;
     case "i":
       if (view.boot?.mode !== "live") return false;
       await converse(terminal, beginInstall(), { step: stepInstall, perform: call, signal });

@@ -172,10 +172,11 @@ const renderAddons = (node: NodeAnswer | undefined): string[] =>
 function renderArrays(node: NodeAnswer | undefined): string[] {
   const arrays = node?.storage.arrays ?? [];
   return arrays
-    .filter(({ name }) => isMade(node) || name === SYSTEM_ARRAY)
+    .filter(({ name, awaitsStart }) => isMade(node) || name === SYSTEM_ARRAY || awaitsStart !== undefined)
     .map((array) => {
       const progress = array.progressPercent === undefined ? "" : `, rebuilding ${Math.floor(array.progressPercent)} %`;
-      return `array: ${array.name} ${array.level} ${array.state} ${array.active}/${array.expected}${progress}`;
+      const waits = array.awaitsStart === undefined ? "" : "; waits for a confirmed start: key a";
+      return `array: ${array.name} ${array.level} ${array.state} ${array.active}/${array.expected}${progress}${waits}`;
     });
 }
 

@@ -9,6 +9,8 @@ import type { RaidAssembleStep, RaidConfigStep, RaidCreateStep, RaidStep } from 
 import { parseDetailExport, parseExamineUuid, parseMdstat } from "./parse.ts";
 import type { ArrayReport, Identities, RunningArray, WantedArray } from "./report.ts";
 import { isWorking, reportArrays } from "./report.ts";
+import type { ExaminedMember } from "./start.ts";
+import { parseParitySuperblock, planStart, startAdvice } from "./start.ts";
 
 const appearTimeoutMs = 30_000;
 
@@ -103,24 +105,53 @@ async function create(step: RaidCreateStep, { host, report }: StepContext): Prom
         )
       : createArgv(step);
     const ran = await host.exec({ argv, timeoutMs: 5 * 60_000 });
-    if (ran.exitCode !== 0) return err(failed(`array ${step.name} could not be created`, ran));
+    if (ran.exitCode !== 0)
+      return err(await advised(host, step, failed(`array ${step.name} could not be created`, ran)));
   }
   return waitForLink(host, step.uuid, report);
 }
 
-async function assemble(step: RaidAssembleStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
-  const stopped = await stopInactive(host, step.uuid);
+async function assemble(step: RaidAssembleStep, context: StepContext): Promise<Result<void, AppError>> {
+  const paths = step.members.map((member) => member.path);
+  const started = await assembleArray(step, paths, context);
+  return started.ok ? started : err(await advised(context.host, step, started.error));
+}
+
+export async function assembleArray(
+  { name, uuid }: Pick<RaidAssembleStep, "name" | "uuid">,
+  paths: readonly string[],
+  { host, report }: Pick<StepContext, "host" | "report">,
+): Promise<Result<void, AppError>> {
+  const stopped = await stopInactive(host, uuid);
   if (!stopped.ok) return stopped;
-  if ((await isRunning(host, step.uuid)) === false) {
-    const argv = assembleArgv(
-      step.name,
-      step.uuid,
-      step.members.map((member) => member.path),
-    );
-    const ran = await host.exec({ argv, timeoutMs: 120_000 });
-    if (ran.exitCode !== 0) return err(failed(`array ${step.name} could not be started`, ran));
+  if ((await isRunning(host, uuid)) === false) {
+    const ran = await host.exec({ argv: assembleArgv(name, uuid, paths), timeoutMs: 120_000 });
+    if (ran.exitCode !== 0) return err(failed(`array ${name} could not be started`, ran));
   }
-  return waitForLink(host, step.uuid, report);
+  return waitForLink(host, uuid, report);
+}
+
+/** The error with its cure, where md refused the array as dirty and degraded. */
+async function advised(host: Host, step: RaidAssembleStep | RaidCreateStep, error: AppError): Promise<AppError> {
+  const disks = step.members.map(({ path }) => ({ device: path, label: path }));
+  const plan = planStart(await examineMembers(host, step.uuid, disks));
+  return plan?.start === "at-risk" ? { ...error, hint: startAdvice(step.name, plan.start) } : error;
+}
+
+/** Those of the disks that carry a sound superblock of this RAID 5 or 6. */
+export async function examineMembers(
+  host: Host,
+  uuid: string,
+  disks: readonly Pick<ExaminedMember, "device" | "label">[],
+): Promise<readonly ExaminedMember[]> {
+  const found = await Promise.all(
+    disks.map(async (disk) => {
+      const examined = await host.exec({ argv: ["mdadm", "--examine", disk.device] });
+      const superblock = examined.exitCode === 0 ? parseParitySuperblock(examined.stdout) : undefined;
+      return superblock?.uuid === uuid ? [{ ...superblock, ...disk }] : [];
+    }),
+  );
+  return found.flat();
 }
 
 async function isRunning(host: Host, uuid: string): Promise<boolean> {

@@ -82,7 +82,7 @@ export function decide(memory: Memory | undefined, look: Look, leaving: readonly
     });
   }
   const dealtWith = fresh.filter(({ uuid }) =>
-    look.arrays.some((each) => each.uuid === uuid && each.path !== undefined),
+    look.arrays.some((each) => each.uuid === uuid && each.path !== undefined && each.state !== "inactive"),
   );
   return { actions, events, memory: { arrays: look.arrays, met: [...met, ...dealtWith.map(keyOf)].slice(-100) } };
 }

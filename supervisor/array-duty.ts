@@ -2,7 +2,9 @@
 import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import type { ReplacePlan, ReplaceRequest } from "../provision/replace-plan.ts";
+import { restoreRefusal } from "../raid/start/driver.ts";
 import type { Requester } from "../state/model.ts";
+import { type ArrayStarts, arrayStarts } from "./array-start.ts";
 import { watchArrays } from "./array-watch.ts";
 import type { Begun, DiskReplacing } from "./disk-replace.ts";
 import { beginReplace, planReplace, resumeReplace } from "./disk-replace.ts";
@@ -12,6 +14,7 @@ export interface ArrayDuty {
     plan(request: ReplaceRequest): Promise<Result<ReplacePlan, AppError>>;
     begin(request: ReplaceRequest, plan: ReplacePlan, requester: Requester): Begun;
   };
+  readonly starts: ArrayStarts;
   /** Until the signal. */
   watch(signal: AbortSignal): Promise<void>;
 }
@@ -23,8 +26,11 @@ export function arrayDuty(replacing: DiskReplacing, runDir: string): ArrayDuty {
       plan: (request) => planReplace(replacing, request),
       begin: (request, plan, requester) => beginReplace(replacing, request, plan, requester),
     },
+    starts: arrayStarts(replacing),
     async watch(signal) {
-      void resumeReplace(replacing).catch((thrown: unknown) => say(`disk replacement: ${String(thrown)}`));
+      void resumeReplace(replacing, signal).catch((thrown: unknown) => say(`disk replacement: ${String(thrown)}`));
+      const restored = await restoreRefusal(host);
+      if (!restored.ok) say(restored.error.message);
       await watchArrays({ host, state, memoryPath: `${runDir}/arrays.json`, identities, signal, say });
     },
   };

@@ -7,10 +7,12 @@ import { sameDisk } from "../kit/disk.ts";
 import { formatError } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import type { WantedArray } from "../raid/report.ts";
+import { startAdvice } from "../raid/start.ts";
 import type { ArrayAction, Memory } from "../raid/watch.ts";
 import { decide } from "../raid/watch.ts";
 import { carryOut, glance, look } from "../raid/watch/driver.ts";
 import type { State } from "../state/open.ts";
+import { ARRAYS_UNIT, withAwaitedStart } from "./array-stopped.ts";
 import type { ReadIdentities } from "./disk-identities.ts";
 import { storageInUse } from "./storage-in-use.ts";
 
@@ -28,7 +30,6 @@ const POLL_MS = 3_000;
 const SAFETY_MS = 60_000;
 /** For so long after a boot an array that is not there yet may still be waited for (corium-arrays.service). */
 const BOOT_MS = 150_000;
-const ARRAYS_UNIT = "corium-arrays.service";
 
 /** Ends with the signal. What fails is said and tried again at the next look. */
 export async function watchArrays(watch: ArrayWatch): Promise<void> {
@@ -63,13 +64,21 @@ export async function round(
   const { host, state } = watch;
   const leaving = state.replacements.open()?.old;
   const wanted = arrays.map(wantedArray).map((array) => (leaving === undefined ? array : without(array, leaving)));
-  const found = await look(host, wanted, await watch.identities());
+  const identities = await watch.identities();
+  const found = await look(host, wanted, identities);
   if (memory === undefined && found.arrays.some(({ path }) => path === undefined) && !(await isStarted(host)))
     return undefined;
   const shown = isBusy(state) ? { ...found, returned: [] } : found;
   const decided = decide(memory, shown, leaving?.serial === undefined ? [] : [leaving.serial]);
   const atMs = host.clock.nowMs();
   for (const event of decided.events) state.events.add({ atMs, ...event });
+  for (const array of memory === undefined ? found.arrays : []) {
+    const recorded = arrays.find(({ uuid }) => uuid === array.uuid);
+    const { awaitsStart } = await withAwaitedStart(watch, array, recorded, identities);
+    if (awaitsStart === undefined) continue;
+    const message = `array ${array.name}: ${startAdvice(array.name, awaitsStart)}`;
+    state.events.add({ atMs, kind: "array-awaits-start", severity: "error", message });
+  }
   const text = JSON.stringify(decided.memory);
   if (text !== JSON.stringify(memory)) await host.files.write(watch.memoryPath, text, { mode: 0o600 });
   for (const action of decided.actions) await act(watch, action);
@@ -103,9 +112,10 @@ const isBusy = (state: ArrayWatch["state"]): boolean => {
   return kind === "bootstrap" || kind === "install";
 };
 
-async function isStarted(host: Host): Promise<boolean> {
-  if (host.clock.monotonicMs() > BOOT_MS) return true;
+/** The boot has started the arrays that it could. */
+export async function isStarted(host: Host): Promise<boolean> {
   const unit = await host.systemd.status(ARRAYS_UNIT);
+  if (host.clock.monotonicMs() > BOOT_MS) return !unit.ok || unit.value.activeState !== "activating";
   return unit.ok && (unit.value.activeState === "active" || unit.value.activeState === "failed");
 }
 

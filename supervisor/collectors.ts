@@ -10,6 +10,7 @@ import { readArrays } from "../raid/driver.ts";
 import { readOverlay } from "../wireguard/driver.ts";
 import type { OverlayMemory } from "../wireguard/watch.ts";
 import type { State } from "../state/open.ts";
+import { withAwaitedStart } from "./array-stopped.ts";
 import type { ReadIdentities } from "./disk-identities.ts";
 import { readNode } from "./first-start.ts";
 import type { Collectors } from "./status.ts";
@@ -56,9 +57,13 @@ export function nodeCollectors(
         });
       // Who is who among the disks is asked of every disk: not for nothing.
       if (system.length + wanted.length === 0) return [];
-      const reports = await readArrays(host, [...system, ...wanted], await identities());
+      const disks = await identities();
+      const reports = await readArrays(host, [...system, ...wanted], disks);
       const joined = joinSystem(reports.slice(0, system.length));
-      return [...(joined === undefined ? [] : [joined]), ...reports.slice(system.length)];
+      const others = reports
+        .slice(system.length)
+        .map((report, at) => withAwaitedStart({ host, state }, report, wanted[at], disks));
+      return [...(joined === undefined ? [] : [joined]), ...(await Promise.all(others))];
     },
     volumes: (document) => volumes.read(knownVolumes(document, state)),
     mounts: (document) => readMounts(host, document === undefined ? [] : mountPointsOf(document)),

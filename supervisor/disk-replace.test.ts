@@ -275,6 +275,22 @@ describe("a disk of an array is replaced", () => {
     expect(kernel.leastActive).toBe(2);
   });
 
+  test("a replacement that was cut off failed when the daemon was up before its array", async () => {
+    const machine = rig();
+    const { host, kernel } = machine;
+    const planned = await planReplace(machine.replacing, request);
+    if (!planned.ok) throw new Error(planned.error.message);
+    host.dieAt(1, "before");
+    const begun = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
+    if (begun.kind !== "begun") throw new Error("busy");
+    await begun.finished;
+    host.crash();
+    host.put("/proc/mdstat", "");
+    const sleep = async (): Promise<void> => kernel.show(host);
+    await resumeReplace({ ...asNext(machine), host: { ...host, clock: { ...host.clock, sleep } } });
+    expectReplaced(machine);
+  });
+
   test("power is lost at any call: the next start goes on, and the end is the same", async () => {
     let deaths = 0;
     for (const when of ["before", "after"] as const) {

@@ -24,7 +24,8 @@ import { readArrays } from "../raid/driver.ts";
 import { inTheWay, type OperationStep, type Requester } from "../state/model.ts";
 import type { State } from "../state/open.ts";
 import type { Replacement } from "../state/replacements.ts";
-import { wantedArray } from "./array-watch.ts";
+import { isStopped, withAwaitedStart } from "./array-stopped.ts";
+import { isStarted, wantedArray } from "./array-watch.ts";
 import type { ReadIdentities } from "./disk-identities.ts";
 
 export interface DiskReplacing {
@@ -38,6 +39,8 @@ export interface DiskReplacing {
   readonly mirrored?: string;
   readonly say: (line: string) => void;
 }
+
+const START_POLL_MS = 5_000;
 
 export type Begun =
   | { readonly kind: "begun"; readonly operation: string; readonly finished: Promise<void> }
@@ -101,7 +104,7 @@ export function beginReplace(
 }
 
 /** At the daemon's start: what a power cut left in the middle. */
-export async function resumeReplace(replacing: DiskReplacing): Promise<void> {
+export async function resumeReplace(replacing: DiskReplacing, signal?: AbortSignal): Promise<void> {
   const { host, state } = replacing;
   const replacement = state.replacements.open();
   const operation = state.operations.abandoned().find(({ kind }) => kind === "disk-replace");
@@ -112,6 +115,13 @@ export async function resumeReplace(replacing: DiskReplacing): Promise<void> {
     return;
   }
   if (operation === undefined) return state.replacements.end(replacement.id, "failed", host.clock.nowMs());
+  if (await isYetToStart(replacing, replacement.array)) {
+    state.operations.message(operation.id, `waiting for array ${replacement.array} to be started`, host.clock.nowMs());
+    do {
+      await host.clock.sleep(START_POLL_MS, signal);
+      if (signal?.aborted === true) return;
+    } while (await isYetToStart(replacing, replacement.array));
+  }
   const planned = await planReplace(replacing, requestOf(replacement), replacement);
   if (!planned.ok) return conclude(replacing, operation.id, replacement, planned);
   const { findings } = planned.value;
@@ -121,6 +131,18 @@ export async function resumeReplace(replacing: DiskReplacing): Promise<void> {
     return conclude(replacing, operation.id, replacement, why);
   }
   await carryOut(replacing, operation.id, replacement, planned.value);
+}
+
+/** The array does not run, and the boot or a person is still to start it. */
+async function isYetToStart(replacing: DiskReplacing, name: string): Promise<boolean> {
+  const { host, state } = replacing;
+  const array = state.owned.list().find((each) => each.kind === "raid" && each.name === name);
+  if (array === undefined) return false;
+  const isBootOver = await isStarted(host);
+  const [report] = await readArrays(host, [array]);
+  if (report === undefined || !isStopped(report)) return false;
+  if (!isBootOver) return true;
+  return (await withAwaitedStart(replacing, report, array, await replacing.identities())).awaitsStart !== undefined;
 }
 
 function requestOf({ array, old, new: next, newLinks, isWipeAllowed }: Replacement): ReplaceRequest {

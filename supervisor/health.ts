@@ -1,5 +1,6 @@
 /** What the node's parts say of its health: a check for each of them, and the verdict over all. Pure. */
 import type { NodeAnswer } from "../api/contract.ts";
+import { startAdvice } from "../raid/start.ts";
 import type { BootstrapStatus } from "./bootstrap-status.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
@@ -75,7 +76,8 @@ export function judgeHealth(found: Judged): readonly Check[] {
   for (const name of found.unread) checks.push({ name, ok: false, message: "could not be read" });
   for (const array of found.arrays) {
     const isFine = WORKING.has(array.state);
-    const message = `${array.state}, ${array.active} of ${array.expected} members`;
+    const advice = array.awaitsStart === undefined ? "" : `; ${startAdvice(array.name, array.awaitsStart)}`;
+    const message = `${array.state}, ${array.active} of ${array.expected} members${advice}`;
     checks.push({ name: `array ${array.name}`, ok: isFine, ...(isFine ? {} : { message }) });
   }
   if (!found.isInService) return checks;

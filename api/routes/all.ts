@@ -1,5 +1,6 @@
 import type { Route } from "../route.ts";
 import { ACCESS_ROUTES } from "./access.ts";
+import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { BASELINE_ROUTES } from "./baseline.ts";
 import { CA_ROUTES } from "./ca.ts";
 import { CONFIG_ROUTES } from "./config.ts";
@@ -40,6 +41,7 @@ export const ROUTES: readonly Route[] = [
   ...INSTALL_ROUTES,
   ...VOLUME_ROUTES,
   ...DISK_ROUTES,
+  ...ARRAY_START_ROUTES,
   ...METRICS_ROUTES,
   openApiRoute(() => ROUTES),
 ];

@@ -134,6 +134,7 @@ export async function startStoryNode(): Promise<StoryNode> {
     },
     caChallenge: caChallenge(machine),
     volumes: nodeVolumes(machine, state),
+    arrayStarts: { stopped: async () => ok([]), start: () => Promise.reject(new Error("not in a story")) },
     halfMembers: { free: async () => ok([]) },
     reset: createResetService({
       host: machine,

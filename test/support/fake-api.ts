@@ -101,6 +101,10 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     },
     caChallenge: caChallenge(fake),
     volumes: nodeVolumes(fake, state),
+    arrayStarts: {
+      stopped: async () => ok([]),
+      start: async () => err({ code: "not-stopped", message: "this node has no arrays" }),
+    },
     halfMembers: { free: async () => ok([]) },
     disks: {
       plan: async () => err({ code: "no-baseline", message: "this node has no arrays" }),

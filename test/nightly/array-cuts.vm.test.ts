@@ -1,0 +1,206 @@
+// budget: 3000 s
+/**
+ * Power cuts over RAID 5 and 6: in their first build, before the node is in service, and while they are degraded. One
+ * machine, three boots; each test goes on where the last one ended.
+ */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createRaw, readAt, sha256 } from "../qemu/harness/disk.ts";
+import { testImage } from "../qemu/harness/image.ts";
+import { synchronizeClock } from "../qemu/harness/inside.ts";
+import { installedSystem } from "../qemu/harness/installed.ts";
+import { openOperator } from "../qemu/harness/node.ts";
+import type { DiskOptions } from "../qemu/harness/options.ts";
+import { freePort, startVm, type Vm } from "../qemu/harness/vm.ts";
+
+/** A hang limit. */
+const LIMIT_MS = 400_000;
+setDefaultTimeout(4 * LIMIT_MS);
+
+/** `native` has 4096 bytes to a sector. `older` gets the bitmap that earlier releases gave a RAID 5. */
+const MEMBERS = { logged: 3, native: 3, older: 3, double: 4 } as const;
+type Name = keyof typeof MEMBERS;
+const NAMES = Object.keys(MEMBERS) as Name[];
+const POINTS = { logged: "/srv/logged", native: "/srv/native", older: "/srv/older", double: "/var/lib/k0s" } as const;
+const serials = (name: Name): string[] => Array.from({ length: MEMBERS[name] }, (_, role) => `${name}-${role}`);
+const devices = (name: Name): string => JSON.stringify(serials(name).map((serial) => ({ serial })));
+const DOCUMENT = `role: single
+node: { name: node1 }
+api: { enabled: true }
+raid:
+  - { name: logged, level: 5, devices: ${devices("logged")}, mountPoint: ${POINTS.logged} }
+  - { name: native, level: 5, devices: ${devices("native")}, mountPoint: ${POINTS.native} }
+  - { name: older, level: 5, devices: ${devices("older")}, mountPoint: ${POINTS.older} }
+  - { name: double, level: 6, devices: ${devices("double")}, filesystem: none }
+luks:
+  - { name: vault, device: /dev/md/double, unlock: passphrase, passphrase: only-for-this-test, mountPoint: ${POINTS.double} }
+`;
+
+const directory = mkdtempSync(join(tmpdir(), "corium-array-cuts-"));
+const fileOf = (serial: string): string => join(directory, `${serial}.raw`);
+const disks = [...NAMES.flatMap(serials), "fresh"].map((serial): DiskOptions => {
+  return { serial, path: createRaw(fileOf(serial), 48), sectorBytes: serial.startsWith("native") ? 4096 : 512 };
+});
+const system = await installedSystem(await testImage(), directory);
+const operator = await openOperator();
+const port = await freePort();
+let vm: Vm;
+afterAll(async () => {
+  await vm.stop();
+  operator.dispose();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+async function boot(name: string, without: readonly string[] = []): Promise<void> {
+  vm = await startVm({
+    name: `array-cuts-${name}`,
+    memoryMiB: 1536,
+    cpus: 2,
+    disks: [system, ...disks.filter(({ serial }) => !without.includes(serial))],
+    forwards: [7443],
+    hostPorts: { 7443: port },
+  });
+  await vm.shell.waitReady(LIMIT_MS);
+}
+
+const sh = (script: string): Promise<string> => vm.shell.must(script, LIMIT_MS);
+const cctl = (...argv: string[]): Promise<string> => operator.must(argv, LIMIT_MS);
+const md = (name: Name): string => `/sys/block/$(basename $(readlink -f /dev/md/${name}))/md`;
+const failMember = (name: Name, role: number): Promise<string> =>
+  sh(`mdadm /dev/md/${name} --fail $(readlink -f /dev/disk/by-id/virtio-${name}-${role})`);
+
+async function until(condition: string): Promise<void> {
+  const deadline = performance.now() + LIMIT_MS;
+  while ((await sh(`if ${condition}; then echo yes; fi`)).trim() !== "yes") {
+    if (performance.now() > deadline)
+      throw new Error(`never: ${condition}\n${await sh("cat /proc/mdstat; journalctl --boot --no-pager -n 80")}`);
+    await Bun.sleep(3000);
+  }
+}
+const untilWhole = (name: Name): Promise<void> =>
+  until(`grep -qx 0 ${md(name)}/degraded && grep -qx idle ${md(name)}/sync_action`);
+
+const written = new Map<Name, string>();
+const digest = (name: Name): Promise<string> =>
+  sh(`cat ${POINTS[name]}/content-* | sha256sum; findmnt -no TARGET ${POINTS[name]}`);
+
+async function expectContent(...names: Name[]): Promise<void> {
+  for (const name of names) {
+    await until(`mountpoint -q ${POINTS[name]}`);
+    await sh("echo 1 >/proc/sys/vm/drop_caches");
+    expect(await digest(name)).toBe(written.get(name) ?? "nothing was written");
+  }
+}
+
+/** Adds a file to each array and cuts the power, with further writes under way on the arrays that have the log. */
+async function writeAndCut(file: string): Promise<void> {
+  for (const name of NAMES) {
+    // Without the delay md never marks an idle array clean: the cut finds it dirty, whenever it comes.
+    await sh(
+      `echo 0 >${md(name)}/safe_mode_delay; head -c 3000000 /dev/urandom >${POINTS[name]}/content-${file}; sync`,
+    );
+    written.set(name, await digest(name));
+  }
+  for (const point of [POINTS.logged, POINTS.native]) {
+    const write = `dd if=/dev/urandom of=${point}/busy-${file} bs=12k count=200 oflag=direct conv=notrunc status=none`;
+    await sh(`${write}; sync; systemd-run --quiet sh -c 'while ${write}; do :; done'`);
+  }
+  await Bun.sleep(2000);
+  await vm.kill();
+  await vm.stop();
+  // `resync_offset` of the superblock: all ones when clean.
+  for (const name of NAMES) expect(readAt(fileOf(`${name}-1`), 4096 + 208, 8).readBigInt64LE()).not.toBe(-1n);
+}
+
+const imprint = (name: Name): string[] => serials(name).map((serial) => sha256(fileOf(serial)));
+const untouched = new Map<Name, string[]>();
+const expectUntouched = (name: Name): void => expect(imprint(name)).toEqual(untouched.get(name) ?? []);
+const loggedStarts = async (): Promise<number> =>
+  (await sh("dmesg | grep md/raid")).match(/starting dirty degraded array with PPL/g)?.length ?? 0;
+
+test("RAID 5 never started again after a power cut in its first build", async () => {
+  await boot("first");
+  await synchronizeClock(vm.shell);
+  // Neither the builds nor the first boot end before the cut.
+  const held = "/run/systemd/system/k0scontroller.service.d";
+  await sh(`modprobe md_mod; echo 1 | tee /proc/sys/dev/raid/speed_limit_min /proc/sys/dev/raid/speed_limit_max
+    mkdir -p ${held}; printf '[Service]\\nTimeoutStartSec=infinity\\nExecStartPre=/bin/sleep infinity\\n' >${held}/held.conf`);
+  await operator.enroll(vm, "node1", LIMIT_MS, DOCUMENT);
+  await until(`mountpoint -q ${POINTS.double} || systemctl -q is-failed corium-bootstrap`);
+  await sh(`mountpoint ${POINTS.double} || { journalctl --no-pager -n 60; false; }`);
+  await failMember("double", 3);
+  expect((await sh("cat /proc/mdstat")).match(/\[3\/2\]/g)).toHaveLength(3);
+  await sh("test ! -e /var/lib/corium/bootstrapped");
+  await writeAndCut("first");
+  untouched.set("double", imprint("double"));
+
+  await boot("second");
+  await expectContent("logged", "native", "older");
+  expect(await loggedStarts()).toBe(3);
+});
+
+test("a first boot that was cut with a degraded RAID 6 says what to type, and goes on after it", async () => {
+  await until("systemctl -q is-failed corium-bootstrap");
+  expect(await cctl("operations", "node1", "--output", "json")).toContain("cctl array start NODE double");
+  expectUntouched("double");
+  expect(await cctl("array", "start", "node1", "double", "--yes")).toContain("cctl retry");
+  await cctl("retry", "node1", "--yes");
+  await operator.waitInService("node1", LIMIT_MS);
+  for (const name of NAMES) await untilWhole(name);
+  await expectContent(...NAMES);
+});
+
+test("a working disk of an array with the log is replaced", async () => {
+  await cctl("disk", "replace", "node1", "logged", "--old", "logged-2", "--new", "fresh", "--yes");
+  await untilWhole("logged");
+});
+
+test("RAID 5 never started again after a power cut while it was degraded", async () => {
+  await sh("mdadm --grow /dev/md/older --consistency-policy=resync && mdadm --grow /dev/md/older --bitmap=internal");
+  // From here on what the first member held is read through the parity that the builds have left.
+  for (const name of NAMES) await failMember(name, 0);
+  await writeAndCut("second");
+  for (const name of ["older", "double"] as const) untouched.set(name, imprint(name));
+
+  await boot("third", ["logged-0", "older-0"]);
+  await expectContent("logged", "native");
+  expect(await loggedStarts()).toBe(2);
+  // Its stale member is there, and is rebuilt whole.
+  await untilWhole("native");
+  await expectContent("native");
+});
+
+test("RAID 6 never started again: it waits untouched until cctl confirms, then volume, mount and k0s come up", async () => {
+  // Until systemd has given up on the devices, as it has by the time a person comes.
+  await until("systemctl -q is-failed corium-arrays && ! systemctl list-jobs | grep -q 'by.x2duuid'");
+  await sh("! systemctl -q is-active k0scontroller");
+  const health = await operator.cctl(["health", "node1"], LIMIT_MS);
+  expect(health.stdout + health.stderr).toContain("cctl array start NODE double");
+  expect(await cctl("status", "node1")).toContain("cctl array start NODE older");
+  const unasked = await operator.cctl(["array", "start", "node1", "double"], LIMIT_MS);
+  expect([unasked.exitCode, unasked.stdout]).toEqual([1, expect.stringContaining("what may be lost")]);
+  expect(unasked.stdout).toMatch(/out of date, left out.*: serial double-0\n/);
+  expectUntouched("double");
+
+  expect(await cctl("array", "start", "node1", "double", "--yes")).toContain("started with 3 of 4 members");
+  await expectContent("double");
+  await until("systemctl -q is-active k0scontroller");
+  await untilWhole("double");
+  await expectContent("double");
+  expect(await cctl("events", "node1", "--output", "json")).toMatch(/array-awaits-start.*array-started/s);
+});
+
+test("a RAID 5 with a bitmap waits untouched until it is confirmed on the console", async () => {
+  await vm.console.expect(/array: older raid5 inactive 2\/3; waits for a confirmed start: key a/, LIMIT_MS);
+  vm.console.send("a\n");
+  await vm.console.expect(/serial older-0[^]*what may be lost[^]*type: start older[^]*go back/, LIMIT_MS);
+  expectUntouched("older");
+  // What is typed at once counts as pasted before the question.
+  await Bun.sleep(2000);
+  vm.console.send("start older\n");
+  await vm.console.expect(/array older was started with 2 of 3 members/, LIMIT_MS);
+  await expectContent(...NAMES);
+  expect((await sh("cat /sys/module/md_mod/parameters/start_dirty_degraded")).trim()).toBe("0");
+});
