@@ -2,6 +2,7 @@ import { Hono } from "hono";
 
 import { includesRole } from "../kit/operator-role.ts";
 import { isSqliteError } from "../state/sqlite.ts";
+import { heldError } from "../supervisor/board.ts";
 import { checkBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
 import type { ErrorBody } from "./contract.ts";
@@ -10,6 +11,7 @@ import { problem, sentence } from "./problem.ts";
 import type { Route } from "./route.ts";
 import { ENROLL_PATH, enroll } from "./routes/enroll.ts";
 import { ROUTES } from "./routes/all.ts";
+import { isOpenOnOtherBoard } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
 
 /** `handle` never rejects and never answers with a page of the runtime's. */
@@ -129,6 +131,9 @@ async function runRoute(
     }
     if (services.stateProblem !== undefined && route.needsNoState !== true) {
       return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
+    }
+    if (services.otherBoard !== undefined && !isOpenOnOtherBoard(route)) {
+      return problem(409, sentence(heldError(services.otherBoard)), { reason: "other-board" });
     }
     let body: unknown;
     if (route.body !== undefined) {

@@ -275,6 +275,7 @@ export interface ResetBody {
   readonly confirm?: string;
   readonly wipeDisks?: boolean;
   readonly destroyCluster?: boolean;
+  readonly clone?: boolean;
 }
 
 export interface ResetAnswer {

@@ -30,7 +30,8 @@ import { seedReader } from "../provision/seed/driver.ts";
 import type { State } from "../state/open.ts";
 import { memoryState, openState, openWithoutBaseline } from "../state/open.ts";
 import { closeAbandoned } from "../supervisor/abandoned.ts";
-import { recoverCutApplies } from "../supervisor/cut-apply.ts";
+import { readOtherBoard } from "../supervisor/board.ts";
+import { postponeCutApplies, recoverCutApplies } from "../supervisor/cut-apply.ts";
 import { watchHandover } from "../supervisor/cni-handover.ts";
 import { watchAddresses } from "../supervisor/address-watch.ts";
 import { arrayDuty } from "../supervisor/array-duty.ts";
@@ -135,7 +136,9 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const ending = new AbortController();
   const adopted = new AbortController();
   let recovering: Promise<void> | undefined;
-  if (stateProblem === undefined) {
+  const otherBoard = await readOtherBoard(host, paths);
+  if (otherBoard !== undefined) await postponeCutApplies(gate);
+  else if (stateProblem === undefined) {
     // The unit is ordered before k0s: what an apply left half written is put back before anything reads it.
     const cut = { ...gate, say: (line: string) => say(`corium serve: ${line}`) };
     recovering = (await recoverCutApplies(cut, AbortSignal.any([io.signal, ending.signal]))).waiting;
@@ -272,6 +275,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     state,
     version,
     bootstrap,
+    otherBoard,
     lost: membership.lost,
     addons: addons.addons,
     troubles: () => [...halves.troubles(), ...balancer.troubles(), ...manifests.troubles()],
@@ -315,6 +319,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     ...(boot?.mode === "live" && options.isNode
       ? { install: createInstaller({ host, state, version, boot, readInventory: inventoryOf }) }
       : {}),
+    otherBoard,
     caChallenge: caChallenge(host),
     volumes,
     disks: duty.disks,
@@ -360,21 +365,23 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   // Elsewhere than on a node arrays and overlays are somebody else's.
   const isWatched = options.isNode && stateProblem === undefined;
   const over = AbortSignal.any([io.signal, ending.signal]);
-  const watching = isWatched
-    ? Promise.all([
-        duty.watch(over),
-        overlays.watch(over),
-        vip.watch(over),
-        watchAddresses(addresses, over),
-        watchCertificates(certificates, over),
-        watchHandover({ ...gate, say: sayOf }, over),
-        membership.watch(over),
-        addons.watch(over),
-        halves.watch(over),
-        balancer.watch(over),
-        manifests.watch(over),
-      ])
-    : undefined;
+  // A clone would speak in the name of its original: on another board only the disks are looked after.
+  const arrays = isWatched ? duty.watch(over) : undefined;
+  const watching =
+    isWatched && otherBoard === undefined
+      ? Promise.all([
+          overlays.watch(over),
+          vip.watch(over),
+          watchAddresses(addresses, over),
+          watchCertificates(certificates, over),
+          watchHandover({ ...gate, say: sayOf }, over),
+          membership.watch(over),
+          addons.watch(over),
+          halves.watch(over),
+          balancer.watch(over),
+          manifests.watch(over),
+        ])
+      : undefined;
   differences = configWatcher({
     host,
     state,
@@ -396,7 +403,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   clearInterval(watchdog);
   notify("STOPPING=1");
   ending.abort();
-  await Promise.all([remote.close(), local.close(), watching, comparing, recovering]);
+  await Promise.all([remote.close(), local.close(), arrays, watching, comparing, recovering]);
   state.close();
   return isDisabled ? EXIT_DISABLED : 0;
 }

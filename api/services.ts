@@ -13,6 +13,7 @@ import type { KnownVolume } from "../luks/model.ts";
 import type { State } from "../state/open.ts";
 import type { Installer } from "../supervisor/installer.ts";
 import type { ArrayDuty } from "../supervisor/array-duty.ts";
+import type { OtherBoard } from "../supervisor/board.ts";
 import type { HalfMembers } from "../supervisor/half-members.ts";
 import type { ResetService } from "../supervisor/reset-service.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "./contract.ts";
@@ -26,6 +27,8 @@ export interface ApiServices {
   readonly state: State;
   /** The database can't be used: what is answered from it would be wrong, so it is refused with 503. */
   readonly stateProblem?: AppError;
+  /** The node is held back, and may be a clone: changes that could reach the cluster are refused. */
+  readonly otherBoard?: OtherBoard | undefined;
   /** Present while nobody owns the node and it may be claimed. */
   readonly enrolment?: Enrolment;
   readonly config: ConfigService;

@@ -25,6 +25,7 @@ import { luksCommands } from "./luks.ts";
 import { pkiCommands } from "./pki.ts";
 import { coloured, plain, printable } from "./printable.ts";
 import { readingCommands } from "./reading.ts";
+import { movedCommand } from "./moved.ts";
 import { resetCommand } from "./reset.ts";
 import { skewOf } from "./skew.ts";
 import { openStore } from "./store.ts";
@@ -95,6 +96,7 @@ export const commands: readonly CctlCommand[] = [
   ...timeCommands,
   handoverCommand,
   ...accessCommands,
+  movedCommand,
   resetCommand,
   arrayStartCommand,
   ...luksCommands,

@@ -15,6 +15,7 @@ export const resetCommand: CctlCommand = {
   flags: [
     { name: "wipe-disks", help: "wipe its data disks, which are kept otherwise" },
     { name: "destroy-cluster", help: "also as the only controller, or with etcd's quorum lost" },
+    { name: "clone", help: "make a clone new: another machine id, and the cluster is left alone" },
     { name: "dry-run", help: "show what would be erased, kept and left" },
     { name: "confirm", value: "HOSTNAME", help: "the node's name, instead of typing it" },
   ],
@@ -33,6 +34,7 @@ async function reset(context: Context, given: Arguments): Promise<Result<number,
   if (!client.ok) return client;
   const body: ResetBody = {
     ...(flags.has("wipe-disks") ? { wipeDisks: true } : {}),
+    ...(flags.has("clone") ? { clone: true } : {}),
     ...(flags.has("destroy-cluster") ? { destroyCluster: true } : {}),
   };
   const planned = await client.value.post("/v1/lifecycle/reset?dryRun=true", body);

@@ -8,6 +8,8 @@ import { nodePaths } from "../kit/paths.ts";
 import { version } from "../kit/version.ts";
 import { beginPower, beginRetry, stepAction } from "./action-dialogue.ts";
 import { beginArray, stepArray } from "./array-dialogue.ts";
+import { beginBoard, stepBoard } from "./board-dialogue.ts";
+import { boardPerformer } from "./board-request.ts";
 import { converse } from "./converse.ts";
 import { bridge, hasLocked, isInService, keysLine, nameShown, renderLines, renderScreen } from "./frame.ts";
 import { beginInstall, stepInstall } from "./install-dialogue.ts";
@@ -108,6 +110,14 @@ async function talk(key: string, view: ConsoleView, terminal: QueuedTerminal, si
   switch (key) {
     case "a":
       await converse(terminal, beginArray(), { step: stepArray, perform: call, signal });
+      return true;
+    case "b":
+      if (view.otherBoard === undefined) return false;
+      await converse(terminal, beginBoard(nameShown(view)), {
+        step: stepBoard,
+        perform: boardPerformer(host, paths, call),
+        signal,
+      });
       return true;
     case "i":
       if (view.boot?.mode !== "live") return false;

@@ -5,6 +5,7 @@
 import type { NodeAnswer } from "../api/contract.ts";
 import { SYSTEM_ARRAY } from "../iso/mirror/report.ts";
 import { CLOCK_IS_WRONG } from "../provision/clock.ts";
+import { describeHold, WAYS_ON } from "../supervisor/board.ts";
 import type { ConsoleView } from "./model.ts";
 
 /** Width and height that every terminal has. */
@@ -13,6 +14,7 @@ export const ROWS = 24;
 
 /** What a person can type, each followed by Enter; Enter alone shows all again. */
 export function keysLine(view: ConsoleView): string {
+  if (view.otherBoard !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, Enter";
   const more = view.boot?.mode === "live" ? " i install," : isInService(view) ? " r previous," : "";
   // One line of 80 columns.
   const last = hasLocked(view) ? " u unlock," : isClockWrong(view) ? " s set time," : " c config,";
@@ -36,6 +38,7 @@ export const nameShown = ({ node, hostname }: Pick<ConsoleView, "node" | "hostna
 export function renderLines(view: ConsoleView): readonly string[] {
   return [
     ...renderIdentity(view),
+    ...(view.otherBoard === undefined ? [] : [`board: ${describeHold(view.otherBoard)}`, `go on: ${WAYS_ON}`]),
     ...renderWork(view),
     ...renderClaim(view),
     ...renderWarnings(view),
@@ -73,6 +76,7 @@ export function bridge(view: ConsoleView, last: NodeAnswer | undefined, misses: 
 export function phaseOf(view: ConsoleView): string {
   if (view.node !== undefined) return view.node.phase;
   if (view.boot?.mode === "live") return "live";
+  if (view.otherBoard !== undefined) return "degraded";
   const state = view.bootstrap?.state;
   if (state === undefined) return "starting";
   if (state === "done") return "in-service";

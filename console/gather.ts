@@ -7,6 +7,7 @@ import type { Answer } from "./dialogue.ts";
 import type { ConsoleView, Enrolment } from "./model.ts";
 import type { ApiRequest } from "./request.ts";
 import { globalAddresses, parseLinks } from "../provision/facts.ts";
+import { readOtherBoard } from "../supervisor/board.ts";
 import { bootstrapStatusPath, parseBootstrapStatus } from "../supervisor/bootstrap-status.ts";
 
 /** GET on the root-only socket; the text of a 200, else what went wrong. */
@@ -122,7 +123,7 @@ export async function gatherView({
   events: readEvents,
   version,
 }: Sources): Promise<ConsoleView> {
-  const [answer, events, addresses, enrolment, bootstrap, boot, hostname] = await Promise.all([
+  const [answer, events, addresses, enrolment, bootstrap, boot, hostname, otherBoard] = await Promise.all([
     get("/v1/node"),
     readEvents(),
     readAddresses(),
@@ -130,6 +131,7 @@ export async function gatherView({
     host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 }),
     readJson<BootFacts>(host, paths.bootFacts, "mode"),
     host.files.readText("/proc/sys/kernel/hostname"),
+    readOtherBoard(host, paths),
   ]);
   const node =
     "text" in answer
@@ -145,6 +147,7 @@ export async function gatherView({
     ...(enrolment === undefined ? {} : { enrolment }),
     ...(status === undefined ? {} : { bootstrap: status }),
     ...(boot === undefined ? {} : { boot }),
+    ...(otherBoard === undefined ? {} : { otherBoard }),
     events,
   };
 }

@@ -2,6 +2,7 @@
 import type { NodeAnswer } from "../api/contract.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import type { EventRecord } from "../state/model.ts";
+import type { OtherBoard } from "../supervisor/board.ts";
 import type { BootstrapStatus } from "../supervisor/bootstrap-status.ts";
 
 export interface ConsoleView {
@@ -15,6 +16,7 @@ export interface ConsoleView {
   readonly enrolment?: Enrolment;
   readonly bootstrap?: BootstrapStatus;
   readonly boot?: BootFacts;
+  readonly otherBoard?: OtherBoard;
   /** Oldest first. */
   readonly events: readonly EventRecord[];
 }

@@ -24,6 +24,10 @@ export interface Paths {
   readonly resetIntent: string;
   /** Beside it, from the moment that there is no way back: k0s is not started any more (its unit looks for this). */
   readonly resetErasing: string;
+  /** The board that this disk belongs to; the initramfs records and compares it. */
+  readonly board: string;
+  /** Written by the initramfs on any other board: k0s, the overlay and bootstrap are held back for this boot. */
+  readonly otherBoard: string;
   /** Source 1. */
   readonly config: string;
   /** Source 4. */
@@ -59,6 +63,8 @@ export function nodePaths(stateDir = "/var/lib/corium", runDir = "/run/corium"):
     bootFacts: `${runDir}/boot.json`,
     resetIntent: `${stateDir}/reset.json`,
     resetErasing: `${stateDir}/reset-erasing`,
+    board: `${stateDir}/state/board`,
+    otherBoard: `${runDir}/other-board`,
     config: "/etc/corium/config.yaml",
     bakedConfig: "/usr/share/corium/config.yaml",
   };

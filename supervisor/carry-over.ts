@@ -1,5 +1,6 @@
 /** What the live system knows and the installed one must know: document, claim, identity, history. */
 import type { AppError } from "../kit/app-error.ts";
+import { nodePaths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import type { CarryOver } from "../provision/install/driver.ts";
@@ -77,6 +78,8 @@ export function createCarryOver({ host, stateDir, snapshotTo, documentText, oper
         ["/etc/corium", `${root}/etc/corium`],
         ["/etc/machine-id", `${root}/etc/machine-id`],
         [`${stateDir}/api`, `${root}/api`],
+        // With the board on record, copies of a disk that never booted each make a machine-id of their own.
+        [nodePaths(stateDir).board, nodePaths(root).board],
       ] as const;
       for (const [from, to] of trees) {
         const copied = await copyTree(from, to);

@@ -41,6 +41,16 @@ export async function recoverCutApplies(
   return { waiting: wait(cut, signal) };
 }
 
+/** On another board nothing is put back, for that may reach the cluster: it stays open for the boot after a move. */
+export async function postponeCutApplies({
+  host,
+  paths,
+  state,
+}: Pick<CutApply, "host" | "paths" | "state">): Promise<void> {
+  if (state.operations.abandoned().some(({ kind }) => kind === "apply" || kind === "handover")) return;
+  closeAbandoned(state, host.clock.nowMs(), { isResetting: await isResetting(host, paths) });
+}
+
 async function wait(cut: CutApply, signal: AbortSignal): Promise<void> {
   const { host, paths, say } = cut;
   while (!signal.aborted) {

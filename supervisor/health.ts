@@ -1,6 +1,7 @@
 /** What the node's parts say of its health: a check for each of them, and the verdict over all. Pure. */
 import type { NodeAnswer } from "../api/contract.ts";
 import { startAdvice } from "../raid/start.ts";
+import { describeHold, type OtherBoard, WAYS_ON } from "./board.ts";
 import type { BootstrapStatus } from "./bootstrap-status.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
@@ -13,6 +14,7 @@ export interface Trouble {
 
 export interface Judged {
   readonly problems: readonly string[];
+  readonly otherBoard?: OtherBoard | undefined;
   readonly isInService: boolean;
   readonly bootstrap: BootstrapStatus["state"];
   readonly kubernetes: NodeAnswer["kubernetes"];
@@ -46,10 +48,15 @@ export function judgeHealth(found: Judged): readonly Check[] {
       ...(found.problems.length === 0 ? {} : { message: found.problems.join("; ") }),
     },
   ];
+  if (found.otherBoard !== undefined) {
+    checks.push({ name: "board", ok: false, message: `${describeHold(found.otherBoard)}; ${WAYS_ON}` });
+  }
+  // The cures for a node in service would mislead while it is held back: a clone must not get the original's address.
+  const isServing = found.isInService && found.otherBoard === undefined;
   if (found.bootstrap === "failed" && !found.isInService) {
     checks.push({ name: "bootstrap", ok: false, message: "failed; `cctl operations` says why, `cctl retry` goes on" });
   }
-  if (found.isInService) {
+  if (isServing) {
     const { kubernetes } = found;
     const isActive = kubernetes?.active === true;
     const waits = [...found.gone, ...found.overlay.filter(({ up }) => !up).map(({ name }) => `overlay ${name}`)];
@@ -80,7 +87,7 @@ export function judgeHealth(found: Judged): readonly Check[] {
     const message = `${array.state}, ${array.active} of ${array.expected} members${advice}`;
     checks.push({ name: `array ${array.name}`, ok: isFine, ...(isFine ? {} : { message }) });
   }
-  if (!found.isInService) return checks;
+  if (!isServing) return checks;
   if (found.gone.length > 0) {
     const message = `this node entered service with ${found.gone.join(", ")} and does not have it: k0s is not started without; give it back to the machine (a fixed address, or a reservation), or reset the node`;
     checks.push({ name: "address", ok: false, message });
@@ -122,7 +129,8 @@ export function verdictOf(checks: readonly Check[]): NodeAnswer["health"]["verdi
   const failed = checks.filter(({ ok }) => !ok);
   if (failed.length === 0) return "healthy";
   const isLost = failed.some(
-    ({ name, message }) => name === "k0s" || name === "state" || LOST.has(message?.split(",")[0] ?? ""),
+    ({ name, message }) =>
+      name === "k0s" || name === "state" || name === "board" || LOST.has(message?.split(",")[0] ?? ""),
   );
   return isLost ? "unhealthy" : "degraded";
 }

@@ -18,6 +18,7 @@ import type { unlockVolume } from "../luks/driver.ts";
 import { globalAddresses, parseLinks } from "../provision/facts.ts";
 import { standingOf } from "../provision/install/standing.ts";
 import type { State } from "../state/open.ts";
+import { readOtherBoard } from "./board.ts";
 import { markErasing, writeResetIntent } from "./reset-files.ts";
 import type { Volumes } from "./volumes.ts";
 
@@ -214,7 +215,11 @@ export function createRescue(input: RescueInput): Rescue {
     });
     const marked = written.ok ? await markErasing(host, of) : written;
     if (!marked.ok) return marked;
-    return ok([`other controllers count it still: ${leaveByHand("NODE")}`]);
+    if ((await readOtherBoard(host, paths)) !== undefined)
+      return ok([
+        "this disk ran on another board: it is reset as a clone, and its place in the cluster stays the original's",
+      ]);
+    return ok([`${isLive ? "unless it is a clone, " : ""}other controllers count it still: ${leaveByHand("NODE")}`]);
   }
 
   return {

@@ -18,6 +18,8 @@ export interface ResetReading {
   readonly host: Host;
   /** Absent: the records can't be read. */
   readonly state?: State;
+  /** Nothing is asked of the cluster then. */
+  readonly isClone?: boolean;
   readonly readInventory: () => Promise<Result<Inventory, AppError>>;
 }
 
@@ -26,7 +28,8 @@ export interface ReadReset {
   readonly plan: ResetPlan;
 }
 
-export async function readNodeStanding({ host, state }: ResetReading): Promise<Result<Standing, AppError>> {
+export async function readNodeStanding({ host, state, isClone }: ResetReading): Promise<Result<Standing, AppError>> {
+  if (isClone === true) return ok({ kind: "clone" });
   const document = state === undefined ? undefined : documentReader(state)()?.document;
   const peerAddress = state?.baseline.get()?.addresses.peerAddress;
   const hostname = state?.baseline.get()?.hostname ?? (await readMachine(host)).hostname;

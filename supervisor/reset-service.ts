@@ -3,11 +3,12 @@ import type { AppError } from "../kit/app-error.ts";
 import { fail } from "../kit/app-error.ts";
 import type { Paths } from "../kit/paths.ts";
 import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import { err, ok } from "../kit/result.ts";
 import { mayLeave } from "../provision/reset/standing.ts";
 import { inTheWay, type OperationStep, type Requester } from "../state/model.ts";
 import type { State } from "../state/open.ts";
 import { nameOf } from "../state/requester.ts";
+import { heldError, NOT_HELD, readOtherBoard } from "./board.ts";
 import { isErasing, removeResetFiles, RESET_UNIT, writeResetIntent } from "./reset-files.ts";
 import type { ReadReset, ResetReading } from "./reset-plan.ts";
 import { readNodeStanding, readReset } from "./reset-plan.ts";
@@ -15,10 +16,12 @@ import { readNodeStanding, readReset } from "./reset-plan.ts";
 export interface ResetRequest {
   readonly isWipingDisks: boolean;
   readonly mayDestroyCluster: boolean;
+  /** Needed on another board and refused elsewhere: clone and original have one name and one fingerprint. */
+  readonly isClone?: true;
 }
 
 export interface ResetService {
-  /** Refused as the reset would be: `last-controller`, `quorum`, `unreadable`. */
+  /** Refused as the reset would be: `last-controller`, `quorum`, `unreadable`, `other-board`, `same-board`. */
   plan(request: ResetRequest): Promise<Result<ReadReset, AppError>>;
   /** Durable when it returns; `busy` names the operation in the way. */
   begin(
@@ -38,10 +41,15 @@ export function createResetService(input: ResetServiceInput): ResetService {
   const { host, paths, state, version } = input;
   return {
     async plan(request) {
+      const isClone = request.isClone === true;
+      const board = await readOtherBoard(host, paths);
+      if (board !== undefined && !isClone) return err(heldError(board));
+      if (board === undefined && isClone) return err(NOT_HELD);
       const erasing = await isErasing(host, paths);
       if (!erasing.ok) return erasing;
       // Half erased it is nobody's controller any more; all that is left is to go on.
-      const standing = erasing.value ? ok({ kind: "none" } as const) : await readNodeStanding(input);
+      const standing =
+        erasing.value && !isClone ? ok({ kind: "none" } as const) : await readNodeStanding({ ...input, isClone });
       if (!standing.ok) return standing;
       const may = mayLeave(standing.value, request.mayDestroyCluster);
       if (!may.ok) return may;
@@ -55,6 +63,11 @@ export function createResetService(input: ResetServiceInput): ResetService {
         title,
         state: "pending",
       }));
+      if (request.isClone === true) {
+        const failureReason = "the original was at it when its disk was copied";
+        for (const { id } of state.operations.abandoned())
+          state.operations.end(id, { phase: "cancelled", failureReason }, atMs);
+      }
       const begun = state.operations.begin({ kind: "reset", requester, version, steps, atMs });
       if (!begun.ok) {
         const { running } = begun.error;

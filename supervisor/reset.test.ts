@@ -186,6 +186,56 @@ describe("a reset", () => {
   });
 });
 
+describe("a reset on another board", () => {
+  const ID = `${paths.keptEtc}/machine-id`;
+  const OVERLAY = `${paths.keptEtc}/systemd/network/50-corium-wg0.netdev`;
+  async function clone(more: Partial<ResetIntent> = {}, node: Node = {}) {
+    const made = await resetting({ role: "controller+worker", k0s: leavingCluster(), ...node }, more);
+    for (const path of [ID, OVERLAY, paths.board, paths.otherBoard, "/var/lib/k0s/pki/ca.key"])
+      made.host.put(path, "x");
+    made.host.sync();
+    const left = () => [ID, OVERLAY, paths.board, "/var/lib/k0s/pki/ca.key"].filter((path) => made.host.node(path));
+    return { ...made, left, k0s: () => made.programs().filter((argv) => argv.startsWith("/usr/bin/k0s")) };
+  }
+
+  test.each<Partial<ResetIntent>>([{}, { isClone: true }, { isCordoning: true, isLeaving: true }])(
+    "drained and removed the original, and kept its machine-id: %j",
+    async (more) => {
+      const { run, left, k0s } = await clone(more);
+      expect([await run(), k0s(), left()]).toEqual([0, [], []]);
+    },
+  );
+
+  test("that was refused uncordoned the original", async () => {
+    const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
+    const { run, state, k0s } = await clone({ isWipingDisks: true, isCordoning: true }, { unknown });
+    state.owned.put({
+      kind: "disk",
+      name: "data",
+      uuid: "u",
+      disks: machine("blank-pair").disks.map(({ identity }) => identity),
+    });
+    expect([await run(), k0s()]).toEqual([1, []]);
+  });
+
+  test("cut at any call is held for as long as it has the original's identity, and ends new", async () => {
+    const whole = await clone();
+    const before = whole.host.calls.length;
+    await whole.run();
+    for (let call = 1; call <= whole.host.calls.length - before; call += 1) {
+      const { host, run, left, k0s } = await clone();
+      host.dieAt(call, "after");
+      expect(await run().catch(() => "cut")).toBe("cut");
+      host.boot();
+      host.put("/proc/self/mounts", "");
+      // As the initramfs decides.
+      if (left().includes(paths.board)) host.put(paths.otherBoard, "x");
+      else expect([call, left()]).toEqual([call, []]);
+      expect([call, await run(), k0s(), left()]).toEqual([call, 0, [], []]);
+    }
+  }, 120_000);
+});
+
 describe("nothing is deleted through a kept mount", () => {
   const unit = "[Mount]\nWhat=/dev/x\nWhere=/srv/data\n";
   const folder = "/etc/systemd/system";

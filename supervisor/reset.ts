@@ -20,6 +20,7 @@ import { mayLeave } from "../provision/reset/standing.ts";
 import type { ErasableState } from "../state/erase.ts";
 import type { OperationStep } from "../state/model.ts";
 import { isOver } from "../state/model.ts";
+import { readOtherBoard } from "./board.ts";
 import { isErasing, markErasing, readResetIntent, removeResetFiles, writeResetIntent } from "./reset-files.ts";
 import type { ResetReading } from "./reset-plan.ts";
 import { readNodeStanding, readReset } from "./reset-plan.ts";
@@ -50,9 +51,12 @@ export async function carryOutReset(resetting: Resetting): Promise<number> {
     return 1;
   }
   if (read.value === undefined) return 0;
+  // However it was asked for: at the rescue menu, or of the original before its disk was copied.
+  const isHeld = (await readOtherBoard(host, paths)) !== undefined;
+  const intent: ResetIntent = isHeld ? { ...read.value, isClone: true } : read.value;
   const records = resetting.openErasable();
   try {
-    return await new Reset(resetting, records, read.value).run();
+    return await new Reset(resetting, records, intent).run();
   } finally {
     records.close();
   }
@@ -145,12 +149,13 @@ class Reset {
   #reading(): ResetReading {
     const { host, readInventory } = this.#with;
     const { state } = this.#records;
-    return { host, readInventory, ...(state === undefined ? {} : { state }) };
+    return { host, readInventory, isClone: this.#intent.isClone === true, ...(state === undefined ? {} : { state }) };
   }
 
   #ports(): ResetPorts {
     const { host } = this.#with;
     return {
+      isClone: this.#intent.isClone === true,
       warn: (message) => this.#warn(message),
       hasBegunLeaving: () => this.#intent.isLeaving === true,
       noteCordoning: () => this.#note({ isCordoning: true }),
@@ -198,7 +203,7 @@ class Reset {
     const { host, paths } = this.#with;
     if (isStopped(error)) return 0;
     const node = this.#records.state?.baseline.get()?.hostname.toLowerCase();
-    if (this.#intent.isCordoning === true && node !== undefined) {
+    if (this.#intent.isCordoning === true && this.#intent.isClone !== true && node !== undefined) {
       const undone = await setCordon(host, node, undefined);
       if (!undone.ok) this.#warn(`${node} stays cordoned: ${undone.error.message}`);
     }

@@ -6,6 +6,7 @@ import type { Host } from "../kit/ports.ts";
 import type { Document } from "../config/document.ts";
 import type { Baseline, Operation } from "../state/model.ts";
 import type { State } from "../state/open.ts";
+import type { OtherBoard } from "./board.ts";
 import type { BootstrapControl } from "./bootstrap-control.ts";
 import type { BootstrapStatus } from "./bootstrap-status.ts";
 import { certificateOf, readCertificateEnds, tellEnds } from "./certificates.ts";
@@ -47,6 +48,7 @@ export interface StatusInput {
   readonly state: State;
   readonly stateProblem?: AppError;
   readonly boot?: BootFacts;
+  readonly otherBoard?: OtherBoard | undefined;
   readonly version: string;
   readonly bootstrap: BootstrapControl;
   readonly collectors: Collectors;
@@ -90,7 +92,7 @@ export function createStatus(input: StatusInput): Status {
     return ["a reset has begun to erase this node and is not over: `cctl reset` it again, or restart it"];
   };
   const phaseOf = (bootstrap: BootstrapStatus["state"]): Phase => {
-    if (problems().length > 0) return "degraded";
+    if (problems().length > 0 || input.otherBoard !== undefined) return "degraded";
     if (isInService()) return "in-service";
     if (bootstrap === "running") return "provisioning";
     if (state.claim.get() === undefined) return "maintenance";
@@ -141,6 +143,7 @@ export function createStatus(input: StatusInput): Status {
     const ofOverlays = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
     const checks = judgeHealth({
       problems: [...problems(), ...(await halfReset()), ...(await fullDisk(host, paths))],
+      otherBoard: input.otherBoard,
       isInService: isInService(),
       bootstrap,
       kubernetes,

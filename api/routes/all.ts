@@ -13,6 +13,7 @@ import { LIFECYCLE_ROUTES } from "./lifecycle.ts";
 import { LOG_ROUTES } from "./logs.ts";
 import { MEMBER_ROUTES } from "./members.ts";
 import { METRICS_ROUTES } from "./metrics.ts";
+import { MOVED_ROUTES } from "./moved.ts";
 import { openApiRoute } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
 import { RESET_ROUTES } from "./reset.ts";
@@ -38,6 +39,7 @@ export const ROUTES: readonly Route[] = [
   ...HANDOVER_ROUTES,
   ...ACCESS_ROUTES,
   ...RESET_ROUTES,
+  ...MOVED_ROUTES,
   ...INSTALL_ROUTES,
   ...VOLUME_ROUTES,
   ...DISK_ROUTES,

@@ -11,6 +11,10 @@ const resetSchema = z.strictObject({
   confirm: z.string().optional().meta({ description: "the node's host name; not asked for with dryRun" }),
   wipeDisks: z.boolean().optional().meta({ description: "data disks of this node are wiped, not kept" }),
   destroyCluster: z.boolean().optional().meta({ description: "the cluster may end with this node" }),
+  clone: z
+    .boolean()
+    .optional()
+    .meta({ description: "it is held back on another board, and is a clone: new machine-id, cluster left alone" }),
 });
 type Body = z.output<typeof resetSchema>;
 
@@ -28,7 +32,7 @@ export const RESET_ROUTES: readonly Route[] = [
 ];
 
 /** Something about the machine, its cluster or the request has to change first. */
-const CONFLICTS = ["last-controller", "quorum", "unreadable", "busy"];
+const CONFLICTS = ["last-controller", "quorum", "unreadable", "busy", "other-board", "same-board"];
 
 async function reset({ services, body, query, requester }: RouteContext<Body>): Promise<Response> {
   const dryRun = readDryRun(query);
@@ -44,7 +48,11 @@ async function reset({ services, body, query, requester }: RouteContext<Body>): 
       reason: "confirm",
     });
   }
-  const request = { isWipingDisks: body.wipeDisks === true, mayDestroyCluster: body.destroyCluster === true };
+  const request = {
+    isWipingDisks: body.wipeDisks === true,
+    mayDestroyCluster: body.destroyCluster === true,
+    ...(body.clone === true ? { isClone: true as const } : {}),
+  };
   const planned = await service.plan(request);
   if (!planned.ok)
     return problem(CONFLICTS.includes(planned.error.code) ? 409 : 503, sentence(planned.error), {

@@ -61,7 +61,7 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
       },
     },
     "reset:k0s": {
-      argv: () => [shownK0s("reset")],
+      argv: () => (ports.isClone ? [] : [shownK0s("reset")]),
       check: async (_, { host }) => isK0sGone(host, paths),
       run: (_, context) => removeK0s(context, paths, ports),
     },
@@ -73,10 +73,10 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
     "reset:files": {
       argv: () => [],
       check: async (_, { host }) => {
-        const files = await filesToRemove(host, paths);
+        const files = await filesToRemove(host, paths, ports);
         return files.ok ? ok(files.value.length === 0 ? "done" : "todo") : files;
       },
-      run: (_, context) => removeFiles(context, paths),
+      run: (_, context) => removeFiles(context, paths, ports),
     },
     "reset:state": {
       argv: () => [],
@@ -223,9 +223,10 @@ async function removeK0s(
 ): Promise<Result<void, AppError>> {
   const free = await refuseMounted(host, paths);
   if (!free.ok) return free;
-  report("waiting for k0s reset");
-  const ran = await callK0s(host, ["reset"], { timeoutMs: 10 * 60_000 });
-  if (ran.exitCode !== 0) {
+  if (!ports.isClone) report("waiting for k0s reset");
+  // `k0s reset` takes pods down through their network plug-in, which may free the original's addresses in the cluster.
+  const ran = ports.isClone ? undefined : await callK0s(host, ["reset"], { timeoutMs: 10 * 60_000 });
+  if (ran !== undefined && ran.exitCode !== 0) {
     const why = failureOf(ran);
     if (/still running/.test(why)) return fail("k0s-running", `k0s reset: ${why}`);
     // A run that failed has deleted what the next one needs; what it would have deleted is known.
@@ -289,7 +290,11 @@ async function empty(host: Host, folder: string): Promise<Result<void, AppError>
 }
 
 /** What stays on the state partition: the records, which go next, this reset's own files, and who the machine is. */
-async function filesToRemove(host: Host, paths: Paths): Promise<Result<readonly string[], AppError>> {
+async function filesToRemove(
+  host: Host,
+  paths: Paths,
+  { isClone }: ResetPorts,
+): Promise<Result<readonly string[], AppError>> {
   const staying = [
     ...["", "-wal", "-shm", "-journal"].map((suffix) => `${paths.database}${suffix}`),
     paths.marker,
@@ -304,8 +309,9 @@ async function filesToRemove(host: Host, paths: Paths): Promise<Result<readonly 
   if (!state.ok) return state;
   const etc = await namesIn(host, paths.keptEtc);
   if (!etc.ok) return etc;
+  // In this order: machine-id and overlay are gone before the record of the board, which holds a clone back.
   return ok([
-    ...etc.value.filter((name) => name !== "machine-id").map((name) => `${paths.keptEtc}/${name}`),
+    ...etc.value.filter((name) => isClone || name !== "machine-id").map((name) => `${paths.keptEtc}/${name}`),
     ...state.value.map((name) => `${paths.stateDir}/${name}`).filter((path) => !staying.includes(path)),
   ]);
 }
@@ -318,7 +324,11 @@ const LAST_WORD_MS = 2_000;
  * Only the kept part of /etc: what lies in the live one is gone with the restart, and the image's own files are below it.
  * The API goes first; it would write some of it again.
  */
-async function removeFiles({ host, report }: StepContext, paths: Paths): Promise<Result<void, AppError>> {
+async function removeFiles(
+  { host, report }: StepContext,
+  paths: Paths,
+  ports: ResetPorts,
+): Promise<Result<void, AppError>> {
   const mounted = await mountsInTheWay(host, paths.stateDir);
   if (!mounted.ok) return mounted;
   const [found] = mounted.value;
@@ -337,7 +347,7 @@ async function removeFiles({ host, report }: StepContext, paths: Paths): Promise
     // The interface with its keys; without it networkctl says no.
     if (overlay !== undefined) await host.exec({ argv: ["networkctl", "delete", overlay], timeoutMs: 20_000 });
   }
-  const files = await filesToRemove(host, paths);
+  const files = await filesToRemove(host, paths, ports);
   if (!files.ok) return files;
   for (const path of files.value) {
     const removed = await host.files.remove(path, { recursive: true });

@@ -12,6 +12,8 @@ export interface ResetIntent {
   readonly isWipingDisks: boolean;
   /** The cluster may end with this node, or lose its quorum. */
   readonly mayDestroyCluster: boolean;
+  /** The disk is a copy of another machine's: the cluster is left alone, and the machine-id goes too. */
+  readonly isClone?: true;
   readonly requestedAtMs: number;
   /** In words, for the event that is left. */
   readonly requestedBy: string;
@@ -79,6 +81,8 @@ export type EraseStep =
 export type Standing =
   /** k0s was never installed, or erasing has begun already. */
   | { readonly kind: "none" }
+  /** Its place in the cluster is the original's. */
+  | { readonly kind: "clone" }
   | { readonly kind: "worker" }
   | { readonly kind: "last" }
   /** etcd lists this node no more. */
@@ -93,6 +97,7 @@ export type Standing =
 
 /** What is not on the machine but in the records. */
 export interface ResetPorts {
+  readonly isClone: boolean;
   /** For whoever reads the journal and the operation. */
   readonly warn: (message: string) => void;
   /** Durable: this reset is what cordons the node. */

@@ -42,6 +42,7 @@ export interface ResetPlan {
 
 export function planReset(input: ResetInput): ResetPlan {
   const { hostname, isWipingDisks } = input;
+  const isClone = input.standing.kind === "clone";
   const { here, absent } = ownDisks(input);
   const wipes = isWipingDisks ? here.map((disk) => wipeStep(`reset:wipe:${idOf(disk.identity)}`, disk)) : [];
   return {
@@ -59,6 +60,7 @@ export function planReset(input: ResetInput): ResetPlan {
       `what makes this machine ${hostname}${input.cluster === undefined ? "" : ` of cluster ${input.cluster}`}: its document, rendered files, units, timers, overlay keys, the secrets that it was given`,
       "k0s with its data: certificates, etcd or its database, images, pods and their volumes on the system's own disk",
       "the claim and its operator CA, the API's key (the node will show another fingerprint), events, audit, operations",
+      ...(isClone ? ["the machine-id, which is the original's: the next start makes a new one"] : []),
       ...(input.passphraseVolumes.length === 0
         ? []
         : [`the passphrase files of encrypted volumes: ${input.passphraseVolumes.join(", ")}`]),
@@ -67,7 +69,7 @@ export function planReset(input: ResetInput): ResetPlan {
         : []),
     ],
     kept: [
-      "the installed system, both slots, the boot environment, the machine-id",
+      `the installed system, both slots, the boot environment${isClone ? "" : ", the machine-id"}`,
       ...(isWipingDisks ? [] : keptOnes(input)),
     ],
     left: [
@@ -134,6 +136,8 @@ function skippedOf({ hostname, role, standing }: ResetInput): readonly string[] 
   switch (standing.kind) {
     case "none":
       return ["draining and leaving etcd: k0s does not run here"];
+    case "clone":
+      return [`draining, leaving etcd and deleting the Node: in the cluster ${hostname} is the original`];
     case "worker":
       return [drain, "leaving etcd: a worker is no member"];
     case "last":
@@ -157,6 +161,7 @@ function leftInCluster({ hostname, standing }: ResetInput): readonly string[] {
       return [
         `this node's place in etcd, if other members live: ${leaveByHand(hostname)}; kubectl delete node ${hostname}`,
       ];
+    case "clone":
     case "none":
     case "last":
     case "gone":
@@ -167,7 +172,7 @@ function leftInCluster({ hostname, standing }: ResetInput): readonly string[] {
   }
 }
 
-function keptOnes({ owned, mounts }: ResetInput): readonly string[] {
+function keptOnes({ owned, mounts, standing }: ResetInput): readonly string[] {
   const risky = mounts.filter(({ point }) => K0S_FOLDERS.some((folder) => point === folder));
   return [
     ...owned.map(({ kind, name, disks }) => {
@@ -176,7 +181,7 @@ function keptOnes({ owned, mounts }: ResetInput): readonly string[] {
     }),
     ...risky.map(
       ({ point }) =>
-        `the data of k0s itself on what is mounted at ${point}: a node that gets the same disk starts with them; --wipe-disks erases them`,
+        `the data of k0s itself on what is mounted at ${point}: a node that gets the same disk starts with them${standing.kind === "clone" ? ", and so with the original's keys" : ""}; --wipe-disks erases them`,
     ),
   ];
 }

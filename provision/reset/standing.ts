@@ -15,6 +15,7 @@ export function mayLeave(standing: Standing, mayDestroyCluster: boolean): Result
   if (mayDestroyCluster) return ok(undefined);
   switch (standing.kind) {
     case "none":
+    case "clone":
     case "worker":
     case "gone":
       return ok(undefined);

@@ -1,0 +1,61 @@
+/** `b`: whether a node that is held back on another board moved there, or is a clone. Pure. */
+import type { Input, Turn } from "./dialogue.ts";
+import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
+
+export type BoardRequest =
+  { readonly is: "moved" } | { readonly is: "clone"; readonly name: string; readonly isWipingDisks: boolean };
+
+export type BoardState =
+  | { readonly at: "choice"; readonly name: string }
+  | { readonly at: "confirm"; readonly words: string; readonly request: BoardRequest }
+  | { readonly at: "sent"; readonly request: BoardRequest };
+
+export type BoardTurn = Turn<BoardState, BoardRequest>;
+
+export const beginBoard = (name: string): BoardTurn => ({
+  state: { at: "choice", name },
+  lines: shown([
+    `the disk of ${name} ran on another board before:`,
+    "  m  moved: this is the node itself, and it runs nowhere else",
+    "  c  a clone: make it a new machine, and keep its data disks",
+    "  w  a clone: make it a new machine, and wipe its data disks",
+    "m, c, w, or q to go back:",
+  ]),
+});
+
+const DONE = {
+  moved: "this board is recorded; the node restarts with k0s and the overlay",
+  clone: "the clone is reset; it restarts unclaimed, and shows a new code",
+} as const;
+
+export function stepBoard(state: BoardState, input: Input): BoardTurn {
+  if (state.at === "sent") {
+    if (input.kind !== "answer") return { state, lines: [] };
+    return input.answer.ok ? over(DONE[state.request.is]) : over(...input.answer.lines);
+  }
+  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (state.at === "choice") return choose(state.name, input.kind === "text" ? input.text.toLowerCase() : "");
+  const { words, request } = state;
+  if (!isTyped(input, words)) return over(`that is not ${words}`, NOTHING_CHANGED);
+  return { state: { at: "sent", request }, lines: ["asking the node"], request };
+}
+
+function choose(name: string, key: string): BoardTurn {
+  if (key === "m") {
+    const what = `this will restart the machine as ${name}; no other machine may ever run a copy of its disk`;
+    return confirm(`moved ${name}`, { is: "moved" }, [what]);
+  }
+  if (key !== "c" && key !== "w") return beginBoard(name);
+  const isWipingDisks = key === "w";
+  return confirm(`${isWipingDisks ? "wipe" : "erase"} clone ${name}`, { is: "clone", name, isWipingDisks }, [
+    "this will erase k0s with its data, the document, the claim, the keys and the machine id on this machine; the cluster is not told",
+    isWipingDisks
+      ? "its data disks are wiped, also those that it shares with the original"
+      : "its data disks are kept; one that was mounted at /var/lib/k0s still holds the original's keys, and must be wiped",
+  ]);
+}
+
+const confirm = (words: string, request: BoardRequest, lines: readonly string[]): BoardTurn => ({
+  state: { at: "confirm", words, request },
+  lines: shown([...lines, ask(words), "(or q to go back)"]),
+});

@@ -1,0 +1,150 @@
+// budget: 1500 s
+/** One disk on three boards: it moves to the second, and is a clone on the third. Each test goes on from the one before. */
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { K0S_UNIT } from "../qemu/harness/documents.ts";
+import { testImage } from "../qemu/harness/image.ts";
+import { synchronizeClock } from "../qemu/harness/inside.ts";
+import { installedSystem } from "../qemu/harness/installed.ts";
+import { openOperator } from "../qemu/harness/node.ts";
+import { startVm, type Vm } from "../qemu/harness/vm.ts";
+
+/** The peer is an unused address of QEMU's own network: the node asks who has it as soon as the overlay sends. */
+const DOCUMENT = `role: single
+cluster: { name: demo }
+node: { name: node1 }
+api: { enabled: true }
+wireguard:
+  - name: wg0
+    address: 10.9.0.1/24
+    listenPort: 51820
+    generateKey: true
+    peers:
+      - publicKey: ${Buffer.from("a peer that is made up for tests").toString("base64")}
+        endpoint: 10.0.2.99:51820
+        allowedIPs: [10.9.0.2/32]
+        persistentKeepalive: 5
+`;
+/** The end of an ARP request: from 10.0.2.15, for 10.0.2.99. */
+const CALL_FOR_PEER = Buffer.from("0a00020f0000000000000a000263", "hex");
+
+const FIRST = "8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5";
+const SECOND = "27e9a4b0-c813-4f5d-96aa-3cecef70d148";
+const SECOND_SWAPPED = "b0a4e927-13c8-5d4f-96aa-3cecef70d148";
+const THIRD = "d41b7c02-9e35-4c68-8a7f-b8599f2e6013";
+const WAIT_MS = 300_000;
+const TEST_MS = 900_000;
+
+const operator = await openOperator();
+const directory = mkdtempSync(join(tmpdir(), "corium-clone-"));
+const system = await installedSystem(await testImage(), directory);
+const capture = join(directory, "card.pcap");
+let started: Vm | undefined;
+afterAll(async () => {
+  await started?.stop();
+  operator.dispose();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+async function switchOn(uuid: string): Promise<Vm> {
+  const hostPorts = started === undefined ? {} : { 7443: started.port(7443) };
+  await started?.stop();
+  started = await startVm({
+    name: "clone",
+    memoryMiB: 1536,
+    disks: [system],
+    forwards: [7443],
+    hostPorts,
+    capture,
+    isRebootExit: true,
+    extraArgs: ["-uuid", uuid, "-smbios", "type=1,serial=Default string"],
+  });
+  // Nothing is typed on the shell's port before the console is up: GRUB would read it.
+  await started.console.expect(/address: \S+ 10\.0\.2\.15/, WAIT_MS);
+  await started.shell.waitReady(WAIT_MS);
+  return started;
+}
+
+const hasCalledPeer = (): boolean => readFileSync(capture).includes(CALL_FOR_PEER);
+const identityOf = ({ shell }: Vm): Promise<string> => shell.must("cat /etc/machine-id; wg show wg0 public-key");
+let original = "";
+
+async function expectHeld({ console, shell }: Vm): Promise<void> {
+  await console.expect(/board: k0s and the overlay are held back/, WAIT_MS, { fromStart: true });
+  expect(await shell.must("systemctl is-system-running --wait || systemctl --failed", WAIT_MS)).toBe("running");
+  expect(await shell.must(`systemctl show --value -p ExecMainStartTimestampMonotonic ${K0S_UNIT}`)).toBe("0");
+  expect(await shell.must("ls /sys/class/net")).not.toContain("wg0");
+}
+
+test(
+  "the board is recorded at first sight",
+  async () => {
+    const vm = await switchOn(FIRST);
+    await operator.enroll(vm, "node", WAIT_MS, DOCUMENT);
+    await synchronizeClock(vm.shell);
+    await operator.waitInService("node", WAIT_MS);
+    original = await identityOf(vm);
+    expect(await vm.shell.must("sync; cat /var/lib/corium/state/board")).toContain(`uuid=${FIRST}`);
+    expect((await operator.cctl(["reset", "node", "--clone", "--dry-run"])).stderr).toContain("is not held back");
+    expect(hasCalledPeer()).toBe(true);
+  },
+  TEST_MS,
+);
+
+test(
+  "on another board k0s and the overlay started as the original: they are held, and cctl says how to go on",
+  async () => {
+    const vm = await switchOn(SECOND);
+    await expectHeld(vm);
+    expect(await operator.must(["status", "node"])).toMatch(/board: .*cctl moved.*--clone/);
+    const health = await operator.cctl(["health", "node"]);
+    expect([health.exitCode === 0, health.stdout + health.stderr]).toEqual([false, expect.stringContaining(SECOND)]);
+    expect(await operator.must(["reset", "node", "--clone", "--dry-run"])).toContain("node1 is the original");
+    await operator.must(["moved", "node", "--yes"]);
+    await vm.waitExit(WAIT_MS);
+    expect(hasCalledPeer()).toBe(false);
+  },
+  TEST_MS,
+);
+
+test(
+  "moved, it is the node that it was, also with the UUID's bytes swapped",
+  async () => {
+    const vm = await switchOn(SECOND_SWAPPED);
+    await vm.console.expect(/k0s: \S+ active/, WAIT_MS, { fromStart: true });
+    expect(await identityOf(vm)).toBe(original);
+    // The next boot has no API.
+    await vm.shell.must("ln -s /dev/null /var/lib/corium/etc/systemd/system/corium-apid.service && sync");
+  },
+  TEST_MS,
+);
+
+test(
+  "a clone without the API is held, and made new at its console",
+  async () => {
+    const clone = await switchOn(THIRD);
+    await expectHeld(clone);
+    expect((await clone.shell.run("test -e /run/corium/api.sock")).exitCode).toBe(1);
+    for (const [line, answer] of [
+      ["b", /m, c, w, or q/],
+      ["c", /\(or q to go back\)/],
+      ["erase clone node1", /the clone is reset/],
+    ] as const) {
+      // What is typed before a question stands is dropped.
+      await Bun.sleep(1_000);
+      clone.console.send(`${line}\n`);
+      await clone.console.expect(answer, WAIT_MS);
+    }
+    await clone.waitExit(WAIT_MS);
+    expect(hasCalledPeer()).toBe(false);
+
+    const vm = await switchOn(THIRD);
+    await operator.enroll(vm, "new", WAIT_MS, DOCUMENT);
+    await synchronizeClock(vm.shell);
+    await operator.waitInService("new", WAIT_MS);
+    expect((await identityOf(vm)).split("\n").map((line) => original.includes(line))).toEqual([false, false]);
+  },
+  TEST_MS,
+);

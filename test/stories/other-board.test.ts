@@ -1,0 +1,114 @@
+/** A node in memory that the initramfs held back: what status, API and console say and allow. */
+import { expect, test } from "bun:test";
+import { beginBoard, stepBoard } from "../../console/board-dialogue.ts";
+import { boardPerformer } from "../../console/board-request.ts";
+import { converse } from "../../console/converse.ts";
+import type { Answer } from "../../console/dialogue.ts";
+import { renderScreen } from "../../console/frame.ts";
+import { gatherView } from "../../console/gather.ts";
+import type { ApiRequest } from "../../console/request.ts";
+import { ok } from "../../kit/result.ts";
+import { memoryState } from "../../state/open.ts";
+import { readOtherBoard } from "../../supervisor/board.ts";
+import { createResetService } from "../../supervisor/reset-service.ts";
+import { machine as disksOf } from "../machines/machines.ts";
+import { fakeApi } from "../support/fake-api.ts";
+import { inService, machine, paths, statusOf } from "../support/status-of.ts";
+
+const FOUND = "27e9a4b0-c813-4f5d-96aa-3cecef70d148";
+const HOLD = `recorded=8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5\nfound=${FOUND}\n`;
+
+async function node(isHeld = true) {
+  const host = machine({ programs: { systemctl: () => "" }, units: { "corium-reset.service": {} } });
+  if (isHeld) host.put(paths.otherBoard, HOLD);
+  const state = memoryState();
+  inService(state);
+  const otherBoard = await readOtherBoard(host, paths);
+  const reset = createResetService({
+    host,
+    paths,
+    state,
+    version: "1",
+    readInventory: async () => ok(disksOf("blank-pair")),
+  });
+  const api = await fakeApi({ host, state, otherBoard, reset });
+  const post = async (path: string, json = {}) => {
+    const answer = await api.call("POST", `/v1/${path}`, { json });
+    return [answer.status, answer.json["reason"]];
+  };
+  async function type(hasApi: boolean, ...lines: string[]): Promise<void> {
+    const call = async ({ method, path, body }: ApiRequest): Promise<Answer> =>
+      hasApi && (await api.call(method, path, { json: body })).status < 400
+        ? { ok: true, json: {} }
+        : { ok: false, lines: [] };
+    const terminal = {
+      isScreen: false,
+      write: async () => {},
+      nextLine: async () => lines.shift(),
+      forget() {},
+      setEcho: async () => true,
+    };
+    await converse(terminal, beginBoard("n1"), { step: stepBoard, perform: boardPerformer(host, paths, call) });
+  }
+  return { host, state, otherBoard, post, type };
+}
+
+test("health names both ways on, and so does a console without the API", async () => {
+  const { host, state, otherBoard } = await node();
+  expect(await statusOf(state, { host, otherBoard }).health(true)).toMatchObject({
+    status: "degraded",
+    verdict: "unhealthy",
+    problems: [expect.stringMatching(/^board: .*27e9a4b0.*cctl moved.*--clone/)],
+  });
+  const none = async () => [];
+  const view = await gatherView({
+    host,
+    paths,
+    version: "1",
+    get: async () => ({ problem: "off" }),
+    addresses: none,
+    events: none,
+  });
+  expect(renderScreen(view).join("\n")).toMatch(/board: .*cctl moved.*--clone.*keys: b moved or clone/s);
+});
+
+test.each([
+  "config",
+  "lifecycle/drain",
+  "lifecycle/cordon",
+  "lifecycle/free-member",
+  "lifecycle/reset",
+  "handover",
+  "join-token",
+])("a clone took POST /v1/%s in the original's name", async (path) => {
+  expect(await (await node()).post(path, { confirm: "n1", destroyCluster: true })).toEqual([409, "other-board"]);
+});
+
+test("what was meant for the clone and reaches the original changes nothing", async () => {
+  const { post, host } = await node(false);
+  expect(await post("lifecycle/reset", { confirm: "n1", clone: true })).toEqual([409, "same-board"]);
+  expect(await post("lifecycle/moved")).toEqual([409, "same-board"]);
+  expect([host.text(paths.resetIntent), host.text(paths.board)]).toEqual([undefined, undefined]);
+});
+
+test.each([true, false])("the console records a move once its words are typed; with the API: %p", async (hasApi) => {
+  const { host, state, type } = await node();
+  await type(hasApi, "m", "n1");
+  expect(host.text(paths.board)).toBeUndefined();
+  await type(hasApi, "m", "moved n1");
+  expect(host.text(paths.board)).toContain(FOUND);
+  expect(state.events.last().some(({ kind }) => kind === "moved")).toBe(hasApi);
+});
+
+test.each([
+  [true, "c", "erase clone n1"],
+  [true, "w", "wipe clone n1"],
+  [false, "c", "erase clone n1"],
+  [false, "w", "wipe clone n1"],
+])("the console resets a clone, which then can't have moved; with the API: %p, key %s", async (hasApi, key, words) => {
+  const { host, type, post } = await node();
+  await type(hasApi, key, words);
+  expect(JSON.parse(host.text(paths.resetIntent) ?? "")).toMatchObject({ isClone: true, isWipingDisks: key === "w" });
+  expect(host.unitTable.get("corium-reset.service")?.activeState).toBe("active");
+  expect(await post("lifecycle/moved")).toEqual([409, "resetting"]);
+});
