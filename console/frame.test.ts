@@ -165,6 +165,12 @@ describe("frame", () => {
     expect(lines.filter((line) => line.startsWith("array:"))).toEqual(["array: system raid1 degraded 1/2"]);
   });
 
+  test("an array that is scrubbed was said to be rebuilding", () => {
+    const arrays = [{ name: "data", level: "raid1", state: "checking", active: 2, expected: 2, progressPercent: 12.7 }];
+    const lines = renderLines(view({ node: node({ storage: { arrays, mounts: [] } }) }));
+    expect(lines).toContain("array: data raid1 checking 2/2, scrubbed 12 %");
+  });
+
   test("arrays, overlay, virtual address and mounts that are missing", () => {
     const lines = renderLines(
       view({

@@ -178,7 +178,8 @@ function renderArrays(node: NodeAnswer | undefined): string[] {
   return arrays
     .filter(({ name, awaitsStart }) => isMade(node) || name === SYSTEM_ARRAY || awaitsStart !== undefined)
     .map((array) => {
-      const progress = array.progressPercent === undefined ? "" : `, rebuilding ${Math.floor(array.progressPercent)} %`;
+      const doing = array.state === "checking" ? "scrubbed" : "rebuilding";
+      const progress = array.progressPercent === undefined ? "" : `, ${doing} ${Math.floor(array.progressPercent)} %`;
       const waits = array.awaitsStart === undefined ? "" : "; waits for a confirmed start: key a";
       return `array: ${array.name} ${array.level} ${array.state} ${array.active}/${array.expected}${progress}${waits}`;
     });
