@@ -37,6 +37,7 @@ class Kernel {
     ["vdb", { slot: 1, state: "in_sync" }],
   ]);
   looks = 0;
+  isChecking = false;
   leastActive = 2;
 
   get active(): number {
@@ -58,7 +59,8 @@ class Kernel {
       return `${name}[${at}]${state === "spare" && slot !== undefined ? "" : letter[state]}`;
     });
     const isBusy = [...this.seats.values()].some(({ slot, state }) => state === "spare" && slot !== undefined);
-    const bar = isBusy ? "      [==>..]  recovery = 12.0% (1/2) finish=1min speed=1K/sec\n" : "";
+    const action = this.isChecking ? "check" : "recovery";
+    const bar = isBusy || this.isChecking ? `      [==>..]  ${action} = 12.0% (1/2) finish=1min speed=1K/sec\n` : "";
     host.put(
       "/proc/mdstat",
       `md127 : active raid1 ${list.join(" ")}\n      1 blocks super 1.2 [2/${Math.min(2, this.active)}] [UU]\n${bar}`,
@@ -94,6 +96,7 @@ class Kernel {
     } else if (argv.includes("--replace")) {
       const leaving = this.seats.get(argv[3]?.replace("/dev/", "") ?? "");
       if (seat?.state !== "spare" || leaving?.state !== "in_sync") return no("not a spare");
+      if (this.isChecking) return no("device is busy");
       seat.slot = leaving.slot;
     } else if (argv.includes("--remove")) {
       if (seat?.state === "in_sync") return no("hot remove failed: device is busy");
@@ -230,6 +233,19 @@ function expectReplaced({ kernel, state }: Rig): void {
 }
 
 describe("a disk of an array is replaced", () => {
+  test("a running check made the replacement fail", async () => {
+    const machine = rig();
+    machine.kernel.isChecking = true;
+    machine.kernel.show(machine.host);
+    machine.host.programs.set("tee", ({ argv, stdinText }) => {
+      if (argv[1] === "/sys/block/md127/md/sync_action" && stdinText === "idle\n") machine.kernel.isChecking = false;
+      return "";
+    });
+    const { finished } = await begin(machine);
+    await finished;
+    expectReplaced(machine);
+  });
+
   test("the old one serves until the new one has everything", async () => {
     const machine = rig();
     await (

@@ -10,6 +10,7 @@ import type { RaidAddStep, RaidRebuildStep, RaidReplaceStep, RaidRetireStep } fr
 import { parseExamineUuid } from "../parse.ts";
 import type { RunningArray } from "../report.ts";
 import { isWorking } from "../report.ts";
+import { stopCheck } from "../scrub/driver.ts";
 
 const POLL_MS = 2_000;
 const RETIRE_ATTEMPTS = 10;
@@ -104,6 +105,13 @@ async function rebuild(step: RaidRebuildStep, { host, report }: StepContext): Pr
     if (now === "absent" || now === "failed") {
       const hint = "the array is as it was before, or degraded: look at `cctl status`, and take another disk";
       return fail("member-failed", `the new disk ${member.path} of array ${name} is ${now}`, { hint });
+    }
+    // While a check runs md gives the new disk no slot, and its progress would be told as the rebuild's.
+    if (array.value.mdstat.action === "check") {
+      const stopped = await stopCheck(host, array.value.mdstat.device);
+      if (!stopped.ok) return stopped;
+      await host.clock.sleep(POLL_MS);
+      continue;
     }
     if (leaving !== undefined) {
       const stands = membership(array.value, leaving.path);
