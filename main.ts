@@ -13,6 +13,7 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   cctl: async () => (await import("./cctl/cctl.main.ts")).cctl,
   console: async () => (await import("./console/console.main.ts")).consoleCommand,
   diff: async () => (await import("./supervisor/diff.main.ts")).diffCommand,
+  "disk-care": async () => (await import("./supervisor/disk-care.main.ts")).diskCareCommand,
   install: async () => (await import("./supervisor/install.main.ts")).installCommand,
   link: async () => (await import("./supervisor/link.main.ts")).linkCommand,
   render: async () => (await import("./supervisor/render.main.ts")).renderCommand,

@@ -1,4 +1,5 @@
 /** Bodies and answers of the REST API, shared by the server and cctl. Times are ISO 8601 in UTC. */
+import type { CareAnswer } from "./contract-care.ts";
 import type { Disk } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { DeviceRef, Role } from "../config/document.ts";
@@ -137,6 +138,8 @@ export interface NodeAnswer {
       readonly sizeBytes?: number;
       readonly availableBytes?: number;
     }[];
+    /** Left out until the disks were looked at for the first time. */
+    readonly care?: CareAnswer;
     /** Encrypted volumes; left out where there are none. */
     readonly volumes?: readonly {
       readonly name: string;

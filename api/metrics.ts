@@ -1,4 +1,5 @@
 /** What the node says of itself, as Prometheus reads it (text format 0.0.4). Pure. What is not known has no line. */
+import type { CareAnswer } from "./contract-care.ts";
 import type { NodeAnswer } from "./contract.ts";
 
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
@@ -93,6 +94,7 @@ export function metricsOf(node: NodeAnswer): string {
         progressPercent === undefined ? [] : [[{ array: name }, progressPercent / 100]],
       ),
     ),
+    ...(node.storage.care === undefined ? [] : careFamilies(node.storage.care)),
     ...family(
       "corium_volume_open",
       "1 for an encrypted volume that is open.",
@@ -172,4 +174,56 @@ export function metricsOf(node: NodeAnswer): string {
     ),
   ];
   return `${lines.join("\n")}\n`;
+}
+
+/** Makes families with one sample for each item whose value is known. */
+const familiesOver =
+  <T>(items: readonly T[], labels: (item: T) => Labels) =>
+  (name: string, help: string, valueOf: (item: T) => number | undefined): readonly string[] =>
+    family(
+      name,
+      help,
+      items.flatMap((item): Sample[] => {
+        const value = valueOf(item);
+        return value === undefined ? [] : [[labels(item), value]];
+      }),
+    );
+
+const unixTime = (time: string | undefined): number | undefined =>
+  time === undefined ? undefined : Date.parse(time) / 1000;
+
+function careFamilies({ scrubs, trims, disks }: CareAnswer): readonly string[] {
+  const scrub = familiesOver(scrubs, ({ array }) => ({ array }));
+  const trim = familiesOver(trims, ({ mount }) => ({ mount }));
+  const disk = familiesOver(disks, ({ device, serial = "" }) => ({ device, serial }));
+  return [
+    ...scrub("corium_scrub_timestamp_seconds", "When the last scrub ended.", ({ last }) => unixTime(last?.at)),
+    ...scrub("corium_scrub_due_timestamp_seconds", "When a scrub is due.", ({ dueAt }) => unixTime(dueAt)),
+    ...scrub("corium_scrub_mismatched_sectors", "Copies or parity differ.", ({ last }) => last?.mismatchedSectors),
+    ...scrub("corium_scrub_unreadable_sectors", "Bad blocks of the members.", ({ last }) => last?.unreadableSectors),
+    ...scrub("corium_scrub_corrected_sectors", "Rewritten after read errors.", ({ last }) => last?.correctedSectors),
+    ...family(
+      "corium_trim_state",
+      "1, with the outcome of the last trim as label.",
+      trims.map(({ mount, state }) => [{ mount, state }, 1]),
+    ),
+    ...trim("corium_trim_timestamp_seconds", "When a trim last succeeded.", ({ last }) => unixTime(last?.at)),
+    ...trim("corium_trim_bytes", "What the last trim discarded.", ({ last }) => last?.trimmedBytes),
+    ...family(
+      "corium_disk_health",
+      "1, with the last SMART verdict as label, or why there is none.",
+      disks.map(({ device, serial = "", last, silence = "" }) => [
+        { device, serial, health: last?.health ?? silence },
+        1,
+      ]),
+    ),
+    ...disk("corium_disk_health_timestamp_seconds", "When SMART was last read.", ({ last }) => unixTime(last?.at)),
+    ...disk("corium_disk_temperature_celsius", "The disk's temperature.", ({ last }) => last?.temperatureCelsius),
+    ...disk("corium_disk_unreadable_sectors", "Sectors waiting to be replaced.", ({ last }) => last?.unreadableSectors),
+    ...disk("corium_disk_reallocated_sectors", "Sectors that were replaced.", ({ last }) => last?.reallocatedSectors),
+    ...disk("corium_disk_media_errors", "Errors that the disk could not correct.", ({ last }) => last?.mediaErrors),
+    ...disk("corium_disk_wear_ratio", "Rated endurance that is used.", ({ last }) =>
+      last?.wearPercent === undefined ? undefined : last.wearPercent / 100,
+    ),
+  ];
 }

@@ -18,7 +18,7 @@ import { howItEnded, probeNode } from "./probe/driver.ts";
 import { libblkidTrace, parseUnfinished } from "./trace.ts";
 
 /** They look at every disk as a matter of course, and let go of it when it is wanted. */
-const bystanders = /^\(?(systemd-udevd?|udev-worker|sd-udev|multipathd|smartd|mdadm|blkid|lsblk|wipefs)/;
+const bystanders = /^\(?(systemd-udevd?|udev-worker|sd-udev|multipathd|smartd|smartctl|mdadm|blkid|lsblk|wipefs)/;
 
 /** Devices looked at together: with all at once a box of three hundred disks has a thousand programs started for it. */
 const LANES = 16;

@@ -28,6 +28,10 @@ export type MetaKey =
   /** How it stands with the hand-over of the CNI, and that it was handed over (state/handover.ts). */
   | "handover"
   | "handed-over"
+  /** What scrubs, trims and SMART found, and what is due (supervisor/disk-care/records.ts). */
+  | "scrubs"
+  | "trims"
+  | "smart"
   /** Which ends of certificates were told, and how long before (supervisor/certificate-watch.ts). */
   | "told-certificates";
 

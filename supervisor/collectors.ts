@@ -11,6 +11,7 @@ import { readOverlay } from "../wireguard/driver.ts";
 import type { OverlayMemory } from "../wireguard/watch.ts";
 import type { State } from "../state/open.ts";
 import { withAwaitedStart } from "./array-stopped.ts";
+import { reportCare } from "./disk-care/report.ts";
 import type { ReadIdentities } from "./disk-identities.ts";
 import { readNode } from "./first-start.ts";
 import type { Collectors } from "./status.ts";
@@ -66,6 +67,7 @@ export function nodeCollectors(
       return [...(joined === undefined ? [] : [joined]), ...(await Promise.all(others))];
     },
     volumes: (document) => volumes.read(knownVolumes(document, state)),
+    care: () => reportCare(state, identities),
     mounts: (document) => readMounts(host, document === undefined ? [] : mountPointsOf(document)),
     overlay: (document) => readOverlay(host, document?.wireguard ?? [], peers()),
     ha: (document) => readHa(host, document, vip()),

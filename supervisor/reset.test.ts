@@ -66,6 +66,7 @@ async function resetting(node: Node = {}, more: Partial<ResetIntent> = {}) {
       "corium-pods.service": { activeState: "active" },
       "corium-apid.service": { activeState: "active" },
       "corium-bootstrap.service": {},
+      "corium-disk-care.service": { activeState: "active" },
     },
   });
   publish(host);
@@ -118,6 +119,12 @@ describe("a reset", () => {
     expect(await isResetting(host, paths)).toBe(false);
     expect(said.at(-1)).toContain("waits for a claim together with a document");
     expect(await run()).toBe(0);
+  });
+
+  test("stops the care of disks, whose trim would keep a filesystem busy", async () => {
+    const { run, host } = await resetting();
+    expect(await run()).toBe(0);
+    expect(host.calls).toContain("systemd.stop corium-disk-care.service");
   });
 
   test("of one of three controllers: drained, its Node deleted, out of etcd, and only then stopped", async () => {

@@ -12,6 +12,7 @@ import type { BootstrapStatus } from "./bootstrap-status.ts";
 import { certificateOf, readCertificateEnds, tellEnds } from "./certificates.ts";
 import { readClusterDigest } from "./cluster-digest.ts";
 import { type ConfigFacts, type ConfigStatus, configReader } from "./config-status.ts";
+import { failingDisks } from "./disk-care/report.ts";
 import { goneAddresses } from "../provision/addresses.ts";
 import { clockTrouble, failedIn, judgeHealth, type Trouble, verdictOf } from "./health.ts";
 import { handoverOf } from "./handover-status.ts";
@@ -32,6 +33,7 @@ export interface Collectors {
   arrays(document: Document | undefined): Promise<NodeAnswer["storage"]["arrays"]>;
   mounts(document: Document | undefined): Promise<NodeAnswer["storage"]["mounts"]>;
   volumes(document: Document | undefined): Promise<Volumes>;
+  care(): Promise<NodeAnswer["storage"]["care"]>;
   overlay(document: Document | undefined): Promise<NodeAnswer["overlay"]>;
   ha(document: Document | undefined): Promise<NodeAnswer["ha"]>;
   /** Addresses (without prefix) that the machine has now; undefined where that can't be read. */
@@ -117,6 +119,7 @@ export function createStatus(input: StatusInput): Status {
       if (found === undefined) unread.push(name);
       return found ?? [];
     };
+    const caring = part(collectors.care(), null);
     const [digest, bootstrap, kubernetes, arrays, mounts, volumes, overlay, ha, addresses, hardware, ends] =
       await Promise.all([
         readClusterDigest(
@@ -135,6 +138,8 @@ export function createStatus(input: StatusInput): Status {
         part(collectors.hardware(), undefined),
         part(readCertificateEnds(host, paths, state), []),
       ]);
+    const care = await caring;
+    if (care === null) unread.push("disk health");
     const config = await configStatus({ hostname: machine.hostname, arrays, mounts, links: overlay, addresses });
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);
@@ -155,7 +160,11 @@ export function createStatus(input: StatusInput): Status {
       ha,
       addons,
       lost: tellLost(input.lost?.() ?? {}),
-      troubles: [...(input.troubles?.() ?? []), ...clockTrouble(nowMs, state.meta.timeFloorMs())],
+      troubles: [
+        ...(input.troubles?.() ?? []),
+        ...failingDisks(care?.disks ?? []),
+        ...clockTrouble(nowMs, state.meta.timeFloorMs()),
+      ],
       ended: tellEnds(
         ends.filter((end) => end.kind !== "api" && end.notAfterMs <= nowMs),
         nowMs,
@@ -182,7 +191,7 @@ export function createStatus(input: StatusInput): Status {
         ...(claim === undefined ? {} : { claimedBy: claim.fingerprint }),
         ...(claim?.by === "insecure" ? { unauthenticated: true } : {}),
       },
-      storage: { arrays, mounts, ...(volumes.length === 0 ? {} : { volumes }) },
+      storage: { arrays, mounts, ...(volumes.length === 0 ? {} : { volumes }), ...(care && { care }) },
       overlay,
       ...(ha === undefined ? {} : { ha }),
       ...(handover === undefined ? {} : { handover }),

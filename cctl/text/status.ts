@@ -2,6 +2,7 @@
 import type { NodeAnswer } from "../../api/contract.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type Paint, duration, printable } from "../printable.ts";
+import { careRows } from "./care.ts";
 
 const indent = 13;
 
@@ -96,6 +97,7 @@ export function statusText(node: NodeAnswer, paint: Paint): string {
         : `${formatSize(availableBytes)} of ${formatSize(sizeBytes)} free`,
     );
   }
+  rows.push(...careRows(node.storage.care, paint));
   for (const { name: link, up, addresses, listenPort, publicKey, peers } of node.overlay) {
     add(
       "overlay",

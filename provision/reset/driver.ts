@@ -25,6 +25,8 @@ const UNIT_FOLDER = "/etc/systemd/system";
 const PODS_UNIT = "corium-pods.service";
 /** Of a node that is not in service yet: it would begin in the middle. */
 const BOOTSTRAP_UNIT = "corium-bootstrap.service";
+/** A trim keeps its filesystem busy, and results would be written into the erased state. */
+const CARE_UNIT = "corium-disk-care.service";
 /** Emptied by us beside what `k0s reset` takes: it leaves them, and another CNI would be started with them (B131). */
 const LEFT_BY_K0S = [
   "/opt/cni/bin",
@@ -44,7 +46,8 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
   return {
     "disk:wipe": diskExecutors["disk:wipe"],
     "reset:stop": {
-      argv: () => [BOOTSTRAP_UNIT, ...UNITS.map(service), PODS_UNIT].map((unit) => ["systemctl", "stop", unit]),
+      argv: () =>
+        [BOOTSTRAP_UNIT, CARE_UNIT, ...UNITS.map(service), PODS_UNIT].map((unit) => ["systemctl", "stop", unit]),
       check: async (_, { host }) => isStopped(host),
       run: async (_, { host }) => stop(host),
     },
@@ -97,7 +100,7 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
 }
 
 async function isStopped(host: Host): Promise<Result<StepState, AppError>> {
-  for (const unit of [BOOTSTRAP_UNIT, ...UNITS.map(service), PODS_UNIT]) {
+  for (const unit of [BOOTSTRAP_UNIT, CARE_UNIT, ...UNITS.map(service), PODS_UNIT]) {
     const status = await host.systemd.status(unit);
     if (!status.ok) return status;
     if (isUp(status.value)) return ok("todo");
@@ -107,7 +110,7 @@ async function isStopped(host: Host): Promise<Result<StepState, AppError>> {
 
 /** k0s leaves pods and their shims running when it stops (KillMode=process); they hold what is to be unmounted. */
 async function stop(host: Host): Promise<Result<void, AppError>> {
-  for (const unit of [BOOTSTRAP_UNIT, ...UNITS.map(service)]) {
+  for (const unit of [BOOTSTRAP_UNIT, CARE_UNIT, ...UNITS.map(service)]) {
     const status = await host.systemd.status(unit);
     if (!status.ok) return status;
     if (status.value.loadState === "not-found") continue;

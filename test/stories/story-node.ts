@@ -99,6 +99,7 @@ export async function startStoryNode(): Promise<StoryNode> {
     arrays: async () => [],
     mounts: async () => [],
     volumes: async () => [],
+    care: async () => undefined,
     overlay: async () => [],
     ha: async () => undefined,
     addresses: async () => [],

@@ -54,13 +54,15 @@ export function wrongCommands(text: string): readonly string[] {
 }
 
 /** Of the program on the node, as its usage lists them; `ca` begins what a new CA signs. */
-const entryPoints = [...(await Bun.file(`${import.meta.dir}/../../main.ts`).text()).matchAll(/^ {2}(\w+): async/gm)]
+const entryPoints = [
+  ...(await Bun.file(`${import.meta.dir}/../../main.ts`).text()).matchAll(/^ {2}"?([\w-]+)"?: async/gm),
+]
   .map(([, name]) => name ?? "")
   .concat("version", "help", "ca", "COMMAND");
 
 /** Complaints about each `corium …`; of a text in which that is code, not the name of the system. */
 export const wrongPrograms = (code: string): readonly string[] =>
-  [...code.matchAll(/^(?:\/usr\/bin\/)?corium +(\w+)/gm)].flatMap(([whole, name = ""]) =>
+  [...code.matchAll(/^(?:\/usr\/bin\/)?corium +(\w[\w-]*)/gm)].flatMap(([whole, name = ""]) =>
     entryPoints.includes(name) ? [] : [`${whole}: no command`],
   );
 

@@ -57,6 +57,7 @@ export const nothing: Collectors = {
   arrays: async () => [],
   mounts: async () => [],
   volumes: async () => [],
+  care: async () => undefined,
   overlay: async () => [],
   ha: async () => undefined,
   addresses: async () => [],

@@ -1,0 +1,58 @@
+/** The samples are made up, in the shape of smartctl 7. The real program runs in test/nightly/disk-care.vm.test.ts. */
+import { expect, test } from "bun:test";
+import { parseSmart } from "./parse.ts";
+
+const parsed = (said: object, exitCode = 0) => parseSmart({ exitCode, stdout: JSON.stringify(said) });
+const ata = (passed: boolean, id: number, name: string, raw: string, when = "") => ({
+  smart_status: { passed },
+  ata_smart_attributes: { table: [{ id, name, when_failed: when, raw: { string: raw } }] },
+});
+const nvme = (bits: number) => ({
+  smart_status: { passed: bits === 0 },
+  nvme_smart_health_information_log: { critical_warning: bits },
+});
+
+test("ATA: the attribute that failed is named, and pending sectors are a warning", () => {
+  expect(parsed(ata(false, 5, "Reallocated_Sector_Ct", "1900 (0 7)", "now"), 24)).toEqual({
+    health: "failing",
+    reasons: ["Reallocated_Sector_Ct has reached its threshold"],
+    reallocatedSectors: 1900,
+  });
+  expect(parsed(ata(true, 197, "Current_Pending_Sector", "8"))).toMatchObject({
+    health: "warning",
+    unreadableSectors: 8,
+  });
+});
+
+test("ATA: what failed in the past, and an id that a maker uses otherwise, are no warning", () => {
+  expect(parsed(ata(true, 197, "Not_In_Use", "8", "past"), 96)).toEqual({ health: "passed", reasons: [] });
+});
+
+test("NVMe: heat alone is not the end of a disk", () => {
+  expect([0, 2, 3, 4, 128].map((bits) => parsed(nvme(bits)))).toMatchObject(
+    ["passed", "warning", "failing", "failing", "failing"].map((health) => ({ health })),
+  );
+});
+
+test("SCSI: its own words, grown defects and uncorrected errors", () => {
+  const said = {
+    smart_status: { passed: false, scsi: { ie_string: "IMPENDING FAILURE" } },
+    temperature: { current: 0 },
+    scsi_grown_defect_list: 56,
+    scsi_error_counter_log: { read: { total_uncorrected_errors: 2 }, write: { total_uncorrected_errors: 1 } },
+  };
+  expect(parsed(said, 8)).toEqual({
+    health: "failing",
+    reasons: ["IMPENDING FAILURE", "it has had errors that it could not correct"],
+    reallocatedSectors: 56,
+    mediaErrors: 3,
+  });
+});
+
+test("a disk without a verdict has not passed", () => {
+  expect(parsed({}, 3)).toBe("asleep");
+  expect(parsed({ smart_support: { available: false } }, 4)).toBe("unsupported");
+  expect(parsed({ smartctl: { messages: [{ string: "/dev/sdb: Unknown USB bridge" }] } }, 1)).toBe("unsupported");
+  expect(parsed({}, 2)).toBe("no-answer");
+  expect(parseSmart({ exitCode: null, stdout: '{"smart_st' })).toBe("no-answer");
+});
