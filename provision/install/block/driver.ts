@@ -97,9 +97,10 @@ export async function unmount(host: Host, point: string, timeoutMs: number): Pro
 export async function settle(host: Host, path: string): Promise<Result<void, AppError>> {
   for (const argv of [
     ["blockdev", "--flushbufs", path],
-    ["udevadm", "settle", "--timeout=60"],
+    // Longer than the three minutes that udev gives one event: a slow machine is no failed installation.
+    ["udevadm", "settle", "--timeout=200"],
   ]) {
-    const done = await tool(host, argv, { timeoutMs: 2 * minuteMs });
+    const done = await tool(host, argv, { timeoutMs: 4 * minuteMs });
     if (!done.ok) return done;
   }
   return ok(undefined);
