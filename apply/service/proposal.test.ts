@@ -29,3 +29,34 @@ test("an object without a namespace that the node has from an earlier release: o
     body: { problems: [at("manifests[0].files[0].content", "error")] },
   });
 });
+
+const CONTROLLER = "role: controller\nnode: {name: n1}\n";
+const plan = (running: string, proposed: string) =>
+  serveApply(gateService(CONTROLLER + running).dependencies, {
+    document: `${CONTROLLER}${proposed}manifests:\n${other}`,
+    requester: { kind: "local" },
+    acknowledge: false,
+    isDryRun: true,
+  });
+
+test.each([
+  ["install.disk.serial", "install: {disk: {type: nvme, serial: }}\n"],
+  ["disks[0].device.serial", "disks: [{name: a, device: {type: ssd, serial: }}]\n"],
+  ["join.token", "join: {token: }\n"],
+  ["join", "join:\n  # token: later\n"],
+  ["api.operatorCA", "api:\n  operatorCA:\n"],
+])("a node that runs with an unset %s refused every change beside it", async (path, text) => {
+  expect(await plan(text, text)).toMatchObject({
+    answer: { status: "planned", warnings: expect.arrayContaining([expect.objectContaining({ path })]) },
+  });
+});
+
+test.each([
+  ["install.disk.serial", "install: {disk: {type: nvme, serial: S1}}\n"],
+  ["disks[1].device.serial", "disks: [{name: a, device: {type: ssd}}, {name: b, device: {type: ssd, serial: S1}}]\n"],
+])("%s that had a value and is unset now is refused", async (path, text) => {
+  expect(await plan(text, text.replace("S1", ""))).toMatchObject({
+    status: 400,
+    body: { problems: expect.arrayContaining([expect.objectContaining({ path, severity: "error" })]) },
+  });
+});

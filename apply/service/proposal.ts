@@ -3,7 +3,6 @@ import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
 import type { Finding } from "../../kit/finding.ts";
 import { isSame } from "../canonical.ts";
-import type { ApplyDependencies } from "./model.ts";
 
 export interface Proposal {
   readonly findings: readonly Finding[];
@@ -15,21 +14,29 @@ export interface Proposal {
  * A certificate that ended since it was applied, one that a clock which went back has not reached yet, or what only a later
  * release refuses, is no reason to refuse what is asked of the rest: where the field is as in the baseline it is a warning.
  */
-export function readProposal(
-  parse: ApplyDependencies["parse"],
-  text: string,
+export function readProposal<Text>(
+  parse: (text: Text, nowMs: number) => Proposal,
+  text: Text,
   { before, nowMs }: { readonly before: Document; readonly nowMs: number },
 ): Proposal {
   const parsed = parse(text, nowMs);
   if (parsed.document !== undefined) return parsed;
   const { document } = parse(text, ANY_TIME);
   if (document === undefined) return parsed;
-  const findings = parsed.findings.map((finding): Finding => {
-    const [found] = valuesAt(document, finding.path, "here");
-    const isAsBefore = valuesAt(before, finding.path, "anywhere").some((value) => isSame(value, found));
-    return isAsBefore ? { ...finding, severity: "warning" } : finding;
-  });
+  const findings = parsed.findings.map((finding): Finding =>
+    isAsBefore(finding.path, document, before) ? { ...finding, severity: "warning" } : finding,
+  );
   return findings.some(({ severity }) => severity === "error") ? { findings } : { findings, document };
+}
+
+/** A key without a value is in neither document. In a list its whole entry is compared: another one may lack it by right. */
+function isAsBefore(path: string, document: Document, before: Document): boolean {
+  const [found] = valuesAt(document, path, "here");
+  const earlier = valuesAt(before, path, "anywhere");
+  if (found !== undefined) return earlier.some((value) => isSame(value, found));
+  const entry = path.slice(0, path.lastIndexOf("]") + 1);
+  if (entry === "") return earlier.every((value) => value === undefined);
+  return entry !== path && isAsBefore(entry, document, before);
 }
 
 /** At `a.b[0].c`. `anywhere`: in each entry of the lists on the way, because lists go by name and not by position. */
