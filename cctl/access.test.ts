@@ -109,6 +109,13 @@ describe("worker-config", () => {
     expect(ran.out).not.toContain("hunter2");
   });
 
+  test("could not be had from a controller that runs a document which only this release refuses", async () => {
+    const { cctl } = await enrolled(`${usual}install: {disk: {type: nvme, serial: }}\n`);
+    const ran = await cctl("worker-config n1");
+    expect([ran.status, ran.err]).toEqual([0, ""]);
+    expect(parse(ran.out)).toMatchObject({ role: "worker", join: { token: TOKEN } });
+  });
+
   test("says the ranges where they are not the usual ones", async () => {
     const { cctl } = await enrolled(`${usual}network: {podCIDR: 10.200.0.0/16, cni: calico}\n`);
     const { network } = parse((await cctl("worker-config n1")).out) as { readonly network: unknown };

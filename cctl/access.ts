@@ -1,6 +1,7 @@
 /** What lets others into the cluster: to standard output alone, or into a file of one's own; reminders go to stderr. */
 import { stringify } from "yaml";
 import type { Document } from "../config/document.ts";
+import { ANY_TIME } from "../config/load.ts";
 import { isDualStack } from "../k0s/addresses.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Finding, formatFinding, hasErrors } from "../kit/finding.ts";
@@ -103,7 +104,8 @@ async function workerConfig(context: Context, given: Arguments): Promise<Result<
   const config = await client.get("/v1/config");
   if (!config.ok) return config;
   const nowMs = context.clock.nowMs();
-  const { document } = checkDocument((config.value.json as ConfigAnswer).document, { file: client.label, nowMs });
+  const running = (config.value.json as ConfigAnswer).document;
+  const { document } = checkDocument(running, { file: client.label, nowMs: ANY_TIME });
   if (document === undefined) return fail("document", `the document of ${client.label} can't be read by this cctl`);
   const name = given.flags.get("name");
   const own = { labels: labels.value, ...(name === undefined ? {} : { name }) };

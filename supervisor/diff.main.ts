@@ -2,8 +2,11 @@
 import type { FieldChange } from "../api/contract.ts";
 import { diffDocuments, type DocumentDiff } from "../apply/classify.ts";
 import { canonicalJson } from "../apply/canonical.ts";
+import { readProposal } from "../apply/service/proposal.ts";
+import { ANY_TIME } from "../config/load.ts";
 import type { Command } from "../kit/command.ts";
 import { type Finding, formatFinding } from "../kit/finding.ts";
+import { checkDocument } from "./check-document.ts";
 import { loadDocument, toProblem } from "./offline.main.ts";
 import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
 import { sha256Of } from "../kit/sha256.ts";
@@ -29,7 +32,15 @@ export const diffCommand: Command = async (argv, io) => {
   if (typeof given === "number") return given;
   const { positionals, output, flags } = given;
   const [baselineFile = "", proposalFile = ""] = positionals;
-  const [before, after] = [await loadDocument(baselineFile, io), await loadDocument(proposalFile, io)];
+  // Both are read as a node reads them: what it runs already is no reason to refuse.
+  const before = await loadDocument(baselineFile, io, (text, { file }) =>
+    checkDocument(text, { file, nowMs: ANY_TIME }),
+  );
+  const after = await loadDocument(proposalFile, io, (text, { file, nowMs }) => {
+    const check = (content: typeof text, atMs: number) => checkDocument(content, { file, nowMs: atMs });
+    if (before.document === undefined) return check(text, nowMs);
+    return { omitted: 0, ...readProposal(check, text, { before: before.document, nowMs }) };
+  });
   for (const finding of [...before.findings, ...after.findings]) io.err(`${formatFinding(finding)}\n`);
   const [baseline, proposal] = [before.document, after.document];
   if (baseline === undefined || proposal === undefined) {

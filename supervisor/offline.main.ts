@@ -72,11 +72,14 @@ export const explainCommand: Command = async (argv, io) => {
   return 0;
 };
 
+type Loaded = Pick<ParsedDocument, "findings" | "omitted" | "document">;
+
 /** The document of a file or of standard input (`-`), with all that can be said of it offline. */
 export async function loadDocument(
   file: string,
   io: CommandIo,
-): Promise<Pick<ParsedDocument, "findings" | "omitted" | "document">> {
+  check: (...given: Parameters<typeof checkDocument>) => Loaded = checkDocument,
+): Promise<Loaded> {
   const name = file === "-" ? "standard input" : file;
   let content: string | Uint8Array;
   try {
@@ -85,7 +88,7 @@ export async function loadDocument(
     const code = error instanceof Error && "code" in error ? String(error.code) : "unreadable";
     return { findings: [{ severity: "error", path: "", ...decodeSays.unreadable(code), file: name }], omitted: 0 };
   }
-  return checkDocument(content, { file: name, nowMs: Date.now() });
+  return check(content, { file: name, nowMs: Date.now() });
 }
 
 /** One byte more than a document may have, so that a device file or a disk image does not fill the memory. */

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Command, CommandIo } from "../kit/command.ts";
+import { diffCommand } from "./diff.main.ts";
 import { explainCommand, schemaCommand, validateCommand } from "./offline.main.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "corium-offline-"));
@@ -156,5 +157,26 @@ describe("odd arguments", () => {
     expect((await run(explainCommand, ["endpont"])).err).toContain("did you mean wireguard[].peers[].endpoint?");
     expect((await run(explainCommand, ["zzzzzzzzzzzz"])).err).toContain("corium schema prints them all");
     expect((await run(explainCommand, ["a\u001b[2J"])).err).not.toContain("\u001b");
+  });
+});
+
+describe("corium diff of a baseline that only this release refuses", () => {
+  const text = "role: controller\ndisks: [{name: a, device: {type: ssd, serial: }}]\n";
+  const diff = (proposal: string) => run(diffCommand, [file("running.yaml", text), "-"], proposal);
+
+  test("refused the very document that mends it", async () => {
+    expect(await diff(text.replace(", serial: ", ""))).toMatchObject({ status: 0, out: "unchanged\n" });
+  });
+
+  test("refused a change beside it, which the node takes with a warning", async () => {
+    const { status, err } = await diff(`${text}addons: [{name: x, chart: "oci://r.example.com/x"}]\n`);
+    expect(status).toBe(5);
+    expect(err).toContain("warning: disks[0].device.serial");
+  });
+
+  test("a new mistake is refused", async () => {
+    const { status, err } = await diff(`${text}addons: [{name: "123", chart: "oci://r.example.com/x"}]\n`);
+    expect(status).toBe(1);
+    expect(err).toContain("addons[0].name");
   });
 });
