@@ -277,6 +277,17 @@ describe("seed media", () => {
 });
 
 describe("corium.config=", () => {
+  test("left empty by an unset variable, it fell through to the image's default", async () => {
+    const { text, retryable } = failed(await find({ files: { [BAKED]: single }, cmdline: "corium.config= quiet" }));
+    expect(text).toContain("corium.config= has no value");
+    expect(retryable).toBe(false);
+  });
+
+  test("left empty, it does not stand in the way of a document that comes first", async () => {
+    const files = { "/etc/corium/config.yaml": single };
+    expect(found(await find({ files, cmdline: "corium.config=" })).text).toBe(single);
+  });
+
   test("a path is tried in the running system and on the medium", async () => {
     const files = { [`${MEDIUM}/nodes/a.yaml`]: single };
     expect(found(await find({ files, cmdline: "corium.config=/nodes/a.yaml" })).text).toBe(single);

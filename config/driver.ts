@@ -79,6 +79,13 @@ export async function findDocument(host: Host, context: SourceContext): Promise<
     if (found.kind !== "none") return found;
     looked.push(...(found.looked ?? []));
   }
+  // Only at its turn: the argument is carried to the installed disk, and a document given by hand must still count.
+  if (value === "") {
+    const error = appError("argument", "corium.config= has no value on the kernel command line", {
+      hint: "give it a value, which an unset template variable is not; or leave the argument out",
+    });
+    return { kind: "failed", error, retryable: false, notes };
+  }
   const named = argument === undefined ? undefined : await tryCandidate(argument, notes);
   if (named !== undefined && named.kind !== "none") return named;
   if (named === undefined) looked.push("corium.config= is not on the kernel command line");
