@@ -6,7 +6,7 @@ import { secretTexts, withoutKnown } from "./known-secrets.ts";
 import { readFreeMaps } from "./free-maps.ts";
 import { CODES } from "./messages/codes.ts";
 import { decodeSays } from "./messages/decode.ts";
-import { withPastedCauses } from "./pasted.ts";
+import { hasCommentBelow, withPastedCauses } from "./pasted.ts";
 import { formatPath, getAt, type Path } from "./path.ts";
 import { RULES } from "./rules/all.ts";
 import type { RuleContext } from "./rules/rule.ts";
@@ -67,7 +67,10 @@ export function parseDocument(text: string | Uint8Array, options: ParseOptions):
   const templates = decoded.problems.filter(({ code }) => code === "template").map(({ path }) => formatPath(path));
   const shape = checked.problems.filter(({ path }) => !templates.includes(formatPath(path)));
   const problems = [...decoded.problems, ...valuelessKeys(decoded.root, options), ...shape];
-  const found = checkRules(decoded, problems, checked.value, options);
+  const found = checkRules(decoded, problems, checked.value, {
+    ...options,
+    hasCommentBelow: (path) => hasCommentBelow(text, positionOf(formatPath(path))),
+  });
   const all = withPastedCauses(place(decoded, [...problems, ...found], options.file), text);
   const result = { ...capFindings(all), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
@@ -87,7 +90,7 @@ function checkRules(
   decoded: Decoded,
   problems: readonly PlacedProblem[],
   value: unknown,
-  options: ParseOptions,
+  options: ParseOptions & Pick<RuleContext, "hasCommentBelow">,
 ): readonly PlacedProblem[] {
   const errors = problems.filter(({ code }) => CODES[code].severity === "error").map(({ path }) => path);
   const found: PlacedProblem[] = [];
@@ -102,6 +105,7 @@ function checkRules(
     isBlank: (path) =>
       getAt(decoded.root, path) === null && (decoded.places.get(formatPath(path))?.source ?? "") === "",
     commentAt: (path) => decoded.places.get(formatPath(path))?.comment ?? "",
+    hasCommentBelow: options.hasCommentBelow,
     isSound: soundness(errors),
     later: (a, b) => (offsetOf(b) >= offsetOf(a) ? b : a),
     isPlain: (path) => decoded.places.get(formatPath(path))?.isPlain === true,

@@ -5,7 +5,7 @@ describe("join", () =>
   ruleCases([
     ["a worker without a token", "role: worker\n", "missing join.token"],
     ["join: {} is none", "role: worker\njoin: {}\n", "missing join.token"],
-    ...["token:", "tokenFrom:", "# token: paste it here"].map(
+    ...["token:", "tokenFrom:", "# token: paste it here", "# paste it here"].map(
       (line) =>
         [
           `a controller whose join holds only "${line}" founded a cluster of its own`,
@@ -17,8 +17,14 @@ describe("join", () =>
     [
       "a join without a line is none, whatever is said of it",
       "role: controller\njoin: # none: it founds the cluster\n",
+      "no-value join",
     ],
-    ["and so is null", "role: controller\njoin: null\n"],
+    [
+      "a heading of the next block is no line of it",
+      "role: controller\njoin:\n# names\nnode: {name: a}\n",
+      "no-value join",
+    ],
+    ["null is none, without a warning", "role: controller\njoin: null\n"],
     ["a single node may leave it empty", "role: single\njoin:\n"],
     ["a worker with a source", "role: worker\njoin: {tokenFrom: {file: /t, waitFor: 1m30s}}\n"],
     ["a single node joins nothing", "role: single\njoin: {tokenFrom: {file: /t}}\n", "role join"],

@@ -1,3 +1,4 @@
+import { decodeSays } from "../messages/decode.ts";
 import { ruleSays } from "../messages/rules.ts";
 import { decodeJoinToken, NO_AUTHORITY, serverElsewhere } from "../token.ts";
 import { readCertificates } from "../certificate.ts";
@@ -22,7 +23,12 @@ function checkFounder(context: RuleContext): void {
   const { role } = context.draft;
   if (context.isRunning || (role !== "controller" && role !== "controller+worker")) return;
   const path = ["join"];
-  const isMeant = context.given(path) || /\btoken(?:From)?\s*:/.test(context.commentAt(path));
+  const isBlank = context.isBlank(path);
+  const isMeant =
+    context.given(path) ||
+    (isBlank && context.hasCommentBelow(path)) ||
+    /\btoken(?:From)?\s*:/.test(context.commentAt(path));
+  if (!isMeant && isBlank) context.report(path, decodeSays.valueless("join", "told"));
   if (!isMeant || !context.isSound(path)) return;
   const field = ["token", "tokenFrom"].find((name) => context.isNull([...path, name]));
   context.report(field === undefined ? path : [...path, field], ruleSays.joinWithoutToken());

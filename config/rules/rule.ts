@@ -22,6 +22,8 @@ export interface RuleContext {
   isBlank(path: Path): boolean;
   /** What stands in comments where the value would be. */
   commentAt(path: Path): string;
+  /** Whether a comment is indented below this key. */
+  readonly hasCommentBelow: (path: Path) => boolean;
   /** Whether nothing is wrong here, above or below. */
   isSound(path: Path): boolean;
   /** The one that stands later in the document; what is not given (a default) stands first. */

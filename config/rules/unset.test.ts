@@ -27,3 +27,16 @@ describe("a secret that is written without a value", () => {
     expect(parseDocument(unsetCa, { nowMs: ANY_TIME }).findings).toEqual([]);
   });
 });
+
+test.each([
+  ["cluster.name", "role: single\ncluster:\n  name:\n"],
+  ["cluster.endpoint", "role: controller\ncluster:\n  endpoint:\n"],
+  ["join", "role: controller\njoin:\n"],
+  ["node.name", "role: single\nnode:\n  name:\n"],
+  ["wireguard[0].peers[0].endpoint", peer("endpoint:")],
+  ["ha.interface", "role: controller\nha:\n  interface:\n"],
+])("an unset %s was lost without a warning", (path, text) => {
+  const { document, findings } = parseDocument(text, { nowMs: 0 });
+  expect(document).toBeDefined();
+  expect(findings.filter(({ code }) => code === "no-value")).toMatchObject([{ severity: "warning", path }]);
+});

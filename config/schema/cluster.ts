@@ -14,12 +14,14 @@ export const role = z.enum(["single", "controller", "controller+worker", "worker
 export const cluster = z
   .strictObject({
     name: label.optional().meta({
+      valueless: "told",
       description: "Name of the cluster.",
       rule: "a lower-case DNS label, at most 63",
       default: DEFAULTS.clusterName,
       examples: ["harbour"],
     }),
     endpoint: host.optional().meta({
+      valueless: "told",
       description: "Where clients and joining nodes reach the API server; the first name of its certificate.",
       rule: "host name or IP, no port; required with ha",
       examples: ["api.harbour.example.net", "192.0.2.100"],

@@ -15,6 +15,7 @@ const labelValue = z
 export const node = z
   .strictObject({
     name: label.optional().meta({
+      valueless: "told",
       description: "Host name of the node. Default: derived from the machine.",
       rule: "a lower-case DNS label, at most 63",
       examples: ["harbour-1"],

@@ -49,6 +49,7 @@ export const ha = z
     })
       .optional()
       .meta({
+        valueless: "told",
         description: "The link it is on. Default: the one with the default route.",
         rule: "name of a network link, or its MAC address, which no other link has",
         examples: ["eno1", "52:54:00:12:34:56"],

@@ -94,6 +94,7 @@ export const wireguard = z
             })
               .optional()
               .meta({
+                valueless: "told",
                 description: "Where the peer is reached. Absent: the peer calls.",
                 rule: "host:port, or [IPv6]:port",
                 examples: ["hub.example.net:51820", "[2001:db8::2]:51820"],
