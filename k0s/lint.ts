@@ -42,6 +42,14 @@ function pathInDocument(patch: unknown, path: SchemaPath): Path {
   return ORIGINS.find(([start]) => isBelow(start))?.[1] ?? inPatch;
 }
 
+/** The cure for an unknown key: it is misspelt, or a block of `spec` at another level. */
+function hintFor(key: string, known: readonly string[]): string | undefined {
+  const near = nearest(key, known);
+  if (near !== undefined) return `did you mean ${near}?`;
+  const isOfSpec = !clusterConfigViolations({ spec: { [key]: {} } }).some(({ kind }) => kind === "unknown-key");
+  return isOfSpec ? `${key} belongs directly below spec` : undefined;
+}
+
 function toFinding(patch: unknown, violation: Violation): Finding {
   const path = formatPath(pathInDocument(patch, violation.path));
   if (violation.kind !== "unknown-key") {
@@ -49,14 +57,14 @@ function toFinding(patch: unknown, violation: Violation): Finding {
     const message = `${violation.message}: ${effect}`;
     return { severity: "warning", code: "k0s-schema", path, message, ...(hint === undefined ? {} : { hint }) };
   }
-  const known = nearest(String(violation.path.at(-1)), violation.known ?? []);
+  const hint = hintFor(String(violation.path.at(-1)), violation.known ?? []);
   const effect = violation.isRejected === true ? "k0s will refuse it" : "k0s drops it without a word";
   return {
     severity: "warning",
     code: "k0s-unknown-key",
     path,
     message: `${violation.message}: ${effect}`,
-    ...(known === undefined ? {} : { hint: `did you mean ${known}?` }),
+    ...(hint === undefined ? {} : { hint }),
   };
 }
 

@@ -136,3 +136,12 @@ describe("a patch that k0s would drop or refuse", () => {
     expect(check(text)).toMatchObject([{ path: 'k0s.patch.spec["a.b"]', line: 5, column: 7 }]);
   });
 });
+
+test.each([
+  ["{extensions: {helm: {}}}", "extensions belongs directly below spec"],
+  ["{network: {}}", "network belongs directly below spec"],
+  ["{spec: {network: {extensions: {}}}}", "extensions belongs directly below spec"],
+  ["{nonsense: {}}", undefined],
+])("a block at the wrong level of the patch %s was an unknown key, without its place", (patch, hint) => {
+  expect(check(`role: single\nk0s: {patch: ${patch}}\n`).map((finding) => finding.hint)).toEqual([hint]);
+});
