@@ -49,6 +49,14 @@ describe("docs/examples", () => {
     expect(names.filter((name) => !/^\d\d-[a-z-]+\.yaml$/.test(name))).toEqual([]);
   });
 
+  test("they promised backups, upgrades and pools that this release does not carry out", () => {
+    const warned = examples.flatMap(({ name, text, parsed }) =>
+      parsed.findings.filter(({ code }) => code === "not-yet").map(({ message }) => ({ name, text, message })),
+    );
+    const silent = warned.filter(({ text, message }) => !text.includes(`# Not yet: ${message}.`));
+    expect(silent.map(({ name, message }) => `${name}: ${message}`)).toEqual([]);
+  });
+
   test("every block of the schema, and every role, is in one of them", () => {
     const used = new Set(examples.flatMap(({ parsed }) => Object.keys(parsed.raw as object)));
     for (const block of ["cluster", "network", "join", "node", "addons", "manifests", "ha", "upgrades", "backup"]) {

@@ -11,6 +11,7 @@ disks:
     device: /dev/disk/by-id/ata-EXAMPLE_0003 # /dev/sdc may be another disk at the next boot
     filesystem: xfs
     mountPoint: /srv/data
+# Not yet: this release makes no backups.
 backup:
   enabled: true
   path: /srv/data/backups # off the disks that the backup is for

@@ -9,6 +9,7 @@ raid:
     spares:
       - /dev/disk/by-id/ata-EXAMPLE_0003 # takes over by itself; events and status say so
     mountPoint: /var/lib/k0s # k0s waits for it, and does not start on an empty folder instead
+# Not yet: this release makes no backups.
 backup:
   enabled: true # a mirror is no backup: it deletes on both disks
   keep: 14

@@ -5,6 +5,7 @@ node:
   name: kiosk-12
 api:
   enabled: false # goes with no other field of the block
+# Not yet: this release makes no backups.
 backup:
   enabled: true
   schedule: "*-*-* 03:30:00" # quoted: text that starts with * is an alias to YAML

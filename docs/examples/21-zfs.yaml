@@ -1,6 +1,7 @@
 # A file server's disks as a ZFS pool: two mirrors, so that any one disk may die, and snapshots cost nothing.
 # Only images of the ZFS flavour carry it out; any other one says so and changes nothing.
 role: single
+# Not yet: this release has no ZFS, and its nodes refuse pools.
 zfs:
   - name: tank
     vdevs: # the pool is striped over its vdevs: more mirrors, more room and speed
@@ -13,6 +14,7 @@ zfs:
     filesystemOptions: { compression: zstd }
     datasets:
       - { name: backups, quota: 500G }
+# Not yet: this release makes no backups.
 backup:
   enabled: true
   path: /srv/tank/backups

@@ -68,11 +68,13 @@ addons: # the same on all three controllers
     chart: metallb/frr # declared above, once
     version: 0.14.9
     namespace: metallb-system
+# Not yet: this release makes no backups.
 backup:
   enabled: true
   schedule: "*-*-* 01:30:00"
   path: /srv/vault/backups
 upgrades:
+  # Not yet: this release upgrades nothing by itself: the node only writes that to its journal.
   automatic: download # a controller is upgraded by a person, one after the other
   schedule: Sat 04:00
 api:
