@@ -1,0 +1,119 @@
+/**
+ * Documents that would reach too far, from their text to the bytes of a disk. The disk and the tools that read and erase it
+ * are real; the rest of the machine, and the cluster that answers, are stand-ins.
+ */
+import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { diskExecutors } from "../../disks/steps/driver.ts";
+import { fail } from "../../kit/app-error.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import { installExecutors } from "../../provision/install/driver.ts";
+import type { BootstrapServices } from "../../supervisor/bootstrap-services.ts";
+import { bootstrap } from "../../supervisor/bootstrap.ts";
+import { services, statusOf, type World, world } from "../support/first-boot.ts";
+import { dropMedium, hostOn, inventoryOf, SIZE_MIB } from "./install-rig.ts";
+import { attach, type LoopDevice, sh, whyNoLoop } from "./loop-device.ts";
+
+const reason = whyNoLoop("mkfs.ext4", "sfdisk", "partx", "tar");
+if (reason !== undefined) process.stderr.write(`skipped test/loop/refused-documents: ${reason}\n`);
+
+// Real tools on real devices: slow when the machine is busy, and no verdict on the code.
+setDefaultTimeout(120_000);
+
+const attached: LoopDevice[] = [];
+afterEach(() => {
+  for (const device of attached.splice(0)) device.detach();
+});
+afterAll(dropMedium);
+
+function usedDisk(sizeMib: number): LoopDevice {
+  const device = attach(sizeMib);
+  attached.push(device);
+  sh("mkfs.ext4", "-q", "-F", "-L", "photos", device.path, "32M");
+  return device;
+}
+
+/** SHA-256 of all bytes and where they lie. tar passes over the holes, of which a system disk has gigabytes. */
+function digest({ path, file }: LoopDevice): string {
+  sh("sync", path);
+  const packed = Bun.spawnSync(["tar", "--sparse", "--format=gnu", "--mtime=@0", "-cf", "-", file]);
+  expect(packed.exitCode).toBe(0);
+  return Bun.SHA256.hash(packed.stdout, "hex");
+}
+
+/** The step that erases a disk, with the real tools. */
+function realWipe(host: Host): (typeof diskExecutors)["disk:wipe"] {
+  const wipe = diskExecutors["disk:wipe"];
+  return {
+    ...wipe,
+    check: (step, context) => wipe.check(step, { ...context, host }),
+    run: (step, context) => wipe.run(step, { ...context, host }),
+  };
+}
+
+async function boot(of: World, device: LoopDevice, more: Partial<BootstrapServices> = {}): Promise<string> {
+  const wipe = { "disk:wipe": realWipe(hostOn([device]).host) };
+  const usual = services(of, more);
+  await bootstrap({
+    ...usual,
+    readInventory: () => inventoryOf([device]),
+    executors: (ports) => ({ ...usual.executors(ports), ...wipe }),
+    installExecutors: (carryOver) => {
+      const all = installExecutors(carryOver);
+      const end = { ...all["install:partition"], check: async () => fail("tool", "the test ends after the wipe") };
+      return { ...all, ...wipe, "install:partition": end };
+    },
+  });
+  return statusOf(of)?.error?.join("\n") ?? "";
+}
+
+function install(device: LoopDevice, serial: string): Promise<string> {
+  const text = `role: single\ninstall:\n  wipe: true\n  disk:\n    minSize: 1GB\n    serial: ${serial}\n`;
+  const directory = "/run/corium/medium/corium";
+  const files = ["root.img", "vmlinuz", "initrd"].map((name) => [`${directory}/${name}`, "x".repeat(8192)] as const);
+  return boot(world(text, Object.fromEntries(files)), device, {
+    boot: { mode: "live", rootHash: "a".repeat(64), image: { directory, hashOffsetBytes: 4096 } },
+  });
+}
+
+const controller = (more: string, selector = "serial: LOOP"): World =>
+  world(`role: controller\ndisks: [{name: data, device: {${selector}}, wipe: true, mountPoint: /srv/data}]\n${more}`);
+const ENDPOINT = "cluster: {endpoint: 192.0.2.9}\n";
+
+describe.skipIf(reason !== undefined)("a disk with somebody's files, and wipe: true", () => {
+  test("an unset serial in install.disk erased it; its own serial does", async () => {
+    const device = usedDisk(SIZE_MIB);
+    const before = digest(device);
+    const said = await install(device, "");
+    expect(digest(device)).toBe(before);
+    expect(said).toContain("install.disk.serial: serial has no value");
+    expect(await install(device, "LOOP")).toContain("the test ends after the wipe");
+    expect(sh("wipefs", device.path)).toBe("");
+  });
+
+  test.each([
+    ["an unset serial of a data disk", "", "minSize: 1MB, serial: ", "serial has no value"],
+    ["a join with an unset token", "join:\n  token:\n", undefined, "join has no token"],
+    ["join: {}", "join: {}\n", undefined, "join has no token"],
+    ["a join whose lines are comments", "join:\n  # paste it here\n", undefined, "join has no token"],
+    ["a founder beside a living cluster", ENDPOINT, undefined, "this cluster exists already"],
+  ])("%s erased it and founded a cluster: refused, and not a byte changes", async (_, more, selector, wanted) => {
+    const device = usedDisk(64);
+    const before = digest(device);
+    const of = controller(more, selector);
+    of.host.setHttp(async ({ url }) => ok({ status: 401, body: Buffer.from('{"kind": "Status", "code": 401}'), url }));
+    const said = await boot(of, device);
+    expect(digest(device)).toBe(before);
+    expect(said).toContain(wanted);
+    expect(of.host.text("/etc/k0s/k0s.yaml")).toBeUndefined();
+  });
+
+  test("a founder at whose endpoint nobody answers erases it, as it was told to", async () => {
+    const device = usedDisk(64);
+    const of = controller(ENDPOINT);
+    of.host.setHttp(async () => fail("refused", "nobody listens"));
+    expect(await boot(of, device)).toBe("");
+    expect(sh("wipefs", device.path)).toBe("");
+    expect(of.host.text("/etc/k0s/k0s.yaml")).toContain("192.0.2.9");
+  });
+});
