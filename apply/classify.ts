@@ -10,6 +10,7 @@ import { type Change, diffFields, type FieldDiff, type Gone } from "./fields.ts"
 import { withFingerprints } from "./fingerprint.ts";
 import { goneObjects } from "./objects.ts";
 import { changedOverrides, chartNames, isSameConfig } from "./overrides.ts";
+import { wordedAs } from "./same-meaning.ts";
 
 export interface DocumentDiff {
   readonly result: "unchanged" | "reconcilable" | "guarded" | "refused";
@@ -37,6 +38,8 @@ export interface DocumentDiff {
 export interface DiffOptions {
   /** As recorded when the node entered service; offline none are known. */
   readonly addresses?: RecordedAddresses;
+  /** The k0s that the node runs; offline it is not known. */
+  readonly k0sVersion?: string | undefined;
   /** Secret of the node (or of one run): keys the fingerprints. */
   readonly fingerprintKey: string;
   /** The operator owns what the patch overrides. */
@@ -174,7 +177,9 @@ function hintOf(path: string, fieldClass: FieldClass, { standings }: DiffOptions
 
 export function diffDocuments(baseline: Document, proposal: Document, options: DiffOptions): DocumentDiff {
   const replaced = options.replaced ?? [];
-  const found = letGo(diffFields(withStandIns(baseline, replaced), withStandIns(proposal, replaced)), options);
+  const before = withStandIns(baseline, replaced);
+  const after = wordedAs(before, withStandIns(proposal, replaced), options.k0sVersion);
+  const found = letGo(diffFields(before, after), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};
   const configs = { baseline: configOf(baseline, addresses), proposal: configOf(proposal, addresses) };

@@ -20,6 +20,7 @@ export interface NodeFacts {
   readonly hostname: string;
   readonly machineId: string;
   readonly addresses: RecordedAddresses;
+  readonly k0sVersion?: string;
 }
 
 export interface PlanInput {
@@ -68,6 +69,7 @@ export function planApply(input: PlanInput): ApplyPlan {
     renderNode({ document, hostname, machineId, addresses, ...handedOver });
   const diff = diffDocuments(baseline, proposal, {
     addresses,
+    k0sVersion: input.node.k0sVersion,
     fingerprintKey,
     ownPatch: input.ownPatch === true,
     replaced: input.replaced ?? [],

@@ -153,9 +153,15 @@ function judge({ baseline, document: before, ...recorded }: Recorded, text: stri
   if (document === undefined || before === undefined) {
     return { is: "invalid", first: findings.find(({ severity }) => severity === "error") };
   }
-  const { addresses } = baseline;
+  const { addresses, k0sVersion } = baseline;
   const { fingerprintKey, replaced, handedOver } = recorded;
-  const options = { addresses, fingerprintKey, replaced, ...(handedOver === undefined ? {} : { handedOver }) };
+  const options = {
+    addresses,
+    k0sVersion,
+    fingerprintKey,
+    replaced,
+    ...(handedOver === undefined ? {} : { handedOver }),
+  };
   return { is: "edited", diff: diffDocuments(before, document, options) };
 }
 
