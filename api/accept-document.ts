@@ -1,5 +1,5 @@
 /** Before bootstrap a document that was let in becomes source 1, and bootstrap is set going with it. */
-import { type SecretChange, storeSecrets } from "../provision/given-secrets/driver.ts";
+import { type SecretChange, storeSecrets } from "../provision/store-secrets.ts";
 import type { Requester } from "../state/model.ts";
 import { problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";

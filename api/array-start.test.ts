@@ -1,7 +1,7 @@
 /** The confirmed start, with a stand-in for mdadm and made-up superblocks. test/nightly/array-cuts has the real ones. */
 import { expect, test } from "bun:test";
 import { fail } from "../kit/app-error.ts";
-import { restoreRefusal } from "../raid/start/driver.ts";
+import { restoreRefusal } from "../raid/force-start.ts";
 import { memoryState } from "../state/open.ts";
 import { arrayStarts } from "../supervisor/array-start.ts";
 import { fakeApi, operator } from "../test/support/fake-api.ts";

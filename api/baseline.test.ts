@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import type { AdoptOutcome } from "../apply/adopt/driver.ts";
+import type { AdoptOutcome } from "../apply/adopt.ts";
 import { memoryState } from "../state/open.ts";
 import { fakeApi, operator } from "../test/support/fake-api.ts";
 import { recordBaseline } from "../test/support/in-service.ts";

@@ -4,7 +4,7 @@ import { parseDocument } from "../config/load.ts";
 import { withOperatorCa } from "../config/with-operator-ca.ts";
 import { realRandom } from "../host/random.ts";
 import type { OperatorRole } from "../kit/operator-role.ts";
-import { issueClient, mintAuthority } from "../pki/driver.ts";
+import { issueClient, mintAuthority } from "../pki/issue.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { signProof } from "../pki/proof.ts";

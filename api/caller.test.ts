@@ -2,7 +2,7 @@ import { beforeAll, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 
 import { realRandom } from "../host/random.ts";
-import { issueClient, mintAuthority } from "../pki/driver.ts";
+import { issueClient, mintAuthority } from "../pki/issue.ts";
 import type { KeyPair } from "../pki/model.ts";
 import type { State } from "../state/open.ts";
 import { memoryState } from "../state/open.ts";

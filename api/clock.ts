@@ -3,8 +3,8 @@ import type { AppError } from "../kit/app-error.ts";
 import { fail } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import { ok } from "../kit/result.ts";
-import { setClock } from "../provision/clock/driver.ts";
-import { isClockSynced, readImageTime } from "../provision/driver.ts";
+import { setClock } from "../provision/set-clock.ts";
+import { isClockSynced, readImageTime } from "../provision/gather.ts";
 import type { ApiServices } from "./services.ts";
 
 /** Of the claimer's clock, ISO 8601; an older node does not read it, and an older cctl does not send it. */

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 
 import { realRandom } from "../host/random.ts";
-import { issueClient, mintAuthority } from "../pki/driver.ts";
+import { issueClient, mintAuthority } from "../pki/issue.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { FakeApi, FakeAnswer } from "../test/support/fake-api.ts";
 import { fakeApi, fakeCode } from "../test/support/fake-api.ts";

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../host/random.ts";
-import { mintAuthority } from "../pki/driver.ts";
+import { mintAuthority } from "../pki/issue.ts";
 import { isOver } from "../state/model.ts";
 import { type FakeApi, fakeApi, operator } from "../test/support/fake-api.ts";
 import { fakeK0s } from "../test/support/fake-k0s.ts";

@@ -11,7 +11,7 @@ import type { TLSSocket } from "node:tls";
 import { realClock } from "../host/clock.ts";
 import { realRandom } from "../host/random.ts";
 import { checkAuthority } from "../pki/authority.ts";
-import { issueClient, mintAuthority, mintServer } from "../pki/driver.ts";
+import { issueClient, mintAuthority, mintServer } from "../pki/issue.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { memoryState } from "../state/open.ts";
 import { createDoor } from "./caller.ts";

@@ -1,7 +1,7 @@
 import { beforeAll, expect, test } from "bun:test";
 
 import { realRandom } from "../host/random.ts";
-import { mintAuthority } from "../pki/driver.ts";
+import { mintAuthority } from "../pki/issue.ts";
 import type { State } from "../state/open.ts";
 import { findOwnDocument, readApiMode } from "../supervisor/own-document.ts";
 import { isReKeyed, reKey } from "../supervisor/re-key.ts";

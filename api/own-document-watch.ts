@@ -1,5 +1,5 @@
 import { formatError } from "../kit/app-error.ts";
-import { isClockSynced } from "../provision/driver.ts";
+import { isClockSynced } from "../provision/gather.ts";
 import { documentReader } from "../supervisor/known-document.ts";
 import type { ApiMode } from "../supervisor/own-document.ts";
 import { readApiMode } from "../supervisor/own-document.ts";

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 import type { ServiceOutcome, ServiceRequest } from "../apply/service/model.ts";
 import { realRandom } from "../host/random.ts";
-import { mintAuthority } from "../pki/driver.ts";
+import { mintAuthority } from "../pki/issue.ts";
 import { type FakeApi, type FakeAnswer, fakeApi, fakeCode, operator } from "../test/support/fake-api.ts";
 import { recordBaseline } from "../test/support/in-service.ts";
 

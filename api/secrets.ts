@@ -6,7 +6,7 @@ import type { Document } from "../config/document.ts";
 import { MAX_SECRETS, SECRETS_FOLDER, secretFilesOf, secretProblem } from "../config/secret-files.ts";
 import type { AppError } from "../kit/app-error.ts";
 import { appError } from "../kit/app-error.ts";
-import { missingSecrets, presentSecrets, storeSecrets } from "../provision/given-secrets/driver.ts";
+import { missingSecrets, presentSecrets, storeSecrets } from "../provision/store-secrets.ts";
 import type { ApplyAnswer } from "./contract.ts";
 import { problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";

@@ -1,7 +1,7 @@
 /** What the routes work with; the composition root fills it, tests fill it with fakes. */
-import type { Teller, Word } from "../apply/held/driver.ts";
+import type { Teller, Word } from "../apply/hold.ts";
 import type { ServiceOutcome, ServiceRequest } from "../apply/service/model.ts";
-import type { AdoptOutcome, AdoptRequest } from "../apply/adopt/driver.ts";
+import type { AdoptOutcome, AdoptRequest } from "../apply/adopt.ts";
 import type { Document } from "../config/document.ts";
 import type { AppError } from "../kit/app-error.ts";
 import type { Finding } from "../kit/finding.ts";

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 
 import { realRandom } from "../host/random.ts";
-import { mintAuthority } from "../pki/driver.ts";
+import { mintAuthority } from "../pki/issue.ts";
 import { fakeApi, fakeCode, operator } from "../test/support/fake-api.ts";
 import type { FakeApi } from "../test/support/fake-api.ts";
 import type { FakeProgram } from "../test/support/fake-host.ts";

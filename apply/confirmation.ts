@@ -1,7 +1,7 @@
 /** A change that is made, and that the node takes back by itself unless somebody confirms it in time. */
 import { type AppError, appError } from "../kit/app-error.ts";
 import { parseDuration } from "../config/duration.ts";
-import type { Teller } from "./held/driver.ts";
+import type { Teller } from "./hold.ts";
 import type { Awaited, UndoRecord } from "./undo/model.ts";
 
 /** Shorter, and a slow link alone would undo it; longer, and nobody remembers what is still open. */

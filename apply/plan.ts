@@ -9,7 +9,7 @@ import { joins } from "../k0s/argv.ts";
 import type { ChartStanding } from "../k0s/charts/parse.ts";
 import { K0S_CONFIG } from "../k0s/paths.ts";
 import { renderNode, type RenderedNode } from "../provision/render.ts";
-import type { HandEdit } from "./by-hand/driver.ts";
+import type { HandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
 import { describeConsequences, describeUndo } from "./consequences.ts";
 import { isSameConfig } from "./overrides.ts";

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from "bun:test";
 import { gateService, removeServices } from "../test/support/gate-service.ts";
-import { serveApply } from "./service/driver.ts";
+import { serveApply } from "./service/serve.ts";
 
 afterEach(removeServices);
 

@@ -1,5 +1,5 @@
 import { realRandom } from "../host/random.ts";
-import { mintAuthority } from "../pki/driver.ts";
+import { mintAuthority } from "../pki/issue.ts";
 import { afterEach, describe, expect, test } from "bun:test";
 import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";

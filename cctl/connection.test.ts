@@ -3,7 +3,7 @@ import { type Server, type TLSSocket, createServer } from "node:tls";
 import type { AddressInfo } from "node:net";
 import { realRandom } from "../host/random.ts";
 import { Secret } from "../kit/secret.ts";
-import { issueClient, mintAuthority, mintServer } from "../pki/driver.ts";
+import { issueClient, mintAuthority, mintServer } from "../pki/issue.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { KeyPair } from "../pki/model.ts";
 import type { NodeAddress } from "./address.ts";

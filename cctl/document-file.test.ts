@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { realRandom } from "../host/random.ts";
-import { mintAuthority } from "../pki/driver.ts";
+import { mintAuthority } from "../pki/issue.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { joinToken } from "../test/support/first-boot.ts";
 import { readDocument } from "./document-file.ts";

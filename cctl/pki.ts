@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { CLIENT_LIFETIME_MS, issueClient, mintAuthority } from "../pki/driver.ts";
+import { CLIENT_LIFETIME_MS, issueClient, mintAuthority } from "../pki/issue.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { OPERATOR_ROLES, type OperatorRole } from "../kit/operator-role.ts";

@@ -1,4 +1,4 @@
-/** What a source says, judged: pure. config/driver.ts reads them in their order. */
+/** What a source says, judged: pure. config/find-document.ts reads them in their order. */
 import { isDeepStrictEqual } from "node:util";
 import type { AppError } from "../kit/app-error.ts";
 import type { BootFacts, Paths } from "../kit/paths.ts";

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { Inventory } from "../kit/disk.ts";
 import type { ExecRequest } from "../kit/ports.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { readInventory } from "./driver.ts";
+import { readInventory } from "./read-inventory.ts";
 import { describeContent, holdsData } from "./describe.ts";
 import { parseDataStart, parseExamineExport } from "./examine.ts";
 import type { MemberFacts } from "./inventory.ts";

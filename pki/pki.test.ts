@@ -6,7 +6,7 @@ import { beforeAll, expect, test } from "bun:test";
 import { realRandom } from "../host/random.ts";
 import { includesRole } from "../kit/operator-role.ts";
 import { checkAuthority, parseAuthority } from "./authority.ts";
-import { issueClient, mintAuthority, mintServer } from "./driver.ts";
+import { issueClient, mintAuthority, mintServer } from "./issue.ts";
 import { fingerprintOfPem } from "./fingerprint.ts";
 import type { KeyPair } from "./model.ts";
 import { checkStanding, readClient } from "./verify.ts";

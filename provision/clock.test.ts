@@ -2,7 +2,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { judgeClock, unsyncedLimitMs } from "./clock.ts";
-import { waitForClock } from "./driver.ts";
+import { waitForClock } from "./gather.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);

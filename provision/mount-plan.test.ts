@@ -7,7 +7,7 @@ import { countedUuids, machine, mirror, plainDisk, storageDocument } from "../te
 import { fakeHost } from "../test/support/fake-host.ts";
 import { mountStep } from "./mount-plan.ts";
 import { planStorage } from "./storage.ts";
-import { readHidden } from "./storage/driver.ts";
+import { readHidden } from "./run-storage.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);

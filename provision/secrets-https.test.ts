@@ -3,10 +3,10 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { realHttp } from "../host/http.ts";
 import { realRandom } from "../host/random.ts";
 import { formatError } from "../kit/app-error.ts";
-import { mintServer } from "../pki/driver.ts";
+import { mintServer } from "../pki/issue.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { type FakeHost, fakeHost } from "../test/support/fake-host.ts";
-import { resolveSecrets } from "./driver.ts";
+import { resolveSecrets } from "./gather.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);

@@ -3,7 +3,7 @@ import { appError, formatError } from "../kit/app-error.ts";
 import { err, ok } from "../kit/result.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { resolveSecrets } from "./driver.ts";
+import { resolveSecrets } from "./gather.ts";
 import { backoffMs, isBehindOverlay, judgeHttpError, judgeStatus, judgeText, shownUrl } from "./secrets.ts";
 
 describe("judging an attempt", () => {

@@ -1,6 +1,6 @@
 /** A document corrected before the first boot was over: what the one before it had mounted. */
 import { describe, expect, test } from "bun:test";
-import { diskExecutors } from "../disks/steps/driver.ts";
+import { diskExecutors } from "../disks/run-steps.ts";
 import type { DiskMountStep } from "../disks/model.ts";
 import type { AppError } from "../kit/app-error.ts";
 import { formatError } from "../kit/app-error.ts";
@@ -14,7 +14,7 @@ import { MachineDied } from "../test/support/fake-call.ts";
 import { mountStep, readWrittenMount } from "./mount-plan.ts";
 import type { StorageInput, StoragePlan } from "./storage.ts";
 import { planStorage } from "./storage.ts";
-import { readWritten } from "./storage/driver.ts";
+import { readWritten } from "./run-storage.ts";
 
 const uuid = "0e9554b0-c265-4354-9dd2-04caa654d74e";
 const mountOf = (point: string): DiskMountStep =>

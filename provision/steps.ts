@@ -6,15 +6,15 @@ import type { Secret } from "../kit/secret.ts";
 import type { Executors, StepContext, StepExecutor, StepState } from "../kit/step.ts";
 import type { RenderedDigests } from "../state/model.ts";
 import type { ClockFloor } from "./clock.ts";
-import type { SecretSourceField } from "./driver.ts";
+import type { SecretSourceField } from "./gather.ts";
 import type { BaselineStep, HostnameStep, NodeStep, TimersStep } from "./model.ts";
 import { fail } from "../kit/app-error.ts";
 import { ok } from "../kit/result.ts";
-import { resolveSecrets, waitForClock } from "./driver.ts";
-import { earlierExecutor } from "./earlier/driver.ts";
+import { resolveSecrets, waitForClock } from "./gather.ts";
+import { earlierExecutor } from "./earlier/remove.ts";
 import { renderHosts } from "./hostname.ts";
-import { askCluster } from "./join/driver.ts";
-import { isKubernetesAt } from "./probe/driver.ts";
+import { askCluster } from "./join/ask.ts";
+import { isKubernetesAt } from "./probe-network.ts";
 import { sha256Of } from "../kit/sha256.ts";
 
 export interface NodePorts {

@@ -15,7 +15,7 @@ import { fakeLuks } from "../test/support/fake-luks.ts";
 import { storageDocument } from "../test/machines/machines.ts";
 import { execute } from "./execute.ts";
 import { planStorage } from "./storage.ts";
-import { readVolumeFacts, storageExecutors } from "./storage/driver.ts";
+import { readVolumeFacts, storageExecutors } from "./run-storage.ts";
 
 const vault = (more: Partial<LuksSpec> = {}): LuksSpec => ({
   name: "vault",

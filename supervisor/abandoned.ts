@@ -32,7 +32,7 @@ export function closeAbandoned(state: State, nowMs: number, { isResetting }: { r
       case "apply":
       case "enroll":
       case "drain":
-      // What it had moved was looked at before (apply/handover/driver.ts).
+      // What it had moved was looked at before (apply/handover/hand-over.ts).
       case "handover":
       case "render":
         stopped(state, { id, kind, message }, nowMs);

@@ -2,8 +2,8 @@
  * Watches the add-ons of the cluster on a controller that has some: tells what is wrong with one, and gets k0s out of what it
  * can't get out of by itself (docs/adr/0409-add-ons.md).
  */
-import { readAsked, readCharts, readRefused } from "../k0s/charts/driver.ts";
-import { freeHeldUp, letGo } from "../k0s/charts/mend/driver.ts";
+import { readAsked, readCharts, readRefused } from "../k0s/charts/ask.ts";
+import { freeHeldUp, letGo } from "../k0s/charts/mend.ts";
 import { type ChartState, isStuckLeaving } from "../k0s/charts/parse.ts";
 import { isHeldUp } from "../k0s/charts/pending.ts";
 import { type AddonReport, reportAddons } from "../k0s/charts/report.ts";

@@ -1,5 +1,5 @@
 /** Says when an address goes that this node was bootstrapped with, and when it is back. Reads of /proc, no program. */
-import { isHeldHere } from "../k0s/vip/driver.ts";
+import { isHeldHere } from "../k0s/vip/ask.ts";
 import type { RecordedAddresses } from "../kit/addresses.ts";
 import type { Host } from "../kit/ports.ts";
 import type { State } from "../state/open.ts";

@@ -2,7 +2,7 @@
 import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import type { ReplacePlan, ReplaceRequest } from "../provision/replace-plan.ts";
-import { restoreRefusal } from "../raid/start/driver.ts";
+import { restoreRefusal } from "../raid/force-start.ts";
 import type { Requester } from "../state/model.ts";
 import { type ArrayStarts, arrayStarts } from "./array-start.ts";
 import { watchArrays } from "./array-watch.ts";

@@ -3,7 +3,7 @@ import type { NodeAnswer } from "../api/contract.ts";
 import type { DiskIdentity } from "../kit/disk.ts";
 import { sameDisk } from "../kit/disk.ts";
 import type { Host } from "../kit/ports.ts";
-import { examineMembers } from "../raid/driver.ts";
+import { examineMembers } from "../raid/run-steps.ts";
 import type { ArrayReport, Identities, WantedArray } from "../raid/report.ts";
 import type { StartPlan } from "../raid/start.ts";
 import { planStart } from "../raid/start.ts";

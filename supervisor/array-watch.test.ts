@@ -3,7 +3,7 @@ import type { OwnedStorage } from "../kit/disk.ts";
 import { memoryState } from "../state/open.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { glance } from "../raid/watch/driver.ts";
+import { glance } from "../raid/tend.ts";
 import type { Memory } from "../raid/watch.ts";
 import { round, watchArrays } from "./array-watch.ts";
 

@@ -10,7 +10,7 @@ import type { WantedArray } from "../raid/report.ts";
 import { startAdvice } from "../raid/start.ts";
 import type { ArrayAction, Memory } from "../raid/watch.ts";
 import { decide } from "../raid/watch.ts";
-import { carryOut, glance, look } from "../raid/watch/driver.ts";
+import { carryOut, glance, look } from "../raid/tend.ts";
 import type { State } from "../state/open.ts";
 import { ARRAYS_UNIT, withAwaitedStart } from "./array-stopped.ts";
 import type { ReadIdentities } from "./disk-identities.ts";

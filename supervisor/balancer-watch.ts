@@ -2,7 +2,7 @@
  * A cluster whose controllers were given a load balancer on each node while it ran: k0s on this node has none until it is
  * started again. Looked for once a minute and told, never done: docs/adr/0408-node-local-balancer.md.
  */
-import { lacksBalancer } from "../k0s/balancer/driver.ts";
+import { lacksBalancer } from "../k0s/ask-balancer.ts";
 import type { K0sUnit } from "../k0s/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import type { State } from "../state/open.ts";

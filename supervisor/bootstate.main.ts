@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { realHost } from "../host/real.ts";
 import { parseRequest } from "../iso/bootstate.ts";
-import { bootState } from "../iso/driver.ts";
+import { bootState } from "../iso/run-bootstate.ts";
 import { formatError } from "../kit/app-error.ts";
 import type { Command } from "../kit/command.ts";
 import { nodePaths } from "../kit/paths.ts";

@@ -6,7 +6,7 @@ import type { BootFacts, Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import type { Executors } from "../kit/step.ts";
-import type { CarryOver } from "../provision/install/driver.ts";
+import type { CarryOver } from "../provision/install/run-steps.ts";
 import type { InstallStep } from "../provision/install/model.ts";
 import type { ProvisionStep } from "../provision/plan.ts";
 import type { NodePorts } from "../provision/steps.ts";

@@ -1,14 +1,14 @@
 /** A first boot with an encrypted volume whose passphrase is fetched: where the secret goes, and where it does not. */
 import { expect, test } from "bun:test";
 import { ok } from "../kit/result.ts";
-import { k0sExecutors } from "../k0s/driver.ts";
+import { k0sExecutors } from "../k0s/run-steps.ts";
 import { nodeExecutors } from "../provision/steps.ts";
-import { storageExecutors } from "../provision/storage/driver.ts";
+import { storageExecutors } from "../provision/run-storage.ts";
 import { services, world } from "../test/support/first-boot.ts";
 import type { World } from "../test/support/first-boot.ts";
 import type { FakeLuks } from "../test/support/fake-luks.ts";
 import { fakeLuks } from "../test/support/fake-luks.ts";
-import { wireguardExecutors } from "../wireguard/driver.ts";
+import { wireguardExecutors } from "../wireguard/run-steps.ts";
 import { bootstrap } from "./bootstrap.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 

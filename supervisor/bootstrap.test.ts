@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import type { Source } from "../config/source.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
-import { findDocument } from "../config/driver.ts";
+import { findDocument } from "../config/find-document.ts";
 import { parseDocument } from "../config/load.ts";
 import { secretFields } from "../config/secrets.ts";
 import { appError } from "../kit/app-error.ts";
 import { err, ok } from "../kit/result.ts";
 import { fakeCluster } from "../test/support/fake-cluster.ts";
-import { mintAuthority } from "../pki/driver.ts";
+import { mintAuthority } from "../pki/issue.ts";
 import { realRandom } from "../host/random.ts";
 import { MachineDied } from "../test/support/fake-host.ts";
 import { fakeK0s } from "../test/support/fake-k0s.ts";

@@ -3,7 +3,7 @@ import type { AppError } from "../kit/app-error.ts";
 import { nodePaths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
-import type { CarryOver } from "../provision/install/driver.ts";
+import type { CarryOver } from "../provision/install/run-steps.ts";
 import { fail } from "../kit/app-error.ts";
 import { ok } from "../kit/result.ts";
 import type { State } from "../state/open.ts";

@@ -4,7 +4,7 @@ import { metricsOf } from "../api/metrics.ts";
 import { statusText } from "../cctl/text/status.ts";
 import { realRandom } from "../host/random.ts";
 import { nodePaths } from "../kit/paths.ts";
-import { issueClient, mintAuthority } from "../pki/driver.ts";
+import { issueClient, mintAuthority } from "../pki/issue.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { memoryState } from "../state/open.ts";
 import type { State } from "../state/open.ts";

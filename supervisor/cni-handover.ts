@@ -2,8 +2,8 @@
  * `network.handover.mode: automatic`, as long as the daemon runs: a task of its own, so that a cluster that is slow to
  * answer delays nothing else. It looks, hands over where this is the only controller, and never tries a failed one again.
  */
-import { beginHandover } from "../apply/handover/driver.ts";
-import { type HandoverDependencies, isGivenUp, lookAtHandover, planHandover } from "../apply/handover/look/driver.ts";
+import { beginHandover } from "../apply/handover/hand-over.ts";
+import { type HandoverDependencies, isGivenUp, lookAtHandover, planHandover } from "../apply/handover/look.ts";
 
 const LOOK_MS = 30_000;
 

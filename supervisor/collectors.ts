@@ -1,13 +1,13 @@
 /** The domains' reports as `NodeAnswer` has them. */
 import { mountPointsOf } from "../config/mount-points.ts";
-import { readMounts } from "../disks/driver.ts";
+import { readMounts } from "../disks/read-inventory.ts";
 import { joinSystem, systemArrays } from "../iso/mirror/report.ts";
 import type { VipMemory } from "../k0s/vip/watch.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import { globalAddresses, parseLinks } from "../provision/facts.ts";
-import { readArrays } from "../raid/driver.ts";
-import { readOverlay } from "../wireguard/driver.ts";
+import { readArrays } from "../raid/run-steps.ts";
+import { readOverlay } from "../wireguard/run-steps.ts";
 import type { OverlayMemory } from "../wireguard/watch.ts";
 import type { State } from "../state/open.ts";
 import { withAwaitedStart } from "./array-stopped.ts";

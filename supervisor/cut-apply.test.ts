@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { takeSnapshot } from "../apply/undo/driver.ts";
+import { takeSnapshot } from "../apply/undo/undo.ts";
 import { parseDocument } from "../config/load.ts";
 import { nodePaths } from "../kit/paths.ts";
 import { openState, type State } from "../state/open.ts";

@@ -2,11 +2,11 @@
  * What a power cut left of an apply or a hand-over, at the daemon's start. k0s is held until it is put back: it would release a new
  * add-on from the half of it, and uninstall it again with its data once the files are as before.
  */
-import { recoverHandover } from "../apply/handover/driver.ts";
-import { goOnWaiting } from "../apply/operation/driver.ts";
-import { recoverApplies } from "../apply/recovery/driver.ts";
+import { recoverHandover } from "../apply/handover/hand-over.ts";
+import { goOnWaiting } from "../apply/operation.ts";
+import { recoverApplies } from "../apply/recover.ts";
 import type { ApplyDependencies } from "../apply/service/model.ts";
-import { NOT_MOUNTED } from "../apply/undo/driver.ts";
+import { NOT_MOUNTED } from "../apply/undo/undo.ts";
 import { type AppError, formatError } from "../kit/app-error.ts";
 import type { Paths } from "../kit/paths.ts";
 import { ok, type Result } from "../kit/result.ts";

@@ -1,5 +1,5 @@
 /** Which disk stands behind each kernel name. One program, run again only when a disk came or went. */
-import { readTree } from "../disks/driver.ts";
+import { readTree } from "../disks/read-inventory.ts";
 import { identityOf, physicalDisks } from "../disks/inventory.ts";
 import { parseProperties } from "../disks/parse.ts";
 import type { DiskIdentity } from "../kit/disk.ts";

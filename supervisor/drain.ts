@@ -2,7 +2,7 @@
 import { type AppError, formatError } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
-import { drainNode, setCordon } from "../k0s/nodes/driver.ts";
+import { drainNode, setCordon } from "../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../k0s/nodes/model.ts";
 import { inTheWay, type Requester } from "../state/model.ts";
 import type { State } from "../state/open.ts";

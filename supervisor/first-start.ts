@@ -3,7 +3,7 @@
  * come is remembered for good.
  */
 import type { Role } from "../config/document.ts";
-import { askReadiness, askWaitingPods } from "../k0s/membership/driver.ts";
+import { askReadiness, askWaitingPods } from "../k0s/membership/ask.ts";
 import type { Readiness } from "../k0s/membership/parse.ts";
 import type { Host } from "../kit/ports.ts";
 import type { State } from "../state/open.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readControlPlane } from "../k0s/cluster/driver.ts";
+import { readControlPlane } from "../k0s/cluster/ask.ts";
 import { memoryState } from "../state/open.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { type Timeline, withTimeline } from "../test/support/timeline.ts";

@@ -2,7 +2,7 @@
  * A join that is cut off in its first half second leaves a member of etcd that can't go on, and while it is there neither its
  * machine nor any other becomes a controller. Looked for every two minutes on a controller; taken out only when somebody asks.
  */
-import { freeUnfinished, readUnfinished } from "../k0s/cluster/driver.ts";
+import { freeUnfinished, readUnfinished } from "../k0s/cluster/ask.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";

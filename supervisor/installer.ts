@@ -10,7 +10,7 @@ import { ok } from "../kit/result.ts";
 import { resolveDevice } from "../disks/select.ts";
 import { consentFor, offerDisks } from "../provision/install/offer.ts";
 import { carriedArguments, planInstall } from "../provision/install/plan.ts";
-import { readMarks } from "../provision/install/remains/driver.ts";
+import { readMarks } from "../provision/install/clear-remains.ts";
 import { readFirmware, readImage } from "./install.ts";
 
 export interface Judged {

@@ -1,6 +1,6 @@
 /** k0s and its Node, for a status: asked of systemd, k0s and Kubernetes, each on its own. */
 import type { Document } from "../config/document.ts";
-import { readLastError } from "../k0s/service/driver.ts";
+import { readLastError } from "../k0s/service/control.ts";
 import { isBetweenRuns } from "../k0s/service/exits.ts";
 import type { K0sStanding } from "../k0s/standing.ts";
 import type { Host } from "../kit/ports.ts";

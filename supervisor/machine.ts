@@ -1,5 +1,5 @@
 /** Facts about the running system, for showing only. What can't be read is left out. */
-import { callK0s } from "../k0s/call/driver.ts";
+import { callK0s } from "../k0s/call.ts";
 import type { BootFacts, Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 

@@ -2,11 +2,11 @@
  * Looks twice a minute whether k0s refuses objects of this node's manifests. It gives up after a minute and says so only in its
  * log; when what was missing has come it is made to try again.
  */
-import { tidyUndone } from "../apply/undo/leaving/driver.ts";
-import { hasKindsNow, readRefusals, readStack, touchedAtMs, tryAgain } from "../k0s/manifests/driver.ts";
+import { tidyUndone } from "../apply/undo/remove-stacks.ts";
+import { hasKindsNow, readRefusals, readStack, touchedAtMs, tryAgain } from "../k0s/manifests/ask.ts";
 import { tellRefusal } from "../k0s/manifests/refusals.ts";
 import { isDue, nextOf, noteRefusal, type Standing } from "../k0s/manifests/standing.ts";
-import { findObjects } from "../k0s/objects/driver.ts";
+import { findObjects } from "../k0s/objects/ask.ts";
 import { copyOf, kindsNotFound } from "../k0s/objects/wanted.ts";
 import type { Host } from "../kit/ports.ts";
 import type { State } from "../state/open.ts";

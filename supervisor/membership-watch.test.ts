@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { stringify } from "yaml";
-import { askMembership, askReadiness } from "../k0s/membership/driver.ts";
+import { askMembership, askReadiness } from "../k0s/membership/ask.ts";
 import { appError } from "../kit/app-error.ts";
 import type { HttpRequest } from "../kit/ports.ts";
 import { err, ok } from "../kit/result.ts";

@@ -2,7 +2,7 @@
  * Asks once a minute whether the cluster still knows this node: a Node that somebody deleted is not made again while the
  * kubelet runs, and a kubelet whose certificate counts no more fails without end in a log that nobody reads.
  */
-import { askMembership } from "../k0s/membership/driver.ts";
+import { askMembership } from "../k0s/membership/ask.ts";
 import type { Membership } from "../k0s/membership/parse.ts";
 import type { Host } from "../kit/ports.ts";
 import type { State } from "../state/open.ts";

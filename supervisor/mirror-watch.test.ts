@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { decodeBootEnv, encodeBootEnv, FIRST_GENERATION, newBootEnv } from "../iso/bootenv.ts";
 import type { BootEnv } from "../iso/bootenv.ts";
-import { bootState } from "../iso/driver.ts";
+import { bootState } from "../iso/run-bootstate.ts";
 import { partUuidsOf, twinOf } from "../iso/uuids.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import { MachineDied } from "../test/support/fake-host.ts";

@@ -4,7 +4,7 @@
  */
 import { newestEnv } from "../iso/bootenv.ts";
 import { readEnv, withEspLock } from "../iso/esp.ts";
-import { readMirror, readMirrorArrays } from "../iso/mirror/driver.ts";
+import { readMirror, readMirrorArrays } from "../iso/mirror/read.ts";
 import { copyLoader } from "../iso/mirror/loader.ts";
 import type { Mirror, MirrorArray, MirrorDisk } from "../iso/mirror/model.ts";
 import { espOf, isWhole } from "../iso/mirror/parse.ts";

@@ -6,15 +6,15 @@ import type { Document } from "../config/document.ts";
 import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
-import { CLOUD_INIT_MERGED } from "../config/driver.ts";
+import { CLOUD_INIT_MERGED } from "../config/find-document.ts";
 import { parseDocument } from "../config/load.ts";
 import { listedK0sVersions } from "../iso/k0s-lock.ts";
 import { appError, fail } from "../kit/app-error.ts";
 import { formatFinding } from "../kit/finding.ts";
 import { err, ok } from "../kit/result.ts";
 import { checkAuthority } from "../pki/authority.ts";
-import { resolveSecrets } from "../provision/driver.ts";
-import { takeSeedSecrets } from "../provision/given-secrets/driver.ts";
+import { resolveSecrets } from "../provision/gather.ts";
+import { takeSeedSecrets } from "../provision/store-secrets.ts";
 import { isReKeyed } from "./re-key.ts";
 
 export interface Obtained {

@@ -7,7 +7,7 @@ import type { State } from "../state/open.ts";
 import type { OverlayMemory, WatchedOverlay } from "../wireguard/watch.ts";
 import { decide, withAnswer } from "../wireguard/watch.ts";
 import { readRemembered } from "./remembered.ts";
-import { ask, readInterfaces, refreshEndpoints } from "../wireguard/watch/driver.ts";
+import { ask, readInterfaces, refreshEndpoints } from "../wireguard/ask-peers.ts";
 import { lookAgainAndAgain } from "./rounds.ts";
 
 export interface OverlayWatch {

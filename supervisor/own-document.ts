@@ -5,11 +5,11 @@
 import type { AppError } from "../kit/app-error.ts";
 import type { BootFacts, Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
-import { findDocument } from "../config/driver.ts";
+import { findDocument } from "../config/find-document.ts";
 import type { SourceContext } from "../config/source.ts";
 import { ANY_TIME, parseDocument } from "../config/load.ts";
 import { checkAuthority } from "../pki/authority.ts";
-import { readOperatorCa } from "../provision/operator-ca/driver.ts";
+import { readOperatorCa } from "../provision/read-operator-ca.ts";
 import type { Claim } from "../state/model.ts";
 import type { State } from "../state/open.ts";
 

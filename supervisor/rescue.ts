@@ -14,7 +14,7 @@ import { describeDisk } from "../disks/describe.ts";
 import { PARTITIONS } from "../iso/layout.ts";
 import { leaveByHand } from "../k0s/cluster/members.ts";
 import type { Secret } from "../kit/secret.ts";
-import type { unlockVolume } from "../luks/driver.ts";
+import type { unlockVolume } from "../luks/volumes.ts";
 import { globalAddresses, parseLinks } from "../provision/facts.ts";
 import { standingOf } from "../provision/install/standing.ts";
 import type { State } from "../state/open.ts";

@@ -1,5 +1,5 @@
 /** `corium reset`: carries out the reset that was asked for, or goes on with it; with none asked for it does nothing. */
-import { readInventory } from "../disks/driver.ts";
+import { readInventory } from "../disks/read-inventory.ts";
 import { realHost } from "../host/real.ts";
 import type { Command } from "../kit/command.ts";
 import { nodePaths } from "../kit/paths.ts";

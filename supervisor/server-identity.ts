@@ -5,7 +5,7 @@ import type { Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import { ok } from "../kit/result.ts";
-import { mintServer } from "../pki/driver.ts";
+import { mintServer } from "../pki/issue.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { isKeyOf } from "../pki/verify.ts";

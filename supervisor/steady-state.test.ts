@@ -1,7 +1,7 @@
 /** A state disk that is full in the middle of an apply: the new state or the old one, and never an operation that nothing ends. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { resumeApply } from "../apply/waiting/driver.ts";
-import { serveApply } from "../apply/service/driver.ts";
+import { resumeApply } from "../apply/waiting.ts";
+import { serveApply } from "../apply/service/serve.ts";
 import type { Operation } from "../state/model.ts";
 import type { ServiceOutcome } from "../apply/service/model.ts";
 import { memoryState, type State } from "../state/open.ts";

@@ -4,12 +4,12 @@
  */
 import type { NodeAnswer } from "../api/contract.ts";
 import type { Document } from "../config/document.ts";
-import { isHeldHere, whoAnswers } from "../k0s/vip/driver.ts";
+import { isHeldHere, whoAnswers } from "../k0s/vip/ask.ts";
 import type { VipDecision, VipMemory } from "../k0s/vip/watch.ts";
 import { askAgainMs, noteAnswers, noteHolding } from "../k0s/vip/watch.ts";
 import type { Host } from "../kit/ports.ts";
 import { ownAddressOn, vrrpLink } from "../provision/addresses.ts";
-import { readNetwork } from "../provision/driver.ts";
+import { readNetwork } from "../provision/gather.ts";
 import type { State } from "../state/open.ts";
 import { readRemembered } from "./remembered.ts";
 import { lookAgainAndAgain } from "./rounds.ts";

@@ -10,7 +10,7 @@ import { diffCommand } from "../supervisor/diff.main.ts";
 import { validateCommand } from "../supervisor/offline.main.ts";
 import { renderCommand } from "../supervisor/render.main.ts";
 import { NOT_IN_RELEASE } from "../provision/storage.ts";
-import { mintAuthority } from "../pki/driver.ts";
+import { mintAuthority } from "../pki/issue.ts";
 import { fakeApi, fakeCode } from "./support/fake-api.ts";
 import { examplesFolder, readExamples } from "./support/examples.ts";
 

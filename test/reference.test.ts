@@ -4,7 +4,7 @@ import { join } from "node:path";
 import jsTokens from "js-tokens";
 import * as z from "zod";
 import { KNOWN_ARGUMENTS } from "../config/cmdline.ts";
-import { CLOUD_INIT_MERGED } from "../config/driver.ts";
+import { CLOUD_INIT_MERGED } from "../config/find-document.ts";
 import { explainAll, metaOf } from "../config/explain.ts";
 import { parseDocument } from "../config/load.ts";
 import { CODES, type Code } from "../config/messages/codes.ts";

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { nextAddress, parseAhosts, splitEndpoint } from "./endpoints.ts";
 import type { OverlayMemory } from "./watch.ts";
-import { readInterfaces, refreshEndpoints } from "./watch/driver.ts";
+import { readInterfaces, refreshEndpoints } from "./ask-peers.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);

@@ -10,7 +10,7 @@ import { Secret } from "../kit/secret.ts";
 import type { StepContext } from "../kit/step.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { readOverlay, wireguardExecutors } from "./driver.ts";
+import { readOverlay, wireguardExecutors } from "./run-steps.ts";
 import { isKey, privateKeyFrom, publicKeyOf } from "./key.ts";
 import type { WireguardInterfaceStep, WireguardKeyStep } from "./model.ts";
 import { parseNetworkctl, parseWgDump } from "./parse.ts";

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { parseDuration } from "../../config/duration.ts";
 import { readJoinToken } from "../../config/token.ts";
-import { createToken, NOT_JOINABLE, readKubeconfig, readServerCertificate } from "../../k0s/access/driver.ts";
+import { createToken, NOT_JOINABLE, readKubeconfig, readServerCertificate } from "../../k0s/access/grant.ts";
 import { formatServer, hostOf, isNamedIn, parseServer, withServer } from "../../k0s/access/server.ts";
 import { withJoinServer } from "../../k0s/access/token.ts";
 import { overlayAddress } from "../../k0s/addresses.ts";

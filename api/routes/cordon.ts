@@ -1,6 +1,6 @@
 /** Taking a node of the cluster out of use for a while, through one of its controllers. */
 import { z } from "zod";
-import { readNodes, setCordon } from "../../k0s/nodes/driver.ts";
+import { readNodes, setCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import { nameOf } from "../../state/requester.ts";

@@ -7,7 +7,7 @@ import type { Result } from "../../kit/result.ts";
 import { err, ok } from "../../kit/result.ts";
 import type { Authority } from "../../pki/authority.ts";
 import { checkAuthority } from "../../pki/authority.ts";
-import { storeSecrets } from "../../provision/given-secrets/driver.ts";
+import { storeSecrets } from "../../provision/store-secrets.ts";
 import type { Requester } from "../../state/model.ts";
 import { nameOf } from "../../state/requester.ts";
 import { giveConsent } from "../../supervisor/own-consent.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { beginHandover, HANDOVER_STEPS } from "../../apply/handover/driver.ts";
-import { planHandover } from "../../apply/handover/look/driver.ts";
+import { beginHandover, HANDOVER_STEPS } from "../../apply/handover/hand-over.ts";
+import { planHandover } from "../../apply/handover/look.ts";
 import type { HandoverAnswer } from "../contract.ts";
 import { onController } from "../controller.ts";
 import { readDryRun } from "../dry-run.ts";

@@ -1,4 +1,4 @@
-import { TAKEN_BACK, type Word } from "../../apply/held/driver.ts";
+import { TAKEN_BACK, type Word } from "../../apply/hold.ts";
 import { isOver } from "../../state/model.ts";
 import type { Operation } from "../../state/model.ts";
 import { nameOf } from "../../state/requester.ts";

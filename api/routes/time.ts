@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { isClockSynced } from "../../provision/driver.ts";
+import { isClockSynced } from "../../provision/gather.ts";
 import { nameOf } from "../../state/requester.ts";
 import { believe, checkTime, minuteOf, takeTime } from "../clock.ts";
 import type { TimeAnswer } from "../contract.ts";

@@ -1,12 +1,12 @@
 /** The clock jumps, by years: what runs goes on running, and what is asked of the rest is answered. */
 import { afterEach, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../../host/random.ts";
-import { mintAuthority } from "../../pki/driver.ts";
+import { mintAuthority } from "../../pki/issue.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { recoverApplies } from "../recovery/driver.ts";
-import { serveApply } from "./driver.ts";
+import { recoverApplies } from "../recover.ts";
+import { serveApply } from "./serve.ts";
 import type { ServiceOutcome, ServiceRequest } from "./model.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

@@ -3,9 +3,9 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { recoverApplies } from "../recovery/driver.ts";
-import { resumeApply } from "../waiting/driver.ts";
-import { serveApply } from "./driver.ts";
+import { recoverApplies } from "../recover.ts";
+import { resumeApply } from "../waiting.ts";
+import { serveApply } from "./serve.ts";
 import type { ServiceOutcome } from "./model.ts";
 
 const BEFORE = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoint: api.example.com}\n";

@@ -1,7 +1,7 @@
 /** What a node runs from an earlier release, which this one would refuse. */
 import { afterEach, expect, test } from "bun:test";
 import { gateService, removeServices } from "../../test/support/gate-service.ts";
-import { serveApply } from "./driver.ts";
+import { serveApply } from "./serve.ts";
 
 afterEach(removeServices);
 

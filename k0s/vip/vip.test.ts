@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { hearAdvertisements, isHeldHere, whoAnswers } from "./driver.ts";
+import { hearAdvertisements, isHeldHere, whoAnswers } from "./ask.ts";
 import { isLocal, parseAdvertisement, parseArping, parseNeighbour, solicitation } from "./parse.ts";
 import type { VipDecision, VipLook } from "./watch.ts";
 import { askAgainMs, noteAnswers, noteHolding } from "./watch.ts";

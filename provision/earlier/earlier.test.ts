@@ -8,7 +8,7 @@ import { CRYPTTAB } from "../../luks/render.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import type { EarlierStep } from "../model.ts";
 import { renderNode } from "../render.ts";
-import { earlierExecutor, findEarlier } from "./driver.ts";
+import { earlierExecutor, findEarlier } from "./remove.ts";
 import { earlierThan, planEarlier } from "./plan.ts";
 
 const KEY = "kHh0kIqXyPxSSJlCFdAM7oN4kLFy0A1Cz3sAgD5gB0w=";

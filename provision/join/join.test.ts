@@ -2,12 +2,12 @@ import { beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../../host/random.ts";
 import { formatError } from "../../kit/app-error.ts";
 import { Secret } from "../../kit/secret.ts";
-import { mintAuthority } from "../../pki/driver.ts";
+import { mintAuthority } from "../../pki/issue.ts";
 import type { KeyPair } from "../../pki/model.ts";
 import { type FakeCluster, fakeCluster } from "../../test/support/fake-cluster.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { joinToken } from "../../test/support/first-boot.ts";
-import { askCluster } from "./driver.ts";
+import { askCluster } from "./ask.ts";
 import { type Joining, judgeMembers, judgeNode } from "./judge.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

@@ -1,6 +1,6 @@
 /** Reads the SMART health of every disk, and tells each bad sign of a disk once. */
 import type { SmartAnswer } from "../../api/contract-care.ts";
-import { readSmart } from "../../disks/smart/driver.ts";
+import { readSmart } from "../../disks/smart/read.ts";
 import { type DiskIdentity, sameDisk } from "../../kit/disk.ts";
 import { type Care, type CareEvent, readRecords, type SmartRecord, writeRecords } from "./records.ts";
 

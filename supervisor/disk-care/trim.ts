@@ -1,8 +1,8 @@
 /** Trims the node's own filesystems when their turn has come. */
 import type { TrimAnswer } from "../../api/contract-care.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { findMounts } from "../../disks/driver.ts";
-import { trim } from "../../disks/trim/driver.ts";
+import { findMounts } from "../../disks/read-inventory.ts";
+import { trim } from "../../disks/trim.ts";
 import { type Care, type CareEvent, readRecords, writeRecords } from "./records.ts";
 import { dueAt, TRIM_PERIOD_MS } from "./schedule.ts";
 

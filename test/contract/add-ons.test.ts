@@ -2,10 +2,10 @@
 /** Add-ons over a k0s that runs: applies that put one right, and what k0s does not get out of by itself. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
-import { serveApply } from "../../apply/service/driver.ts";
+import { serveApply } from "../../apply/service/serve.ts";
 import type { ServiceOutcome } from "../../apply/service/model.ts";
-import { readCharts } from "../../k0s/charts/driver.ts";
-import { readPending } from "../../k0s/charts/mend/driver.ts";
+import { readCharts } from "../../k0s/charts/ask.ts";
+import { readPending } from "../../k0s/charts/mend.ts";
 import type { ChartState } from "../../k0s/charts/parse.ts";
 import { addonWatcher } from "../../supervisor/addon-watch.ts";
 import { freePort } from "../qemu/harness/vm.ts";

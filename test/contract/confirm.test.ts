@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { recordPath } from "../../apply/undo/model.ts";
 import { realRandom } from "../../host/random.ts";
-import { issueClient, mintAuthority } from "../../pki/driver.ts";
+import { issueClient, mintAuthority } from "../../pki/issue.ts";
 import { fingerprintOfPem } from "../../pki/fingerprint.ts";
 import type { KeyPair } from "../../pki/model.ts";
 import { signProof } from "../../pki/proof.ts";

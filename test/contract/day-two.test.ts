@@ -2,11 +2,11 @@
 /** Day two over a k0s that runs: the gate's removals and the hand-over, and what becomes of the cluster's objects. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
-import { beginHandover } from "../../apply/handover/driver.ts";
-import { serveApply } from "../../apply/service/driver.ts";
-import { tidyUndone } from "../../apply/undo/leaving/driver.ts";
-import { lookAtHandover, planHandover } from "../../apply/handover/look/driver.ts";
-import { hasKindsNow, readRefusals, readStack, tryAgain } from "../../k0s/manifests/driver.ts";
+import { beginHandover } from "../../apply/handover/hand-over.ts";
+import { serveApply } from "../../apply/service/serve.ts";
+import { tidyUndone } from "../../apply/undo/remove-stacks.ts";
+import { lookAtHandover, planHandover } from "../../apply/handover/look.ts";
+import { hasKindsNow, readRefusals, readStack, tryAgain } from "../../k0s/manifests/ask.ts";
 import { freePort } from "../qemu/harness/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { APPLICATION_KIND, applicationObject } from "../support/argo-cd.ts";

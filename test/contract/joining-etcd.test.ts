@@ -2,7 +2,7 @@
 /** Joins that are cut, refused or have to wait, as a real k0s was seen to treat them. */
 import { afterEach, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
-import { freeUnfinished, readMembers, readUnfinished } from "../../k0s/cluster/driver.ts";
+import { freeUnfinished, readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
 import { joinProblem } from "../../k0s/join-problem.ts";
 import type { ExecRequest } from "../../kit/ports.ts";
 import { testNeeding } from "../runner/needs.ts";

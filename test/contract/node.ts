@@ -5,7 +5,7 @@
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ApplyDependencies, ServiceOutcome } from "../../apply/service/model.ts";
-import { serveApply } from "../../apply/service/driver.ts";
+import { serveApply } from "../../apply/service/serve.ts";
 import { parseDocument } from "../../config/load.ts";
 import { realClock } from "../../host/clock.ts";
 import { realFiles } from "../../host/files.ts";

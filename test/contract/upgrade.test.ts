@@ -5,7 +5,7 @@
  */
 import { afterEach, expect } from "bun:test";
 import { parse } from "yaml";
-import { rerender } from "../../apply/rerender/driver.ts";
+import { rerender } from "../../apply/rerender/rerender.ts";
 import { switchOn } from "../released/node.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../support/until.ts";

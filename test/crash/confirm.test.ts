@@ -5,13 +5,13 @@
  * operation says which. What was answered as kept stays.
  */
 import { afterAll, describe, expect, test } from "bun:test";
-import { goOnWaiting } from "../../apply/operation/driver.ts";
-import { recoverApplies } from "../../apply/recovery/driver.ts";
-import { serveApply } from "../../apply/service/driver.ts";
+import { goOnWaiting } from "../../apply/operation.ts";
+import { recoverApplies } from "../../apply/recover.ts";
+import { serveApply } from "../../apply/service/serve.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import { resumeApply } from "../../apply/waiting/driver.ts";
+import { resumeApply } from "../../apply/waiting.ts";
 import { realRandom } from "../../host/random.ts";
-import { mintAuthority } from "../../pki/driver.ts";
+import { mintAuthority } from "../../pki/issue.ts";
 import { fingerprintOfPem } from "../../pki/fingerprint.ts";
 import { MachineDied } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";

@@ -2,15 +2,15 @@
 // budget: 900 s
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { readInventory } from "../../disks/driver.ts";
-import { diskExecutors } from "../../disks/steps/driver.ts";
+import { readInventory } from "../../disks/read-inventory.ts";
+import { diskExecutors } from "../../disks/run-steps.ts";
 import { formatError } from "../../kit/app-error.ts";
 import { formatFinding } from "../../kit/finding.ts";
 import { execute } from "../../provision/execute.ts";
-import type { CarryOver } from "../../provision/install/driver.ts";
-import { installExecutors } from "../../provision/install/driver.ts";
-import { finishTable } from "../../provision/install/table/driver.ts";
-import { readMarks, releaseMounts } from "../../provision/install/remains/driver.ts";
+import type { CarryOver } from "../../provision/install/run-steps.ts";
+import { installExecutors } from "../../provision/install/run-steps.ts";
+import { finishTable } from "../../provision/install/write-table.ts";
+import { readMarks, releaseMounts } from "../../provision/install/clear-remains.ts";
 import { planInstall } from "../../provision/install/plan.ts";
 import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";

@@ -2,7 +2,7 @@
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { readInventory } from "../../disks/driver.ts";
+import { readInventory } from "../../disks/read-inventory.ts";
 import { appError } from "../../kit/app-error.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import { err, ok } from "../../kit/result.ts";

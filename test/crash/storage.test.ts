@@ -1,17 +1,17 @@
 /** The storage of a first boot (disks, array, filesystems, mounts), cut at every call that it makes of the machine. */
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
-import { readInventory } from "../../disks/driver.ts";
-import { diskExecutors } from "../../disks/steps/driver.ts";
+import { readInventory } from "../../disks/read-inventory.ts";
+import { diskExecutors } from "../../disks/run-steps.ts";
 import { appError, formatError } from "../../kit/app-error.ts";
 import type { OwnedStorage } from "../../kit/disk.ts";
 import { formatFinding } from "../../kit/finding.ts";
 import { err, ok } from "../../kit/result.ts";
-import { luksExecutors } from "../../luks/steps/driver.ts";
+import { luksExecutors } from "../../luks/run-steps.ts";
 import type { Journal } from "../../provision/execute.ts";
 import { execute } from "../../provision/execute.ts";
 import { planStorage } from "../../provision/storage.ts";
-import { raidExecutors } from "../../raid/driver.ts";
+import { raidExecutors } from "../../raid/run-steps.ts";
 import type { Intent } from "../../state/model.ts";
 import { mirror, plainDisk, storageDocument } from "../machines/machines.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";

@@ -2,9 +2,9 @@
 import { stringify } from "yaml";
 import { diffDocuments } from "../../apply/classify.ts";
 import { unifiedDiff } from "../../apply/show.ts";
-import { writeSource } from "../../apply/driver.ts";
+import { writeSource } from "../../apply/apply-document.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
-import { findDocument } from "../../config/driver.ts";
+import { findDocument } from "../../config/find-document.ts";
 import { explain } from "../../config/explain.ts";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { redact, redactPlain } from "../../config/redact.ts";

@@ -1,7 +1,7 @@
 /** Clients that must never be let in, and good ones, each with what the node must answer. */
 import { realRandom } from "../../host/random.ts";
 import type { OperatorRole } from "../../kit/operator-role.ts";
-import { issueClient, mintAuthority } from "../../pki/driver.ts";
+import { issueClient, mintAuthority } from "../../pki/issue.ts";
 import type { KeyPair } from "../../pki/model.ts";
 import { x509 } from "../../pki/x509.ts";
 

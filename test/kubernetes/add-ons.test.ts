@@ -4,10 +4,10 @@
  * manifests, many in one question; and what is no answer.
  */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
-import { readCharts } from "../../k0s/charts/driver.ts";
-import { freeHeldUp, letGo, readPending } from "../../k0s/charts/mend/driver.ts";
+import { readCharts } from "../../k0s/charts/ask.ts";
+import { freeHeldUp, letGo, readPending } from "../../k0s/charts/mend.ts";
 import { type ChartState, isStuckLeaving } from "../../k0s/charts/parse.ts";
-import { findObjects, readChartStandings, readObject } from "../../k0s/objects/driver.ts";
+import { findObjects, readChartStandings, readObject } from "../../k0s/objects/ask.ts";
 import { copyOf, objectsIn, shownName } from "../../k0s/objects/wanted.ts";
 import type { Host } from "../../kit/ports.ts";
 import { freePort } from "../qemu/harness/vm.ts";

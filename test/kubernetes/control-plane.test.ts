@@ -2,20 +2,20 @@
 /** What a node asks of its cluster beside its nodes and add-ons: members, its own place, who may join. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { lacksBalancer } from "../../k0s/balancer/driver.ts";
-import { readCharts } from "../../k0s/charts/driver.ts";
+import { lacksBalancer } from "../../k0s/ask-balancer.ts";
+import { readCharts } from "../../k0s/charts/ask.ts";
 import { withServer } from "../../k0s/access/server.ts";
 import { withJoinServer } from "../../k0s/access/token.ts";
-import { freeUnfinished, readControlPlane, readMembers, readUnfinished } from "../../k0s/cluster/driver.ts";
-import { askMembership, askReadiness, askWaitingPods } from "../../k0s/membership/driver.ts";
-import { readNodes } from "../../k0s/nodes/driver.ts";
+import { freeUnfinished, readControlPlane, readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
+import { askMembership, askReadiness, askWaitingPods } from "../../k0s/membership/ask.ts";
+import { readNodes } from "../../k0s/nodes/drain.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { formatError } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import { Secret } from "../../kit/secret.ts";
-import { issueReader } from "../../pki/joining/driver.ts";
-import { askCluster } from "../../provision/join/driver.ts";
-import { isKubernetesAt } from "../../provision/probe/driver.ts";
+import { issueReader } from "../../pki/issue-joining.ts";
+import { askCluster } from "../../provision/join/ask.ts";
+import { isKubernetesAt } from "../../provision/probe-network.ts";
 import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
 import { freePort } from "../qemu/harness/vm.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";

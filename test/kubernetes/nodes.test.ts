@@ -1,7 +1,7 @@
 // budget: 180 s
 /** Cordoning and draining, against a real API server and its disruption controller. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
-import { drainNode, readNodes, setCordon } from "../../k0s/nodes/driver.ts";
+import { drainNode, readNodes, setCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
 import { until } from "../support/until.ts";

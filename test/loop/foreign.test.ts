@@ -6,9 +6,9 @@
 import { spawnSync } from "node:child_process";
 import { closeSync, constants, openSync } from "node:fs";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { readInventory } from "../../disks/driver.ts";
+import { readInventory } from "../../disks/read-inventory.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
-import { diskExecutors } from "../../disks/steps/driver.ts";
+import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../host/real.ts";
 import { formatError } from "../../kit/app-error.ts";
 import type { AppError } from "../../kit/app-error.ts";

@@ -13,7 +13,7 @@ import { ok } from "../../kit/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { vipWatcher } from "../../supervisor/vip-watch.ts";
 import { makeDocument } from "../support/document-fixture.ts";
-import { hearAdvertisements, whoAnswers } from "../../k0s/vip/driver.ts";
+import { hearAdvertisements, whoAnswers } from "../../k0s/vip/ask.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
 
 setDefaultTimeout(120_000);

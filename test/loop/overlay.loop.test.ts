@@ -11,7 +11,7 @@ import { realHost } from "../../host/real.ts";
 import type { Exec, Host } from "../../kit/ports.ts";
 import { memoryState } from "../../state/open.ts";
 import { overlayWatcher } from "../../supervisor/overlay-watch.ts";
-import { readOverlay } from "../../wireguard/driver.ts";
+import { readOverlay } from "../../wireguard/run-steps.ts";
 import type { PeerReport } from "../../wireguard/report.ts";
 import type { PeerState } from "../../wireguard/peers.ts";
 import type { WatchedOverlay } from "../../wireguard/watch.ts";

@@ -3,11 +3,11 @@
  * are real; the rest of the machine, and the cluster that answers, are stand-ins.
  */
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { diskExecutors } from "../../disks/steps/driver.ts";
+import { diskExecutors } from "../../disks/run-steps.ts";
 import { fail } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok } from "../../kit/result.ts";
-import { installExecutors } from "../../provision/install/driver.ts";
+import { installExecutors } from "../../provision/install/run-steps.ts";
 import type { BootstrapServices } from "../../supervisor/bootstrap-services.ts";
 import { bootstrap } from "../../supervisor/bootstrap.ts";
 import { services, statusOf, type World, world } from "../support/first-boot.ts";

@@ -5,7 +5,7 @@ import { mkdtempSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realHost } from "../../host/real.ts";
-import { unlockVolume } from "../../luks/driver.ts";
+import { unlockVolume } from "../../luks/volumes.ts";
 import { PARTITIONS } from "../../iso/layout.ts";
 import type { Disk } from "../../kit/disk.ts";
 import { nodePaths } from "../../kit/paths.ts";

@@ -10,7 +10,7 @@ import { type AppError, formatError } from "../../kit/app-error.ts";
 import type { BootFacts } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
-import { seedReader } from "../../provision/seed/driver.ts";
+import { seedReader } from "../../provision/seed/read.ts";
 import type { LoopDevice } from "./loop-device.ts";
 import { attach, sh, whyNoLoop } from "./loop-device.ts";
 

@@ -2,10 +2,10 @@
 import { spawn, spawnSync } from "node:child_process";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { filesystemArgv, labelArgv, mkfsArgv } from "../../disks/argv.ts";
-import { readInventory } from "../../disks/driver.ts";
+import { readInventory } from "../../disks/read-inventory.ts";
 import { filesystemLabel } from "../../disks/label.ts";
 import type { DiskFilesystemStep, DiskWipeStep } from "../../disks/model.ts";
-import { diskExecutors } from "../../disks/steps/driver.ts";
+import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../host/real.ts";
 import { formatError } from "../../kit/app-error.ts";
 import type { AppError } from "../../kit/app-error.ts";

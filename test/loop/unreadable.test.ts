@@ -2,11 +2,11 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { readInventory } from "../../disks/driver.ts";
+import { readInventory } from "../../disks/read-inventory.ts";
 import { parseDataStart } from "../../disks/examine.ts";
-import { probeSignatures } from "../../disks/probe/driver.ts";
+import { probeSignatures } from "../../disks/probe.ts";
 import { judgeDisk } from "../../disks/select.ts";
-import { diskExecutors } from "../../disks/steps/driver.ts";
+import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../host/real.ts";
 import { formatError } from "../../kit/app-error.ts";
 import type { Disk, Inventory } from "../../kit/disk.ts";

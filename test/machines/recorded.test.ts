@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { readInventory } from "../../disks/driver.ts";
+import { readInventory } from "../../disks/read-inventory.ts";
 import type { Disk } from "../../kit/disk.ts";
 import type { Exec } from "../../kit/ports.ts";
 import { machine, machineNames, recordedMachine } from "./machines.ts";

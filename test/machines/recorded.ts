@@ -2,7 +2,7 @@
  * A machine as its tools showed it. A fixture is what they printed; `readInventory` and its parsers make of it what
  * they would make of the machine, so that nothing stands between a capture and the planner.
  */
-import { readInventory } from "../../disks/driver.ts";
+import { readInventory } from "../../disks/read-inventory.ts";
 import type { Inventory } from "../../kit/disk.ts";
 import type { BootFacts } from "../../kit/paths.ts";
 import type { ExecRequest, ExecResult } from "../../kit/ports.ts";

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { parseFindmnt } from "../../disks/mounts.ts";
 import { judgeDisk, resolveDevice } from "../../disks/select.ts";
-import { diskExecutors } from "../../disks/steps/driver.ts";
+import { diskExecutors } from "../../disks/run-steps.ts";
 import type { Disk } from "../../kit/disk.ts";
 import type { StepContext } from "../../kit/step.ts";
 import { lintInstalled } from "../../provision/installed-lint.ts";

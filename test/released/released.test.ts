@@ -2,10 +2,10 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parse } from "yaml";
 import { clusterDigest } from "../../apply/cluster-content.ts";
-import { serveApply } from "../../apply/service/driver.ts";
+import { serveApply } from "../../apply/service/serve.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { rerender } from "../../apply/rerender/driver.ts";
-import { takeSnapshot } from "../../apply/undo/driver.ts";
+import { rerender } from "../../apply/rerender/rerender.ts";
+import { takeSnapshot } from "../../apply/undo/undo.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 import { type ConfigStatus, configReader } from "../../supervisor/config-status.ts";

@@ -62,7 +62,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
       const name = request.argv[0] ?? "";
       // What no rule over the sources sees: an array of arguments that was made elsewhere.
       if (/(^|\/)k0s$/.test(name) && request.timeoutMs === undefined) {
-        throw new Error(`${request.argv.join(" ")} may never return: call it through k0s/call/driver.ts`);
+        throw new Error(`${request.argv.join(" ")} may never return: call it through k0s/call.ts`);
       }
       const program = programs.get(name) ?? programs.get(name.slice(name.lastIndexOf("/") + 1));
       if (program === undefined) return { ...base, exitCode: null, failure: "not-found" };

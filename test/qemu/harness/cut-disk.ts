@@ -6,7 +6,7 @@ import { Database } from "bun:sqlite";
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { readInventory } from "../../../disks/driver.ts";
+import { readInventory } from "../../../disks/read-inventory.ts";
 import type { Inventory } from "../../../kit/disk.ts";
 import type { FakeHost, FakeProgram } from "../../support/fake-host.ts";
 import { fakeHost } from "../../support/fake-host.ts";

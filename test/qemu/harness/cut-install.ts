@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { formatFinding } from "../../../kit/finding.ts";
 import { planInstall } from "../../../provision/install/plan.ts";
-import { readMarks } from "../../../provision/install/remains/driver.ts";
+import { readMarks } from "../../../provision/install/clear-remains.ts";
 import { checkDatabase, checkExt4, ext4Label, fileIn, inventoryOf, machineOf, sh } from "./cut-disk.ts";
 import type { GptPartition } from "./gpt.ts";
 import { readGpt } from "./gpt.ts";

@@ -1,0 +1,86 @@
+/** What is on one device node, and whether all of it could be seen. Never writes. */
+import type { AppError } from "../kit/app-error.ts";
+import { fail } from "../kit/app-error.ts";
+import type { ExecResult, Host } from "../kit/ports.ts";
+import type { Result } from "../kit/result.ts";
+import { ok } from "../kit/result.ts";
+import type { PartitionEntry, ProbedSignature } from "./model.ts";
+import { mergeSignatures, parseBlkid, parsePartitionEntry, parseWipefs } from "./parse.ts";
+import { libblkidTrace, parseUnfinished, withoutTrace } from "./trace.ts";
+
+const MIB = 1024 * 1024;
+const timeoutMs = 60_000;
+
+export interface Probed {
+  readonly signatures: readonly ProbedSignature[];
+  readonly entry: PartitionEntry;
+  /** Why there may be more on it than was seen: then nobody can say that it is blank. */
+  readonly doubt?: string;
+}
+
+/** For whoever decides by it: what can't be seen whole is an error, never a blank device. */
+export async function probeSignatures(host: Host, path: string): Promise<Result<readonly ProbedSignature[], AppError>> {
+  const { signatures, doubt } = await probeNode(host, path);
+  if (doubt === undefined) return ok(signatures);
+  return fail("unreadable", `${path} can't be judged: ${doubt}`, {
+    hint: "nothing is done on a guess: check the disk and its cabling, or replace it",
+  });
+}
+
+/** Every signature of one device node, by two tools, for each misses some. */
+export async function probeNode(host: Host, path: string): Promise<Probed> {
+  const unread = await findUnread(host, path);
+  const [wipefs, blkid] = await Promise.all([
+    host.exec({ argv: ["wipefs", "-J", path], env: libblkidTrace, timeoutMs }).then(traced),
+    host.exec({ argv: ["blkid", "-p", "-o", "export", path], env: libblkidTrace, timeoutMs }).then(traced),
+  ]);
+  const listed = wipefs.exitCode === 0 ? parseWipefs(wipefs.stdout) : undefined;
+  const doubts = [
+    wipefs.exitCode === 0 ? undefined : `wipefs failed: ${howItEnded(wipefs)}`,
+    // 2: nothing found; 8: several things found, which wipefs has listed each.
+    [0, 2, 8].includes(blkid.exitCode ?? -1) ? undefined : `blkid failed: ${howItEnded(blkid)}`,
+    listed?.ok === false ? listed.error.message : undefined,
+    unread,
+    wipefs.unfinished ?? blkid.unfinished,
+  ];
+  const doubt = doubts.find((each) => each !== undefined);
+  return {
+    signatures: mergeSignatures(listed?.ok === true ? listed.value : [], parseBlkid(blkid.stdout)),
+    entry: parsePartitionEntry(blkid.stdout),
+    ...(doubt === undefined ? {} : { doubt }),
+  };
+}
+
+/** Both tools end their search at a read error, and say no word of it: wipefs exits with 0, blkid as if nothing were there. */
+const traced = (result: ExecResult): ExecResult & { readonly unfinished: string | undefined } => ({
+  ...result,
+  stderr: withoutTrace(result.stderr),
+  unfinished: parseUnfinished(result.stderr),
+});
+
+/** Partition tables and superblocks stand in the first and in the last MiB: each byte of both has to be readable. */
+async function findUnread(host: Host, path: string): Promise<string | undefined> {
+  const measured = await host.exec({ argv: ["blockdev", "--getsize64", path], timeoutMs });
+  const size = Number(measured.stdout.trim());
+  if (measured.exitCode !== 0 || !Number.isSafeInteger(size) || size <= 0)
+    return `its size can't be read: ${howItEnded(measured)}`;
+  for (const [where, from] of [
+    ["first", 0],
+    ["last", Math.max(0, size - MIB)],
+  ] as const) {
+    const argv = ["dd", `if=${path}`, "of=/dev/null", "bs=1M", "count=1", `skip=${from}`, "iflag=direct,skip_bytes"];
+    const read = await host.exec({ argv, timeoutMs });
+    if (read.exitCode === 0) continue;
+    const why = /: ([^:\n]+)$/m.exec(read.stderr)?.[1] ?? howItEnded(read);
+    return `its ${where} MiB can't be read: ${read.timedOut ? howItEnded(read) : why}`;
+  }
+  return undefined;
+}
+
+export function howItEnded(result: ExecResult): string {
+  if (result.failure !== undefined) return `the program is ${result.failure}`;
+  if (result.timedOut) return "it did not end in time";
+  if (result.signal !== null) return `killed by ${result.signal}`;
+  const last = result.stderr.trim().split("\n").at(-1) ?? "";
+  return last === "" ? `exit status ${result.exitCode ?? "unknown"}` : last;
+}

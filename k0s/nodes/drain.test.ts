@@ -1,0 +1,51 @@
+import { expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { realExec } from "../../host/exec.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { fakeKube } from "../../test/support/fake-kube.ts";
+import { drainNode, readNodes } from "./drain.ts";
+
+test("the drain of a machine that was switched off ended with advice about budgets", async () => {
+  const kube = fakeKube("w1", "w2");
+  kube.nodes.set("w2", { isReady: false, annotations: {} });
+  kube.pods = [{ namespace: "shop", name: "web-1", node: "w2", labels: { app: "web" } }];
+  kube.budgets = [{ namespace: "shop", name: "web", selector: { matchLabels: { app: "web" } }, allowed: 0 }];
+  const reports: string[] = [];
+  const host = fakeHost({ programs: { k0s: kube.program } });
+  const drained = await drainNode({ host, report: (message) => void reports.push(message) }, "w2", 60_000);
+  expect(reports[0]).toContain("the kubelet of w2 is not ready");
+  expect(drained).toMatchObject({
+    error: { code: "drain-blocked", hint: expect.stringContaining("`kubectl delete node w2`") },
+  });
+});
+
+test("of five hundred nodes none could be cordoned: their list was cut off", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "corium-nodes-"));
+  const file = join(folder, "nodes.json");
+  const images = Array.from({ length: 50 }, (_, index) => ({
+    names: [
+      `registry.example.com/team/image-${index}@sha256:${"0".repeat(64)}`,
+      `registry.example.com/team/image-${index}:v1`,
+    ],
+    sizeBytes: 100_000_000,
+  }));
+  const node = (_: unknown, index: number): object => ({
+    kind: "Node",
+    metadata: { name: `n${index}` },
+    status: { images },
+  });
+  writeFileSync(file, JSON.stringify({ kind: "List", items: Array.from({ length: 500 }, node) }, undefined, 4));
+  try {
+    const exec = realExec();
+    const host = {
+      ...fakeHost({}),
+      exec: (request: Parameters<typeof exec>[0]) => exec({ ...request, argv: ["cat", file] }),
+    };
+    const nodes = await readNodes(host);
+    expect(nodes.ok && nodes.value.length).toBe(500);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+});

@@ -1,0 +1,107 @@
+/** Nodes of the cluster, cordoned and drained through `k0s kubectl` on a controller; never by force. */
+import { type AppError, fail } from "../../kit/app-error.ts";
+import type { ExecResult, Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { callK0s } from "../call.ts";
+import { failureOf, type Waiting } from "../service/control.ts";
+import type { ClusterNode, DrainRun, HeldPod } from "./model.ts";
+import { CORDONED_BY, parseBudgets, parseDrain, parseNodes, parsePods, selects } from "./parse.ts";
+
+const ASK_TIMEOUT_MS = 15_000;
+/** A Node lists the images that are there, in 20 kB and more: enough for a few thousand nodes. */
+const NODES_BYTES = 128 * 1024 * 1024;
+/** One run of kubectl's drain: short, so that what it waits for can be said. */
+const RUN_SECONDS = 20;
+const DRAIN_TIMEOUT_MS = 10 * 60_000;
+
+const kubectl = (host: Host, argv: readonly string[], timeoutMs = ASK_TIMEOUT_MS): Promise<ExecResult> =>
+  callK0s(host, ["kubectl", ...argv], { timeoutMs });
+
+export async function readNodes(host: Host): Promise<Result<readonly ClusterNode[], AppError>> {
+  const args = ["kubectl", "get", "nodes", "-o", "json"];
+  const result = await callK0s(host, args, { timeoutMs: ASK_TIMEOUT_MS, maxOutputBytes: NODES_BYTES });
+  if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get nodes: ${failureOf(result)}`);
+  const nodes = parseNodes(result.stdout);
+  return nodes === undefined ? fail("kubernetes", "k0s kubectl get nodes printed something else") : ok(nodes);
+}
+
+/** Both in one patch, so that a node is never cordoned by us without a note of it. `by`: undefined uncordons. */
+export async function setCordon(host: Host, node: string, by: string | undefined): Promise<Result<void, AppError>> {
+  const patch = {
+    metadata: { annotations: { [CORDONED_BY]: by ?? null } },
+    spec: { unschedulable: by === undefined ? null : true },
+  };
+  const result = await kubectl(host, ["patch", "node", node, "--type", "merge", "-p", JSON.stringify(patch)]);
+  return result.exitCode === 0 ? ok(undefined) : fail("kubernetes", `k0s kubectl patch node: ${failureOf(result)}`);
+}
+
+/** Evicts what runs there and waits until it is gone, saying what holds it up; ten minutes at most, unless told otherwise. */
+export async function drainNode(
+  context: Waiting,
+  node: string,
+  limitMs = DRAIN_TIMEOUT_MS,
+): Promise<Result<void, AppError>> {
+  const { host, report } = context;
+  const until = host.clock.monotonicMs() + limitMs;
+  for (;;) {
+    const run = await drainOnce(host, node);
+    if (run.kind === "drained") return ok(undefined);
+    if (run.kind === "gone") {
+      return fail("no-node", `the cluster has no node ${node} any more`, {
+        hint: "somebody deleted its Node object; a machine that still runs makes it again when its k0s starts",
+      });
+    }
+    if (run.kind === "refused") {
+      return fail("drain-refused", `${node} is not drained: ${run.said}`, { hint: run.cure });
+    }
+    const isSilent = run.pods.length > 0 && (await isNotReady(host, node));
+    const held = [...(await whatHolds(host, run.pods)), ...(isSilent ? [`the kubelet of ${node} is not ready`] : [])];
+    const what = held.length === 0 ? run.said : held.join("; ");
+    report(`waiting for the pods of ${node} to go: ${what}`);
+    if (host.clock.monotonicMs() >= until) {
+      return fail("drain-blocked", `${node} still has pods after ${limitMs / 60_000} min: ${run.said}`, {
+        details: held,
+        hint: isSilent
+          ? `without its kubelet no pod ends there: bring it back or, if that machine is gone for good, \`kubectl delete node ${node}\``
+          : "give the budget's application another replica, or loosen the budget, and drain again; nothing is forced",
+      });
+    }
+    // The fake and a kubectl that fails at once must not spin.
+    await host.clock.sleep(1000);
+  }
+}
+
+async function isNotReady(host: Host, name: string): Promise<boolean> {
+  const nodes = await readNodes(host);
+  return nodes.ok && nodes.value.some((node) => node.name === name && !node.isReady);
+}
+
+async function drainOnce(host: Host, node: string): Promise<DrainRun> {
+  // What is in an emptyDir ends with its pod in any case, and DaemonSets ignore a cordon.
+  const flags = ["--ignore-daemonsets", "--delete-emptydir-data", `--timeout=${RUN_SECONDS}s`];
+  return parseDrain(await kubectl(host, ["drain", node, ...flags], (RUN_SECONDS + 20) * 1000));
+}
+
+/** Each pod with what keeps it, in words. */
+async function whatHolds(host: Host, pods: readonly HeldPod[]): Promise<readonly string[]> {
+  if (pods.length === 0) return [];
+  const listed = await kubectl(host, ["get", "poddisruptionbudgets", "-A", "-o", "json"]);
+  const budgets = listed.exitCode === 0 ? parseBudgets(listed.stdout) : [];
+  const lines: string[] = [];
+  for (const namespace of new Set(pods.map((pod) => pod.namespace))) {
+    const held = pods.filter((pod) => pod.namespace === namespace);
+    const names = held.map(({ name }) => name);
+    const found = await kubectl(host, ["get", "pods", "-n", namespace, "-o", "json", "--ignore-not-found", ...names]);
+    const known = found.exitCode === 0 ? parsePods(found.stdout) : [];
+    for (const { name, why } of held) {
+      const labels = known.find((pod) => pod.name === name)?.labels;
+      const holding = budgets.filter(
+        (one) => one.namespace === namespace && labels !== undefined && selects(one.selector, labels),
+      );
+      const by = holding.map((one) => `budget ${one.namespace}/${one.name} (${one.state})`).join(" and ");
+      const otherwise = why === undefined ? "has not ended yet" : `may not go: ${why}`;
+      lines.push(`pod ${namespace}/${name} ${by === "" ? otherwise : `is kept by ${by}`}`);
+    }
+  }
+  return lines;
+}

@@ -1,0 +1,44 @@
+/** Starts an array as a person has confirmed it. */
+import type { AppError } from "../kit/app-error.ts";
+import { fail } from "../kit/app-error.ts";
+import type { Host } from "../kit/ports.ts";
+import type { Result } from "../kit/result.ts";
+import { ok } from "../kit/result.ts";
+import { assembleArray } from "./run-steps.ts";
+import type { StartPlan } from "./start.ts";
+
+const DIRTY_DEGRADED = "/sys/module/md_mod/parameters/start_dirty_degraded";
+
+/**
+ * The kernel's refusal is lifted for this one call. Not `mdadm --force`: that passes stale members off as current when
+ * too few are, and marks the array clean, so that the parity which a RAID 6 has left is not synchronised.
+ */
+export async function startArray(
+  host: Host,
+  array: { readonly name: string; readonly uuid: string },
+  plan: StartPlan,
+): Promise<Result<void, AppError>> {
+  const paths = plan.used.map(({ device }) => device);
+  const assemble = () => assembleArray(array, paths, { host, report: () => undefined });
+  if (plan.start !== "at-risk") return assemble();
+  const allowed = await setDirtyDegraded(host, "1");
+  const started = allowed.ok ? await assemble() : allowed;
+  const forbidden = await setDirtyDegraded(host, "0");
+  return started.ok ? forbidden : started;
+}
+
+/** For a daemon that begins: the one before it may have ended in the middle of a start. */
+export async function restoreRefusal(host: Host): Promise<Result<void, AppError>> {
+  const now = await host.files.readText(DIRTY_DEGRADED);
+  return now.ok && now.value.trim() !== "0" ? setDirtyDegraded(host, "0") : ok(undefined);
+}
+
+/** Through tee: `files.write` renames a new file into place, which sysfs does not allow. */
+async function setDirtyDegraded(host: Host, value: "0" | "1"): Promise<Result<void, AppError>> {
+  const ran = await host.exec({ argv: ["tee", DIRTY_DEGRADED], stdin: value });
+  if (ran.exitCode === 0) return ok(undefined);
+  return fail("md-parameter", `${DIRTY_DEGRADED} could not be set to ${value}`, {
+    details: [ran.stderr.trim()],
+    hint: "restart the node",
+  });
+}
