@@ -5,7 +5,7 @@ import { isSqliteError } from "../state/sqlite.ts";
 import { heldError } from "../supervisor/board.ts";
 import { checkBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
-import type { ErrorBody } from "./contract.ts";
+import type { ErrorBody } from "../contract/wire.ts";
 import type { Handle, Wire } from "./http-server.ts";
 import { problem, sentence } from "./problem.ts";
 import type { Route } from "./route.ts";

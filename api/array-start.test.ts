@@ -6,7 +6,7 @@ import { memoryState } from "../state/open.ts";
 import { arrayStarts } from "../supervisor/array-start.ts";
 import { fakeApi, operator } from "../test/support/fake-api.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import type { StoppedArrayAnswer } from "./contract.ts";
+import type { StoppedArrayAnswer } from "../contract/wire.ts";
 
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
 const PARAMETER = "/sys/module/md_mod/parameters/start_dirty_degraded";

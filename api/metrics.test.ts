@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { NodeAnswer } from "./contract.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 import { metricsOf } from "./metrics.ts";
 
 const node: NodeAnswer = {

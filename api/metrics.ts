@@ -1,6 +1,6 @@
 /** What the node says of itself, as Prometheus reads it (text format 0.0.4). Pure. What is not known has no line. */
-import type { CareAnswer } from "./contract-care.ts";
-import type { NodeAnswer } from "./contract.ts";
+import type { CareAnswer } from "../contract/care.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 

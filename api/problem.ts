@@ -1,5 +1,5 @@
 import type { AppError } from "../kit/app-error.ts";
-import type { ErrorBody } from "./contract.ts";
+import type { ErrorBody } from "../contract/wire.ts";
 
 export type FailureStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 415 | 429 | 500 | 501 | 503;
 

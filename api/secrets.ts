@@ -7,7 +7,7 @@ import { MAX_SECRETS, SECRETS_FOLDER, secretFilesOf, secretProblem } from "../co
 import type { AppError } from "../kit/app-error.ts";
 import { appError } from "../kit/app-error.ts";
 import { missingSecrets, presentSecrets, storeSecrets } from "../provision/store-secrets.ts";
-import type { ApplyAnswer } from "./contract.ts";
+import type { ApplyAnswer } from "../contract/wire.ts";
 import { problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 

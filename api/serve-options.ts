@@ -1,6 +1,6 @@
 /** What `corium serve` is told by its arguments, and what it refuses to be told by its environment. */
 import { nodePaths, type Paths } from "../kit/paths.ts";
-import { API_PORT } from "./contract.ts";
+import { API_PORT } from "../contract/wire.ts";
 
 /** Each of them changes what TLS, the runtime or the loader do, behind the back of all that is checked here. */
 const FORBIDDEN_ENVIRONMENT = /^(NODE_TLS_REJECT_UNAUTHORIZED|NODE_OPTIONS|NODE_EXTRA_CA_CERTS|SSLKEYLOGFILE|BUN_.*)$/;

@@ -1,7 +1,7 @@
 /** `corium serve`: the API daemon. Composition root: the only place that knows all the parts of it. */
 import { parseDocument } from "../config/load.ts";
-import { listedK0sVersions } from "../iso/k0s-lock.ts";
-import { SYSTEM_ARRAY } from "../iso/mirror/report.ts";
+import { listedK0sVersions } from "../k0s/lock.ts";
+import { SYSTEM_ARRAY } from "../boot/mirror/report.ts";
 import { redactPlain } from "../config/redact.ts";
 import { nodeFingerprintKey } from "../apply/fingerprint-key.ts";
 import { fingerprint } from "../apply/fingerprint.ts";

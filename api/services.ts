@@ -16,7 +16,7 @@ import type { ArrayDuty } from "../supervisor/array-duty.ts";
 import type { OtherBoard } from "../supervisor/board.ts";
 import type { HalfMembers } from "../supervisor/half-members.ts";
 import type { ResetService } from "../supervisor/reset-service.ts";
-import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "./contract.ts";
+import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../contract/wire.ts";
 import type { CaChallenge } from "./ca-challenge.ts";
 import type { Enrolment } from "./enrolment.ts";
 

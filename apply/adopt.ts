@@ -2,7 +2,7 @@
  * The record of what a node runs was lost: a document that is named is checked against what is rendered on the node, and
  * becomes the record when nothing differs. No file but source 1 is written, and nothing restarts.
  */
-import type { AdoptAnswer, ConfigReason, ErrorBody } from "../api/contract.ts";
+import type { AdoptAnswer, ConfigReason, ErrorBody } from "../contract/wire.ts";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import { ANY_TIME } from "../config/load.ts";

@@ -1,5 +1,5 @@
 /** The gate: which changes a node in service takes, all or nothing. */
-import type { FieldChange, FieldClass, Removal } from "../api/contract.ts";
+import type { FieldChange, FieldClass, Removal } from "../contract/wire.ts";
 import type { Document } from "../config/document.ts";
 import { withStandIns } from "../config/replaced.ts";
 import type { RecordedAddresses } from "../kit/addresses.ts";

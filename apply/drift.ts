@@ -1,5 +1,5 @@
 /** What of a node is otherwise than it was recorded although nobody asked for it. Named, never corrected. */
-import type { ConfigReason } from "../api/contract.ts";
+import type { ConfigReason } from "../contract/wire.ts";
 import type { UnitStatus } from "../kit/ports.ts";
 
 export interface FoundFile {

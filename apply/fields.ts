@@ -1,5 +1,5 @@
 /** Two documents, field by field along the shape: what changed, came or went, each as the smallest thing. */
-import type { FieldClass } from "../api/contract.ts";
+import type { FieldClass } from "../contract/wire.ts";
 import { DEFAULTS } from "../config/default-values.ts";
 import { canonicalJson, isSame } from "./canonical.ts";
 import { documentShape } from "./shape.ts";

@@ -1,5 +1,5 @@
 /** What is wished otherwise than it was last applied, and what making it true would take. Nothing is changed by it. */
-import type { ConfigReason, EffectClass } from "../api/contract.ts";
+import type { ConfigReason, EffectClass } from "../contract/wire.ts";
 import { type Finding, formatFinding } from "../kit/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
 import { K0S_CONFIG, K0S_MANIFESTS } from "../k0s/paths.ts";

@@ -2,7 +2,7 @@
  * What may change on a node in service: one class for each field of the document. The type follows the document, so
  * a field without a class does not compile.
  */
-import type { FieldClass } from "../api/contract.ts";
+import type { FieldClass } from "../contract/wire.ts";
 import type { Document } from "../config/document.ts";
 
 /** A list whose entries have names: compared by name; `entry` is the class of one that came or went. */

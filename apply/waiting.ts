@@ -1,5 +1,5 @@
 /** Applies that wait for a word in this process: where they are found, and how they go on. */
-import type { ApplyAnswer } from "../api/contract.ts";
+import type { ApplyAnswer } from "../contract/wire.ts";
 import type { State } from "../state/open.ts";
 import { type Held, hold, NOT_WAITING, type Teller, type Word } from "./hold.ts";
 import { type ApplyDependencies, refused, type ServiceOutcome } from "./service/model.ts";

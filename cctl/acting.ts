@@ -1,7 +1,7 @@
 /** The commands that make a node do one thing. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../api/contract.ts";
+import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../contract/wire.ts";
 import { agree } from "./agree.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";
 import { printAnswer } from "./answers.ts";

@@ -1,7 +1,7 @@
 /** Day two: what an apply would do, asked for, done, and followed to its end. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../api/contract.ts";
+import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../contract/wire.ts";
 import { agree } from "./agree.ts";
 import { printAnswer, printValue } from "./answers.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";

@@ -1,5 +1,5 @@
 /** Starts a RAID 5 or 6 that the boot could not start, after saying what may be lost. */
-import type { ArrayStartAnswer, StoppedArraysAnswer } from "../api/contract.ts";
+import type { ArrayStartAnswer, StoppedArraysAnswer } from "../contract/wire.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { agree } from "./agree.ts";

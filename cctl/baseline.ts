@@ -2,7 +2,7 @@
 import type { AppError } from "../kit/app-error.ts";
 import { fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import type { AdoptAnswer, AdoptBody } from "../api/contract.ts";
+import type { AdoptAnswer, AdoptBody } from "../contract/wire.ts";
 import { printAnswer } from "./answers.ts";
 import type { Arguments } from "./arguments.ts";
 import { clientFor } from "./client.ts";

@@ -1,5 +1,5 @@
 /** A new CA for nodes that are reached with the old one: proved, obeyed from the first connection on, or undone. */
-import type { ApplyAnswer, CaNonceAnswer } from "../api/contract.ts";
+import type { ApplyAnswer, CaNonceAnswer } from "../contract/wire.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import type { Operation } from "../state/model.ts";

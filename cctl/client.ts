@@ -5,7 +5,7 @@ import { type Finding, formatFinding } from "../kit/finding.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { version } from "../kit/version.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
-import type { ErrorBody } from "../api/contract.ts";
+import type { ErrorBody } from "../contract/wire.ts";
 import { formatAddress } from "./address.ts";
 import { type HttpCall, openConnection } from "./connection.ts";
 import type { Context } from "./context.ts";

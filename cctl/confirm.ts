@@ -1,5 +1,5 @@
 /** Changes that wait to be confirmed: kept, or taken back. */
-import type { ApplyAnswer, OperationsAnswer } from "../api/contract.ts";
+import type { ApplyAnswer, OperationsAnswer } from "../contract/wire.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { type Operation, isOver } from "../state/model.ts";

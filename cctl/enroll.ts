@@ -4,7 +4,7 @@
  */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { API_PORT, type EnrollAnswer, type EnrollBody } from "../api/contract.ts";
+import { API_PORT, type EnrollAnswer, type EnrollBody } from "../contract/wire.ts";
 import { type NodeAddress, formatAddress, parseAddress } from "./address.ts";
 import type { Arguments } from "./arguments.ts";
 import { type ApiAnswer, answerTimeoutMs, connectTimeoutMs, refusal } from "./client.ts";

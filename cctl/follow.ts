@@ -2,7 +2,7 @@
 import { type AppError, appError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { type Operation, isOver } from "../state/model.ts";
-import type { ApplyAnswer, OperationsAnswer } from "../api/contract.ts";
+import type { ApplyAnswer, OperationsAnswer } from "../contract/wire.ts";
 import type { ApiAnswer, Client } from "./client.ts";
 import type { Context } from "./context.ts";
 import { printable } from "./printable.ts";

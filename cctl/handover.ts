@@ -1,5 +1,5 @@
 /** Letting go of the bootstrap CNI: on one controller, or on all of a cluster, one after the other, the leader last. */
-import type { HandoverAnswer, NodeAnswer } from "../api/contract.ts";
+import type { HandoverAnswer, NodeAnswer } from "../contract/wire.ts";
 import { type AppError, fail, formatError } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { agree } from "./agree.ts";

@@ -1,5 +1,5 @@
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
-import type { HealthAnswer } from "../api/contract.ts";
+import type { HealthAnswer } from "../contract/wire.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
 import { enrollScripted } from "../test/support/scripted-apply.ts";
 import type { ScriptedNode } from "../test/support/scripted-node.ts";

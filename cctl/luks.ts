@@ -1,7 +1,7 @@
 /** Encrypted volumes: a recovery key, and opening one that stayed locked. Keys go over the connection, never into argv. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import type { RecoveryAnswer, UnlockAnswer } from "../api/contract.ts";
+import type { RecoveryAnswer, UnlockAnswer } from "../contract/wire.ts";
 import { printAnswer } from "./answers.ts";
 import type { Arguments } from "./arguments.ts";
 import { clientFor } from "./client.ts";

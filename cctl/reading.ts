@@ -10,7 +10,7 @@ import type {
   NodeAnswer,
   OperationsAnswer,
   ServiceAnswer,
-} from "../api/contract.ts";
+} from "../contract/wire.ts";
 import type { Operation } from "../state/model.ts";
 import { printAnswer, printLine } from "./answers.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";

@@ -1,6 +1,6 @@
 /** `cctl reset` against a scripted node. */
 import { afterEach, describe, expect, test } from "bun:test";
-import type { ResetAnswer } from "../api/contract.ts";
+import type { ResetAnswer } from "../contract/wire.ts";
 import type { Operation } from "../state/model.ts";
 import { type FakeHost, fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";

@@ -1,7 +1,7 @@
 /** `cctl reset`: says what is lost, has the node's name typed, and follows until the node is nobody's. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import type { ResetAnswer, ResetBody } from "../api/contract.ts";
+import type { ResetAnswer, ResetBody } from "../contract/wire.ts";
 import type { Arguments } from "./arguments.ts";
 import { type Client, clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";

@@ -10,7 +10,7 @@ import {
 } from "../config/secret-files.ts";
 import { type AppError, appError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import type { ErrorBody } from "../api/contract.ts";
+import type { ErrorBody } from "../contract/wire.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";
 import type { Context } from "./context.ts";
 import type { DocumentFile } from "./document-file.ts";

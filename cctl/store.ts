@@ -7,7 +7,7 @@ import { type AppError, appError, fail } from "../kit/app-error.ts";
 import type { Clock, Files, WriteOptions } from "../kit/ports.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
-import { API_PORT } from "../api/contract.ts";
+import { API_PORT } from "../contract/wire.ts";
 import { type NodeAddress, formatAddress, parseAddress } from "./address.ts";
 
 export interface PinnedNode {

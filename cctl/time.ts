@@ -1,7 +1,7 @@
 /** The node's clock beside one's own, and setting it where no time server does. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import type { TimeAnswer } from "../api/contract.ts";
+import type { TimeAnswer } from "../contract/wire.ts";
 import { agree } from "./agree.ts";
 import { printAnswer } from "./answers.ts";
 import type { Arguments } from "./arguments.ts";

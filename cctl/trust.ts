@@ -2,7 +2,7 @@
  * Knowing a node that somebody else claimed: whose store was made before, or who lost it, compares the fingerprint too.
  * A node that is known already is known at its new address by the same fingerprint, and keeps its name.
  */
-import { API_PORT } from "../api/contract.ts";
+import { API_PORT } from "../contract/wire.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { formatAddress, parseAddress } from "./address.ts";

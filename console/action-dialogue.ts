@@ -1,5 +1,5 @@
 /** `t` and `p`: a failed installation or bootstrap goes on, the machine restarts or is switched off. Pure. */
-import type { OperationsAnswer } from "../api/contract.ts";
+import type { OperationsAnswer } from "../contract/wire.ts";
 import type { Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
 import type { ApiRequest } from "./request.ts";

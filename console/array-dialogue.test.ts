@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { StoppedArrayAnswer } from "../api/contract.ts";
+import type { StoppedArrayAnswer } from "../contract/wire.ts";
 import { type ArrayTurn, stepArray } from "./array-dialogue.ts";
 
 const arrays: readonly StoppedArrayAnswer[] = [

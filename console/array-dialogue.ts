@@ -1,5 +1,5 @@
 /** `a`: an array that the boot could not start is started, after what may be lost was shown. Pure. */
-import type { ArrayStartAnswer, StoppedArrayAnswer, StoppedArraysAnswer } from "../api/contract.ts";
+import type { ArrayStartAnswer, StoppedArrayAnswer, StoppedArraysAnswer } from "../contract/wire.ts";
 import type { Answer, Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
 import type { ApiRequest } from "./request.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { NodeAnswer } from "../api/contract.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 import type { ConsoleView } from "./model.ts";
 import { bridge, COLUMNS, keysLine, renderLines, renderScreen, ROWS, wrap } from "./frame.ts";
 import { appendChanges, paintAll, paintChanges } from "./writer.ts";

@@ -2,8 +2,8 @@
  * Status → lines of text. Pure, plain ASCII, no cursor control: what a serial log, a screen reader and a test see.
  * The prefixes up to the colon are stable; tests and people search for them.
  */
-import type { NodeAnswer } from "../api/contract.ts";
-import { SYSTEM_ARRAY } from "../iso/mirror/report.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
+import { SYSTEM_ARRAY } from "../boot/mirror/report.ts";
 import { CLOCK_IS_WRONG } from "../provision/clock.ts";
 import { describeHold, WAYS_ON } from "../supervisor/board.ts";
 import type { ConsoleView } from "./model.ts";

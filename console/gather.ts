@@ -1,5 +1,5 @@
 /** Collects what the screen shows: from the API over its socket, and from the files of /run while it does not answer. */
-import type { ErrorBody, NodeAnswer } from "../api/contract.ts";
+import type { ErrorBody, NodeAnswer } from "../contract/wire.ts";
 import type { BootFacts, Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import type { EventRecord } from "../state/model.ts";

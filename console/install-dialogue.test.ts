@@ -1,6 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { InstallOffer, InstallOffersAnswer } from "../api/contract.ts";
+import type { InstallOffer, InstallOffersAnswer } from "../contract/wire.ts";
 import type { Input } from "./dialogue.ts";
 import { COLUMNS } from "./frame.ts";
 import type { InstallTurn } from "./install-dialogue.ts";

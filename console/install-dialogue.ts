@@ -1,5 +1,5 @@
 /** `i` on a live system: which disk, a second one if the release mirrors, what will be lost, and the typed word. Pure. */
-import type { InstallBody, InstallOffer, InstallOffersAnswer } from "../api/contract.ts";
+import type { InstallBody, InstallOffer, InstallOffersAnswer } from "../contract/wire.ts";
 import { formatSize } from "../disks/describe.ts";
 import { COLUMNS, printable, wrap } from "./frame.ts";
 import type { Input, Turn } from "./dialogue.ts";

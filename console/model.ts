@@ -1,5 +1,5 @@
 /** Everything the screen shows, gathered by the main and drawn by the frame. */
-import type { NodeAnswer } from "../api/contract.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import type { EventRecord } from "../state/model.ts";
 import type { OtherBoard } from "../supervisor/board.ts";

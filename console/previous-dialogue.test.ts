@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { ApplyAnswer, PreviousAnswer } from "../api/contract.ts";
+import type { ApplyAnswer, PreviousAnswer } from "../contract/wire.ts";
 import type { Input } from "./dialogue.ts";
 import type { PreviousTurn } from "./previous-dialogue.ts";
 import { beginPrevious, stepPrevious } from "./previous-dialogue.ts";

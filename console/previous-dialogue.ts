@@ -1,5 +1,5 @@
 /** `r` on a node in service: the document before this one, its plan shown first, through the same gate as any. Pure. */
-import type { ApplyAnswer, PreviousAnswer } from "../api/contract.ts";
+import type { ApplyAnswer, PreviousAnswer } from "../contract/wire.ts";
 import type { Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
 import type { ApiRequest } from "./request.ts";

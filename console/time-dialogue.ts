@@ -1,5 +1,5 @@
 /** `s`: the clock is set by whoever stands before the machine, for one without a time server and a battery. Pure. */
-import type { TimeAnswer } from "../api/contract.ts";
+import type { TimeAnswer } from "../contract/wire.ts";
 import type { Input, Turn } from "./dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
 import type { ApiRequest } from "./request.ts";

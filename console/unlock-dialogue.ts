@@ -1,5 +1,5 @@
 /** `u`: an encrypted volume that stayed locked is opened with a key that is typed and not shown. Pure. */
-import type { NodeAnswer, UnlockAnswer } from "../api/contract.ts";
+import type { NodeAnswer, UnlockAnswer } from "../contract/wire.ts";
 import type { Input, Turn } from "./dialogue.ts";
 import { isCancel, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
 import type { ApiRequest } from "./request.ts";

@@ -1,5 +1,5 @@
 /** What a key shows: answers of the API as plain lines. Looks only. */
-import type { ConfigStatusAnswer, DiskAnswer, LogLine, NodeAnswer } from "../api/contract.ts";
+import type { ConfigStatusAnswer, DiskAnswer, LogLine, NodeAnswer } from "../contract/wire.ts";
 import type { LocalGet } from "./gather.ts";
 import { holderOf, printable } from "./frame.ts";
 

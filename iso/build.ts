@@ -19,7 +19,7 @@ import { compile, versionOf } from "./compile.ts";
 const USAGE = `usage: bun iso/build.ts [OPTION…]
 
   --k0s download|PATH|sim|none  where k0s comes from (default: download); sim and none: development images only
-  --k0s-version VERSION         one of iso/k0s.lock.json
+  --k0s-version VERSION         one of k0s/k0s.lock.json
   --unlocked-k0s                take the file of --k0s PATH whatever it is; development images only
   --config FILE                 bake a document in
   --args ARGUMENTS              more kernel arguments of the live system: "corium.ntp=10.0.0.1 hostname=n1"
@@ -92,7 +92,7 @@ async function build(): Promise<void> {
     values.k0s === "sim" || values.k0s === "none" || values["unlocked-k0s"] || values["dev-shell"];
   if (isRelease && isForDevelopment) {
     throw new BuildError(
-      "a release holds k0s as iso/k0s.lock.json has it, and no shell: not with --k0s sim, --k0s none, --unlocked-k0s or --dev-shell",
+      "a release holds k0s as k0s/k0s.lock.json has it, and no shell: not with --k0s sim, --k0s none, --unlocked-k0s or --dev-shell",
     );
   }
   if (process.getuid?.() !== 0) {
@@ -171,7 +171,7 @@ async function build(): Promise<void> {
   );
   say(`${iso}, ${join(out, "pxe")}/`);
   if (k0s.name === "sim") process.stdout.write(`${standInBanner()}\n`);
-  if (k0s.name === "unlocked") say(`this image holds a k0s that iso/k0s.lock.json does NOT know: ${values.k0s}`);
+  if (k0s.name === "unlocked") say(`this image holds a k0s that k0s/k0s.lock.json does NOT know: ${values.k0s}`);
   if (k0s.name === "none") say("this image holds no k0s at all");
   if (values["dev-shell"]) say("this image has a ROOT SHELL on ttyS1: for tests only");
 }

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
-import { decodeBootEnv, encodeBootEnv, newBootEnv } from "./bootenv.ts";
-import { completeEnv } from "./run-bootstate.ts";
+import { decodeBootEnv, encodeBootEnv, newBootEnv } from "../boot/bootenv.ts";
+import { completeEnv } from "../boot/run-bootstate.ts";
 
 const installation = "0123456789abcdef0123456789abcdef";
 const path = "/run/corium/esp/corium/env";

@@ -3,8 +3,8 @@ import { describeDevice, isUnstableDevice } from "../config/device.ts";
 import type { Document } from "../config/document.ts";
 import { describeDisk } from "../disks/describe.ts";
 import { fitsDevice } from "../disks/select.ts";
-import { SYSTEM_ARRAY } from "../iso/mirror/report.ts";
-import { arrayNameOf, MIRRORED_ROLES } from "../iso/uuids.ts";
+import { SYSTEM_ARRAY } from "../boot/mirror/report.ts";
+import { arrayNameOf, MIRRORED_ROLES } from "../boot/uuids.ts";
 import type { Disk, Inventory } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
 

@@ -4,9 +4,9 @@ import { byDepth, isK0sMount } from "../disks/mount.ts";
 import type { Disk, Inventory } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
-import { escapePath } from "../systemd/escape.ts";
-import type { UnitEntry } from "../systemd/render.ts";
-import { renderUnit } from "../systemd/render.ts";
+import { escapePath } from "../kit/unit-escape.ts";
+import type { UnitEntry } from "../kit/unit-file.ts";
+import { renderUnit } from "../kit/unit-file.ts";
 
 export interface MountOrder {
   readonly id: string;

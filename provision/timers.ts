@@ -1,6 +1,6 @@
 import type { Document } from "../config/document.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
-import { renderUnit } from "../systemd/render.ts";
+import { renderUnit } from "../kit/unit-file.ts";
 
 export interface RenderedTimers {
   readonly files: readonly RenderedFile[];

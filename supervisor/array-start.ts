@@ -1,5 +1,5 @@
 /** The start of an array that a person confirms, and of what waited for the array: volume, mounts, k0s. */
-import type { ArrayStartAnswer, StoppedArrayAnswer } from "../api/contract.ts";
+import type { ArrayStartAnswer, StoppedArrayAnswer } from "../contract/wire.ts";
 import { arrayName } from "../config/device.ts";
 import type { Document } from "../config/document.ts";
 import { mountPointsOf } from "../config/mount-points.ts";
@@ -19,7 +19,7 @@ import type { WantedArray } from "../raid/report.ts";
 import { confirmationOf, explainStart } from "../raid/start.ts";
 import { startArray } from "../raid/force-start.ts";
 import { inTheWay } from "../state/model.ts";
-import { escapePath } from "../systemd/escape.ts";
+import { escapePath } from "../kit/unit-escape.ts";
 import type { StoppedArray } from "./array-stopped.ts";
 import { examineStopped, isAssembling, isStopped } from "./array-stopped.ts";
 import type { DiskReplacing } from "./disk-replace.ts";

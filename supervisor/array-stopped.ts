@@ -1,5 +1,5 @@
 /** RAID 5 and 6 arrays of this node that do not run, and what their members say about starting them. */
-import type { NodeAnswer } from "../api/contract.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 import type { DiskIdentity } from "../kit/disk.ts";
 import { sameDisk } from "../kit/disk.ts";
 import type { Host } from "../kit/ports.ts";

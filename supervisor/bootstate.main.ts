@@ -1,8 +1,8 @@
 /** `corium bootstate`: which slot boots. Also called by RAUC as its custom boot loader backend. */
 import { z } from "zod";
 import { realHost } from "../host/real.ts";
-import { parseRequest } from "../iso/bootstate.ts";
-import { bootState } from "../iso/run-bootstate.ts";
+import { parseRequest } from "../boot/bootstate.ts";
+import { bootState } from "../boot/run-bootstate.ts";
 import { formatError } from "../kit/app-error.ts";
 import type { Command } from "../kit/command.ts";
 import { nodePaths } from "../kit/paths.ts";

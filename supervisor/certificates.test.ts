@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, test } from "bun:test";
-import type { NodeAnswer } from "../api/contract.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 import { metricsOf } from "../api/metrics.ts";
 import { statusText } from "../cctl/text/status.ts";
 import { realRandom } from "../host/random.ts";

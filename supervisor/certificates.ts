@@ -1,7 +1,7 @@
 /** Every certificate that this node lives by, and when it ends: read from their files, nobody is asked. */
 import { readCertificates } from "../config/certificate.ts";
 import { K0S_DATA } from "../k0s/paths.ts";
-import type { NodeAnswer } from "../api/contract.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 import type { Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import type { State } from "../state/open.ts";

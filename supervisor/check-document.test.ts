@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CLOUD_INIT_MERGED } from "../config/find-document.ts";
-import { k0sLock, listedK0sVersions } from "../iso/k0s-lock.ts";
+import { k0sLock, listedK0sVersions } from "../k0s/lock.ts";
 import type { Finding } from "../kit/finding.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { checkDocument } from "./check-document.ts";

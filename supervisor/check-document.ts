@@ -1,7 +1,7 @@
 /** All that can be said about a document without a node: what the parser finds, and what k0s would make of its patch. */
 import { capFindings } from "../config/cap.ts";
 import { parseDocument, type ParsedDocument } from "../config/load.ts";
-import { listedK0sVersions } from "../iso/k0s-lock.ts";
+import { listedK0sVersions } from "../k0s/lock.ts";
 import { addressesToRecord } from "../k0s/addresses.ts";
 import { renderK0s } from "../k0s/render.ts";
 import type { Position } from "../config/yaml.ts";

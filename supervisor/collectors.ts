@@ -1,7 +1,7 @@
 /** The domains' reports as `NodeAnswer` has them. */
 import { mountPointsOf } from "../config/mount-points.ts";
 import { readMounts } from "../disks/read-inventory.ts";
-import { joinSystem, systemArrays } from "../iso/mirror/report.ts";
+import { joinSystem, systemArrays } from "../boot/mirror/report.ts";
 import type { VipMemory } from "../k0s/vip/watch.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";

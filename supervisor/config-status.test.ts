@@ -1,5 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { ConfigReason } from "../api/contract.ts";
+import type { ConfigReason } from "../contract/wire.ts";
 import { expectedNode } from "../apply/expected.ts";
 import { nodeFingerprintKey } from "../apply/fingerprint-key.ts";
 import { inputHash, secretFingerprints } from "../apply/input-hash.ts";

@@ -2,7 +2,7 @@
  * Whether the node is what was last applied: looked at when asked, never acted on. What costs (reading documents,
  * rendering, diffs) is done once per text that is found, for consoles ask every few seconds.
  */
-import type { ConfigReason, ConfigStatusAnswer } from "../api/contract.ts";
+import type { ConfigReason, ConfigStatusAnswer } from "../contract/wire.ts";
 import { diffDocuments } from "../apply/classify.ts";
 import { driftReasons, type FoundNode } from "../apply/drift.ts";
 import { expectedNode } from "../apply/expected.ts";

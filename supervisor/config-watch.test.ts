@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import type { ConfigReason } from "../api/contract.ts";
+import type { ConfigReason } from "../contract/wire.ts";
 import { parseDocument } from "../config/load.ts";
 import { nodePaths } from "../kit/paths.ts";
 import type { EventRecord } from "../state/model.ts";

@@ -2,7 +2,7 @@
  * Says when the node is no longer what was applied, and when it is again: soon after a file of it was touched, and at
  * the end of operations. Looks and tells, and never acts.
  */
-import type { ConfigReason } from "../api/contract.ts";
+import type { ConfigReason } from "../contract/wire.ts";
 import { watchedSecrets } from "../apply/pending.ts";
 import type { Document } from "../config/document.ts";
 import { secretFields } from "../config/secrets.ts";

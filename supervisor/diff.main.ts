@@ -1,5 +1,5 @@
 /** `corium diff`: what the gate of a node in service would say of a changed document. Offline, changes nothing. */
-import type { FieldChange } from "../api/contract.ts";
+import type { FieldChange } from "../contract/wire.ts";
 import { diffDocuments, type DocumentDiff } from "../apply/classify.ts";
 import { canonicalJson } from "../apply/canonical.ts";
 import { readProposal } from "../apply/service/proposal.ts";

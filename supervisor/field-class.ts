@@ -1,4 +1,4 @@
-import type { FieldClass } from "../api/contract.ts";
+import type { FieldClass } from "../contract/wire.ts";
 import { documentShape } from "../apply/shape.ts";
 
 /** The class of a field (`wireguard[].peers[].endpoint`), or of the field that it is a part of; undefined for a block. */

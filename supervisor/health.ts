@@ -1,5 +1,5 @@
 /** What the node's parts say of its health: a check for each of them, and the verdict over all. Pure. */
-import type { NodeAnswer } from "../api/contract.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 import { startAdvice } from "../raid/start.ts";
 import { describeHold, type OtherBoard, WAYS_ON } from "./board.ts";
 import type { BootstrapStatus } from "./bootstrap-status.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { decodeBootEnv, encodeBootEnv, FIRST_GENERATION, newBootEnv } from "../iso/bootenv.ts";
-import type { BootEnv } from "../iso/bootenv.ts";
-import { bootState } from "../iso/run-bootstate.ts";
-import { partUuidsOf, twinOf } from "../iso/uuids.ts";
+import { decodeBootEnv, encodeBootEnv, FIRST_GENERATION, newBootEnv } from "../boot/bootenv.ts";
+import type { BootEnv } from "../boot/bootenv.ts";
+import { bootState } from "../boot/run-bootstate.ts";
+import { partUuidsOf, twinOf } from "../boot/uuids.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import { MachineDied } from "../test/support/fake-host.ts";
 import type { FakeDisk, FakeMirror } from "../test/support/fake-mirror.ts";

@@ -2,13 +2,13 @@
  * Keeps the two disks of a mirrored system equal: takes a returned disk back, and writes its boot loader and boot
  * environment anew once it has everything. Until then GRUB prefers the other one.
  */
-import { newestEnv } from "../iso/bootenv.ts";
-import { readEnv, withEspLock } from "../iso/esp.ts";
-import { readMirror, readMirrorArrays } from "../iso/mirror/read.ts";
-import { copyLoader } from "../iso/mirror/loader.ts";
-import type { Mirror, MirrorArray, MirrorDisk } from "../iso/mirror/model.ts";
-import { espOf, isWhole } from "../iso/mirror/parse.ts";
-import { rejoin } from "../iso/mirror/rejoin.ts";
+import { newestEnv } from "../boot/bootenv.ts";
+import { readEnv, withEspLock } from "../boot/esp.ts";
+import { readMirror, readMirrorArrays } from "../boot/mirror/read.ts";
+import { copyLoader } from "../boot/mirror/loader.ts";
+import type { Mirror, MirrorArray, MirrorDisk } from "../boot/mirror/model.ts";
+import { espOf, isWhole } from "../boot/mirror/parse.ts";
+import { rejoin } from "../boot/mirror/rejoin.ts";
 import type { AppError } from "../kit/app-error.ts";
 import { fail, formatError } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";

@@ -8,7 +8,7 @@ import type { Result } from "../kit/result.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
 import { CLOUD_INIT_MERGED } from "../config/find-document.ts";
 import { parseDocument } from "../config/load.ts";
-import { listedK0sVersions } from "../iso/k0s-lock.ts";
+import { listedK0sVersions } from "../k0s/lock.ts";
 import { appError, fail } from "../kit/app-error.ts";
 import { formatFinding } from "../kit/finding.ts";
 import { err, ok } from "../kit/result.ts";

@@ -11,7 +11,7 @@ import type { ExecResult, Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
 import { describeDisk } from "../disks/describe.ts";
-import { PARTITIONS } from "../iso/layout.ts";
+import { PARTITIONS } from "../boot/layout.ts";
 import { leaveByHand } from "../k0s/cluster/members.ts";
 import type { Secret } from "../kit/secret.ts";
 import type { unlockVolume } from "../luks/volumes.ts";

@@ -1,5 +1,5 @@
 /** What the node says of itself. Collected when asked; each part on its own, so that one that hangs hides no other. */
-import type { HealthAnswer, NodeAnswer } from "../api/contract.ts";
+import type { HealthAnswer, NodeAnswer } from "../contract/wire.ts";
 import type { AppError } from "../kit/app-error.ts";
 import type { BootFacts, Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";

@@ -2,7 +2,7 @@
  * Watches the virtual address as long as the daemon runs: whether it comes or goes here is two reads every three seconds;
  * who else answers for it, the link is asked once a minute, and soon after a change (docs/adr/0307-virtual-address.md).
  */
-import type { NodeAnswer } from "../api/contract.ts";
+import type { NodeAnswer } from "../contract/wire.ts";
 import type { Document } from "../config/document.ts";
 import { isHeldHere, whoAnswers } from "../k0s/vip/ask.ts";
 import type { VipDecision, VipMemory } from "../k0s/vip/watch.ts";

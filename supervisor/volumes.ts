@@ -9,7 +9,7 @@ import type { VolumeReader } from "../luks/volumes.ts";
 import { mintRecoveryKey, unlockVolume, volumeReader } from "../luks/volumes.ts";
 import type { KnownVolume } from "../luks/model.ts";
 import type { State } from "../state/open.ts";
-import { escapePath } from "../systemd/escape.ts";
+import { escapePath } from "../kit/unit-escape.ts";
 import { documentReader } from "./known-document.ts";
 
 export interface VolumeOpened {

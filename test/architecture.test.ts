@@ -207,7 +207,7 @@ describe("architecture", () => {
       "api/b.ts": 'import { readDisk } from "../host/files.ts";\n',
       "elsewhere/a.ts": "",
       "config/a.ts": 'import { x } from "../test/support/x.ts";\nimport { y } from "./y.ts";\n',
-      "supervisor/status.ts": 'import type { N } from "../api/contract.ts";\nimport { x } from "../api/app.ts";\n',
+      "supervisor/status.ts": 'import type { N } from "../contract/wire.ts";\nimport { x } from "../api/app.ts";\n',
       "raid/types.ts": 'import {\n  type X,\n  y,\n} from "../wireguard/plan.ts";\n',
       "api/contract.ts": 'import type { X } from "./app.ts";\n',
     });

@@ -1,7 +1,7 @@
 /** `bun test/reference.ts [--check]`: docs/reference from the schema, the catalogue of findings and the table of routes. */
 import { join } from "node:path";
 import { stringify } from "yaml";
-import { API_PORT } from "../api/contract.ts";
+import { API_PORT } from "../contract/wire.ts";
 import { FREE_TRIES, SLOW_TRY_MS } from "../api/enrolment.ts";
 import { LIMITS } from "../api/listener.ts";
 import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES } from "../api/route.ts";

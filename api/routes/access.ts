@@ -6,7 +6,7 @@ import { createToken, NOT_JOINABLE, readKubeconfig, readServerCertificate } from
 import { formatServer, hostOf, isNamedIn, parseServer, withServer } from "../../k0s/access/server.ts";
 import { withJoinServer } from "../../k0s/access/token.ts";
 import { overlayAddress } from "../../k0s/addresses.ts";
-import type { JoinTokenAnswer, KubeconfigAnswer } from "../contract.ts";
+import type { JoinTokenAnswer, KubeconfigAnswer } from "../../contract/wire.ts";
 import { type OnController, onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";

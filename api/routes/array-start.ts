@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { AppError } from "../../kit/app-error.ts";
-import type { StoppedArraysAnswer } from "../contract.ts";
+import type { StoppedArraysAnswer } from "../../contract/wire.ts";
 import { readDryRun } from "../dry-run.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, sentence } from "../problem.ts";

@@ -2,7 +2,7 @@ import { z } from "zod";
 
 import { withOperatorCa } from "../../config/with-operator-ca.ts";
 import { checkProof } from "../../pki/proof.ts";
-import type { CaNonceAnswer } from "../contract.ts";
+import type { CaNonceAnswer } from "../../contract/wire.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";

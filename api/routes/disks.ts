@@ -5,7 +5,7 @@ import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
-import type { ReplaceAnswer } from "../contract.ts";
+import type { ReplaceAnswer } from "../../contract/wire.ts";
 
 const replaceSchema = z.strictObject({
   array: z.string().min(1),

@@ -14,7 +14,7 @@ import { giveConsent } from "../../supervisor/own-consent.ts";
 import { isReKeyed } from "../../supervisor/re-key.ts";
 import { checkBody, readJsonBody } from "../body.ts";
 import { takeClaimersTime, TIME_HEADER } from "../clock.ts";
-import type { EnrollAnswer } from "../contract.ts";
+import type { EnrollAnswer } from "../../contract/wire.ts";
 import type { Enrolment } from "../enrolment.ts";
 import type { Wire } from "../http-server.ts";
 import { oneAtATime } from "../one-at-a-time.ts";

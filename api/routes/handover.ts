@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { beginHandover, HANDOVER_STEPS } from "../../apply/handover/hand-over.ts";
 import { planHandover } from "../../apply/handover/look.ts";
-import type { HandoverAnswer } from "../contract.ts";
+import type { HandoverAnswer } from "../../contract/wire.ts";
 import { onController } from "../controller.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem } from "../problem.ts";

@@ -8,7 +8,7 @@ import { err, ok } from "../../kit/result.ts";
 import { nameOf } from "../../state/requester.ts";
 import { giveConsent } from "../../supervisor/own-consent.ts";
 import { acceptDocument } from "../accept-document.ts";
-import type { InstallAnswer, InstallOffersAnswer } from "../contract.ts";
+import type { InstallAnswer, InstallOffersAnswer } from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";

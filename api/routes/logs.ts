@@ -1,5 +1,5 @@
 import type { ExecResult, Host } from "../../kit/ports.ts";
-import type { LogLine } from "../contract.ts";
+import type { LogLine } from "../../contract/wire.ts";
 import { fromArray, ndjson } from "../ndjson.ts";
 import { problem } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";

@@ -1,5 +1,5 @@
 /** Letting go of a controller whose join was cut off: it keeps itself and every other one out of etcd. */
-import type { FreeMemberAnswer } from "../contract.ts";
+import type { FreeMemberAnswer } from "../../contract/wire.ts";
 import { onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";

@@ -3,7 +3,7 @@ import { isOver } from "../../state/model.ts";
 import type { Operation } from "../../state/model.ts";
 import { nameOf } from "../../state/requester.ts";
 import { giveConsent } from "../../supervisor/own-consent.ts";
-import type { CancelAnswer, OperationsAnswer } from "../contract.ts";
+import type { CancelAnswer, OperationsAnswer } from "../../contract/wire.ts";
 import { ndjson } from "../ndjson.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 
 import { readMachine } from "../../supervisor/machine.ts";
-import type { ResetAnswer } from "../contract.ts";
+import type { ResetAnswer } from "../../contract/wire.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";

@@ -1,5 +1,5 @@
 import { inTheWay } from "../../state/model.ts";
-import type { ServiceAnswer, ServicesAnswer } from "../contract.ts";
+import type { ServiceAnswer, ServicesAnswer } from "../../contract/wire.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 

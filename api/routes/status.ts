@@ -1,4 +1,4 @@
-import type { DisksAnswer } from "../contract.ts";
+import type { DisksAnswer } from "../../contract/wire.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route } from "../route.ts";
 import { isTrue } from "./operations.ts";

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { isClockSynced } from "../../provision/gather.ts";
 import { nameOf } from "../../state/requester.ts";
 import { believe, checkTime, minuteOf, takeTime } from "../clock.ts";
-import type { TimeAnswer } from "../contract.ts";
+import type { TimeAnswer } from "../../contract/wire.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";

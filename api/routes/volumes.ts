@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { AppError } from "../../kit/app-error.ts";
 import type { KnownVolume } from "../../luks/model.ts";
 import { Secret } from "../../kit/secret.ts";
-import type { RecoveryAnswer, UnlockAnswer } from "../contract.ts";
+import type { RecoveryAnswer, UnlockAnswer } from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";

@@ -1,5 +1,5 @@
 /** What a request to apply is, what it needs, and what comes of it. */
-import type { ApplyAnswer, ErrorBody } from "../../api/contract.ts";
+import type { ApplyAnswer, ErrorBody } from "../../contract/wire.ts";
 import type { Document } from "../../config/document.ts";
 import type { Finding } from "../../kit/finding.ts";
 import type { Paths } from "../../kit/paths.ts";

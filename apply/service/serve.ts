@@ -1,5 +1,5 @@
 /** POST /v1/config on a node in service: the gate, and what comes of a request that it lets through. */
-import type { ApplyAnswer } from "../../api/contract.ts";
+import type { ApplyAnswer } from "../../contract/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
 import { formatError } from "../../kit/app-error.ts";

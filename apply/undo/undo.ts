@@ -7,7 +7,7 @@ import type { Host } from "../../kit/ports.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import { service } from "../../k0s/service/control.ts";
-import { escapePath } from "../../systemd/escape.ts";
+import { escapePath } from "../../kit/unit-escape.ts";
 import { keepHandEdits } from "../keep-hand-edits.ts";
 import type { ApplyPlan, FileChange } from "../plan.ts";
 import { type Awaited, type KeptFile, parseRecord, recordPath, undoFolder, type UndoRecord } from "./model.ts";

@@ -5,7 +5,7 @@
 import { blocksOf } from "../../config/with-blocks.ts";
 import { type AppError, appError, fail, formatError } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
-import type { ApplyAnswer, ApplyBody, NodeAnswer } from "../../api/contract.ts";
+import type { ApplyAnswer, ApplyBody, NodeAnswer } from "../../contract/wire.ts";
 import { agree } from "../agree.ts";
 import { printValue } from "../answers.ts";
 import type { Arguments } from "../arguments.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { NodeAnswer } from "../../api/contract.ts";
+import type { NodeAnswer } from "../../contract/wire.ts";
 import { type Controller, checkMembers, checkRoles, leaderLast, leaderOf } from "./controllers.ts";
 
 const MEMBERS = ["n1", "n2", "n3"];

@@ -1,5 +1,5 @@
 /** Whether the nodes that were named are the controllers of one cluster, all of them, and in which order they restart. */
-import type { ControlPlaneAnswer, NodeAnswer } from "../../api/contract.ts";
+import type { ControlPlaneAnswer, NodeAnswer } from "../../contract/wire.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
 

@@ -1,5 +1,5 @@
 /** The rows of `cctl status` about scrubs, trims and the health of disks. */
-import type { CareAnswer, ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/contract-care.ts";
+import type { CareAnswer, ScrubAnswer, SmartAnswer, TrimAnswer } from "../../contract/care.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type Paint, printable } from "../printable.ts";
 

@@ -6,7 +6,7 @@ import type {
   LogLine,
   OperationsAnswer,
   ServiceAnswer,
-} from "../../api/contract.ts";
+} from "../../contract/wire.ts";
 import type { Operation, Requester } from "../../state/model.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { printable, table } from "../printable.ts";

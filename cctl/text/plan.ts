@@ -1,5 +1,5 @@
 /** Plans and their state as text. Everything in them came from a node. */
-import type { ApplyAnswer, ConfigStatusAnswer, FieldChange } from "../../api/contract.ts";
+import type { ApplyAnswer, ConfigStatusAnswer, FieldChange } from "../../contract/wire.ts";
 import { formatFinding } from "../../kit/finding.ts";
 import { type Paint, printable } from "../printable.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { NodeAnswer } from "../../api/contract.ts";
+import type { NodeAnswer } from "../../contract/wire.ts";
 import { coloured, plain } from "../printable.ts";
 import { isAsWished, statusText } from "./status.ts";
 

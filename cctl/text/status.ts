@@ -1,5 +1,5 @@
 /** `cctl status` for people: what it is, how it is, what it is doing. Everything in it came from a node. */
-import type { NodeAnswer } from "../../api/contract.ts";
+import type { NodeAnswer } from "../../contract/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type Paint, duration, printable } from "../printable.ts";
 import { careRows } from "./care.ts";

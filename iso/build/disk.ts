@@ -15,12 +15,12 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
-import { encodeBootEnv, encodeSlotEnv, newBootEnv } from "../bootenv.ts";
-import type { BootEnv } from "../bootenv.ts";
+import { encodeBootEnv, encodeSlotEnv, newBootEnv } from "../../boot/bootenv.ts";
+import type { BootEnv } from "../../boot/bootenv.ts";
 import { installedGrubConfig } from "../grub.ts";
-import { partitionOf, planLayout, sfdiskScript, PARTITIONS } from "../layout.ts";
-import type { PartitionRole } from "../layout.ts";
-import { bootSectors } from "../loader.ts";
+import { partitionOf, planLayout, sfdiskScript, PARTITIONS } from "../../boot/layout.ts";
+import type { PartitionRole } from "../../boot/layout.ts";
+import { bootSectors } from "../../boot/loader.ts";
 import { BuildError, run } from "./run.ts";
 
 export interface DiskOptions {

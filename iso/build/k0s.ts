@@ -1,7 +1,7 @@
 /** Where k0s comes from: the release (verified), a file (verified), or what only development may use: any file, the stand-in. */
 import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { k0sLock } from "../k0s-lock.ts";
+import { k0sLock } from "../../k0s/lock.ts";
 import { BuildError, cached, hashTrees, keyOf, run, say, sha256File } from "./run.ts";
 
 export interface K0s {
@@ -16,7 +16,7 @@ interface K0sOptions {
   /** `download`, `sim`, `none` (development only) or a path. */
   readonly source: string;
   readonly version?: string;
-  /** Also a file that iso/k0s.lock.json does not know: development only. */
+  /** Also a file that k0s/k0s.lock.json does not know: development only. */
   readonly takesUnlocked?: boolean;
   /** A download that takes longer is given up. Default: it may take as long as it likes. */
   readonly limitSeconds?: number;
@@ -29,7 +29,7 @@ interface K0sOptions {
 
 function lockedHash(version: string): string {
   const hash = k0sLock.versions[version]?.["amd64"];
-  if (hash === undefined) throw new BuildError(`k0s ${version} for amd64 is not in iso/k0s.lock.json`);
+  if (hash === undefined) throw new BuildError(`k0s ${version} for amd64 is not in k0s/k0s.lock.json`);
   return hash;
 }
 

@@ -2,7 +2,7 @@
 import type { Inventory } from "../../kit/disk.ts";
 import type { Host } from "../../kit/ports.ts";
 import { findMounts } from "../../disks/read-inventory.ts";
-import { ESP_FOLDER } from "../../iso/esp.ts";
+import { ESP_FOLDER } from "../../boot/esp.ts";
 import { hasTornTable, readMark } from "./mark.ts";
 
 const minuteMs = 60_000;

@@ -1,5 +1,5 @@
 /** Steps that put Corium on a disk. What they make identifies itself, for a live system remembers nothing. */
-import type { Layout } from "../../iso/layout.ts";
+import type { Layout } from "../../boot/layout.ts";
 import type { DiskIdentity } from "../../kit/disk.ts";
 import type { StepBase } from "../../kit/step.ts";
 import type { DiskWipeStep, StepDevice } from "../../disks/model.ts";

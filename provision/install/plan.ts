@@ -9,7 +9,7 @@
  * not read by itself; all that follows is written to the arrays.
  */
 import type { DeviceRef, Document } from "../../config/document.ts";
-import type { Layout, PartitionRole } from "../../iso/layout.ts";
+import type { Layout, PartitionRole } from "../../boot/layout.ts";
 import type { Disk, Inventory } from "../../kit/disk.ts";
 import type { Finding } from "../../kit/finding.ts";
 import type { Intent } from "../../state/model.ts";
@@ -19,10 +19,10 @@ import { describeDisk, describeUser, holdsData } from "../../disks/describe.ts";
 import { lintClaims } from "../../disks/lint.ts";
 import { stepDevice, wipeStep } from "../../disks/plan.ts";
 import { resolveDevice } from "../../disks/select.ts";
-import { encodeSlotEnv } from "../../iso/bootenv.ts";
-import { partitionOf, planLayout } from "../../iso/layout.ts";
-import type { MirroredRole } from "../../iso/uuids.ts";
-import { arrayNameOf, arrayUuidOf, bare, guidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../iso/uuids.ts";
+import { encodeSlotEnv } from "../../boot/bootenv.ts";
+import { partitionOf, planLayout } from "../../boot/layout.ts";
+import type { MirroredRole } from "../../boot/uuids.ts";
+import { arrayNameOf, arrayUuidOf, bare, guidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
 import { hasErrors } from "../../kit/finding.ts";
 import { err, ok } from "../../kit/result.ts";
 import { arrayPath } from "../../raid/argv.ts";

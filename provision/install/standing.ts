@@ -2,8 +2,8 @@
 import type { Disk } from "../../kit/disk.ts";
 import type { Intent } from "../../state/model.ts";
 import type { PartitionStep } from "./model.ts";
-import { PARTITIONS } from "../../iso/layout.ts";
-import { bare, partUuidsOf } from "../../iso/uuids.ts";
+import { PARTITIONS } from "../../boot/layout.ts";
+import { bare, partUuidsOf } from "../../boot/uuids.ts";
 import { sameDisk } from "../../kit/disk.ts";
 import { INSTALLING } from "./table.ts";
 

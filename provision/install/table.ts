@@ -1,7 +1,7 @@
 /** The partition table as sfdisk writes and reads it. Pure. */
 import { z } from "zod";
-import type { Layout } from "../../iso/layout.ts";
-import { PARTITIONS, sfdiskScript } from "../../iso/layout.ts";
+import type { Layout } from "../../boot/layout.ts";
+import { PARTITIONS, sfdiskScript } from "../../boot/layout.ts";
 
 /** The name of the state partition until the installation is complete. */
 export const INSTALLING = "corium-installing";

@@ -5,7 +5,7 @@ import type { Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
 import type { LoaderStep } from "./model.ts";
 import { confirmDevices } from "../../disks/run-steps.ts";
-import { bootSectors } from "../../iso/loader.ts";
+import { bootSectors } from "../../boot/loader.ts";
 import { ok } from "../../kit/result.ts";
 import {
   ddStdinArgv,

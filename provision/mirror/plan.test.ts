@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { neededBytes, PARTITIONS, partitionOf } from "../../iso/layout.ts";
+import { neededBytes, PARTITIONS, partitionOf } from "../../boot/layout.ts";
 import type { Disk, Inventory } from "../../kit/disk.ts";
 import { DISK_BYTES, INSTALLATION, layout, mirrorDisk, systemDisk } from "../../test/support/mirror-disks.ts";
 import { INSTALLING } from "../install/table.ts";

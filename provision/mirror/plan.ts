@@ -2,9 +2,9 @@
 import { describeDisk, holdsData } from "../../disks/describe.ts";
 import { lintClaims } from "../../disks/lint.ts";
 import { stepDevice, wipeStep } from "../../disks/plan.ts";
-import type { Layout } from "../../iso/layout.ts";
-import { ALIGNMENT_BYTES, gptBytes, partitionOf, PARTITIONS } from "../../iso/layout.ts";
-import { arrayNameOf, arrayUuidOf, guidOf, MIRRORED_ROLES, partUuidsOf } from "../../iso/uuids.ts";
+import type { Layout } from "../../boot/layout.ts";
+import { ALIGNMENT_BYTES, gptBytes, partitionOf, PARTITIONS } from "../../boot/layout.ts";
+import { arrayNameOf, arrayUuidOf, guidOf, MIRRORED_ROLES, partUuidsOf } from "../../boot/uuids.ts";
 import type { Disk, DiskIdentity, Inventory } from "../../kit/disk.ts";
 import type { Finding } from "../../kit/finding.ts";
 import { hasErrors } from "../../kit/finding.ts";
@@ -88,7 +88,7 @@ function nameOf(installation: string, { serial, wwn, byPath }: DiskIdentity): st
   return sha256Of(`corium ${installation} disk ${disk}`).slice(0, 32);
 }
 
-/** Each partition begins where the one before it ends (iso/layout.ts), so their sizes tell all. */
+/** Each partition begins where the one before it ends (boot/layout.ts), so their sizes tell all. */
 function layoutLike(survivor: Disk, name: string): Layout {
   const partUuids = partUuidsOf(name);
   let startBytes = ALIGNMENT_BYTES;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { encodeBootEnv, newBootEnv } from "../../iso/bootenv.ts";
-import { arrayNameOf, arrayUuidOf, MIRRORED_ROLES, partUuidsOf } from "../../iso/uuids.ts";
+import { encodeBootEnv, newBootEnv } from "../../boot/bootenv.ts";
+import { arrayNameOf, arrayUuidOf, MIRRORED_ROLES, partUuidsOf } from "../../boot/uuids.ts";
 import type { StepContext } from "../../kit/step.ts";
 import { fakeMirror, INSTALLATION } from "../../test/support/fake-mirror.ts";
 import { systemReplaceExecutors } from "./replace-disk.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import type { Mirror, MirrorDisk, MemberState } from "../../iso/mirror/model.ts";
+import type { Mirror, MirrorDisk, MemberState } from "../../boot/mirror/model.ts";
 import { describeDisk } from "../../disks/describe.ts";
-import { MIRRORED_ROLES } from "../../iso/uuids.ts";
+import { MIRRORED_ROLES } from "../../boot/uuids.ts";
 import type { Disk } from "../../kit/disk.ts";
 import { mirrorDisk, INSTALLATION, systemDisk } from "../../test/support/mirror-disks.ts";
 import type { SystemReplaceInput } from "./request.ts";

@@ -1,9 +1,9 @@
 /** A request to replace a disk of the mirrored system → steps. Pure; a refusal plans nothing. */
 import { describeDisk } from "../../disks/describe.ts";
 import { resolveDevice } from "../../disks/select.ts";
-import type { Mirror, MirrorDisk } from "../../iso/mirror/model.ts";
-import { isWhole } from "../../iso/mirror/parse.ts";
-import { SYSTEM_ARRAY } from "../../iso/mirror/report.ts";
+import type { Mirror, MirrorDisk } from "../../boot/mirror/model.ts";
+import { isWhole } from "../../boot/mirror/parse.ts";
+import { SYSTEM_ARRAY } from "../../boot/mirror/report.ts";
 import type { Disk, DiskIdentity } from "../../kit/disk.ts";
 import type { Finding } from "../../kit/finding.ts";
 import { hasErrors } from "../../kit/finding.ts";

@@ -1,5 +1,5 @@
 /** What the care of disks keeps in the state database. `corium disk-care` writes it, the API reads it. */
-import type { ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/contract-care.ts";
+import type { ScrubAnswer, SmartAnswer, TrimAnswer } from "../../contract/care.ts";
 import type { DiskIdentity } from "../../kit/disk.ts";
 import { parseJson } from "../../kit/json.ts";
 import type { Host } from "../../kit/ports.ts";

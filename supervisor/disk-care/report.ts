@@ -1,5 +1,5 @@
 /** The records of the care of disks as the status shows them. No disk is asked for its health here. */
-import type { CareAnswer, SmartAnswer } from "../../api/contract-care.ts";
+import type { CareAnswer, SmartAnswer } from "../../contract/care.ts";
 import type { State } from "../../state/open.ts";
 import type { ReadIdentities } from "../disk-identities.ts";
 import type { Trouble } from "../health.ts";

@@ -1,6 +1,6 @@
 /** One run of the care of disks: a few seconds, or as long as a scrub takes (docs/adr/0320-disk-care.md). */
 import { mountPointsOf } from "../../config/mount-points.ts";
-import { SYSTEM_ARRAY, systemArrays } from "../../iso/mirror/report.ts";
+import { SYSTEM_ARRAY, systemArrays } from "../../boot/mirror/report.ts";
 import type { BootFacts } from "../../kit/paths.ts";
 import type { ReadIdentities } from "../disk-identities.ts";
 import { documentReader } from "../known-document.ts";

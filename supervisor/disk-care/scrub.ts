@@ -1,5 +1,5 @@
 /** Scrubs the node's own arrays, one md device at a time, and gives way to every rebuild. */
-import type { ScrubResult } from "../../api/contract-care.ts";
+import type { ScrubResult } from "../../contract/care.ts";
 import { readSyncFacts, startCheck, stopCheck } from "../../raid/scrub/control.ts";
 import { advance, NEW_RUN, paused, started, type SyncFacts } from "../../raid/scrub/progress.ts";
 import { type Care, type CareEvent, readRecords, type ScrubRecord, writeRecords } from "./records.ts";

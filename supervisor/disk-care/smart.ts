@@ -1,5 +1,5 @@
 /** Reads the SMART health of every disk, and tells each bad sign of a disk once. */
-import type { SmartAnswer } from "../../api/contract-care.ts";
+import type { SmartAnswer } from "../../contract/care.ts";
 import { readSmart } from "../../disks/smart/read.ts";
 import { type DiskIdentity, sameDisk } from "../../kit/disk.ts";
 import { type Care, type CareEvent, readRecords, type SmartRecord, writeRecords } from "./records.ts";

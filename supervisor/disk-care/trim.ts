@@ -1,5 +1,5 @@
 /** Trims the node's own filesystems when their turn has come. */
-import type { TrimAnswer } from "../../api/contract-care.ts";
+import type { TrimAnswer } from "../../contract/care.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { findMounts } from "../../disks/read-inventory.ts";
 import { trim } from "../../disks/trim.ts";

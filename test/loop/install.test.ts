@@ -3,11 +3,11 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { decodeBootEnv } from "../../iso/bootenv.ts";
-import { readEnv, writeEnv } from "../../iso/esp.ts";
-import { copyLoader, isBootEqual } from "../../iso/mirror/loader.ts";
-import type { MirrorDisk } from "../../iso/mirror/model.ts";
-import { twinOf } from "../../iso/uuids.ts";
+import { decodeBootEnv } from "../../boot/bootenv.ts";
+import { readEnv, writeEnv } from "../../boot/esp.ts";
+import { copyLoader, isBootEqual } from "../../boot/mirror/loader.ts";
+import type { MirrorDisk } from "../../boot/mirror/model.ts";
+import { twinOf } from "../../boot/uuids.ts";
 import { standingOf } from "../../provision/install/standing.ts";
 import { openState } from "../../state/open.ts";
 import {

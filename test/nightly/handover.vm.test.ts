@@ -4,7 +4,7 @@
  * when power goes in the middle. One machine; each test goes on with what the one before left.
  */
 import { afterAll, describe, expect, test } from "bun:test";
-import type { NodeAnswer } from "../../api/contract.ts";
+import type { NodeAnswer } from "../../contract/wire.ts";
 import {
   HANDED_OVER_FOLDER as KEPT,
   HANDOVER_BLOCKS as handover,

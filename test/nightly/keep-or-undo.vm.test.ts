@@ -6,7 +6,7 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ConfigStatusAnswer } from "../../api/contract.ts";
+import type { ConfigStatusAnswer } from "../../contract/wire.ts";
 import type { Operation } from "../../state/model.ts";
 import { HELLO_ADDON, K0S_UNIT } from "../qemu/harness/documents.ts";
 import { askGate } from "../qemu/harness/gate-cases.ts";

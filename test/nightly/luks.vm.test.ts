@@ -8,7 +8,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { NodeAnswer, OperationsAnswer, RecoveryAnswer } from "../../api/contract.ts";
+import type { NodeAnswer, OperationsAnswer, RecoveryAnswer } from "../../contract/wire.ts";
 import { createRaw, runTool, sha256 } from "../qemu/harness/disk.ts";
 import { K0S_UNIT } from "../qemu/harness/documents.ts";
 import { testImage } from "../qemu/harness/image.ts";

@@ -8,8 +8,8 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { NodeAnswer, OperationsAnswer } from "../../api/contract.ts";
-import { PARTITIONS } from "../../iso/layout.ts";
+import type { NodeAnswer, OperationsAnswer } from "../../contract/wire.ts";
+import { PARTITIONS } from "../../boot/layout.ts";
 import type { Operation } from "../../state/model.ts";
 import type { Imprint } from "../loop/imprint.ts";
 import {

@@ -7,7 +7,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { NodeAnswer, OperationsAnswer } from "../../api/contract.ts";
+import type { NodeAnswer, OperationsAnswer } from "../../contract/wire.ts";
 import { K0S_UNIT } from "../qemu/harness/documents.ts";
 import { testImage } from "../qemu/harness/image.ts";
 import { installedSystem } from "../qemu/harness/installed.ts";

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeDisk } from "../../iso/build/disk.ts";
-import type { BootEnv } from "../../iso/bootenv.ts";
+import type { BootEnv } from "../../boot/bootenv.ts";
 import { imageFacts, testImage } from "./harness/image.ts";
 import type { DiskOptions } from "./harness/options.ts";
 import { withVm, type Vm } from "./harness/vm.ts";

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { freemem } from "node:os";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
-import type { NodeAnswer, OperationsAnswer } from "../../api/contract.ts";
+import type { NodeAnswer, OperationsAnswer } from "../../contract/wire.ts";
 import { BrokenMachine, onAnotherMachine, type Qemu } from "./harness/qemu.ts";
 import { serveTime, TIME_SERVER_ARGUMENT } from "./harness/time-server.ts";
 import { closingWords } from "./up/closing.ts";

@@ -1,6 +1,6 @@
 /** The CNI goes from the bootstrap manifest to GitOps: by cctl, on one controller and on three. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { NodeAnswer } from "../../api/contract.ts";
+import type { NodeAnswer } from "../../contract/wire.ts";
 import { ok } from "../../kit/result.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";

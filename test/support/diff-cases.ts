@@ -2,7 +2,7 @@
  * The cases of `corium diff`, and what they look like through the API of a node that runs the baseline: a dry run answers
  * the plan, or a refusal that names only what it refuses.
  */
-import type { ApplyAnswer, ErrorBody } from "../../api/contract.ts";
+import type { ApplyAnswer, ErrorBody } from "../../contract/wire.ts";
 import { isPending, readCases } from "./shared-cases.ts";
 
 export interface DiffCase {

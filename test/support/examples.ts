@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
-import { listedK0sVersions } from "../../iso/k0s-lock.ts";
+import { listedK0sVersions } from "../../k0s/lock.ts";
 
 export const examplesFolder = join(import.meta.dir, "../../docs/examples");
 

@@ -1,7 +1,7 @@
 /** A machine with the two disks of a mirrored system: md, lsblk and the tools that write ESPs, as far as they matter. */
-import { PARTITIONS } from "../../iso/layout.ts";
-import type { MirroredRole } from "../../iso/uuids.ts";
-import { arrayUuidOf, guidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../iso/uuids.ts";
+import { PARTITIONS } from "../../boot/layout.ts";
+import type { MirroredRole } from "../../boot/uuids.ts";
+import { arrayUuidOf, guidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
 import type { FakeHost } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
 

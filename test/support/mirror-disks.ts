@@ -1,6 +1,6 @@
 /** Disks of a mirrored system as the inventory shows them, for planners. */
-import { PARTITIONS, planLayout } from "../../iso/layout.ts";
-import { guidOf, partUuidsOf } from "../../iso/uuids.ts";
+import { PARTITIONS, planLayout } from "../../boot/layout.ts";
+import { guidOf, partUuidsOf } from "../../boot/uuids.ts";
 import type { Disk } from "../../kit/disk.ts";
 import { blankDisk } from "./disks.ts";
 

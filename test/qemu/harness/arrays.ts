@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "bun:test";
-import type { NodeAnswer } from "../../../api/contract.ts";
+import type { NodeAnswer } from "../../../contract/wire.ts";
 import type { EventRecord } from "../../../state/model.ts";
 import { createRaw } from "./disk.ts";
 import type { TestImage } from "./image.ts";

@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { NodeAnswer } from "../../../api/contract.ts";
+import type { NodeAnswer } from "../../../contract/wire.ts";
 import type { Vm } from "./vm.ts";
 
 const repository = join(import.meta.dir, "../../..");

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { NodeAnswer } from "../../../api/contract.ts";
+import type { NodeAnswer } from "../../../contract/wire.ts";
 import type { Operation } from "../../../state/model.ts";
 import { until } from "../../support/until.ts";
 import type { TestImage } from "./image.ts";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { getK0s } from "../../../iso/build/k0s.ts";
 import { keyOf } from "../../../iso/build/run.ts";
-import { k0sLock } from "../../../iso/k0s-lock.ts";
+import { k0sLock } from "../../../k0s/lock.ts";
 import { closingWords } from "./closing.ts";
 import { chooseK0s, REAL_MEMORY_MIB, type Choosing } from "./k0s.ts";
 

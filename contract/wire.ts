@@ -1,5 +1,5 @@
 /** Bodies and answers of the REST API, shared by the server and cctl. Times are ISO 8601 in UTC. */
-import type { CareAnswer } from "./contract-care.ts";
+import type { CareAnswer } from "./care.ts";
 import type { Disk } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { DeviceRef, Role } from "../config/document.ts";
@@ -9,8 +9,8 @@ import type { VipState } from "../k0s/vip/watch.ts";
 import type { PeerState } from "../wireguard/peers.ts";
 import type { AuditRecord, EventRecord, HandoverCondition, Operation } from "../state/model.ts";
 
-export type * from "./contract-arrays.ts";
-export type * from "./contract-cluster.ts";
+export type * from "./arrays.ts";
+export type * from "./cluster.ts";
 
 export const API_PORT = 7443;
 

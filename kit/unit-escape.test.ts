@@ -1,7 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import { escapePath, escapeUnit } from "./escape.ts";
-import { renderUnit } from "./render.ts";
+import { escapePath, escapeUnit } from "./unit-escape.ts";
+import { renderUnit } from "./unit-file.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);
