@@ -8,21 +8,21 @@ import type { Command, CommandIo } from "./kit/command.ts";
 import { version } from "./kit/version.ts";
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
-  bootstate: async () => (await import("./supervisor/bootstate.main.ts")).bootstateCommand,
-  bootstrap: async () => (await import("./supervisor/bootstrap.main.ts")).bootstrapCommand,
+  bootstate: async () => (await import("./supervisor/node/bootstate.main.ts")).bootstateCommand,
+  bootstrap: async () => (await import("./supervisor/first-boot/bootstrap.main.ts")).bootstrapCommand,
   cctl: async () => (await import("./cctl/cctl.main.ts")).cctl,
   console: async () => (await import("./console/console.main.ts")).consoleCommand,
-  diff: async () => (await import("./supervisor/diff.main.ts")).diffCommand,
-  "disk-care": async () => (await import("./supervisor/disk-care.main.ts")).diskCareCommand,
-  install: async () => (await import("./supervisor/install.main.ts")).installCommand,
-  link: async () => (await import("./supervisor/link.main.ts")).linkCommand,
-  render: async () => (await import("./supervisor/render.main.ts")).renderCommand,
-  explain: async () => (await import("./supervisor/offline.main.ts")).explainCommand,
+  diff: async () => (await import("./supervisor/offline/diff.main.ts")).diffCommand,
+  "disk-care": async () => (await import("./supervisor/disk-care/disk-care.main.ts")).diskCareCommand,
+  install: async () => (await import("./supervisor/first-boot/install.main.ts")).installCommand,
+  link: async () => (await import("./supervisor/node/link.main.ts")).linkCommand,
+  render: async () => (await import("./supervisor/offline/render.main.ts")).renderCommand,
+  explain: async () => (await import("./supervisor/offline/offline.main.ts")).explainCommand,
   rescue: async () => (await import("./console/rescue.main.ts")).rescueCommand,
-  reset: async () => (await import("./supervisor/reset.main.ts")).resetCommand,
-  schema: async () => (await import("./supervisor/offline.main.ts")).schemaCommand,
+  reset: async () => (await import("./supervisor/operations/reset.main.ts")).resetCommand,
+  schema: async () => (await import("./supervisor/offline/offline.main.ts")).schemaCommand,
   serve: async () => (await import("./api/serve.main.ts")).serveCommand,
-  validate: async () => (await import("./supervisor/offline.main.ts")).validateCommand,
+  validate: async () => (await import("./supervisor/offline/offline.main.ts")).validateCommand,
   version: async () => printVersion,
 };
 

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { fail } from "../kit/app-error.ts";
 import { restoreRefusal } from "../raid/force-start.ts";
 import { memoryState } from "../state/open.ts";
-import { arrayStarts } from "../supervisor/array-start.ts";
+import { arrayStarts } from "../supervisor/operations/array-start.ts";
 import { fakeApi, operator } from "../test/support/fake-api.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { StoppedArrayAnswer } from "../contract/wire.ts";

@@ -5,8 +5,8 @@ import { issueClient, mintAuthority } from "../pki/issue.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { FakeApi, FakeAnswer } from "../test/support/fake-api.ts";
 import { fakeApi, fakeCode } from "../test/support/fake-api.ts";
-import { consentOf } from "../supervisor/own-consent.ts";
-import { isReKeyed, reKey } from "../supervisor/re-key.ts";
+import { consentOf } from "../supervisor/node/own-consent.ts";
+import { isReKeyed, reKey } from "../supervisor/node/re-key.ts";
 import { openEnrolment } from "./enrolment.ts";
 
 const NOW = Date.UTC(2026, 0, 1);

@@ -1,9 +1,9 @@
 import { formatError } from "../kit/app-error.ts";
 import { isClockSynced } from "../provision/gather.ts";
-import { documentReader } from "../supervisor/known-document.ts";
-import type { ApiMode } from "../supervisor/own-document.ts";
-import { readApiMode } from "../supervisor/own-document.ts";
-import { isReKeyed } from "../supervisor/re-key.ts";
+import { documentReader } from "../supervisor/node/known-document.ts";
+import type { ApiMode } from "../supervisor/node/own-document.ts";
+import { readApiMode } from "../supervisor/node/own-document.ts";
+import { isReKeyed } from "../supervisor/node/re-key.ts";
 import type { State } from "../state/open.ts";
 import { isSqliteError } from "../state/sqlite.ts";
 import type { ApiServices } from "./services.ts";

@@ -7,7 +7,7 @@ import { ok } from "../kit/result.ts";
 import { nodePaths } from "../kit/paths.ts";
 import { parseIntent } from "../provision/reset/intent.ts";
 import { memoryState } from "../state/open.ts";
-import { createResetService } from "../supervisor/reset-service.ts";
+import { createResetService } from "../supervisor/operations/reset-service.ts";
 
 const paths = nodePaths();
 const route = "/v1/lifecycle/reset";

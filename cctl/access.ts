@@ -6,7 +6,7 @@ import { isDualStack } from "../k0s/addresses.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Finding, formatFinding, hasErrors } from "../kit/finding.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { checkDocument } from "../supervisor/check-document.ts";
+import { checkDocument } from "../supervisor/offline/check-document.ts";
 import type { ConfigAnswer, JoinTokenAnswer, JoinTokenBody, KubeconfigAnswer } from "../contract/wire.ts";
 import { printAnswer } from "./answers.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";

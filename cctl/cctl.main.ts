@@ -34,10 +34,10 @@ import { trustCommand } from "./trust.ts";
 
 /** The node's own code, under the same names; offline. */
 const offline: Readonly<Record<string, () => Promise<Command>>> = {
-  validate: async () => (await import("../supervisor/offline.main.ts")).validateCommand,
-  render: async () => (await import("../supervisor/render.main.ts")).renderCommand,
-  schema: async () => (await import("../supervisor/offline.main.ts")).schemaCommand,
-  explain: async () => (await import("../supervisor/offline.main.ts")).explainCommand,
+  validate: async () => (await import("../supervisor/offline/offline.main.ts")).validateCommand,
+  render: async () => (await import("../supervisor/offline/render.main.ts")).renderCommand,
+  schema: async () => (await import("../supervisor/offline/offline.main.ts")).schemaCommand,
+  explain: async () => (await import("../supervisor/offline/offline.main.ts")).explainCommand,
 };
 
 const offlineSummaries: Readonly<Record<keyof typeof offline, string>> = {

@@ -5,7 +5,7 @@ import { type SecretFile, secretFilesOf } from "../config/secret-files.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { formatFinding, hasErrors } from "../kit/finding.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { checkDocument } from "../supervisor/check-document.ts";
+import { checkDocument } from "../supervisor/offline/check-document.ts";
 import type { Context } from "./context.ts";
 
 export interface DocumentFile {

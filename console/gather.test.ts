@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { nodePaths } from "../kit/paths.ts";
 import { fakeHost, type FakeHost } from "../test/support/fake-host.ts";
-import { writeBootstrapStatus } from "../supervisor/bootstrap-status.ts";
+import { writeBootstrapStatus } from "../supervisor/node/bootstrap-status.ts";
 import { renderLines } from "./frame.ts";
 import { addressFeed, eventFeed, gatherView, isBegun, type LocalGet } from "./gather.ts";
 import { viewFor } from "./views.ts";

@@ -7,8 +7,8 @@ import type { Answer } from "./dialogue.ts";
 import type { ConsoleView, Enrolment } from "./model.ts";
 import type { ApiRequest } from "./request.ts";
 import { globalAddresses, parseLinks } from "../provision/facts.ts";
-import { readOtherBoard } from "../supervisor/board.ts";
-import { bootstrapStatusPath, parseBootstrapStatus } from "../supervisor/bootstrap-status.ts";
+import { readOtherBoard } from "../supervisor/node/board.ts";
+import { bootstrapStatusPath, parseBootstrapStatus } from "../supervisor/node/bootstrap-status.ts";
 
 /** GET on the root-only socket; the text of a 200, else what went wrong. */
 export type LocalGet = (path: string) => Promise<{ readonly text: string } | { readonly problem: string }>;

@@ -2,8 +2,8 @@
 import type { NodeAnswer } from "../contract/wire.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import type { EventRecord } from "../state/model.ts";
-import type { OtherBoard } from "../supervisor/board.ts";
-import type { BootstrapStatus } from "../supervisor/bootstrap-status.ts";
+import type { OtherBoard } from "../supervisor/node/board.ts";
+import type { BootstrapStatus } from "../supervisor/node/bootstrap-status.ts";
 
 export interface ConsoleView {
   readonly version: string;

@@ -1,6 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { FilesystemSeen, InstalledSystem, RescueSight } from "../supervisor/rescue.ts";
+import type { FilesystemSeen, InstalledSystem, RescueSight } from "../supervisor/operations/rescue.ts";
 import type { Input } from "./dialogue.ts";
 import type { RescueRequest, RescueTurn } from "./rescue-dialogue.ts";
 import { beginRescue, stepRescue } from "./rescue-dialogue.ts";

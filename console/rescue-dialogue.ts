@@ -1,5 +1,5 @@
 /** The rescue menu: questions and answers, pure. No shell; what changes something asks for a name as it is shown. */
-import type { FilesystemSeen, InstalledSystem, RescueSight } from "../supervisor/rescue.ts";
+import type { FilesystemSeen, InstalledSystem, RescueSight } from "../supervisor/operations/rescue.ts";
 import type { Answer, Input, Turn } from "./dialogue.ts";
 import { keyQuestion } from "./unlock-dialogue.ts";
 import { ask, isCancel, isTyped, NOTHING_CHANGED, shown } from "./dialogue.ts";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { realHost } from "../host/real.ts";
 import { nodePaths } from "../kit/paths.ts";
-import { readOtherBoard, recordMove } from "../supervisor/board.ts";
+import { readOtherBoard, recordMove } from "../supervisor/node/board.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "board-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -5,7 +5,7 @@ import { formatError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
 import { memoryState } from "../state/open.ts";
-import { nodeVolumes, remindOfRecovery } from "../supervisor/volumes.ts";
+import { nodeVolumes, remindOfRecovery } from "../supervisor/node/volumes.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { FakeLuks, FakeSlot } from "../test/support/fake-luks.ts";

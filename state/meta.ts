@@ -11,11 +11,11 @@ export type MetaKey =
   | "held"
   /** Somebody at the rescue menu took it from its operator CA: it may be claimed again, though it is in service. */
   | "re-keyed"
-  /** What of our own may be lost, who agreed and when: once (supervisor/own-consent.ts). */
+  /** What of our own may be lost, who agreed and when: once (supervisor/node/own-consent.ts). */
   | "wipe-own"
   /** Random, never shown: fingerprints of secrets are keyed with it. */
   | "fingerprint-key"
-  /** Which source gave which join token last: a keyed fingerprint of both (supervisor/join-token.ts). */
+  /** Which source gave which join token last: a keyed fingerprint of both (supervisor/first-boot/join-token.ts). */
   | "join-token"
   /** Boot in which it was said that volumes have no recovery key. */
   | "reminded-of-recovery"
@@ -23,7 +23,7 @@ export type MetaKey =
   | "said-other-systems"
   /** The last render of its own (apply/rerender): operation, and the version of its renderer. */
   | "rendered"
-  /** How far its Node has come since the installation (supervisor/first-start.ts); absent where an older release made it. */
+  /** How far its Node has come since the installation (supervisor/node/first-start.ts); absent where an older release made it. */
   | "node-seen"
   /** How it stands with the hand-over of the CNI, and that it was handed over (state/handover.ts). */
   | "handover"
@@ -32,7 +32,7 @@ export type MetaKey =
   | "scrubs"
   | "trims"
   | "smart"
-  /** Which ends of certificates were told, and how long before (supervisor/certificate-watch.ts). */
+  /** Which ends of certificates were told, and how long before (supervisor/watches/certificate-watch.ts). */
   | "told-certificates";
 
 export interface Meta {

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { CommandIo } from "../kit/command.ts";
-import { diffCommand } from "../supervisor/diff.main.ts";
+import { diffCommand } from "../supervisor/offline/diff.main.ts";
 import type { DiffCase } from "./support/diff-cases.ts";
 import { isPending, noLongerPending, readCases, strangers } from "./support/shared-cases.ts";
 

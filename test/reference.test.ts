@@ -13,8 +13,8 @@ import { SECRET_PATTERNS } from "../config/redact.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { schemaFields } from "../config/schema/walk.ts";
 import { nodePaths } from "../kit/paths.ts";
-import { explainText } from "../supervisor/explain-text.ts";
-import { classOf } from "../supervisor/field-class.ts";
+import { explainText } from "../supervisor/offline/explain-text.ts";
+import { classOf } from "../supervisor/offline/field-class.ts";
 import { outdatedPages } from "./reference.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 

@@ -10,8 +10,8 @@ import { explainAll, type Explanation } from "../config/explain.ts";
 import { CODES } from "../config/messages/codes.ts";
 import { PLANNING_CODES } from "../provision/finding-codes.ts";
 import { NOT_IN_RELEASE } from "../provision/storage.ts";
-import { CLASS_MEANING } from "../supervisor/explain-text.ts";
-import { classOf } from "../supervisor/field-class.ts";
+import { CLASS_MEANING } from "../supervisor/offline/explain-text.ts";
+import { classOf } from "../supervisor/offline/field-class.ts";
 import { exampleRows } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 

@@ -4,7 +4,7 @@ import { readNodes, setCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import { nameOf } from "../../state/requester.ts";
-import { beginDrain } from "../../supervisor/drain.ts";
+import { beginDrain } from "../../supervisor/operations/drain.ts";
 import type { CordonAnswer, DrainAnswer } from "../../contract/wire.ts";
 import { onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";

@@ -6,7 +6,7 @@ import { hasErrors } from "../../kit/finding.ts";
 import type { Result } from "../../kit/result.ts";
 import { err, ok } from "../../kit/result.ts";
 import { nameOf } from "../../state/requester.ts";
-import { giveConsent } from "../../supervisor/own-consent.ts";
+import { giveConsent } from "../../supervisor/node/own-consent.ts";
 import { acceptDocument } from "../accept-document.ts";
 import type { InstallAnswer, InstallOffersAnswer } from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";

@@ -1,5 +1,5 @@
 import { nameOf } from "../../state/requester.ts";
-import { recordMove, restartMoved } from "../../supervisor/board.ts";
+import { recordMove, restartMoved } from "../../supervisor/node/board.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 

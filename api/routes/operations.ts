@@ -2,7 +2,7 @@ import { TAKEN_BACK, type Word } from "../../apply/hold.ts";
 import { isOver } from "../../state/model.ts";
 import type { Operation } from "../../state/model.ts";
 import { nameOf } from "../../state/requester.ts";
-import { giveConsent } from "../../supervisor/own-consent.ts";
+import { giveConsent } from "../../supervisor/node/own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../contract/wire.ts";
 import { ndjson } from "../ndjson.ts";
 import { json, problem, sentence } from "../problem.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { readMachine } from "../../supervisor/machine.ts";
+import { readMachine } from "../../supervisor/node/machine.ts";
 import type { ResetAnswer } from "../../contract/wire.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";

@@ -3,7 +3,7 @@ import type { Host } from "../../kit/ports.ts";
 import type { Advertisement } from "./parse.ts";
 import { isLocal, parseAnswered, parseArping, parseHeard } from "./parse.ts";
 
-/** The image's own; what only raw sockets tell is a program of its own (supervisor/link.main.ts). */
+/** The image's own; what only raw sockets tell is a program of its own (supervisor/node/link.main.ts). */
 const CORIUM = "/usr/bin/corium";
 /** Adverts come every second, a slow master's every three; shorter than that nothing would be sure. */
 const HEAR_SECONDS = 4;

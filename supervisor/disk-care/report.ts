@@ -1,8 +1,8 @@
 /** The records of the care of disks as the status shows them. No disk is asked for its health here. */
 import type { CareAnswer, SmartAnswer } from "../../contract/care.ts";
 import type { State } from "../../state/open.ts";
-import type { ReadIdentities } from "../disk-identities.ts";
-import type { Trouble } from "../health.ts";
+import type { ReadIdentities } from "../node/disk-identities.ts";
+import type { Trouble } from "../status/health.ts";
 import { readRecords } from "./records.ts";
 import { diskName, recordOf, tellEnd } from "./smart.ts";
 

@@ -2,9 +2,9 @@
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { SYSTEM_ARRAY, systemArrays } from "../../boot/mirror/report.ts";
 import type { BootFacts } from "../../kit/paths.ts";
-import type { ReadIdentities } from "../disk-identities.ts";
-import { documentReader } from "../known-document.ts";
-import { storageInUse } from "../storage-in-use.ts";
+import type { ReadIdentities } from "../node/disk-identities.ts";
+import { documentReader } from "../node/known-document.ts";
+import { storageInUse } from "../node/storage-in-use.ts";
 import type { Care } from "./records.ts";
 import { type ScrubTarget, tendScrubs } from "./scrub.ts";
 import { tendSmart } from "./smart.ts";

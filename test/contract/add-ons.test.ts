@@ -7,7 +7,7 @@ import type { ServiceOutcome } from "../../apply/service/model.ts";
 import { readCharts } from "../../k0s/charts/ask.ts";
 import { readPending } from "../../k0s/charts/mend.ts";
 import type { ChartState } from "../../k0s/charts/parse.ts";
-import { addonWatcher } from "../../supervisor/addon-watch.ts";
+import { addonWatcher } from "../../supervisor/watches/addon-watch.ts";
 import { freePort } from "../qemu/harness/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../support/until.ts";

@@ -14,7 +14,7 @@ import { readMarks, releaseMounts } from "../../provision/install/clear-remains.
 import { planInstall } from "../../provision/install/plan.ts";
 import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";
-import { createCarryOver } from "../../supervisor/carry-over.ts";
+import { createCarryOver } from "../../supervisor/first-boot/carry-over.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { BlockMachine } from "./block-machine.ts";

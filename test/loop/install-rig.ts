@@ -22,7 +22,7 @@ import { planInstall } from "../../provision/install/plan.ts";
 import { readMarks } from "../../provision/install/clear-remains.ts";
 import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";
-import { createCarryOver } from "../../supervisor/carry-over.ts";
+import { createCarryOver } from "../../supervisor/first-boot/carry-over.ts";
 import type { LoopDevice } from "./loop-device.ts";
 import { attach, sh } from "./loop-device.ts";
 import { sha256Of } from "../../kit/sha256.ts";

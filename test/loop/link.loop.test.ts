@@ -11,7 +11,7 @@ import { realHost } from "../../host/real.ts";
 import type { Exec, Host } from "../../kit/ports.ts";
 import { ok } from "../../kit/result.ts";
 import { memoryState } from "../../state/open.ts";
-import { vipWatcher } from "../../supervisor/vip-watch.ts";
+import { vipWatcher } from "../../supervisor/watches/vip-watch.ts";
 import { makeDocument } from "../support/document-fixture.ts";
 import { hearAdvertisements, whoAnswers } from "../../k0s/vip/ask.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { realHost } from "../../host/real.ts";
 import type { Exec, Host } from "../../kit/ports.ts";
 import { memoryState } from "../../state/open.ts";
-import { overlayWatcher } from "../../supervisor/overlay-watch.ts";
+import { overlayWatcher } from "../../supervisor/watches/overlay-watch.ts";
 import { readOverlay } from "../../wireguard/run-steps.ts";
 import type { PeerReport } from "../../wireguard/report.ts";
 import type { PeerState } from "../../wireguard/peers.ts";

@@ -12,9 +12,9 @@ import { nodePaths } from "../../kit/paths.ts";
 import { ok } from "../../kit/result.ts";
 import { partUuidsOf } from "../../boot/uuids.ts";
 import { openState } from "../../state/open.ts";
-import { isReKeyed, reKey } from "../../supervisor/re-key.ts";
-import { createRescue } from "../../supervisor/rescue.ts";
-import { nodeVolumes } from "../../supervisor/volumes.ts";
+import { isReKeyed, reKey } from "../../supervisor/node/re-key.ts";
+import { createRescue } from "../../supervisor/operations/rescue.ts";
+import { nodeVolumes } from "../../supervisor/node/volumes.ts";
 import { attach, type LoopDevice, sh, whyNoLoop } from "./loop-device.ts";
 
 const reason = whyNoLoop("mkfs.ext4", "sfdisk", "partx", "mount", "debugfs", "e2fsck");

@@ -8,8 +8,8 @@ import { rerender } from "../../apply/rerender/rerender.ts";
 import { takeSnapshot } from "../../apply/undo/undo.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import { sha256Of } from "../../kit/sha256.ts";
-import { type ConfigStatus, configReader } from "../../supervisor/config-status.ts";
-import { recoverCutApplies } from "../../supervisor/cut-apply.ts";
+import { type ConfigStatus, configReader } from "../../supervisor/status/config-status.ts";
+import { recoverCutApplies } from "../../supervisor/operations/cut-apply.ts";
 import { type ReleasedNode, switchOn } from "./node.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

@@ -1,6 +1,6 @@
 /** First boot and the API on one machine, whose clock says 1970. */
 import { expect, test } from "bun:test";
-import { bootstrap } from "../../supervisor/bootstrap.ts";
+import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { fakeApi } from "../support/fake-api.ts";
 import { plain, services, statusOf, world } from "../support/first-boot.ts";
 import { localCaller } from "../../api/caller.ts";

@@ -8,7 +8,7 @@ import { openEnrolment } from "../../api/enrolment.ts";
 import type { ApiServices, OwnDocument } from "../../api/services.ts";
 import type { ServiceOutcome, ServiceRequest } from "../../apply/service/model.ts";
 import { parseDocument } from "../../config/load.ts";
-import { nodeVolumes } from "../../supervisor/volumes.ts";
+import { nodeVolumes } from "../../supervisor/node/volumes.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import type { OperatorRole } from "../../kit/operator-role.ts";
 import { err, ok } from "../../kit/result.ts";

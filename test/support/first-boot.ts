@@ -8,7 +8,7 @@ import type { Executors, StepContext } from "../../kit/step.ts";
 import type { StorageStep } from "../../provision/storage.ts";
 import type { State } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
-import type { BootstrapServices } from "../../supervisor/bootstrap-services.ts";
+import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
 import { gzipSync } from "node:zlib";
 import { findDocument } from "../../config/find-document.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
@@ -21,8 +21,8 @@ import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "./fake-host.ts";
 import { fakeK0s } from "./fake-k0s.ts";
 import { machine } from "../machines/machines.ts";
-import { parseBootstrapStatus } from "../../supervisor/bootstrap-status.ts";
-import { createReporter } from "../../supervisor/reporter.ts";
+import { parseBootstrapStatus } from "../../supervisor/node/bootstrap-status.ts";
+import { createReporter } from "../../supervisor/first-boot/reporter.ts";
 
 /** Disks as far as first boot goes: members of an array, and the filesystem on it. */
 export interface World {

@@ -4,9 +4,9 @@ import { nodePaths } from "../../kit/paths.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 import type { Baseline } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
-import { bootstrapControl } from "../../supervisor/bootstrap-control.ts";
-import type { Collectors, StatusInput } from "../../supervisor/status.ts";
-import { createStatus } from "../../supervisor/status.ts";
+import { bootstrapControl } from "../../supervisor/node/bootstrap-control.ts";
+import type { Collectors, StatusInput } from "../../supervisor/status/status.ts";
+import { createStatus } from "../../supervisor/status/status.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
 

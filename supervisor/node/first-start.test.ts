@@ -1,0 +1,94 @@
+import { expect, test } from "bun:test";
+import { stringify } from "yaml";
+import { ok } from "../../kit/result.ts";
+import { memoryState } from "../../state/open.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { recordBaseline } from "../../test/support/in-service.ts";
+import { noteSeen, readNode, seenOf } from "./first-start.ts";
+
+const PEM = "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n-----BEGIN KEY-----\nx\n-----END KEY-----\n";
+const base64 = (text: string): string => Buffer.from(text).toString("base64");
+const KUBELET_CONF = stringify({
+  clusters: [{ cluster: { server: "https://192.0.2.9:6443", "certificate-authority-data": base64("the CA") } }],
+  users: [{ user: { "client-certificate-data": base64(PEM), "client-key-data": base64(PEM) } }],
+});
+
+const node = (status: string, message: string): object => ({
+  kind: "Node",
+  status: { conditions: [{ type: "Ready", status, message }] },
+});
+const NO_CNI = node(
+  "False",
+  "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:Network plugin returns error: cni plugin not initialized",
+);
+const waiting = (name: string, image: string, reason: string): object => ({
+  metadata: { name },
+  status: { phase: "Pending", containerStatuses: [{ image, state: { waiting: { reason } } }] },
+});
+const RUNNING = { metadata: { name: "kube-proxy-a" }, status: { containerStatuses: [{ state: { running: {} } }] } };
+const ROUTER = "quay.io/k0sproject/kube-router:v2";
+const PODS = [
+  RUNNING,
+  waiting("kube-router-b", ROUTER, "ContainerCreating"),
+  waiting("agent-c", "a:1", "ErrImagePull"),
+];
+
+/** A worker in service; `seen`: absent in a state that an older release made. */
+function worker(seen?: "no") {
+  const state = memoryState();
+  recordBaseline(state, "role: worker\n");
+  state.meta.set("in-service-at-ms", "1");
+  if (seen !== undefined) state.meta.set("node-seen", seen);
+  const cluster: { node?: object } = {};
+  const asked: string[] = [];
+  const host = fakeHost({
+    http: async ({ url }) => {
+      asked.push(url);
+      const answer = url.includes("/pods?") ? { kind: "PodList", items: PODS } : cluster.node;
+      const body = new TextEncoder().encode(JSON.stringify(answer ?? {}));
+      return ok({ status: answer === undefined ? 404 : 200, body, url });
+    },
+  });
+  return { host, state, cluster, asked, look: () => readNode(host, state, "worker") };
+}
+
+test("a node that starts for the first time is starting, and says what it waits for, until it was ready once", async () => {
+  const { host, state, cluster, asked, look } = worker("no");
+  const starting = { isReady: false, isStarting: true } as const;
+  expect(await look()).toEqual({ ...starting, why: "waiting for its kubelet to join the cluster" });
+  host.put("/var/lib/k0s/kubelet.conf", KUBELET_CONF);
+  expect(await look()).toEqual({ ...starting, why: "waiting for its kubelet to register" });
+  cluster.node = NO_CNI;
+  expect(await look()).toEqual({
+    ...starting,
+    why: `waiting for the network plug-in; kube-router-b is being started (image ${ROUTER}); agent-c has ErrImagePull (image a:1)`,
+  });
+  expect(asked.at(-1)).toBe("https://192.0.2.9:6443/api/v1/pods?fieldSelector=spec.nodeName%3Dn1&limit=100");
+  expect(seenOf(state)).toBe("registered");
+  cluster.node = node("True", "");
+  expect(await look()).toEqual({ isReady: true });
+  // From now on it is one like all others.
+  cluster.node = NO_CNI;
+  expect(await look()).toMatchObject({ isReady: false, why: expect.stringContaining("cni plugin") });
+  expect(await look()).not.toHaveProperty("isStarting");
+});
+
+test("one that registered and was deleted before it was ever ready is not starting", async () => {
+  const { host, cluster, look } = worker("no");
+  host.put("/var/lib/k0s/kubelet.conf", KUBELET_CONF);
+  cluster.node = NO_CNI;
+  await look();
+  delete cluster.node;
+  expect(await look()).toEqual({ isReady: false, isAbsent: true, why: "the cluster has no Node of this name" });
+});
+
+test("a node that an older release installed has no such memory, and is no beginner", async () => {
+  const { host, cluster, look, state } = worker();
+  expect(await look()).toBeUndefined();
+  host.put("/var/lib/k0s/kubelet.conf", KUBELET_CONF);
+  expect(await look()).toMatchObject({ isAbsent: true });
+  cluster.node = NO_CNI;
+  expect(await look()).not.toHaveProperty("isStarting");
+  noteSeen(state, "registered");
+  expect(seenOf(state)).toBe("ready");
+});

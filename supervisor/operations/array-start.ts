@@ -1,0 +1,156 @@
+/** The start of an array that a person confirms, and of what waited for the array: volume, mounts, k0s. */
+import type { ArrayStartAnswer, StoppedArrayAnswer } from "../../contract/wire.ts";
+import { arrayName } from "../../config/device.ts";
+import type { Document } from "../../config/document.ts";
+import { mountPointsOf } from "../../config/mount-points.ts";
+import { isK0sMount } from "../../disks/mount.ts";
+import { resolveDevice } from "../../disks/select.ts";
+import { unitOf } from "../../k0s/argv.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import { fail } from "../../kit/app-error.ts";
+import type { Inventory } from "../../kit/disk.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { Result } from "../../kit/result.ts";
+import { ok } from "../../kit/result.ts";
+import { cryptsetupUnit } from "../../luks/argv.ts";
+import { readArrays } from "../../raid/run-steps.ts";
+import { disksWithout } from "../../raid/plan.ts";
+import type { WantedArray } from "../../raid/report.ts";
+import { confirmationOf, explainStart } from "../../raid/start.ts";
+import { startArray } from "../../raid/force-start.ts";
+import { inTheWay } from "../../state/model.ts";
+import { escapePath } from "../../kit/unit-escape.ts";
+import type { StoppedArray } from "../node/array-stopped.ts";
+import { examineStopped, isAssembling, isStopped } from "../node/array-stopped.ts";
+import type { DiskReplacing } from "./disk-replace.ts";
+import { documentReader } from "../node/known-document.ts";
+
+export interface ArrayStarts {
+  /** Only reads. */
+  stopped(): Promise<Result<readonly StoppedArrayAnswer[], AppError>>;
+  start(name: string, confirmation: string): Promise<Result<ArrayStartAnswer, AppError>>;
+}
+
+type Starting = Pick<DiskReplacing, "host" | "state" | "identities" | "inventory">;
+
+/** Operations that start and stop arrays themselves. Others may be waiting for this very array. */
+const EXCLUSIVE = new Set(["bootstrap", "install", "reset"]);
+
+export function arrayStarts(starting: Starting): ArrayStarts {
+  const readKnown = documentReader(starting.state);
+  return {
+    async stopped() {
+      const found = await findStopped(starting, readKnown()?.document);
+      return found.ok ? ok(found.value.map(answerOf)) : found;
+    },
+    start: (name, confirmation) => startConfirmed(starting, readKnown()?.document, name, confirmation),
+  };
+}
+
+const answerOf = ({ name, plan, absent }: StoppedArray): StoppedArrayAnswer => ({
+  name,
+  start: plan.start,
+  explanation: explainStart(name, plan, absent),
+  confirmation: confirmationOf(plan),
+});
+
+async function findStopped(
+  starting: Starting,
+  document: Document | undefined,
+): Promise<Result<readonly StoppedArray[], AppError>> {
+  const { host, state } = starting;
+  const running = state.operations.running();
+  if (running !== undefined && EXCLUSIVE.has(running.kind)) return fail("busy", inTheWay(running));
+  if (await isAssembling(host))
+    return fail("busy", "the boot is still waiting for members of its arrays", { hint: "try again in a minute" });
+  if (document === undefined) return ok([]);
+  let wanted: readonly WantedArray[] = state.owned.list().filter(({ kind }) => kind === "raid");
+  const unrecorded = document.raid.filter(({ name }) => !wanted.some((each) => each.name === name));
+  if (unrecorded.length > 0) {
+    const inventory = await starting.inventory();
+    if (!inventory.ok) return inventory;
+    wanted = [...wanted, ...declaredOn(inventory.value, unrecorded)];
+  }
+  const identities = await starting.identities();
+  const reports = await readArrays(host, wanted, identities);
+  const stopped = wanted.filter((_, at) => reports[at] !== undefined && isStopped(reports[at]));
+  const examined = await Promise.all(stopped.map((array) => examineStopped(starting, array, identities)));
+  return ok(examined.filter((each) => each !== undefined));
+}
+
+/** A first boot records its arrays late. Until then: the array of the declared name, on exactly the declared disks. */
+function declaredOn(inventory: Inventory, specs: Document["raid"]): readonly WantedArray[] {
+  return specs.flatMap(({ name, devices, spares }) => {
+    const found = [...devices, ...spares].map((ref) => resolveDevice(ref, inventory));
+    const disks = found.flatMap((disk) => (disk.ok ? [disk.value] : []));
+    if (disks.length < found.length) return [];
+    const array = inventory.arrays.find(
+      (each) =>
+        each.name === name && each.memberPaths.length === disks.length && disksWithout(each, disks).length === 0,
+    );
+    return array === undefined ? [] : [{ name, uuid: array.uuid, disks: disks.map(({ identity }) => identity) }];
+  });
+}
+
+async function startConfirmed(
+  starting: Starting,
+  document: Document | undefined,
+  name: string,
+  confirmation: string,
+): Promise<Result<ArrayStartAnswer, AppError>> {
+  const { host, state } = starting;
+  const found = await findStopped(starting, document);
+  if (!found.ok) return found;
+  const array = found.value.find((each) => each.name === name);
+  if (array === undefined || document === undefined) {
+    const hint = "`cctl status` shows its arrays";
+    return fail("not-stopped", `this node has no RAID 5 or 6 '${name}' that waits to be started`, { hint });
+  }
+  const { plan } = array;
+  if (plan.start === "impossible") return fail("too-few-members", answerOf(array).explanation.join("; "));
+  if (confirmation !== confirmationOf(plan)) {
+    const hint = `\`cctl array start NODE ${name}\` shows them as they are now`;
+    return fail("changed", `the members of array ${name} are not as they were confirmed`, { hint });
+  }
+  const started = await startArray(host, array, plan);
+  if (!started.ok) return started;
+  const isAtRisk = plan.start === "at-risk";
+  const risk = isAtRisk ? ", after an unclean stop: data in stripes that were being written may be wrong" : "";
+  const message = `array ${name} was started with ${plan.current.length} of ${plan.expected} members${risk}`;
+  state.events.add({
+    atMs: host.clock.nowMs(),
+    kind: "array-started",
+    severity: isAtRisk ? "warning" : "info",
+    message,
+  });
+  if (state.baseline.get() === undefined) {
+    const next = "`cctl retry`, or the key t of the console, goes on with the first boot";
+    return ok({ array: name, message, next, problems: [] });
+  }
+  const problems = await startWhatWaited(host, document, name);
+  return ok({ array: name, message, next: "what waited for it is being started", problems });
+}
+
+/** systemd gives up on a device after 90 s, and with it on all that stands on it. Gives what could not be started. */
+async function startWhatWaited({ systemd }: Host, document: Document, name: string): Promise<readonly string[]> {
+  const volumes = document.luks.filter(({ device }) => typeof device === "string" && arrayName(device) === name);
+  for (const volume of volumes) {
+    await systemd.resetFailed(cryptsetupUnit(volume.name));
+    const opened = await systemd.start(cryptsetupUnit(volume.name));
+    if (!opened.ok) return [`volume ${volume.name} stays locked: \`cctl luks unlock NODE ${volume.name}\` opens it`];
+  }
+  const own = [...document.raid.filter((each) => each.name === name), ...volumes].flatMap(
+    ({ mountPoint }) => mountPoint ?? [],
+  );
+  const points = mountPointsOf(document).filter((point) => own.some((top) => `${point}/`.startsWith(`${top}/`)));
+  const units = points.map((point) => `${escapePath(point)}.mount`);
+  if (points.some(isK0sMount)) units.push(`${unitOf(document)}.service`);
+  const problems: string[] = [];
+  for (const unit of units) {
+    await systemd.resetFailed(unit);
+    // The check of a large filesystem takes longer than anybody waits for an answer.
+    const started = await systemd.start(unit, { noBlock: true });
+    if (!started.ok) problems.push(started.error.message);
+  }
+  return problems;
+}

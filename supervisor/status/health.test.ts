@@ -1,0 +1,40 @@
+import { expect, test } from "bun:test";
+
+import { memoryState } from "../../state/open.ts";
+import { inService, machine, paths, statusOf as status } from "../../test/support/status-of.ts";
+
+test("health said ok while k0s was down, or the disk of the state full", async () => {
+  const state = memoryState();
+  inService(state);
+  expect(await status(state).health(true)).toMatchObject({ status: "ok", verdict: "healthy", problems: [] });
+  const stopped = status(state, {
+    host: machine({ units: { "k0scontroller.service": { activeState: "failed" } } }),
+  });
+  expect(await stopped.health(true)).toMatchObject({
+    status: "degraded",
+    verdict: "unhealthy",
+    problems: ["k0s: k0scontroller.service is not active"],
+  });
+  // Whoever only wants to know whether the API lives waits for no program.
+  expect(await stopped.health()).toEqual({ status: "ok", role: "single", version: "1.2.3" });
+
+  const room = (avail: number) => {
+    const filesystems = [{ target: paths.stateDir, source: "/dev/vda7", fstype: "ext4", size: 2 ** 30, avail }];
+    return status(state, { host: machine({ programs: { findmnt: () => JSON.stringify({ filesystems }) } }) });
+  };
+  const full = await room(4096).health(true);
+  expect(full).toMatchObject({ status: "degraded", verdict: "unhealthy" });
+  expect(full.problems?.[0]).toContain("the disk that holds the state is full");
+  expect((await room(2 ** 29).health(true)).verdict).toBe("healthy");
+});
+
+test("a clock that fell back was told as a k0s that does not start", async () => {
+  const state = memoryState();
+  inService(state);
+  const host = machine({ nowMs: Date.UTC(2000, 0, 1) });
+  state.meta.raiseTimeFloor(Date.UTC(2026, 0, 1));
+  const { problems } = await status(state, { host }).health(true);
+  state.meta.set("time-floor-ms", String(host.clock.nowMs() + 30_000));
+  expect((await status(state, { host }).health(true)).problems).toEqual([]);
+  expect(problems).toEqual([expect.stringMatching(/^clock: it says 2000-01-01.* it is after 2026-01-01/)]);
+});

@@ -1,0 +1,47 @@
+import { expect, test } from "bun:test";
+import type { K0sStanding } from "../../k0s/standing.ts";
+import { memoryState } from "../../state/open.ts";
+import type { FakeUnit } from "../../test/support/fake-host.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import type { NodeReadiness } from "../node/first-start.ts";
+import { judgeHealth } from "./health.ts";
+import { readKubernetes } from "./kubernetes-status.ts";
+
+/** How it stands, and the checks that fail over it. */
+async function look(unit: Partial<FakeUnit>, readiness?: NodeReadiness) {
+  const host = fakeHost({ units: { "k0scontroller.service": unit } });
+  const collectors = { readiness: async () => readiness };
+  const kubernetes = await readKubernetes({ host, state: memoryState(), collectors }, undefined, async () => "v1");
+  return { kubernetes, failed: failedOver(kubernetes) };
+}
+
+function failedOver(kubernetes: K0sStanding | undefined): readonly (string | undefined)[] {
+  const nothing = { problems: [], unread: [], arrays: [], mounts: [], volumes: [], overlay: [], gone: [], ended: [] };
+  const rest = {
+    isInService: true,
+    bootstrap: "done",
+    ha: undefined,
+    addons: [],
+    lost: undefined,
+    troubles: [],
+  } as const;
+  return judgeHealth({ ...nothing, ...rest, kubernetes })
+    .filter(({ ok }) => !ok)
+    .map(({ name, message }) => `${name}: ${message}`);
+}
+
+test("a node that starts for the first time is starting, with what it waits for", async () => {
+  const why = "waiting for the network plug-in";
+  const { kubernetes, failed } = await look({ activeState: "active" }, { isReady: false, isStarting: true, why });
+  expect(kubernetes).toMatchObject({ nodeReady: false, nodeStarting: true, nodeMessage: why });
+  expect(failed).toEqual([`node: starting for the first time: ${why}`]);
+});
+
+test("k0s that systemd is about to start again says why it ended", async () => {
+  const journal = ["Error: Etcd health-check timed out", "k0scontroller.service: Failed with result 'exit-code'."];
+  const { kubernetes, failed } = await look({ activeState: "activating", subState: "auto-restart", journal });
+  expect(kubernetes).toMatchObject({ active: false, ended: "Etcd health-check timed out" });
+  expect(failed).toEqual([
+    "k0s: k0scontroller.service is not active: it ended and is started again (Etcd health-check timed out)",
+  ]);
+});

@@ -1,0 +1,45 @@
+/** k0s and its Node, for a status: asked of systemd, k0s and Kubernetes, each on its own. */
+import type { Document } from "../../config/document.ts";
+import { readLastError } from "../../k0s/service/control.ts";
+import { isBetweenRuns } from "../../k0s/service/exits.ts";
+import type { K0sStanding } from "../../k0s/standing.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { State } from "../../state/open.ts";
+import type { NodeReadiness } from "../node/first-start.ts";
+import { part } from "./part.ts";
+
+export interface KubernetesSources {
+  readonly host: Host;
+  readonly state: Pick<State, "baseline">;
+  readonly collectors: { readiness(document: Document | undefined): Promise<NodeReadiness | undefined> };
+}
+
+export async function readKubernetes(
+  { host, state, collectors }: KubernetesSources,
+  document: Document | undefined,
+  readVersion: () => Promise<string | undefined>,
+): Promise<K0sStanding | undefined> {
+  const unit = document?.role === "worker" ? "k0sworker" : "k0scontroller";
+  const service = `${unit}.service`;
+  const status = await host.systemd.status(service);
+  if (!status.ok || status.value.loadState === "not-found") return undefined;
+  const isActive = status.value.activeState === "active";
+  // systemd answers at once; k0s itself may not, and then what it would have said is left out.
+  const [asked, readiness, ended] = await Promise.all([
+    part(readVersion(), undefined),
+    isActive ? part(collectors.readiness(document), undefined) : undefined,
+    isBetweenRuns(status.value) ? part(readLastError(host, unit), undefined) : undefined,
+  ]);
+  const version = asked ?? state.baseline.get()?.k0sVersion;
+  if (version === undefined) return undefined;
+  return {
+    version,
+    service,
+    active: isActive,
+    ...(ended === undefined ? {} : { ended }),
+    ...(readiness?.isReady === undefined ? {} : { nodeReady: readiness.isReady }),
+    ...(readiness?.isStarting === undefined ? {} : { nodeStarting: readiness.isStarting }),
+    ...(readiness?.why === undefined ? {} : { nodeMessage: readiness.why }),
+    ...(version.endsWith("-sim") ? { standIn: true } : {}),
+  };
+}

@@ -1,0 +1,37 @@
+/** What the daemon does for the arrays beside answering: watches them, and goes on with a replacement that was cut off. */
+import type { AppError } from "../../kit/app-error.ts";
+import type { Result } from "../../kit/result.ts";
+import type { ReplacePlan, ReplaceRequest } from "../../provision/replace-plan.ts";
+import { restoreRefusal } from "../../raid/force-start.ts";
+import type { Requester } from "../../state/model.ts";
+import { type ArrayStarts, arrayStarts } from "../operations/array-start.ts";
+import { watchArrays } from "./array-watch.ts";
+import type { Begun, DiskReplacing } from "../operations/disk-replace.ts";
+import { beginReplace, planReplace, resumeReplace } from "../operations/disk-replace.ts";
+
+export interface ArrayDuty {
+  readonly disks: {
+    plan(request: ReplaceRequest): Promise<Result<ReplacePlan, AppError>>;
+    begin(request: ReplaceRequest, plan: ReplacePlan, requester: Requester): Begun;
+  };
+  readonly starts: ArrayStarts;
+  /** Until the signal. */
+  watch(signal: AbortSignal): Promise<void>;
+}
+
+export function arrayDuty(replacing: DiskReplacing, runDir: string): ArrayDuty {
+  const { host, state, identities, say } = replacing;
+  return {
+    disks: {
+      plan: (request) => planReplace(replacing, request),
+      begin: (request, plan, requester) => beginReplace(replacing, request, plan, requester),
+    },
+    starts: arrayStarts(replacing),
+    async watch(signal) {
+      void resumeReplace(replacing, signal).catch((thrown: unknown) => say(`disk replacement: ${String(thrown)}`));
+      const restored = await restoreRefusal(host);
+      if (!restored.ok) say(restored.error.message);
+      await watchArrays({ host, state, memoryPath: `${runDir}/arrays.json`, identities, signal, say });
+    },
+  };
+}

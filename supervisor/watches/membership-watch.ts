@@ -1,0 +1,94 @@
+/**
+ * Asks once a minute whether the cluster still knows this node: a Node that somebody deleted is not made again while the
+ * kubelet runs, and a kubelet whose certificate counts no more fails without end in a log that nobody reads.
+ */
+import { askMembership } from "../../k0s/membership/ask.ts";
+import type { Membership } from "../../k0s/membership/parse.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { State } from "../../state/open.ts";
+import { type kubeletOf, noteSeen, readReadiness, seenOf } from "../node/first-start.ts";
+import { readRemembered } from "./remembered.ts";
+import { lookAgainAndAgain } from "./rounds.ts";
+
+export interface MembershipWatch {
+  readonly host: Host;
+  readonly state: Pick<State, "events" | "meta">;
+  /** As Kubernetes calls it; absent while it has no kubelet in service. */
+  readonly node: () => ReturnType<typeof kubeletOf>;
+  /** Of this boot. */
+  readonly memoryPath: string;
+  readonly say: (line: string) => void;
+}
+
+/** What two looks agree on; empty while nothing is wrong. */
+export interface Lost {
+  readonly is?: Exclude<Membership, "known">;
+  readonly sinceMs?: number;
+  /** The way back. */
+  readonly cure?: string;
+}
+
+export interface MembershipWatcher {
+  readonly lost: () => Lost;
+  /** Until the signal. What fails is said and tried again at the next look. */
+  watch(signal: AbortSignal): Promise<void>;
+}
+
+const POLL_MS = 60_000;
+
+const SAID: Readonly<Record<Exclude<Membership, "known">, string>> = {
+  deleted: "the cluster does not know this node any more: its Node object was deleted",
+  refused: "the cluster refuses this node: the kubelet's certificate has ended, or counts no more",
+  foreign: "who answers as the API server can't prove to be of the cluster that this node joined",
+};
+
+/** k0s takes no new token while it has the kubelet's kubeconfig. */
+const JOIN_ANEW =
+  "`cctl reset NODE`, which keeps the data disks, and a document with a new token (`cctl join-token`) bring it back";
+
+function cureOf(is: Exclude<Membership, "known">, unit: string): string {
+  if (is === "deleted") return `the kubelet registers when it starts: \`cctl restart NODE ${unit}\``;
+  return is === "refused" ? JOIN_ANEW : `look where its address leads; if the cluster was made anew, ${JOIN_ANEW}`;
+}
+
+/** Also for a status: with the way back. */
+export const tellLost = ({ is, sinceMs, cure }: Lost): string | undefined =>
+  is === undefined ? undefined : `${SAID[is]} (since ${new Date(sinceMs ?? 0).toISOString()}); ${cure ?? ""}`;
+
+export function membershipWatcher(watch: MembershipWatch): MembershipWatcher {
+  const { host, state, memoryPath, say } = watch;
+  let lost: Lost = {};
+  let before: Membership | undefined;
+
+  const round = async (): Promise<void> => {
+    const node = watch.node();
+    const now = node === undefined ? undefined : await askMembership(host, node.name);
+    // A controller that restarts, or a cable that was pulled, says nothing about membership.
+    if (node === undefined || now === undefined) return;
+    if (now === "known") noteSeen(state, "registered");
+    // Never seen is not gone: its kubelet still pulls what it needs, or waits for its certificate.
+    if (now === "deleted" && seenOf(state) === "no") return;
+    if (seenOf(state) !== "ready") await readReadiness(host, state, node.name);
+    const isSure = now === before;
+    before = now;
+    if (!isSure || now === (lost.is ?? "known")) return;
+    const atMs = host.clock.nowMs();
+    if (now === "known") {
+      lost = {};
+      state.events.add({ atMs, kind: "membership", severity: "info", message: "the cluster knows this node again" });
+    } else {
+      lost = { is: now, sinceMs: atMs, cure: cureOf(now, node.unit) };
+      const message = `${SAID[now]}; ${lost.cure ?? ""}`;
+      state.events.add({ atMs, kind: "membership", severity: "error", message });
+    }
+    await host.files.write(memoryPath, JSON.stringify(lost), { mode: 0o600 });
+  };
+
+  return {
+    lost: () => lost,
+    async watch(signal) {
+      lost = await readRemembered<Lost>(host, memoryPath, {});
+      await lookAgainAndAgain({ host, say, what: "membership", pollMs: POLL_MS, round }, signal);
+    },
+  };
+}
