@@ -2,7 +2,7 @@ import { Hono } from "hono";
 
 import { includesRole } from "../kit/operator-role.ts";
 import { isSqliteError } from "../state/sqlite.ts";
-import { heldError } from "../supervisor/node/board.ts";
+import { heldError } from "../supervisor/node/board-hold.ts";
 import { checkBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
 import type { ErrorBody } from "../contract/wire.ts";

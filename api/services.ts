@@ -13,7 +13,7 @@ import type { KnownVolume } from "../luks/model.ts";
 import type { State } from "../state/open.ts";
 import type { Installer } from "../supervisor/first-boot/installer.ts";
 import type { ArrayDuty } from "../supervisor/watches/array-duty.ts";
-import type { OtherBoard } from "../supervisor/node/board.ts";
+import type { OtherBoard } from "../supervisor/node/board-hold.ts";
 import type { HalfMembers } from "../supervisor/watches/half-members.ts";
 import type { ResetService } from "../supervisor/operations/reset-service.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../contract/wire.ts";

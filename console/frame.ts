@@ -5,7 +5,7 @@
 import type { NodeAnswer } from "../contract/wire.ts";
 import { SYSTEM_ARRAY } from "../boot/mirror/report.ts";
 import { CLOCK_IS_WRONG } from "../provision/clock.ts";
-import { describeHold, WAYS_ON } from "../supervisor/node/board.ts";
+import { describeHold, WAYS_ON } from "../supervisor/node/board-hold.ts";
 import type { ConsoleView } from "./model.ts";
 
 /** Width and height that every terminal has. */

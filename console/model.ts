@@ -2,7 +2,7 @@
 import type { NodeAnswer } from "../contract/wire.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import type { EventRecord } from "../state/model.ts";
-import type { OtherBoard } from "../supervisor/node/board.ts";
+import type { OtherBoard } from "../supervisor/node/board-hold.ts";
 import type { BootstrapStatus } from "../supervisor/node/bootstrap-status.ts";
 
 export interface ConsoleView {

@@ -1,6 +1,6 @@
 /** Where k0s is and what it reads; promised by k0s and by the image. */
 export const K0S_BINARY = "/usr/bin/k0s";
-/** A call as a plan shows it. It is made through call/driver.ts. */
+/** A call as a plan shows it. It is made through call.ts. */
 export const shownK0s = (...args: readonly string[]): readonly string[] => [K0S_BINARY, ...args];
 export const K0S_CONFIG = "/etc/k0s/k0s.yaml";
 export const K0S_JOIN_TOKEN = "/etc/k0s/join-token";

@@ -1,4 +1,4 @@
-/** k0s on this machine: its files and its unit, one executor per step. Waiting for it: service/driver.ts. */
+/** k0s on this machine: its files and its unit, one executor per step. Waiting for it: service/control.ts. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import type { Files, Host } from "../kit/ports.ts";
 import type { RenderedFile } from "../kit/rendered.ts";

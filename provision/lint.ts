@@ -1,6 +1,6 @@
 /**
  * Everything that can be known to fail fails here: all at once, before the first change. Pure; the facts were read
- * by the driver. What a single domain can tell (disks, tokens) its own planner says.
+ * by gather.ts. What a single domain can tell (disks, tokens) its own planner says.
  */
 import { DEFAULTS } from "../config/default-values.ts";
 import type { Document } from "../config/document.ts";

@@ -9,31 +9,13 @@ const root = join(import.meta.dir, "..");
 
 type Sources = ReadonlyMap<string, string>;
 
-/** One level each for what the table doesn't rank: the contract both ends of the wire share, and the tests. */
-const isContract = (file: string): boolean => /^api\/contract(-\w+)?\.ts$/.test(file);
-const contractLevel = 3.5;
-
-/** Siblings that may know each other, with the reason. */
-const allowedEdges: readonly (readonly [from: string, to: string])[] = [
-  // One code path renders, plans and executes, at first boot and at the tenth apply.
-  ["apply", "provision"],
-  // The installer writes to the disk what the image room lays out: one layout, one boot environment.
-  ["provision", "iso"],
-];
-
 /** Beside host/, state/ and composition roots, these files touch the machine. */
 const effectful = ["api/listener.ts", "console/tty.ts", "iso/build.ts", "iso/compile.ts", "iso/build/"];
 const isEffectful = (file: string): boolean =>
   effectful.some((named) => file === named || (named.endsWith("/") && file.startsWith(named)));
 
 /** Keys are made by WebCrypto, which has no seam for somebody else's randomness. */
-const randomFiles = ["pki/driver.ts"];
-
-/** Rooms that live at the edge, where asynchronous code is at home. */
-const asyncRooms = ["host", "state", "api", "cctl", "console", "supervisor", "iso"];
-
-/** Effectful files of the pure rooms under another name than `driver.ts`. */
-const asyncFiles = ["provision/execute.ts", "provision/steps.ts"];
+const randomFiles = ["pki/issue.ts"];
 
 const isTest = (file: string): boolean => file.startsWith("test/") || file.endsWith(".test.ts");
 const isRoot = (file: string): boolean => file === "main.ts" || file.endsWith(".main.ts");
@@ -72,7 +54,7 @@ function levelsOf(page: string): ReadonlyMap<string, number> {
 function brokenImports(sources: Sources, levels: ReadonlyMap<string, number>): string[] {
   const complaints: string[] = [];
   const levelOf = (file: string): number | undefined =>
-    isContract(file) ? contractLevel : file === "main.ts" ? 9 : levels.get(roomOf(file));
+    file === "main.ts" ? Number.POSITIVE_INFINITY : levels.get(roomOf(file));
   for (const [file, text] of sources) {
     if (isTest(file)) continue;
     const from = levelOf(file);
@@ -83,10 +65,8 @@ function brokenImports(sources: Sources, levels: ReadonlyMap<string, number>): s
     for (const { to, isType } of edgesOf(file, text)) {
       if (to.startsWith("node_modules/") || to === "package.json") continue;
       const level = levelOf(to);
-      const isOwnRoom = roomOf(to) === roomOf(file) && (!isContract(file) || isContract(to));
-      const isAllowed = allowedEdges.some(([a, b]) => a === roomOf(file) && b === roomOf(to));
       if (level === undefined || isTest(to)) complaints.push(`${file}: imports ${to}, which is outside the rooms`);
-      else if (!isOwnRoom && !isAllowed && level >= from) complaints.push(`${file}: imports ${to}, not below it`);
+      else if (roomOf(to) !== roomOf(file) && level >= from) complaints.push(`${file}: imports ${to}, not below it`);
       if (roomOf(to) === "host" && roomOf(file) !== "host" && !isRoot(file) && !isEffectful(file)) {
         complaints.push(`${file}: imports ${to}; only composition roots make a host, all else takes the port`);
       }
@@ -140,17 +120,33 @@ function strayEffects(sources: Sources): string[] {
   return complaints;
 }
 
-function strayAsync(sources: Sources): string[] {
+/** A file acts when it waits for the machine or calls a port of it. Every other file decides. */
+const acts = (text: string): boolean =>
+  /\basync\b|\bawait\b|\): Promise<.*(=>|\{)$|\bhost\.(clock|exec|files|http|random|systemd)\b/m.test(
+    withoutComments(text),
+  );
+
+/** Files whose names promise that they decide. */
+const DECIDING = /(^|[/-])(argv|classify|judge|lint|model|parse|render|select)\.ts$|\/plan\.ts$|^(kit|contract)\//;
+
+/** Tables that list what acts, and call none of it. */
+const TABLES = ["api/routes/all.ts", "api/openapi.ts", "host/real.ts"];
+
+/** Edges from a file that decides to one that acts; without any, no longer way leads there either. */
+function decidersThatAct(sources: Sources): string[] {
   return [...sources]
-    .filter(([file]) => !isTest(file) && !isRoot(file) && !asyncRooms.includes(roomOf(file)))
-    .filter(([file]) => !file.endsWith("/driver.ts") && !asyncFiles.includes(file))
-    .filter(([, text]) => /\basync\b|\bawait\b/.test(withoutComments(text)))
-    .map(([file]) => `${file}: asynchronous code belongs into driver.ts`);
+    .filter(([file]) => !isTest(file) && !isRoot(file) && !isEffectful(file) && !TABLES.includes(file))
+    .flatMap(([file, text]) => {
+      if (acts(text)) return DECIDING.test(file) ? [`${file}: acts`] : [];
+      return edgesOf(file, text)
+        .filter(({ to, isType }) => !isType && acts(sources.get(to) ?? ""))
+        .map(({ to }) => `${file}: uses ${to}, which acts`);
+    });
 }
 
 /** Calls of k0s that go around the door, which gives each of them an end. */
 function strayCalls(sources: Sources): string[] {
-  const door = "k0s/call/driver.ts";
+  const door = "k0s/call.ts";
   return [...sources]
     .filter(([file]) => !isTest(file) && file !== door && !file.startsWith("iso/build"))
     .map(([file, text]) => [file, withoutComments(text)] as const)
@@ -160,7 +156,7 @@ function strayCalls(sources: Sources): string[] {
 }
 
 function badNames(sources: Sources): string[] {
-  const words = /(^|-)(utils?|helpers?|managers?|common|misc)(-|$)/;
+  const words = /(^|-)(utils?|helpers?|managers?|drivers?|common|misc)(-|$)/;
   return [...sources.keys()].flatMap((file) => {
     const name = (file.split("/").at(-1) ?? "").replace(/\.ts$/, "");
     if (name === "index") return [`${file}: a barrel`];
@@ -195,7 +191,7 @@ describe("architecture", () => {
   test("the table of rooms is read", () => {
     expect(levels.get("kit")).toBe(0);
     expect(levels.get("wireguard")).toBe(3);
-    expect(levels.get("cctl")).toBe(7);
+    expect(levels.get("cctl")).toBe(9);
     expect(sources.size).toBeGreaterThan(15);
   });
 
@@ -209,7 +205,7 @@ describe("architecture", () => {
       "config/a.ts": 'import { x } from "../test/support/x.ts";\nimport { y } from "./y.ts";\n',
       "supervisor/status.ts": 'import type { N } from "../contract/wire.ts";\nimport { x } from "../api/app.ts";\n',
       "raid/types.ts": 'import {\n  type X,\n  y,\n} from "../wireguard/plan.ts";\n',
-      "api/contract.ts": 'import type { X } from "./app.ts";\n',
+      "contract/wire.ts": 'import type { X } from "../api/app.ts";\n',
     });
     expect(brokenImports(faults, levels)).toHaveLength(9);
     expect(brokenImports(sources, levels)).toEqual([]);
@@ -229,7 +225,7 @@ describe("architecture", () => {
     const faults = planted({
       "raid/a.ts":
         'import { readFileSync } from "node:fs";\nconst at = Date.now();\n// Math.random is only named here\n',
-      "k0s/driver.ts": 'Bun.spawn(["k0s"]);\nconst at = new Date();\n',
+      "k0s/run.ts": 'Bun.spawn(["k0s"]);\nconst at = new Date();\n',
       "api/app.ts": "const secret = process.env.TOKEN; crypto.randomUUID();\n",
       "host/files.ts": 'import { readFileSync } from "node:fs";\n',
       "config/a.ts": "const at = new Date(nowMs);\n",
@@ -237,8 +233,8 @@ describe("architecture", () => {
     expect(strayEffects(faults).map((line) => line.split(":")[0])).toEqual([
       "raid/a.ts",
       "raid/a.ts",
-      "k0s/driver.ts",
-      "k0s/driver.ts",
+      "k0s/run.ts",
+      "k0s/run.ts",
       "api/app.ts",
       "api/app.ts",
     ]);
@@ -260,24 +256,25 @@ describe("architecture", () => {
     expect(engines(sources)).toEqual(["state/erase.ts", "state/open.ts", "state/sqlite.ts"]);
   });
 
-  test("pure rooms are synchronous but for their driver", () => {
+  test("a file that decides never uses one that acts", () => {
     const faults = planted({
       "raid/plan.ts": "export async function plan() {}\n",
-      "raid/driver.ts": "export async function run() {}\n",
-      "raid/parse.ts": "/** never async */\n",
+      "raid/run.ts": 'import { x } from "./parse.ts";\nexport async function run() {}\n',
+      "raid/parse.ts": '/** never async */\nimport type { X } from "./run.ts";\n',
+      "raid/report.ts": 'import { run } from "./run.ts";\n',
     });
-    expect(strayAsync(faults)).toEqual(["raid/plan.ts: asynchronous code belongs into driver.ts"]);
-    expect(strayAsync(sources)).toEqual([]);
+    expect(decidersThatAct(faults)).toEqual(["raid/plan.ts: acts", "raid/report.ts: uses raid/run.ts, which acts"]);
+    expect(decidersThatAct(sources)).toEqual([]);
   });
 
   test("no call of k0s goes around the door that gives it an end", () => {
     const faults = planted({
-      "k0s/a/driver.ts": 'await host.exec({ argv: [K0S_BINARY, "etcd", "member-list"] });\n',
-      "provision/driver.ts": 'const argv = ["k0s", "status"];\nawait host.exec({ argv });\n',
+      "k0s/a/run.ts": 'await host.exec({ argv: [K0S_BINARY, "etcd", "member-list"] });\n',
+      "provision/run.ts": 'const argv = ["k0s", "status"];\nawait host.exec({ argv });\n',
       "supervisor/a.ts": 'await host.exec({ argv: ["/usr/bin/k0s", "status"], timeoutMs: 1 });\n',
-      "apply/driver.ts": 'await exec({ argv: shownK0s("status") });\n',
+      "apply/run.ts": 'await exec({ argv: shownK0s("status") });\n',
       "apply/plan.ts": 'const shown = shownK0s("status");\n',
-      "k0s/call/driver.ts": "return host.exec({ argv: [K0S_BINARY, ...args], timeoutMs });\n",
+      "k0s/call.ts": "return host.exec({ argv: [K0S_BINARY, ...args], timeoutMs });\n",
     });
     expect(strayCalls(faults)).toHaveLength(4);
     expect(strayCalls(sources)).toEqual([]);

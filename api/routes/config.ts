@@ -11,7 +11,13 @@ import { err, ok, type Result } from "../../kit/result.ts";
 import type { Baseline, StoredDocument } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import { nameOf } from "../../state/requester.ts";
-import type { ApplyAnswer, ConfigAnswer, ConfigReason, ConfigStatusAnswer, PreviousAnswer } from "../../contract/wire.ts";
+import type {
+  ApplyAnswer,
+  ConfigAnswer,
+  ConfigReason,
+  ConfigStatusAnswer,
+  PreviousAnswer,
+} from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { acceptDocument } from "../accept-document.ts";
 import { readDryRun } from "../dry-run.ts";

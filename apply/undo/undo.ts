@@ -159,7 +159,7 @@ export async function restoreFiles(host: Host, stateDir: string, record: UndoRec
     const written = await host.files.write(path, content.value, { mode: before.mode });
     if (!written.ok) return written;
   }
-  // k0s deletes the objects of a stack only while its folder is there: it goes when they are gone (leaving/driver.ts).
+  // k0s deletes the objects of a stack only while its folder is there: it goes when they are gone (remove-stacks.ts).
   for (const folder of record.newFolders.filter((each) => !isStack(each))) {
     const removed = await host.files.remove(folder, { recursive: true });
     if (!removed.ok) return removed;

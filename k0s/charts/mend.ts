@@ -9,15 +9,7 @@ import { callK0s } from "../call.ts";
 import { readMembers } from "../cluster/ask.ts";
 import { failureOf, readStatus, service } from "../service/control.ts";
 import { type ChartState, chartRef } from "./parse.ts";
-import {
-  isAbandoned,
-  isHeldUp,
-  isOf,
-  parsePending,
-  PENDING,
-  PENDING_TEMPLATE,
-  type PendingRecord,
-} from "./pending.ts";
+import { isAbandoned, isHeldUp, isOf, parsePending, PENDING, PENDING_TEMPLATE, type PendingRecord } from "./pending.ts";
 
 const kubectl = (host: Host, ...args: readonly string[]): Promise<ExecResult> => callK0s(host, ["kubectl", ...args]);
 

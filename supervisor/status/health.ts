@@ -1,7 +1,7 @@
 /** What the node's parts say of its health: a check for each of them, and the verdict over all. Pure. */
 import type { NodeAnswer } from "../../contract/wire.ts";
 import { startAdvice } from "../../raid/start.ts";
-import { describeHold, type OtherBoard, WAYS_ON } from "../node/board.ts";
+import { describeHold, type OtherBoard, WAYS_ON } from "../node/board-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];

@@ -6,7 +6,7 @@ import type { Host } from "../../kit/ports.ts";
 import type { Document } from "../../config/document.ts";
 import type { Baseline, Operation } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
-import type { OtherBoard } from "../node/board.ts";
+import type { OtherBoard } from "../node/board-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { certificateOf, readCertificateEnds, tellEnds } from "../node/certificates.ts";

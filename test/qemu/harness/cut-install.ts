@@ -131,7 +131,7 @@ function fileOnEsp(esp: View, folder: string): Buffer | undefined {
 /** What GRUB tells an environment by (grub-core/lib/envblk.c). */
 const GRUB_SIGNATURE = "# GRUB Environment Block\n";
 
-/** GRUB, the installer and the first boot take for absent what has no signature (iso/grub.ts, provision/install/table). */
+/** GRUB, the installer and the first boot take for absent what has no signature (iso/grub.ts, provision/install/write-table.ts). */
 export const isForGrub = (environment: Buffer | undefined): environment is Buffer =>
   environment?.toString("latin1").startsWith(GRUB_SIGNATURE) === true;
 

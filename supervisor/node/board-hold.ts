@@ -1,0 +1,26 @@
+/** The hold of a node on another board, in words. */
+import type { AppError } from "../../kit/app-error.ts";
+
+/** System UUIDs of the two boards. */
+export interface OtherBoard {
+  readonly recorded: string;
+  readonly found: string;
+}
+
+export const describeHold = ({ recorded, found }: OtherBoard): string =>
+  `k0s and the overlay are held back: this disk ran on board ${recorded}, and this is ${found}`;
+
+export const WAYS_ON =
+  "if the node moved here and runs nowhere else: `cctl moved NODE`; if this is a clone: `cctl reset NODE --clone` makes it new; the key b of the console does either";
+
+export const heldError = (board: OtherBoard): AppError => ({
+  code: "other-board",
+  message: describeHold(board),
+  hint: WAYS_ON,
+});
+
+export const NOT_HELD: AppError = {
+  code: "same-board",
+  message: "this node is not held back for being on another board, so nothing was changed",
+  hint: "a clone has the name and the fingerprint of its original: use the address that its console shows",
+};
