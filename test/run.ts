@@ -11,7 +11,7 @@ import { buildTestImage } from "./qemu/harness/image.ts";
 import { installedDisk } from "./qemu/harness/installed.ts";
 import { onAnotherMachine } from "./qemu/harness/qemu.ts";
 import { EMULATOR_FLAW_SAID } from "./qemu/harness/serial.ts";
-import { findTestFiles, type TestClass, type TestFile } from "./runner/files.ts";
+import { findTestFiles, isNightly, type TestClass, type TestFile } from "./runner/files.ts";
 import { isMet } from "./runner/needs.ts";
 import { judge, type Verdict } from "./runner/report.ts";
 
@@ -73,6 +73,7 @@ interface Total {
   failed: number;
   skipped: number;
   files: number;
+  readonly leftOut: string[];
 }
 
 async function runOne(file: TestFile, total: Total, of: number): Promise<void> {
@@ -113,8 +114,8 @@ const isLate = (): boolean => performance.now() > lateAfterMinutes * 60_000;
 function leaveOut(file: TestFile, total: Total): void {
   total.files += 1;
   total.skipped += 1;
+  total.leftOut.push(file.path);
   say(`        skipped: ${file.path}: after ${lateAfterMinutes} minutes on this machine it is not begun any more`);
-  say(`                 alone: bun test/run.ts ${file.path}`);
 }
 
 async function runAll(files: readonly TestFile[], jobs: number, total: Total, of: number): Promise<void> {
@@ -167,7 +168,7 @@ async function runMachines(
   await runAll(wanted, Math.min(jobs, MACHINES_AT_ONCE), total, of);
 }
 
-const USAGE = `usage: bun test/run.ts [--only fast|loop|vm]… [--nightly] [--jobs N] [--late-after MINUTES] [--list] [PART-OF-A-PATH]…
+const USAGE = `usage: bun test/run.ts [--only fast|loop|vm]… [--all] [--jobs N] [--late-after MINUTES] [--list] [PART-OF-A-PATH]…
 `;
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -179,6 +180,7 @@ async function main(argv: readonly string[]): Promise<number> {
       jobs: { type: "string" },
       "late-after": { type: "string" },
       list: { type: "boolean" },
+      all: { type: "boolean" },
       nightly: { type: "boolean" },
       help: { type: "boolean", short: "h" },
     },
@@ -193,20 +195,23 @@ async function main(argv: readonly string[]): Promise<number> {
     process.stderr.write(`--only takes fast, loop or vm, not "${unknown}"\n${USAGE}`);
     return 2;
   }
-  const files = findTestFiles(repository, values.nightly === true)
+  const asked = findTestFiles(repository)
     .filter((file) => only.length === 0 || only.includes(file.kind))
     .filter((file) => positionals.length === 0 || positionals.some((part) => file.path.includes(part)));
+  const isAll = values.all === true || values.nightly === true;
+  const files = asked.filter(({ path }) => isAll || !isNightly(path) || positionals.includes(path));
   if (values.list === true) {
     for (const file of files) say(`${file.kind.padEnd(4)} ${String(file.budgetSeconds).padStart(4)} s  ${file.path}`);
     return 0;
   }
-  if (values["late-after"] !== undefined) lateAfterMinutes = Number(values["late-after"]);
+  if (values["late-after"] !== undefined && !isAll) lateAfterMinutes = Number(values["late-after"]);
   if (Number.isNaN(lateAfterMinutes)) {
     process.stderr.write(`--late-after takes minutes\n${USAGE}`);
     return 2;
   }
   mkdirSync(reports, { recursive: true });
-  const total: Total = { passed: 0, failed: 0, skipped: 0, files: 0 };
+  const leftOut = asked.filter((file) => !files.includes(file)).map(({ path }) => path);
+  const total: Total = { passed: 0, failed: 0, skipped: 0, files: 0, leftOut };
   const of = (kind: TestClass): readonly TestFile[] => files.filter((file) => file.kind === kind);
   const jobs = Math.max(1, Number(values.jobs ?? availableParallelism()));
   const image = of("vm").some((file) => file.needsImage) ? buildImage() : undefined;
@@ -217,6 +222,9 @@ async function main(argv: readonly string[]): Promise<number> {
     say(`${files.length} test files were expected, ${total.files} ran`);
     total.failed += 1;
   }
+  say(`${asked.length - leftOut.length} of ${asked.length} test files ran`);
+  if (leftOut.length > 0)
+    say(["not run; `./dev test FILE` runs one, `./dev test --all` all:", ...leftOut].join("\n  "));
   const skipped = total.skipped === 0 ? "" : `, ${total.skipped} skipped`;
   say(`${total.passed} passed, ${total.failed} failed${skipped}`);
   return total.failed === 0 ? 0 : 1;

@@ -34,13 +34,12 @@ export const isLast = (text: string): boolean => /^\/\/ budget: \d+ s, last$/m.t
 
 const ORDER: readonly TestClass[] = ["fast", "loop", "vm"];
 
-/** Long ones, that only `--nightly` runs. */
-const NIGHTLY = "test/nightly/";
+/** Long ones, which run with `--all` or when they are named. */
+export const isNightly = (path: string): boolean => path.startsWith("test/nightly/");
 
-export function findTestFiles(repository: string, isNightly = false): readonly TestFile[] {
+export function findTestFiles(repository: string): readonly TestFile[] {
   const paths = [...new Bun.Glob("**/*.test.ts").scanSync({ cwd: repository, onlyFiles: true })]
     .filter((path) => !/(?:^|\/)(?:node_modules|out)\//.test(path))
-    .filter((path) => isNightly || !path.startsWith(NIGHTLY))
     .toSorted();
   const files = paths.map((path): TestFile => {
     const kind = classOf(path);
