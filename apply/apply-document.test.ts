@@ -7,7 +7,7 @@ import { err, ok } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
 import { fillSecrets } from "../k0s/fill.ts";
 import { renderNode } from "../provision/render.ts";
-import { makeDocument } from "../test/support/document-fixture.ts";
+import { changeDocument, makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
 import { applyDocument, type ApplyOutcome, type ApplyPorts, finishRecorded } from "./apply-document.ts";
@@ -203,7 +203,7 @@ test("manifests and timers alone restart nothing of k0s", async () => {
 
 test("refused: nothing is called at all", async () => {
   const one = new Node();
-  expect((await one.apply({ ...after, node: { name: "other", labels: {}, taints: [] } })).status).toBe("failed");
+  expect((await one.apply(changeDocument(after, { node: { name: "other" } }))).status).toBe("failed");
   expect(one.fake.calls).toEqual([]);
 });
 

@@ -1,11 +1,14 @@
 import { describe, expect, test } from "bun:test";
+import type * as z from "zod";
 import { parseDocument } from "../config/load.ts";
 import type { Document } from "../config/document.ts";
+import { metaOf } from "../config/schema/meta.ts";
+import { documentSchema } from "../config/schema/root.ts";
+import { shapeOf } from "../config/schema/walk.ts";
 import type { ChartStanding } from "../k0s/charts/parse.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { diffDocuments } from "./classify.ts";
 import { diffFields } from "./fields.ts";
-import { documentShape } from "./shape.ts";
 
 const options = { fingerprintKey: "key" };
 const addon = (name: string, more: object = {}) => ({
@@ -17,19 +20,18 @@ const addon = (name: string, more: object = {}) => ({
 
 /** A value other than what any document has, for each path of the shape: entries are named `x`. */
 function mutations(
-  shape: object,
+  schema: z.core.$ZodType,
   path = "",
   build: (value: unknown) => object = (v) => v as object,
 ): readonly { path: string; class: string; patch: (value: unknown) => object }[] {
-  return Object.entries(shape).flatMap(([key, inner]: [string, unknown]) => {
-    const at = path === "" ? key : `${path}.${key}`;
-    const put = (value: unknown): object => build({ [key]: value });
-    if (typeof inner === "string") return [{ path: at, class: inner, patch: put }];
-    const list = inner as { entry?: string; fields: object };
-    if (typeof list.entry !== "string") return mutations(inner as object, at, put);
-    const { name: _, ...fields } = list.fields as Record<string, unknown>;
-    return mutations(fields, `${at}[x]`, (value) => put([{ name: "x", ...(value as object) }]));
-  });
+  const shape = shapeOf(schema);
+  const { class: fieldClass } = metaOf(schema);
+  if (fieldClass !== undefined) return path.endsWith("].name") ? [] : [{ path, class: fieldClass, patch: build }];
+  if (shape.kind === "list")
+    return mutations(shape.item, `${path}[x]`, (value) => build([{ name: "x", ...(value as object) }]));
+  return Object.entries(shape.kind === "map" ? shape.fields : {}).flatMap(([key, field]) =>
+    mutations(field, path === "" ? key : `${path}.${key}`, (value) => build({ [key]: value })),
+  );
 }
 
 function merge(a: unknown, b: unknown): unknown {
@@ -112,7 +114,7 @@ test("members of an array in another order were a change that no node takes", ()
 });
 
 describe("B165: the dry run says 'no changes' while the apply changes something", () => {
-  for (const { path, class: wanted, patch } of mutations(documentShape)) {
+  for (const { path, class: wanted, patch } of mutations(documentSchema)) {
     test(`a change of ${path} is found, and only it`, () => {
       const changed = merge(full, patch("another")) as object;
       expect(diffFields(full, changed).changes.map((one) => ({ path: one.path, class: one.class }))).toEqual([
@@ -122,7 +124,7 @@ describe("B165: the dry run says 'no changes' while the apply changes something"
   }
 
   test("every field of the schema is in the shape", () => {
-    expect(mutations(documentShape).length).toBeGreaterThan(90);
+    expect(mutations(documentSchema).length).toBeGreaterThan(90);
   });
 });
 

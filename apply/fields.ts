@@ -1,8 +1,10 @@
-/** Two documents, field by field along the shape: what changed, came or went, each as the smallest thing. */
-import type { FieldClass } from "../contract/wire.ts";
-import { DEFAULTS } from "../config/default-values.ts";
+/** Two documents, field by field along the schema: what changed, came or went, each as the smallest thing. */
+import type * as z from "zod";
+import { type FieldClass, metaOf } from "../config/schema/meta.ts";
+import { documentSchema } from "../config/schema/root.ts";
+import { patternsWhere } from "../config/schema/table.ts";
+import { shapeOf } from "../config/schema/walk.ts";
 import { canonicalJson, isSame } from "./canonical.ts";
-import { documentShape } from "./shape.ts";
 
 export interface Change {
   readonly path: string;
@@ -27,32 +29,12 @@ export interface FieldDiff {
 }
 
 type Plain = Readonly<Record<string, unknown>>;
-/** The shape as a walk sees it; apply/shape.ts has the types that hold it to the document. */
-interface AnyList {
-  readonly entry: FieldClass;
-  readonly isRemovable?: true;
-  readonly fields: AnyBlock;
-}
-interface AnyBlock {
-  readonly [key: string]: FieldClass | AnyList | AnyBlock;
-}
 
-/** What an absent block means, where the parser keeps absence apart. */
-const ABSENT: Readonly<Record<string, Plain>> = {
-  backup: { enabled: false, schedule: "daily", path: "/var/lib/corium/backups", keep: 7 },
-  "network.handover": { mode: "disabled" },
-  ha: { virtualRouterID: DEFAULTS.virtualRouterID },
-};
-
-/** A whole `install` that came or went says nothing of the disks: it is for the installation, which is over. */
-const SPENT: AnyBlock = { disk: "spent", mirror: "spent", wipe: "spent" };
-
-/** Lists in which the order says nothing, nor that something stands there twice. */
-const SETS = /^(?:cluster\.subjectAltNames|ha\.unicastPeers|node\.taints|raid\[.+\]\.(?:devices|spares))$/;
+const SETS = patternsWhere(({ isSet }) => isSet === true);
 
 /** What is compared of the value at a path: the same for all ways to say the same. What is in order already stays as it is. */
 export function meaningAt(path: string, value: unknown): unknown {
-  if (!SETS.test(path) || !Array.isArray(value)) return value;
+  if (!Array.isArray(value) || !SETS.includes(path.replace(/\[[^\]]*\]/g, "[]"))) return value;
   const items = new Map(value.map((item: unknown) => [canonicalJson(item), item]));
   return [...items].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, item]) => item);
 }
@@ -63,8 +45,6 @@ const isNothing = (value: unknown): boolean =>
   value === null ||
   value === false ||
   (typeof value === "object" && Object.keys(value).length === 0);
-
-const isList = (shape: AnyList | AnyBlock): shape is AnyList => typeof shape["entry"] === "string";
 
 const asBlock = (value: unknown): Plain =>
   typeof value === "object" && value !== null && !Array.isArray(value) ? (value as Plain) : {};
@@ -78,45 +58,37 @@ export function diffFields(baseline: object, proposal: object): FieldDiff {
   const changes: Change[] = [];
   const gone: Gone[] = [];
 
-  function leaf(path: string, name: string, fieldClass: FieldClass, old: unknown, next: unknown): void {
-    // `api.enabled: false` is not the same as no api block.
-    const isApi = name === "enabled" && path.startsWith("api");
-    const isEqual = isApi ? isSame(old, next) : isSameOrNothing(meaningAt(path, old), meaningAt(path, next));
-    if (isEqual) return;
-    changes.push({
-      path,
-      class: fieldClass,
-      name,
-      ...(old === undefined ? {} : { old }),
-      ...(next === undefined ? {} : { new: next }),
-    });
-  }
-
-  function block(path: string, shape: AnyBlock, old: Plain, next: Plain): void {
-    for (const [key, inner] of Object.entries(shape)) {
-      const at = path === "" ? key : `${path}.${key}`;
-      const [a, b] = [old[key], next[key]];
-      if (typeof inner === "string") leaf(at, key, inner, a, b);
-      else if (at === "install" && (a === undefined || b === undefined)) block(at, SPENT, asBlock(a), asBlock(b));
-      else if (isList(inner)) list(at, key, inner, namesOf(a), namesOf(b));
-      else block(at, inner, { ...ABSENT[at], ...asBlock(a) }, { ...ABSENT[at], ...asBlock(b) });
+  /** `whole`: the class of the block around it, when that came or went. */
+  function compare(path: string, schema: z.core.$ZodType, old: unknown, next: unknown, whole?: FieldClass): void {
+    const [meta, shape] = [metaOf(schema), shapeOf(schema)];
+    const name = path.slice(path.lastIndexOf(".") + 1);
+    if (meta.class !== undefined) {
+      // A switch that is on by default says something when it is off.
+      const isEqual = meta.default === true ? isSame : isSameOrNothing;
+      if (isEqual(meaningAt(path, old), meaningAt(path, next))) return;
+      const sides = { ...(old === undefined ? {} : { old }), ...(next === undefined ? {} : { new: next }) };
+      changes.push({ path, class: whole ?? meta.class, name, ...sides });
+    } else if (shape.kind === "map") {
+      const filled = (block: unknown): Plain => ({ ...meta.assumed, ...asBlock(block) });
+      const entry = old === undefined || next === undefined ? meta.entry : undefined;
+      for (const [key, field] of Object.entries(shape.fields)) {
+        compare(path === "" ? key : `${path}.${key}`, field, filled(old)[key], filled(next)[key], entry);
+      }
+    } else if (shape.kind === "list" && meta.entry !== undefined) {
+      const [before, after] = [namesOf(old), namesOf(next)];
+      for (const [key, entry] of before) {
+        const at = `${path}[${key}]`;
+        if (after.has(key)) compare(at, shape.item, entry, after.get(key));
+        else if (meta.isRemovable === true) gone.push({ list: name as Gone["list"], path: at, name: key, entry });
+        else changes.push({ path: at, class: meta.entry, name, old: entry });
+      }
+      for (const [key, entry] of after) {
+        if (!before.has(key)) changes.push({ path: `${path}[${key}]`, class: meta.entry, name, new: entry });
+      }
     }
   }
 
-  function list(path: string, key: string, shape: AnyList, old: Map<string, Plain>, next: Map<string, Plain>): void {
-    for (const [name, entry] of old) {
-      const at = `${path}[${name}]`;
-      const other = next.get(name);
-      if (other !== undefined) block(at, shape.fields, entry, other);
-      else if (shape.isRemovable === true) gone.push({ list: key as Gone["list"], path: at, name, entry });
-      else changes.push({ path: at, class: shape.entry, name: key, old: entry });
-    }
-    for (const [name, entry] of next) {
-      if (!old.has(name)) changes.push({ path: `${path}[${name}]`, class: shape.entry, name: key, new: entry });
-    }
-  }
-
-  block("", documentShape as unknown as AnyBlock, baseline as Plain, proposal as Plain);
+  compare("", documentSchema, baseline, proposal);
   return { changes: changes.toSorted((a, b) => (a.path < b.path ? -1 : 1)), gone };
 }
 

@@ -1,8 +1,9 @@
 import { createHmac } from "node:crypto";
+import { SECRET_PATTERNS } from "../config/redact.ts";
 import { SECRET_LIKE } from "../kit/secret.ts";
 
 /** Fields of the document that hold a secret themselves (not a source of one). */
-const SECRET_FIELD = /^(?:token|authPass|passphrase|privateKey|presharedKey)$/;
+const SECRET_FIELDS = new Set(SECRET_PATTERNS.map((pattern) => pattern.split(".").at(-1)));
 
 /** Keyed: a VRRP password of eight characters would be guessed from a plain hash within minutes. */
 export function fingerprint(key: string, secret: string): string {
@@ -22,11 +23,11 @@ function replaceSecrets(value: unknown, name: string, isSecret: IsSecret, key: s
 
 /** For hashing: exactly the secrets of the schema become fingerprints; `name` is the field that holds the value. */
 export const withSecretFingerprints = (value: unknown, name: string, key: string): unknown =>
-  replaceSecrets(value, name, (field) => SECRET_FIELD.test(field), key);
+  replaceSecrets(value, name, (field) => SECRET_FIELDS.has(field), key);
 
 /** For showing: whatever looks like a secret becomes a fingerprint too. */
 export const withFingerprints = (value: unknown, name: string, key: string): unknown =>
-  replaceSecrets(value, name, (field) => SECRET_FIELD.test(field) || SECRET_LIKE.test(field), key);
+  replaceSecrets(value, name, (field) => SECRET_FIELDS.has(field) || SECRET_LIKE.test(field), key);
 
 /** A line `password: …` in rendered YAML, for a diff. */
 const SECRET_LINE = /^([ \t]*(?:- )*"?([\w.-]+)"?: )(\S.*)$/gm;

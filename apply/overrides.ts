@@ -1,5 +1,5 @@
 /** What `k0s.patch` does to things that Corium models as immutable: not judged, but it must be owned. */
-import { DEFAULTS } from "../config/default-values.ts";
+import { K0S_ROUTER_ID } from "../config/schema/service.ts";
 import { isMap, valueAt } from "../k0s/merge.ts";
 import { canonicalJson, isSame } from "./canonical.ts";
 
@@ -82,7 +82,7 @@ function normalConfig(config: unknown): unknown {
   const vrrp = valueAt(copy, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
   for (const instance of Array.isArray(vrrp) ? vrrp.filter(isMap) : []) {
     change(instance, "unicastPeers", asSet);
-    instance["virtualRouterID"] ??= DEFAULTS.virtualRouterID;
+    instance["virtualRouterID"] ??= K0S_ROUTER_ID;
   }
   return copy;
 }

@@ -55,7 +55,7 @@ test("automatic upgrades are not in this release: the plan says so", () => {
 
 test("a refused or unchanged document plans no file", () => {
   expect(plan(makeDocument(), makeDocument()).files).toEqual([]);
-  expect(plan(makeDocument(), makeDocument({ node: { name: "x", labels: {}, taints: [] } })).files).toEqual([]);
+  expect(plan(makeDocument(), makeDocument({ node: { name: "x" } })).files).toEqual([]);
 });
 
 describe("diffs hold no secret", () => {

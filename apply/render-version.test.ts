@@ -94,7 +94,7 @@ const documents = ({ authPass, privateKey, presharedKey, passphrase, token }: Se
     ],
     k0s: { patch: { spec: { konnectivity: { agentPort: 8232 } } } },
   }),
-  makeDocument({ role: "worker", node: { labels: {}, taints: [] }, join: { token } }),
+  makeDocument({ role: "worker", join: { token } }),
   makeDocument({
     role: "single",
     network: { podCIDR: "10.1.0.0/16,fd01::/108", serviceCIDR: "10.2.0.0/16,fd02::/112", cni: "kuberouter" },

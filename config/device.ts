@@ -1,5 +1,3 @@
-import type { DeviceRef, DeviceSelector } from "./document.ts";
-
 const UNIT_BYTES: Readonly<Record<string, number>> = {
   kB: 1e3,
   MB: 1e6,
@@ -76,14 +74,14 @@ export const isUnstableDevice = (path: string): boolean =>
   /^\/dev\/(?:sd|hd|vd|xvd)[a-z]+$|^\/dev\/(?:nvme\d+n\d+|mmcblk\d+)$/.test(path);
 
 /** References that are certainly the same disk have equal keys: same path, or same selector. */
-export function deviceKey(device: DeviceRef): string {
+export function deviceKey(device: string | object): string {
   if (typeof device === "string") return device;
-  const fields = Object.entries(device as DeviceSelector).filter(([, value]) => value !== undefined);
+  const fields = Object.entries(device).filter(([, value]) => value !== undefined);
   return JSON.stringify(fields.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** For people: the path, or `{serial: X, type: ssd}`. */
-export function describeDevice(device: DeviceRef): string {
+export function describeDevice(device: string | object): string {
   if (typeof device === "string") return device;
   const fields = Object.entries(device).filter(([, value]) => value !== undefined);
   return `{${fields.map(([key, value]) => `${key}: ${String(value)}`).join(", ")}}`;

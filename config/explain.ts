@@ -1,8 +1,7 @@
-import * as z from "zod";
 import { nearest } from "./names.ts";
-import { SECRET_PATTERNS } from "./redact.ts";
-import { documentSchema } from "./schema/root.ts";
-import { schemaFields, shapeOf, type SchemaField, type Shape } from "./schema/walk.ts";
+import type { FieldClass, FieldMeta } from "./schema/meta.ts";
+import { type Field, FIELDS } from "./schema/table.ts";
+import { shapeOf, type Shape } from "./schema/walk.ts";
 
 export interface Explanation {
   /** `wireguard[].peers[].endpoint` */
@@ -20,16 +19,14 @@ export interface Explanation {
   readonly isSecret: boolean;
   /** The fields directly below it, in the schema's order. */
   readonly fields: readonly { readonly name: string; readonly isRequired: boolean; readonly description: string }[];
+  readonly class: FieldClass | undefined;
 }
 
 /** Of every field that does not say otherwise. */
 const FIRST_RELEASE = "0.1";
 
 /** All of them, as docs/reference has them. */
-export function explainAll(): readonly Explanation[] {
-  const fields = schemaFields(documentSchema);
-  return fields.map((field) => explanation(field, fields));
-}
+export const explainAll = (): readonly Explanation[] => FIELDS.map(explanation);
 
 /** `wireguard.peers.endpoint`, with or without brackets and what is in them. A wrong name gives the nearest ones. */
 export function explain(field: string): Explanation | { readonly near: readonly string[] } {
@@ -53,48 +50,33 @@ export function explain(field: string): Explanation | { readonly near: readonly 
   return { near: lists.find((list) => list.length > 0) ?? [] };
 }
 
-function explanation(field: SchemaField, all: readonly SchemaField[]): Explanation {
-  const meta = metaOf(field.schema);
+function explanation(field: Field): Explanation {
   const prefix = `${field.pattern}${field.shape.kind === "list" ? "[]" : ""}.`;
-  const below = all.filter(({ pattern }) => pattern.startsWith(prefix) && !pattern.slice(prefix.length).includes("."));
+  const below = FIELDS.filter(
+    ({ pattern }) => pattern.startsWith(prefix) && !pattern.slice(prefix.length).includes("."),
+  );
   return {
     pattern: field.pattern,
     kind: kindOf(field.shape),
-    description: describe(meta),
+    description: describe(field),
     isRequired: field.isRequired,
-    ...(meta.default === undefined ? {} : { default: meta.default }),
-    ...(meta.rule === undefined ? {} : { rule: meta.rule }),
-    examples: meta.examples ?? [],
-    since: meta.since ?? FIRST_RELEASE,
-    isSecret: SECRET_PATTERNS.includes(field.pattern),
-    fields: below.map(({ pattern, schema, isRequired }) => ({
+    ...(field.default === undefined ? {} : { default: field.default }),
+    ...(field.rule === undefined ? {} : { rule: field.rule }),
+    examples: field.examples ?? [],
+    since: field.since ?? FIRST_RELEASE,
+    isSecret: field.hidden === "always",
+    fields: below.map(({ pattern, isRequired, ...meta }) => ({
       name: pattern.slice(prefix.length),
       isRequired,
-      description: describe(metaOf(schema)),
+      description: describe(meta),
     })),
+    class: field.class,
   };
-}
-
-interface FieldMeta {
-  readonly description?: string;
-  readonly default?: unknown;
-  readonly rule?: string;
-  readonly examples?: readonly unknown[];
-  readonly since?: string;
-  /** Why nothing comes of it in this release. */
-  readonly notYet?: string;
 }
 
 /** With what keeps it from being carried out. */
 export const describe = ({ description = "", notYet }: Pick<FieldMeta, "description" | "notYet">): string =>
   notYet === undefined ? description : `${description} Not yet: ${notYet}.`;
-
-/** Of the field, or of what its optional wrapper holds. */
-export function metaOf(schema: z.core.$ZodType): FieldMeta {
-  const own = z.globalRegistry.get(schema);
-  const inner = schema instanceof z.ZodOptional ? metaOf(schema.unwrap()) : {};
-  return { ...inner, ...own } as FieldMeta;
-}
 
 function kindOf(shape: Shape): string {
   switch (shape.kind) {

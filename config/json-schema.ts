@@ -1,7 +1,7 @@
 import * as z from "zod";
 import { describe } from "./explain.ts";
 import { documentSchema } from "./schema/root.ts";
-import { valuelessOf } from "./schema/valueless.ts";
+import { type FieldMeta, metaOf, type OwnMeta } from "./schema/meta.ts";
 
 /**
  * JSON Schema 2020-12 of the document in both shapes. It knows keys, kinds and ranges; what fields say together and
@@ -13,6 +13,7 @@ export function documentJsonSchema(): Readonly<Record<string, unknown>> {
     io: "input",
     override: ({ jsonSchema, zodSchema }) => {
       describeRule(jsonSchema);
+      if (zodSchema instanceof z.ZodPrefault) delete jsonSchema.default;
       if (zodSchema instanceof z.ZodObject) allowNulls(jsonSchema, zodSchema);
     },
   });
@@ -29,15 +30,27 @@ export function documentJsonSchema(): Readonly<Record<string, unknown>> {
   };
 }
 
+/** A validator in strict mode refuses keywords that it does not know. */
+const OWN_KEYWORDS = Object.keys({
+  class: 0,
+  entry: 0,
+  isRemovable: 0,
+  isSet: 0,
+  assumed: 0,
+  normal: 0,
+  hidden: 0,
+  valueless: 0,
+  rule: 0,
+  since: 0,
+  notYet: 0,
+} satisfies Record<keyof OwnMeta, 0>);
+
 /** JSON Schema has no keyword for the rule of a field, and editors show the description. */
 function describeRule(schema: Record<string, unknown>): void {
-  delete schema["valueless"];
-  if (typeof schema["notYet"] === "string") schema["description"] = describe(schema);
-  delete schema["notYet"];
-  const { rule, description } = schema;
-  if (typeof rule !== "string" || typeof description !== "string") return;
-  schema["description"] = `${description} Rule: ${rule}.`;
-  delete schema["rule"];
+  const { rule, description } = schema as FieldMeta;
+  if (description !== undefined)
+    schema["description"] = describe(schema) + (rule === undefined ? "" : ` Rule: ${rule}.`);
+  for (const keyword of OWN_KEYWORDS) delete schema[keyword];
 }
 
 /** Of a field that may be absent `null` means just that, unless it is refused. What is required stays so. */
@@ -47,7 +60,7 @@ function allowNulls(schema: Record<string, unknown>, { shape }: z.ZodObject): vo
     readonly required?: readonly string[];
   };
   for (const [name, field] of Object.entries(properties)) {
-    const isRefused = shape[name] !== undefined && valuelessOf(shape[name]) === "refused";
+    const isRefused = shape[name] !== undefined && metaOf(shape[name]).valueless === "refused";
     if (!required.includes(name) && !isRefused) allowNull(field);
     // Labels are a map of text, whose entries may be absent too.
     const values = field["additionalProperties"] as Record<string, unknown> | undefined;

@@ -1,17 +1,10 @@
 import type { Document } from "./document.ts";
+import { patternsWhere } from "./schema/table.ts";
 import { fromEntries } from "./schema/walk.ts";
 
 /** The fields whose value is a secret; entries of lists stand for all of them. */
-export const SECRET_PATTERNS: readonly string[] = [
-  "join.token",
-  "ha.authPass",
-  "luks[].passphrase",
-  "wireguard[].privateKey",
-  "wireguard[].peers[].presharedKey",
-];
-
-/** No secret by its name, but whatever people put there: shown to admins only. */
-const PRIVATE_PATTERNS: readonly string[] = ["addons[].values", "k0s.patch"];
+export const SECRET_PATTERNS = patternsWhere(({ hidden }) => hidden === "always");
+const PRIVATE_PATTERNS = patternsWhere(({ hidden }) => hidden === "from-readers");
 
 export interface RedactOptions {
   /** What stands in the place of a value. Default `<secret:PATH>`, which is what rendered files have. */

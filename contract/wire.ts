@@ -3,6 +3,7 @@ import type { CareAnswer } from "./care.ts";
 import type { Disk } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { DeviceRef, Role } from "../config/document.ts";
+import type { FieldClass } from "../config/schema/meta.ts";
 import type { AddonState } from "../k0s/charts/report.ts";
 import type { K0sStanding } from "../k0s/standing.ts";
 import type { VipState } from "../k0s/vip/watch.ts";
@@ -28,7 +29,7 @@ export interface ErrorBody {
   readonly operation?: string;
 }
 
-export type FieldClass = "safe" | "host" | "guarded" | "spent" | "immutable" | "own-verb";
+export type { FieldClass };
 
 export interface FieldChange {
   readonly path: string;

@@ -110,7 +110,7 @@ describe("names in the API server's certificate", () => {
     const document = makeDocument({
       role: "controller",
       cluster: { name: "c", endpoint, subjectAltNames: ["k8s.example.net", endpoint] },
-      node: { name: node, labels: {}, taints: [] },
+      node: { name: node },
       ha,
     });
     const text = config(renderK0s({ document, addresses: addressesToRecord(document, own) }).files);

@@ -4,7 +4,7 @@ import { Secret } from "../kit/secret.ts";
 import type { StepContext } from "../kit/step.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
-import { makeDocument } from "../test/support/document-fixture.ts";
+import { changeDocument, makeDocument } from "../test/support/document-fixture.ts";
 import { k0sExecutors } from "./run-steps.ts";
 import type { K0sStep } from "./model.ts";
 import { planK0s } from "./plan.ts";
@@ -89,7 +89,7 @@ describe("an existing unit", () => {
   test("that differs is replaced with --force", async () => {
     const { fake, context } = machine();
     await run(stepsOf(controller), context);
-    const labelled = { ...controller, node: { labels: { pool: "edge" }, taints: [] } };
+    const labelled = changeDocument(controller, { node: { labels: { pool: "edge" } } });
     expect(await run(stepsOf(labelled), context)).toBeUndefined();
     expect(fake.calls.filter((call) => call.includes("--force"))).toHaveLength(1);
     expect(fake.text(`${KEPT}/k0scontroller.service`)).toContain("--labels=pool=edge");

@@ -6,9 +6,7 @@ const machineId = "0123456789abcdef0123456789abcdef";
 
 test("B058: the document's name wins, then a name that names somebody, else one of the machine's own", () => {
   const unnamed = makeDocument();
-  expect(chooseHostname(makeDocument({ node: { name: "n1", labels: {}, taints: [] } }), "debian", machineId)).toBe(
-    "n1",
-  );
+  expect(chooseHostname(makeDocument({ node: { name: "n1" } }), "debian", machineId)).toBe("n1");
   expect(chooseHostname(unnamed, "rack4-07\n", machineId)).toBe("rack4-07");
 });
 

@@ -2,7 +2,7 @@
  * Everything that can be known to fail fails here: all at once, before the first change. Pure; the facts were read
  * by gather.ts. What a single domain can tell (disks, tokens) its own planner says.
  */
-import { DEFAULTS } from "../config/default-values.ts";
+import { K0S_ROUTER_ID } from "../config/schema/service.ts";
 import type { Document } from "../config/document.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { Advertisement } from "../k0s/vip/parse.ts";
@@ -310,7 +310,7 @@ function lintFounding(document: Document, vip: string, { answering, holders = []
     const message = `somebody answers for '${vip}' already: ${holders.join(", ")}`;
     findings.push(error("vip-taken", "ha.virtualIP", message, "choose a free address"));
   }
-  const id = document.ha.virtualRouterID ?? DEFAULTS.virtualRouterID;
+  const id = document.ha.virtualRouterID ?? K0S_ROUTER_ID;
   const others = heard.filter(({ virtualRouterId }) => virtualRouterId === id).map(({ from }) => from);
   if (others.length > 0) {
     const message = `virtual router ${id} is in use on this network: ${others.join(", ")} announces it`;

@@ -5,7 +5,8 @@ import jsTokens from "js-tokens";
 import * as z from "zod";
 import { KNOWN_ARGUMENTS } from "../config/cmdline.ts";
 import { CLOUD_INIT_MERGED } from "../config/find-document.ts";
-import { explainAll, metaOf } from "../config/explain.ts";
+import { explainAll } from "../config/explain.ts";
+import { metaOf } from "../config/schema/meta.ts";
 import { parseDocument } from "../config/load.ts";
 import { CODES, type Code } from "../config/messages/codes.ts";
 import { getAt, isSecretPath } from "../config/path.ts";
@@ -14,7 +15,7 @@ import { documentSchema } from "../config/schema/root.ts";
 import { schemaFields } from "../config/schema/walk.ts";
 import { nodePaths } from "../kit/paths.ts";
 import { explainText } from "../supervisor/offline/explain-text.ts";
-import { classOf } from "../supervisor/offline/field-class.ts";
+import { classOf } from "../config/schema/table.ts";
 import { outdatedPages } from "./reference.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
@@ -100,7 +101,7 @@ describe("every field of the schema", () => {
   });
 
   test("is explained in at most 80 columns", () => {
-    const texts = explainAll().map((field) => explainText(field, classOf(field.pattern)));
+    const texts = explainAll().map((field) => explainText(field));
     expect(texts.flatMap((text) => text.split("\n")).filter((line) => Bun.stringWidth(line) > 80)).toEqual([]);
     expect(texts.filter((text) => !text.includes("  since ") || !text.includes("  example"))).toEqual([]);
   });

@@ -11,7 +11,6 @@ import { CODES } from "../config/messages/codes.ts";
 import { PLANNING_CODES } from "../provision/finding-codes.ts";
 import { NOT_IN_RELEASE } from "../provision/storage.ts";
 import { CLASS_MEANING } from "../supervisor/offline/explain-text.ts";
-import { classOf } from "../supervisor/offline/field-class.ts";
 import { exampleRows } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
@@ -62,7 +61,7 @@ const about = (field: Explanation): string =>
   [
     `${field.description} _${field.kind}_${field.isRequired ? ", required" : ""}.`,
     ...(field.rule === undefined ? [] : [`Rule: ${field.rule}.`]),
-    `In service: ${classOf(field.pattern) ?? "see its fields"}. Since ${field.since}.`,
+    `In service: ${field.class ?? "see its fields"}. Since ${field.since}.`,
   ].join(" ");
 
 const exampleOf = (root: Explanation): string =>
@@ -74,7 +73,7 @@ function table(root: Explanation, rows: readonly Explanation[]): string {
     row.kind,
     row.isRequired ? "required" : row.default === undefined ? "" : `\`${JSON.stringify(row.default)}\``,
     `${row.rule ?? ""}${row.isSecret ? " (a secret)" : ""}`.trim(),
-    classOf(row.pattern) ?? "",
+    row.class ?? "",
     row.since,
     row.description,
   ]);

@@ -1,5 +1,5 @@
 import { shorten } from "../path.ts";
-import type { Valueless } from "../schema/valueless.ts";
+import type { Valueless } from "../schema/meta.ts";
 import { kindHint } from "./kinds.ts";
 import { oneOf, problem, quote, type Problem } from "./codes.ts";
 

@@ -1,4 +1,4 @@
-import { DEFAULTS } from "../default-values.ts";
+import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
 import { contains, overlaps, parseCidr, type Cidr } from "../ip.ts";
 import { rangeName, ruleSays } from "../messages/rules.ts";
 import type { Path } from "../path.ts";
@@ -41,7 +41,7 @@ function clusterRanges(context: RuleContext): readonly NamedRange[] {
   return (["podCIDR", "serviceCIDR"] as const).flatMap((field) => {
     const path = ["network", field];
     if (!context.isSound(path)) return [];
-    const text = context.draft.network?.[field] ?? DEFAULTS[field];
+    const text = context.draft.network?.[field] ?? NETWORK_DEFAULTS[field];
     const cidr = parseCidr(text);
     return cidr === undefined ? [] : [{ path, name: rangeName[field], text, cidr }];
   });

@@ -1,4 +1,4 @@
-import { DEFAULTS } from "../default-values.ts";
+import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
 import { contains, overlaps, parseCidr, parseIp, type Cidr, type Ip } from "../ip.ts";
 import { rangeName, ruleSays } from "../messages/rules.ts";
 import { entries, type RuleContext } from "./rule.ts";
@@ -48,5 +48,5 @@ function virtualAddress({ draft }: RuleContext): readonly Victim[] {
 
 function serviceRange(context: RuleContext): Cidr | undefined {
   if (!context.isSound(["network", "serviceCIDR"])) return undefined;
-  return parseCidr(context.draft.network?.serviceCIDR ?? DEFAULTS.serviceCIDR);
+  return parseCidr(context.draft.network?.serviceCIDR ?? NETWORK_DEFAULTS.serviceCIDR);
 }

@@ -1,11 +1,11 @@
 import * as z from "zod";
-import { DEFAULTS } from "../default-values.ts";
 import { maskCidr, parseCidr } from "../ip.ts";
 import type { Problem } from "../messages/codes.ts";
 import { valueSays } from "../messages/values.ts";
-import { anyText, host, label, secretSource, sourceMeta, text } from "./fields.ts";
+import { absentIfEmpty, anyText, host, label, secretSource, text } from "./fields.ts";
 
 export const role = z.enum(["single", "controller", "controller+worker", "worker"]).meta({
+  class: "immutable",
   description: "What this node is in its cluster.",
   rule: "may be absent while the API is on: the node then waits to be told",
   examples: ["single", "controller", "controller+worker", "worker"],
@@ -13,26 +13,28 @@ export const role = z.enum(["single", "controller", "controller+worker", "worker
 
 export const cluster = z
   .strictObject({
-    name: label.optional().meta({
+    name: label.default("corium").meta({
       valueless: "told",
+      class: "immutable",
       description: "Name of the cluster.",
       rule: "a lower-case DNS label, at most 63",
-      default: DEFAULTS.clusterName,
       examples: ["harbour"],
     }),
     endpoint: host.optional().meta({
       valueless: "told",
+      class: "immutable",
       description: "Where clients and joining nodes reach the API server; the first name of its certificate.",
       rule: "host name or IP, no port; required with ha",
       examples: ["api.harbour.example.net", "192.0.2.100"],
     }),
     subjectAltNames: z
       .array(host)
-      .optional()
+      .default([])
       .meta({
+        class: "safe",
+        isSet: true,
         description: "Further names and addresses of the API server's certificate.",
         rule: "DNS names (no wildcard) and IPs; may change, with a restart of k0s",
-        default: [],
         examples: [["k8s.example.net", "203.0.113.7"]],
       }),
   })
@@ -62,41 +64,47 @@ const RANGE_RULE = "IPv4, host bits zero; apart from each other, every overlay a
 
 export const network = z
   .strictObject({
-    podCIDR: range.optional().meta({
+    podCIDR: range.default("10.244.0.0/16").meta({
+      class: "immutable",
       description: "The range of pod addresses.",
       rule: RANGE_RULE,
-      default: DEFAULTS.podCIDR,
       examples: ["10.200.0.0/16"],
     }),
-    serviceCIDR: serviceRange.optional().meta({
+    serviceCIDR: serviceRange.default("10.96.0.0/12").meta({
+      class: "immutable",
       description: "The range of service addresses.",
       rule: RANGE_RULE,
-      default: DEFAULTS.serviceCIDR,
       examples: ["10.201.0.0/16"],
     }),
     cni: z
       .enum(["kuberouter", "calico", "custom"])
-      .optional()
+      .default("kuberouter")
       .meta({
+        class: "immutable",
         description: "The pod network; custom: a manifest stack brings it.",
-        default: DEFAULTS.cni,
         examples: ["calico"],
       }),
     handover: z
       .strictObject({
         mode: z.enum(["automatic", "manual", "disabled"]).meta({
+          class: "host",
           description: "Who lets go of the bootstrap CNI, once GitOps owns it.",
           examples: ["automatic"],
         }),
         stack: anyText.optional().meta({
+          class: "immutable",
           description: "The manifests[] entry that installs the CNI.",
           rule: "needed by manual and automatic",
           examples: ["site-cni"],
         }),
         application: z
           .strictObject({
-            name: label.meta({ description: "Name of the Argo CD Application.", examples: ["cni"] }),
-            namespace: label.meta({ description: "Its namespace.", examples: ["argocd"] }),
+            name: label.meta({
+              class: "immutable",
+              description: "Name of the Argo CD Application.",
+              examples: ["cni"],
+            }),
+            namespace: label.meta({ class: "immutable", description: "Its namespace.", examples: ["argocd"] }),
           })
           .optional()
           .meta({
@@ -107,6 +115,7 @@ export const network = z
       })
       .optional()
       .meta({
+        assumed: { mode: "disabled" },
         description: "Hand-over of a custom CNI to GitOps.",
         rule: "only with cni custom",
         examples: [{ mode: "automatic", stack: "site-cni", application: { name: "cni", namespace: "argocd" } }],
@@ -117,12 +126,16 @@ export const network = z
     examples: [{ podCIDR: "10.200.0.0/16", serviceCIDR: "10.201.0.0/16", cni: "calico" }],
   });
 
+export const NETWORK_DEFAULTS = network.parse({});
+
 export const storage = z
   .strictObject({
     type: z
       .enum(["etcd", "sqlite"])
       .optional()
       .meta({
+        class: "immutable",
+        normal: (type: string | undefined, document) => type ?? (document["role"] === "single" ? "sqlite" : "etcd"),
         description: "The datastore. Default: sqlite for single, else etcd.",
         rule: "sqlite only for single, and for controller+worker without join and ha",
         examples: ["etcd"],
@@ -133,13 +146,17 @@ export const storage = z
 export const join = z
   .strictObject({
     token: anyText.optional().meta({
+      class: "immutable",
+      hidden: "always",
+      normal: (token?: string) => token?.trim(),
       description: "A k0s join token.",
       rule: "of this node's role, its CA not expired; exactly one of token and tokenFrom",
       examples: ["H4sIAAAAAAAA…"],
     }),
-    tokenFrom: secretSource.optional().meta(sourceMeta("the token")),
+    tokenFrom: secretSource("the token", "immutable"),
   })
   .meta({
+    normal: absentIfEmpty,
     description: "The cluster to join.",
     rule: "required for a worker, refused for single",
     examples: [{ tokenFrom: { file: "/etc/corium/secrets/join-token", waitFor: "30m" } }],

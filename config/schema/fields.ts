@@ -7,6 +7,7 @@ import type { Problem } from "../messages/codes.ts";
 import { valueSays } from "../messages/values.ts";
 import { isDnsName, isLabel } from "../names.ts";
 import { isNormalPath } from "../device.ts";
+import type { FieldClass } from "./meta.ts";
 
 /** What JSON Schema can say of a text: never more than the check itself. */
 export interface TextForm {
@@ -81,45 +82,53 @@ const SOURCE_EXAMPLE = {
   waitFor: "30m",
 };
 
-/** What is said of a field that is a secret source. */
-export const sourceMeta = (what: string): { description: string; rule: string; examples: unknown[] } => ({
-  description: `Where ${what} is fetched from.`,
-  rule: "exactly one of url and file",
-  examples: [SOURCE_EXAMPLE, { file: "/etc/corium/secrets/node-1" }],
-});
-
 /** Where a secret is fetched from when it must not stand in the document. */
-export const secretSource = z.strictObject({
-  url: httpsUrl.optional().meta({
-    description: "Where the secret is fetched from.",
-    rule: "https, no user or password in it; exactly one of url and file",
-    examples: ["https://seed.example.net/secrets/node-1"],
-  }),
-  file: absolutePath.optional().meta({
-    description: "A file on the node that holds the secret.",
-    rule: "an absolute path; exactly one of url and file",
-    examples: ["/etc/corium/secrets/node-1"],
-  }),
-  authFile: absolutePath.optional().meta({
-    description: "A file on the node whose content is sent along as bearer token.",
-    rule: "an absolute path; only with url",
-    examples: ["/etc/corium/secrets/seed.token"],
-  }),
-  waitFor: text(
-    (value) => {
-      const milliseconds = parseDuration(value);
-      if (milliseconds === undefined) return valueSays.duration();
-      return milliseconds > 0 && milliseconds <= 3_600_000 ? undefined : valueSays.waitRange();
-    },
-    { pattern: "^([0-9]+h)?([0-9]+m)?([0-9]+s)?$" },
-  )
+export const secretSource = (what: string, fieldClass?: FieldClass) =>
+  z
+    .strictObject({
+      url: httpsUrl.optional().meta({
+        class: fieldClass,
+        description: "Where the secret is fetched from.",
+        rule: "https, no user or password in it; exactly one of url and file",
+        examples: ["https://seed.example.net/secrets/node-1"],
+      }),
+      file: absolutePath.optional().meta({
+        class: fieldClass,
+        description: "A file on the node that holds the secret.",
+        rule: "an absolute path; exactly one of url and file",
+        examples: ["/etc/corium/secrets/node-1"],
+      }),
+      authFile: absolutePath.optional().meta({
+        class: fieldClass,
+        description: "A file on the node whose content is sent along as bearer token.",
+        rule: "an absolute path; only with url",
+        examples: ["/etc/corium/secrets/seed.token"],
+      }),
+      waitFor: text(
+        (value) => {
+          const milliseconds = parseDuration(value);
+          if (milliseconds === undefined) return valueSays.duration();
+          return milliseconds > 0 && milliseconds <= 3_600_000 ? undefined : valueSays.waitRange();
+        },
+        { pattern: "^([0-9]+h)?([0-9]+m)?([0-9]+s)?$" },
+      )
+        .optional()
+        .meta({
+          class: fieldClass,
+          description: "How long to wait until it is there. Absent: one attempt.",
+          rule: "h, m and s in this order, above 0, at most 1h",
+          examples: ["90s", "15m", "1m30s"],
+        }),
+    })
     .optional()
     .meta({
-      description: "How long to wait until it is there. Absent: one attempt.",
-      rule: "h, m and s in this order, above 0, at most 1h",
-      examples: ["90s", "15m", "1m30s"],
-    }),
-});
+      description: `Where ${what} is fetched from.`,
+      rule: "exactly one of url and file",
+      examples: [SOURCE_EXAMPLE, { file: "/etc/corium/secrets/node-1" }],
+    });
+
+export const absentIfEmpty = (block: object = {}): object | undefined =>
+  Object.keys(block).length === 0 ? undefined : block;
 
 /** A map of anything: passed through as it is. */
 export const freeMap = z.record(z.string(), z.unknown());

@@ -16,17 +16,18 @@ export const node = z
   .strictObject({
     name: label.optional().meta({
       valueless: "told",
+      class: "immutable",
       description: "Host name of the node. Default: derived from the machine.",
       rule: "a lower-case DNS label, at most 63",
       examples: ["harbour-1"],
     }),
     labels: z
       .record(z.string(), labelValue)
-      .optional()
+      .default({})
       .meta({
+        class: "immutable",
         description: "Kubernetes labels that the node registers with.",
         rule: "Kubernetes label syntax; none that a kubelet may not give itself",
-        default: {},
         examples: [{ "example.com/site": "north", pool: "press" }],
       }),
     taints: z
@@ -47,10 +48,11 @@ export const node = z
             .meta({ description: "What it does to pods that do not tolerate it.", examples: ["NoSchedule"] }),
         }),
       )
-      .optional()
+      .default([])
       .meta({
+        class: "immutable",
+        isSet: true,
         description: "Taints that the node registers with.",
-        default: [],
         examples: [[{ key: "dedicated", value: "press", effect: "NoSchedule" }]],
       }),
   })

@@ -1,5 +1,4 @@
 import * as z from "zod";
-import type { Document } from "../document.ts";
 import { cluster, join, network, role, storage } from "./cluster.ts";
 import { node } from "./node.ts";
 import { api, backup, ha, upgrades } from "./service.ts";
@@ -7,32 +6,35 @@ import { disks, install, luks, raid, zfs } from "./storage.ts";
 import { wireguard } from "./wireguard.ts";
 import { addons, k0s, kubernetes, manifests } from "./workloads.ts";
 
-/** The document as people write it. Shapes and single values only: what fields say together is in rules/. */
+/**
+ * Every field of the document. Shapes and single values only: what fields say together is in rules/. A block with
+ * `prefault` is in every parsed document, with its defaults; an `optional` one means something by its absence.
+ */
 export const documentSchema = z.strictObject({
   role: role.optional(),
-  cluster: cluster.optional(),
-  network: network.optional(),
-  storage: storage.optional(),
+  cluster: cluster.prefault({}),
+  network: network.prefault({}),
+  storage: storage.prefault({}),
   join: join.optional(),
-  node: node.optional(),
-  addons: addons.optional(),
-  manifests: manifests.optional(),
-  ha: ha.optional(),
-  upgrades: upgrades.optional(),
+  node: node.prefault({}),
+  addons,
+  manifests,
+  ha: ha.prefault({}),
+  upgrades: upgrades.prefault({}),
   backup: backup.optional(),
-  raid: raid.optional(),
-  luks: luks.optional(),
-  disks: disks.optional(),
-  zfs: zfs.optional(),
-  wireguard: wireguard.optional(),
+  raid,
+  luks,
+  disks,
+  zfs,
+  wireguard,
   api: api.optional(),
-  k0s: k0s.optional(),
-  kubernetes: kubernetes.optional(),
+  k0s: k0s.prefault({}),
+  kubernetes: kubernetes.prefault({}),
   install: install.optional(),
 });
 
 /** A value that was decoded never holds `undefined`: what is not there has no key. */
-type Exact<T> = T extends readonly (infer E)[]
+export type Exact<T> = T extends readonly (infer E)[]
   ? readonly Exact<E>[]
   : T extends object
     ? { readonly [K in keyof T]: Exact<Exclude<T[K], undefined>> }
@@ -48,14 +50,3 @@ export type Draft<T> = T extends readonly (infer E)[]
     : T;
 
 export type DocumentDraft = Draft<DocumentInput>;
-
-/** Both ways: a field that only the schema or only the parsed document has does not compile. */
-type Fields<T> = T extends readonly (infer E)[]
-  ? Fields<E>
-  : T extends object
-    ? string extends keyof T
-      ? "map"
-      : { readonly [K in keyof T]-?: Fields<NonNullable<T[K]>> }
-    : "value";
-type AreSame<A, B> = [A] extends [B] ? ([B] extends [A] ? true : false) : false;
-true satisfies AreSame<Fields<DocumentInput>, Fields<Document>>;

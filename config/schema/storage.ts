@@ -1,12 +1,11 @@
 import * as z from "zod";
-import { DEFAULTS } from "../default-values.ts";
 import { arrayName, devicePathProblem, isNormalPath, parseSize, type DevicePathProblem } from "../device.ts";
 import type { Problem } from "../messages/codes.ts";
 import { valueSays } from "../messages/values.ts";
 import { STATE_NAMES } from "../../kit/paths.ts";
 import { isStorageName } from "../names.ts";
-import type { Valueless } from "./valueless.ts";
-import { anyText, freeMap, secretSource, sourceMeta, text } from "./fields.ts";
+import type { Valueless } from "./meta.ts";
+import { anyText, freeMap, secretSource, text } from "./fields.ts";
 
 const DEVICE_SAYS: Readonly<Record<DevicePathProblem, (path: string) => Problem>> = {
   "not-dev": valueSays.deviceNotDev,
@@ -75,7 +74,8 @@ const diskOrArrayPath = text((value) => {
 const DEVICE_RULE = "a path of a whole disk under /dev, or a selector that matches exactly one disk";
 
 /** A field that takes a disk: described by what it is for, with an example of each form. */
-const disk = (description: string, name: string): { description: string; rule: string; examples: unknown[] } => ({
+const disk = (description: string, name: string): z.GlobalMeta => ({
+  class: "immutable",
   description,
   rule: DEVICE_RULE,
   examples: [`/dev/disk/by-id/ata-EXAMPLE_${name}`, { type: "ssd", serial: `EXAMPLE${name}` }],
@@ -91,6 +91,7 @@ const deviceOrArray = z.union([diskOrArrayPath, selector]);
 const NAME_FORM = { pattern: "^[A-Za-z0-9][A-Za-z0-9_-]*$", maxLength: 32 };
 
 const name = text((value) => (isStorageName(value) ? undefined : valueSays.storageName(value)), NAME_FORM).meta({
+  class: "immutable",
   description: "A name of your own.",
   rule: "letters, digits, _ and -, at most 32; unique of its kind",
   examples: ["data"],
@@ -98,8 +99,8 @@ const name = text((value) => (isStorageName(value) ? undefined : valueSays.stora
 
 const filesystem = z
   .enum(["ext4", "xfs", "none"])
-  .optional()
-  .meta({ description: "What it is formatted with.", default: DEFAULTS.filesystem, examples: ["xfs"] });
+  .default("ext4")
+  .meta({ class: "immutable", description: "What it is formatted with.", examples: ["xfs"] });
 
 /**
  * The state partition is Corium's own with the names that it has there, and so is the folder that /opt, /srv and /mnt are
@@ -130,6 +131,7 @@ const mountPoint = text(mountPointProblem, { pattern: "^/(var|srv|mnt|opt)/.*[^/
   .optional()
   .meta({
     valueless: "told",
+    class: "immutable",
     description: "Where it is mounted.",
     rule: "below /var, /srv, /mnt or /opt; unique; not with filesystem none",
     examples: ["/srv/data"],
@@ -137,18 +139,19 @@ const mountPoint = text(mountPointProblem, { pattern: "^/(var|srv|mnt|opt)/.*[^/
 
 const wipe = z
   .boolean()
-  .optional()
+  .default(false)
   .meta({
+    class: "spent",
     description: "Whether disks that hold data may be overwritten, at first boot only.",
-    default: false,
     examples: [true],
   });
 
 export const disks = z
   .array(z.strictObject({ name, device: device.meta(disk("The disk.", "0003")), filesystem, mountPoint, wipe }))
+  .default([])
   .meta({
+    entry: "immutable",
     description: "Plain data disks, one filesystem each.",
-    default: [],
     examples: [[{ name: "data", device: "/dev/disk/by-id/ata-EXAMPLE_0003", mountPoint: "/srv/data" }]],
   });
 
@@ -156,19 +159,22 @@ export const raid = z
   .array(
     z.strictObject({
       name,
-      level: z.literal([0, 1, 5, 6, 10]).meta({ description: "RAID level.", examples: [1] }),
+      level: z.literal([0, 1, 5, 6, 10]).meta({ class: "immutable", description: "RAID level.", examples: [1] }),
       devices: z.array(device).meta({
+        class: "immutable",
+        isSet: true,
         description: "Its members.",
         rule: "disks, at least 2, 2, 3, 4, 4 for levels 0, 1, 5, 6, 10",
         examples: [diskList(["0004", "0005"]), [{ serial: "EXAMPLE0004" }, { serial: "EXAMPLE0005" }]],
       }),
       spares: z
         .array(device)
-        .optional()
+        .default([])
         .meta({
+          class: "immutable",
+          isSet: true,
           description: "Disks that stand in for a member that fails.",
           rule: "disks; not on level 0",
-          default: [],
           examples: [diskList(["0006"])],
         }),
       filesystem,
@@ -176,9 +182,10 @@ export const raid = z
       wipe,
     }),
   )
+  .default([])
   .meta({
+    entry: "immutable",
     description: "Software RAID arrays (md).",
-    default: [],
     examples: [[{ name: "k0s", level: 1, devices: diskList(["0004", "0005"]), mountPoint: "/var/lib/k0s" }]],
   });
 
@@ -187,28 +194,32 @@ export const luks = z
     z.strictObject({
       name,
       device: deviceOrArray.meta({
+        class: "immutable",
         description: "What is encrypted.",
         rule: `${DEVICE_RULE}; or /dev/md/NAME of an array with filesystem none`,
         examples: ["/dev/disk/by-id/ata-EXAMPLE_0007", "/dev/md/data"],
       }),
       unlock: z
         .enum(["tpm2", "passphrase"])
-        .optional()
-        .meta({ description: "How it is unlocked at boot.", default: DEFAULTS.unlock, examples: ["passphrase"] }),
+        .default("tpm2")
+        .meta({ class: "immutable", description: "How it is unlocked at boot.", examples: ["passphrase"] }),
       passphrase: anyText.optional().meta({
+        class: "immutable",
+        hidden: "always",
         description: "The passphrase itself.",
         rule: "only with unlock passphrase; exactly one of passphrase and passphraseFrom",
         examples: ["correct horse battery staple"],
       }),
-      passphraseFrom: secretSource.optional().meta(sourceMeta("the passphrase")),
+      passphraseFrom: secretSource("the passphrase", "immutable"),
       filesystem,
       mountPoint,
       wipe,
     }),
   )
+  .default([])
   .meta({
+    entry: "immutable",
     description: "Encrypted volumes (LUKS 2).",
-    default: [],
     examples: [
       [{ name: "vault", device: "/dev/disk/by-id/ata-EXAMPLE_0007", unlock: "tpm2", mountPoint: "/srv/vault" }],
     ],
@@ -218,6 +229,7 @@ const poolName = text((value) => {
   if (/^(?:mirror|raidz|draid|spare|log)/.test(value)) return valueSays.poolName(value);
   return isStorageName(value) ? undefined : valueSays.storageName(value);
 }, NAME_FORM).meta({
+  class: "immutable",
   description: "Name of the pool.",
   rule: "letters, digits, _ and -, no word that zpool keeps for itself; unique",
   examples: ["tank"],
@@ -232,8 +244,8 @@ export const zfs = z
           z.strictObject({
             type: z
               .enum(["stripe", "mirror", "raidz", "raidz2", "raidz3"])
-              .optional()
-              .meta({ description: "Layout of the vdev.", default: DEFAULTS.vdevType, examples: ["mirror"] }),
+              .default("stripe")
+              .meta({ description: "Layout of the vdev.", examples: ["mirror"] }),
             devices: z.array(device).meta({
               description: "Its disks.",
               rule: "at least 1, 2, 2, 3, 4 for stripe, mirror, raidz, raidz2, raidz3",
@@ -242,29 +254,37 @@ export const zfs = z
           }),
         )
         .meta({
+          class: "immutable",
           description: "What the pool is made of.",
           rule: "at least one",
           examples: [[{ type: "mirror", devices: diskList(["0008", "0009"]) }]],
         }),
       mountPoint,
-      options: freeMap.optional().meta({ description: "Pool properties.", default: {}, examples: [{ ashift: 12 }] }),
-      filesystemOptions: freeMap.optional().meta({
+      options: freeMap
+        .default({})
+        .meta({ class: "immutable", description: "Pool properties.", examples: [{ ashift: 12 }] }),
+      filesystemOptions: freeMap.default({}).meta({
+        class: "immutable",
         description: "Properties of the root filesystem.",
-        default: {},
         examples: [{ compression: "zstd" }],
       }),
       datasets: z
         .array(freeMap)
-        .optional()
-        .meta({ description: "Further datasets.", default: [], examples: [[{ name: "backups", quota: "500G" }]] }),
+        .default([])
+        .meta({
+          class: "immutable",
+          description: "Further datasets.",
+          examples: [[{ name: "backups", quota: "500G" }]],
+        }),
       wipe,
     }),
   )
+  .default([])
   .meta({
+    entry: "immutable",
     description: "ZFS pools.",
     notYet: "this release has no ZFS, and its nodes refuse pools",
     rule: "need the ZFS flavour of the image",
-    default: [],
     examples: [
       [{ name: "tank", vdevs: [{ type: "mirror", devices: diskList(["0008", "0009"]) }], mountPoint: "/srv/tank" }],
     ],
@@ -277,6 +297,8 @@ export const install = z
     wipe,
   })
   .meta({
+    // The whole block says nothing of the disks by coming or going: the installation is over.
+    entry: "spent",
     description: "Installation to disk; used by the live system only.",
     examples: [{ disk: { type: "nvme", serial: "EXAMPLE0001" }, mirror: { type: "nvme", serial: "EXAMPLE0002" } }],
   });

@@ -1,16 +1,8 @@
 /** Keys that are written and have no value, as an unset variable of a template leaves them. */
 import type * as z from "zod";
 import type { Path } from "../path.ts";
+import { metaOf, type Valueless } from "./meta.ts";
 import { pick, shapeOf } from "./walk.ts";
-
-/**
- * What such a key is, where the schema says so in `.meta({ valueless })`: refused where the document would reach further
- * without it, told where something is only lost. Elsewhere it is as good as absent.
- */
-export type Valueless = "refused" | "told";
-
-export const valuelessOf = (schema: z.core.$ZodType): Valueless | undefined =>
-  (schema as z.ZodType).meta()?.["valueless"] as Valueless | undefined;
 
 export interface ValuelessKey {
   readonly path: Path;
@@ -27,7 +19,7 @@ export function findValueless(schema: z.core.$ZodType, value: unknown, path: Pat
     const field = Object.hasOwn(shape.fields, key) ? shape.fields[key] : undefined;
     if (field === undefined) return [];
     if (item !== null) return findValueless(field, item, [...path, key]);
-    const is = valuelessOf(field);
+    const is = metaOf(field).valueless;
     return is === undefined ? [] : [{ path: [...path, key], is }];
   });
 }

@@ -12,8 +12,12 @@ export type Shape =
   | { readonly kind: "enum"; readonly values: readonly (string | number)[] }
   | { readonly kind: "anything" };
 
+/** Whether the field may be left out. */
+export const isWrapped = (schema: z.core.$ZodType): schema is z.ZodOptional | z.ZodDefault | z.ZodPrefault =>
+  schema instanceof z.ZodOptional || schema instanceof z.ZodDefault || schema instanceof z.ZodPrefault;
+
 export function shapeOf(schema: z.core.$ZodType): Shape {
-  if (schema instanceof z.ZodOptional) return shapeOf(schema.unwrap());
+  if (isWrapped(schema)) return shapeOf(schema.unwrap());
   if (schema instanceof z.ZodObject) return { kind: "map", fields: schema.shape };
   if (schema instanceof z.ZodArray) return { kind: "list", item: schema.element };
   if (schema instanceof z.ZodRecord) {
@@ -113,7 +117,7 @@ export function schemaFields(root: z.core.$ZodType, prefix = ""): readonly Schem
   if (shape.kind !== "map") return [];
   return Object.entries(shape.fields).flatMap(([name, schema]) => {
     const pattern = prefix === "" ? name : `${prefix}.${name}`;
-    const isRequired = !(schema instanceof z.ZodOptional);
+    const isRequired = !isWrapped(schema);
     return [{ pattern, schema, shape: shapeOf(schema), isRequired }, ...schemaFields(schema, pattern)];
   });
 }

@@ -1,8 +1,8 @@
 import * as z from "zod";
-import { parseCidr, parseIp } from "../ip.ts";
+import { maskCidr, parseCidr, parseIp } from "../ip.ts";
 import { valueSays } from "../messages/values.ts";
 import { isDnsName, isInterfaceName } from "../names.ts";
-import { CIDR_FORM, secretSource, sourceMeta, text, wholeNumber } from "./fields.ts";
+import { CIDR_FORM, secretSource, text, wholeNumber } from "./fields.ts";
 
 const address = text(
   (value) => (parseCidr(value) === undefined ? valueSays.ipWithPrefix(value) : undefined),
@@ -26,6 +26,9 @@ function isEndpoint(value: string): boolean {
   return parseIp(name)?.family === 4 || isDnsName(name);
 }
 
+/** Zero means absent, as it does to WireGuard. */
+const absentIfZero = (value?: number): number | undefined => (value === 0 ? undefined : value);
+
 const KEY_RULE = "base64 of 32 bytes, as wg prints it";
 const KEY_EXAMPLE = "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=";
 const PEER_EXAMPLE = { publicKey: KEY_EXAMPLE, endpoint: "hub.example.net:51820", allowedIPs: ["10.9.0.2/32"] };
@@ -37,48 +40,60 @@ export const wireguard = z
         pattern: "^(?!\\d+$)[a-z0-9][a-z0-9-]*$",
         maxLength: 15,
       }).meta({
+        class: "immutable",
         description: "Name of the interface.",
         rule: "a-z, 0-9 and hyphens, not digits alone, at most 15; unique",
         examples: ["wg0"],
       }),
       address: z.union([address, z.array(address)]).meta({
+        class: "immutable",
+        normal: (given: string | string[]) => [given].flat(),
         description: "Its own address, or a list of them.",
         rule: "IP/prefix; in none of the cluster's ranges",
         examples: ["10.9.0.1/24", ["10.9.0.1/24", "fd09::1/64"]],
       }),
       listenPort: wholeNumber(0, 65535)
         .optional()
-        .meta({ description: "UDP port. 0 or absent: any.", rule: "0 to 65535", examples: [51820] }),
+        .meta({
+          class: "immutable",
+          normal: absentIfZero,
+          description: "UDP port. 0 or absent: any.",
+          rule: "0 to 65535",
+          examples: [51820],
+        }),
       mtu: wholeNumber(576, 65535)
         .optional()
         .meta({
+          class: "immutable",
           description: "Largest packet in the tunnel. Default: the kernel's.",
           rule: "576 to 65535, at least 1280 with an IPv6 address, its own or behind a peer",
           examples: [1380],
         }),
       nodeAddress: z
         .boolean()
-        .optional()
+        .default(false)
         .meta({
+          class: "immutable",
           description: "Whether Kubernetes uses this address for the node.",
           rule: "one interface at most, with an address that is not link-local",
-          default: false,
           examples: [true],
         }),
       privateKey: key("the private key")
         .optional()
         .meta({
+          class: "immutable",
+          hidden: "always",
           description: "The private key itself.",
           rule: `${KEY_RULE}; exactly one of privateKey, privateKeyFrom and generateKey`,
           examples: [KEY_EXAMPLE],
         }),
-      privateKeyFrom: secretSource.optional().meta(sourceMeta("the private key")),
+      privateKeyFrom: secretSource("the private key", "immutable"),
       generateKey: z
         .boolean()
-        .optional()
+        .default(false)
         .meta({
+          class: "immutable",
           description: "Make a key on the node and keep it there; its public key is in the status.",
-          default: false,
           examples: [true],
         }),
       peers: z
@@ -101,6 +116,7 @@ export const wireguard = z
               }),
             allowedIPs: z.array(address).meta({
               minItems: 1,
+              normal: (ranges: string[]) => [...new Set(ranges.map(maskCidr))],
               description: "Ranges behind the peer; of nested ones the longest prefix wins.",
               rule: "IP/prefix, at least one; the same range on two peers is refused",
               examples: [["10.9.0.2/32", "192.168.40.0/24"]],
@@ -108,6 +124,7 @@ export const wireguard = z
             persistentKeepalive: wholeNumber(0, 65535)
               .optional()
               .meta({
+                normal: absentIfZero,
                 description: "Seconds between keepalives. 0 or absent: none.",
                 rule: "0 to 65535",
                 examples: [25],
@@ -115,19 +132,21 @@ export const wireguard = z
             presharedKey: key("the preshared key")
               .optional()
               .meta({
+                hidden: "always",
                 description: "A second, symmetric key.",
                 rule: `${KEY_RULE}; one of presharedKey and presharedKeyFrom at most`,
                 examples: [KEY_EXAMPLE],
               }),
-            presharedKeyFrom: secretSource.optional().meta(sourceMeta("the preshared key")),
+            presharedKeyFrom: secretSource("the preshared key"),
           }),
         )
-        .optional()
-        .meta({ description: "Who is reached over it.", default: [], examples: [[PEER_EXAMPLE]] }),
+        .default([])
+        .meta({ class: "immutable", description: "Who is reached over it.", examples: [[PEER_EXAMPLE]] }),
     }),
   )
+  .default([])
   .meta({
+    entry: "immutable",
     description: "WireGuard interfaces.",
-    default: [],
     examples: [[{ name: "wg0", address: "10.9.0.1/24", listenPort: 51820, generateKey: true, peers: [PEER_EXAMPLE] }]],
   });

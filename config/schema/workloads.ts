@@ -1,5 +1,4 @@
 import * as z from "zod";
-import { DEFAULTS } from "../default-values.ts";
 import { valueSays } from "../messages/values.ts";
 import { isLabel, isReleaseName, K0S_STACKS } from "../names.ts";
 import { anyText, freeMap, label, text, webUrl } from "./fields.ts";
@@ -23,24 +22,28 @@ export const addons = z
         pattern: "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$",
         maxLength: 53,
       }).meta({
+        class: "immutable",
         description: "Name of the Helm release.",
         rule: "a-z, 0-9, hyphens and dots, at most 53; unique",
         examples: ["cert-manager"],
       }),
       chart: chart.meta({
+        // Another chart or namespace under the same name moves the release, which removes it with its data.
+        class: "immutable",
         description: "What is installed; changes only once it is uninstalled.",
         rule: "repository/chart, the repository declared by some add-on; or oci://…",
         examples: ["jetstack/cert-manager", "oci://registry.example.net/charts/whoami"],
       }),
       version: anyText.optional().meta({
+        class: "safe",
         description: "Version of the chart. Default: the newest, at each start of k0s.",
         rule: "whole, as the chart has it: 1.10.0, not 1.10",
         examples: ["v1.16.2"],
       }),
-      namespace: label.optional().meta({
+      namespace: label.default("default").meta({
+        class: "immutable",
         description: "Where it is installed; changes only once it is uninstalled.",
         rule: "a lower-case DNS label",
-        default: DEFAULTS.addonNamespace,
         examples: ["cert-manager"],
       }),
       repository: z
@@ -49,11 +52,13 @@ export const addons = z
             (value) => (/^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(value) ? undefined : valueSays.repositoryName(value)),
             { pattern: "^[A-Za-z0-9][A-Za-z0-9._-]*$" },
           ).meta({
+            class: "safe",
             description: "Name of the repository.",
             rule: "letters, digits, dots, _ and -; one name, one URL",
             examples: ["jetstack"],
           }),
           url: webUrl.meta({
+            class: "safe",
             description: "Its address.",
             rule: "https or http, no user or password in it",
             examples: ["https://charts.example.com/jetstack"],
@@ -65,16 +70,20 @@ export const addons = z
           examples: [{ name: "jetstack", url: "https://charts.example.com/jetstack" }],
         }),
       values: freeMap.optional().meta({
+        class: "safe",
+        hidden: "from-readers",
         description: "Values of the chart, as Helm reads them: no is false, 0400 is 256.",
         rule: "a map",
         examples: [{ crds: { enabled: true } }],
       }),
     }),
   )
+  .default([])
   .meta({
+    entry: "safe",
+    isRemovable: true,
     description: "Helm charts that k0s installs.",
     rule: "not for a worker",
-    default: [],
     examples: [
       [
         {
@@ -110,6 +119,7 @@ export const manifests = z
   .array(
     z.strictObject({
       name: stackName.meta({
+        class: "immutable",
         description: "Name of the stack.",
         rule: "a lower-case DNS label; unique, and none of k0s's own",
         examples: ["site-cni"],
@@ -118,11 +128,13 @@ export const manifests = z
         .array(
           z.strictObject({
             name: fileName.meta({
+              class: "immutable",
               description: "Name of the file.",
               rule: "no slash, ends in .yaml (k0s reads nothing else); unique in the stack",
               examples: ["namespace.yaml"],
             }),
             content: z.string().meta({
+              class: "safe",
               description: "The objects.",
               rule: "YAML documents, each with apiVersion and kind, and a namespace where its kind has one",
               examples: [MANIFEST_EXAMPLE],
@@ -130,16 +142,20 @@ export const manifests = z
           }),
         )
         .meta({
+          entry: "safe",
+          isRemovable: true,
           description: "The files of the stack.",
           rule: "at least one",
           examples: [[{ name: "namespace.yaml", content: MANIFEST_EXAMPLE }]],
         }),
     }),
   )
+  .default([])
   .meta({
+    entry: "safe",
+    isRemovable: true,
     description: "Manifest stacks that k0s applies.",
     rule: "not for a worker",
-    default: [],
     examples: [[{ name: "site-cni", files: [{ name: "namespace.yaml", content: MANIFEST_EXAMPLE }] }]],
   });
 
@@ -147,10 +163,11 @@ const PATCH_EXAMPLE = { spec: { images: { repository: "registry.example.net/k0s"
 
 export const k0s = z
   .strictObject({
-    patch: freeMap.optional().meta({
+    patch: freeMap.default({}).meta({
+      class: "safe",
+      hidden: "from-readers",
       description: "Merged last into k0s.yaml, and read as k0s reads it: maps by key, all else is replaced.",
       rule: "keys that k0s does not know are warnings",
-      default: {},
       examples: [PATCH_EXAMPLE],
     }),
   })
@@ -170,6 +187,7 @@ export const kubernetes = z
     )
       .optional()
       .meta({
+        class: "own-verb",
         description: "Asserts the k0s of the image. Default: the image's.",
         rule: "vX.Y.Z+k0s.N; a node whose image holds another one refuses",
         examples: ["v1.36.4+k0s.1"],

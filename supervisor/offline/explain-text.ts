@@ -15,12 +15,12 @@ export const CLASS_MEANING: Readonly<Record<FieldClass, string>> = {
   "own-verb": "a change is refused; a command of its own does it",
 };
 
-export function explainText(field: Explanation, fieldClass: FieldClass | undefined): string {
+export function explainText(field: Explanation): string {
   const rows: (readonly [string, string])[] = [["type", field.isRequired ? `${field.kind}, required` : field.kind]];
   if (field.default !== undefined) rows.push(["default", JSON.stringify(field.default)]);
   if (field.rule !== undefined) rows.push(["rule", field.rule]);
   if (field.isSecret) rows.push(["secret", "never shown: not in errors, logs, status or rendered files"]);
-  if (fieldClass !== undefined) rows.push(["in service", `${fieldClass}: ${CLASS_MEANING[fieldClass]}`]);
+  if (field.class !== undefined) rows.push(["in service", `${field.class}: ${CLASS_MEANING[field.class]}`]);
   rows.push(["since", field.since]);
   const lines = [field.pattern, ...wrap(field.description, 2), "", ...table(rows)];
   lines.push("", ...examples(field));

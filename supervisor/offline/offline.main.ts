@@ -52,9 +52,8 @@ export const explainCommand: Command = async (argv, io) => {
   const given = readArguments(argv, io, EXPLAIN);
   if (typeof given === "number") return given;
   const [field = ""] = given.positionals;
-  const [{ explain }, { classOf }, { explainText }] = await Promise.all([
+  const [{ explain }, { explainText }] = await Promise.all([
     import("../../config/explain.ts"),
-    import("./field-class.ts"),
     import("./explain-text.ts"),
   ]);
   const found = explain(field);
@@ -65,10 +64,7 @@ export const explainCommand: Command = async (argv, io) => {
     if (found.near.length === 0) io.err(`  ${program} schema prints them all\n`);
     return 1;
   }
-  const fieldClass = classOf(found.pattern);
-  io.out(
-    given.output === "text" ? explainText(found, fieldClass) : showData({ ...found, class: fieldClass }, given.output),
-  );
+  io.out(given.output === "text" ? explainText(found) : showData(found, given.output));
   return 0;
 };
 
