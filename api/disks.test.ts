@@ -33,7 +33,7 @@ function replacing(more: Partial<ApiServices["disks"]> = {}): { asked: unknown[]
       },
       begin: () => {
         asked.push("begun");
-        return { kind: "begun", operation: "op1", finished: Promise.resolve() };
+        return { kind: "begun", operation: "op1", ended: Promise.resolve() };
       },
       ...more,
     },

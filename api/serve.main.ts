@@ -29,7 +29,7 @@ import { finishSecrets } from "../provision/store-secrets.ts";
 import { seedReader } from "../provision/seed/read.ts";
 import type { State } from "../state/open.ts";
 import { memoryState, openState, openWithoutBaseline } from "../state/open.ts";
-import { closeAbandoned } from "../supervisor/operations/abandoned.ts";
+import { closeCutOff, onOperationEnd } from "../state/runner.ts";
 import { readOtherBoard } from "../supervisor/node/board.ts";
 import { postponeCutApplies, recoverCutApplies } from "../supervisor/operations/cut-apply.ts";
 import { watchHandover } from "../supervisor/watches/cni-handover.ts";
@@ -41,7 +41,7 @@ import { watchMirror } from "../supervisor/watches/mirror-watch.ts";
 import { type AddonWatcher, addonWatcher } from "../supervisor/watches/addon-watch.ts";
 import { watchCertificates } from "../supervisor/watches/certificate-watch.ts";
 import { readCertificateEnds } from "../supervisor/node/certificates.ts";
-import { type ConfigWatcher, configWatcher, onOperationEnd } from "../supervisor/watches/config-watch.ts";
+import { type ConfigWatcher, configWatcher } from "../supervisor/watches/config-watch.ts";
 import { nodeCollectors } from "../supervisor/status/collectors.ts";
 import { balancerWatcher } from "../supervisor/watches/balancer-watch.ts";
 import { createInstaller } from "../supervisor/first-boot/installer.ts";
@@ -148,7 +148,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
 
   const isAdoptable = incomplete !== undefined && !(await isResetting(host, paths));
   // None is gone on with, and none may be in the way.
-  if (isAdoptable) closeAbandoned(state, host.clock.nowMs(), { isResetting: false });
+  if (isAdoptable) closeCutOff(state, host.clock.nowMs(), { isResetting: false });
 
   const booted = boot === undefined ? {} : { boot };
   // Elsewhere than on a node (`--state-dir`) sticks are somebody else's.

@@ -2,7 +2,7 @@
  * The record of what a node runs was lost: a document that is named is checked against what is rendered on the node, and
  * becomes the record when nothing differs. No file but source 1 is written, and nothing restarts.
  */
-import type { AdoptAnswer, ConfigReason, ErrorBody } from "../contract/wire.ts";
+import type { AdoptAnswer, ConfigReason } from "../contract/wire.ts";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import { ANY_TIME } from "../config/load.ts";
@@ -20,6 +20,7 @@ import type { Host } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
 import type { Baseline, Requester } from "../state/model.ts";
+import { beginRun } from "../state/runner.ts";
 import { findHandEdits, keepHandEdits } from "./keep-hand-edits.ts";
 import { withStoredSecrets, writeSource } from "./apply-document.ts";
 import { type ExpectedNode, expectedNode } from "./expected.ts";
@@ -28,7 +29,7 @@ import { handEditDiff } from "./hand-edit.ts";
 import { secretFingerprints } from "./input-hash.ts";
 import { newBaseline } from "./new-baseline.ts";
 import type { NodeFacts } from "./plan.ts";
-import { type ApplyDependencies, busy } from "./service/model.ts";
+import { type ApplyDependencies, busy, type Refused, refused } from "./service/model.ts";
 import { recordTogether } from "./transaction.ts";
 import { sha256Of } from "../kit/sha256.ts";
 
@@ -38,21 +39,10 @@ export interface AdoptRequest {
   readonly requester: Requester;
 }
 
-export type AdoptOutcome =
-  | { readonly kind: "answer"; readonly answer: AdoptAnswer }
-  | { readonly kind: "refused"; readonly status: 400 | 409 | 503; readonly body: ErrorBody };
-
-const refused = (
-  status: 400 | 409 | 503,
-  reason: string,
-  error: string,
-  more: Partial<ErrorBody> = {},
-): AdoptOutcome => ({ kind: "refused", status, body: { error, reason, ...more } });
+export type AdoptOutcome = { readonly kind: "answer"; readonly answer: AdoptAnswer } | Refused;
 
 export async function adoptBaseline(dependencies: ApplyDependencies, request: AdoptRequest): Promise<AdoptOutcome> {
-  const { host, state } = dependencies;
-  const atMs = host.clock.nowMs();
-  // It is asked for to be recorded as what runs, whatever has ended since.
+  // The document is to be recorded as what runs, whatever has ended since.
   const { findings, document } = dependencies.parse(request.document, ANY_TIME);
   if (document === undefined) {
     return refused(400, "invalid-document", "the document is not valid, and nothing was recorded; see problems", {
@@ -81,22 +71,17 @@ export async function adoptBaseline(dependencies: ApplyDependencies, request: Ad
     return refused(409, "differs", error, { differences });
   }
   if (request.isDryRun) return { kind: "answer", answer: { status: "planned", warnings: findings } };
-  const { requester } = request;
-  const begun = state.operations.begin({ kind: "baseline-adopt", requester, version: dependencies.version, atMs });
-  if (!begun.ok) {
-    const { running } = begun.error;
-    return busy(running);
-  }
-  const operation = begun.value.id;
+  const run = beginRun(dependencies, "baseline-adopt", request.requester);
+  if (!run.ok) return busy(run.error);
+  const operation = run.value.id;
   const recorded = await record(dependencies, request, { ...found.value, document });
   if (!recorded.ok) {
     const failureReason = formatError(recorded.error);
-    state.operations.end(operation, { phase: "failed", failureReason }, host.clock.nowMs());
+    run.value.fail(failureReason);
     return refused(503, recorded.error.code, `nothing was recorded: ${failureReason}`, { operation });
   }
-  state.operations.end(operation, { phase: "succeeded" }, host.clock.nowMs());
   const message = "what this node runs is recorded again: the document that was named matches its files";
-  state.events.add({ atMs, kind: "baseline-adopted", severity: "warning", message });
+  run.value.succeed({ kind: "baseline-adopted", severity: "warning", message });
   return { kind: "answer", answer: { status: "adopted", operation, warnings: findings } };
 }
 

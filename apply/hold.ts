@@ -1,9 +1,10 @@
 /**
  * An apply that waits for a word: to restart, because other controllers must have their files first, or to keep what it
- * has changed. It waits in this process; what a later one finds, apply/recovery decides.
+ * has changed. It waits in this process; what a later one finds, apply/recover.ts decides.
  */
 import { type AppError, appError, fail } from "../kit/app-error.ts";
 import { err, ok, type Result } from "../kit/result.ts";
+import type { Run } from "../state/runner.ts";
 
 /** The operator took it back. */
 export const TAKEN_BACK = "taken-back";
@@ -21,7 +22,8 @@ export interface Teller {
 export interface Wait {
   /** Over when nobody said anything for too long, or when aborted. */
   readonly sleep: (signal: AbortSignal) => Promise<void>;
-  readonly onWait: () => void;
+  /** What the operation shows meanwhile. */
+  readonly message: string;
   /** Why it is given up when the sleep is over. */
   readonly late: AppError;
   /** Why a confirmation does not count that comes from there. */
@@ -32,35 +34,33 @@ export interface Wait {
   readonly isByConnection?: true;
 }
 
-export interface Held<T> {
-  /** Once, by the apply: until it is told something, or the time is over. */
-  readonly wait: (wait: Wait) => Promise<Result<void, AppError>>;
-  /** Resolves when the apply begins to wait. */
-  readonly waits: Promise<"waits">;
-  /** While it waits. */
+export interface Hold {
+  /** Called once, by the apply: resolves when it is told something, or the time is over. */
+  readonly wait: (run: Run, wait: Wait) => Promise<Result<void, AppError>>;
+  /** The wait, for as long as it lasts. */
   readonly current: () => Wait | undefined;
   readonly tell: (word: Word, teller: Teller) => Result<void, AppError>;
-  /** What came of it in the end; set by who runs it. */
-  outcome?: Promise<T>;
 }
 
-export function hold<T>(): Held<T> {
-  const waits = Promise.withResolvers<"waits">();
+/** `onWait` is called when the apply begins to wait. */
+export function newHold(onWait: (run: Run) => void): Hold {
   const told = Promise.withResolvers<Word>();
   let current: Wait | undefined;
   return {
-    waits: waits.promise,
     current: () => current,
-    async wait(wait) {
-      wait.onWait();
+    async wait(run, wait) {
+      run.phase("awaiting-confirmation");
+      run.report(wait.message);
       current = wait;
-      waits.resolve("waits");
+      onWait(run);
       const ending = new AbortController();
       const late = wait.sleep(ending.signal).then(() => "late" as const);
       const word = await Promise.race([told.promise, late]);
       current = undefined;
       ending.abort();
       if (word === "confirm") return ok(undefined);
+      // Taking it back may take minutes: whoever comes too late must not read that it still waits.
+      run.phase("running");
       return err(word === "late" ? wait.late : appError(TAKEN_BACK, "it was taken back on request"));
     },
     tell(word, teller) {
@@ -74,5 +74,5 @@ export function hold<T>(): Held<T> {
   };
 }
 
-/** It waits no longer, or not yet. */
+/** Error code: the apply waits no longer, or not yet. */
 export const NOT_WAITING = "not-waiting";

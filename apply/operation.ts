@@ -5,52 +5,38 @@ import { type AppError, appError, fail, formatError } from "../kit/app-error.ts"
 import { ok, type Result } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
 import { waitForMembers } from "../k0s/cluster/ask.ts";
-import type { OperationStep, Requester } from "../state/model.ts";
+import type { Requester } from "../state/model.ts";
+import { beginRun, type Run, takeOver } from "../state/runner.ts";
 import { isAwaited, notConfirmed, objectionTo, waitingMessage } from "./confirmation.ts";
-import { applyDocument, type ApplyOutcome as Outcome, type ApplyPorts, concludeApply } from "./apply-document.ts";
+import { applyDocument, type ApplyOutcome, type ApplyPorts, concludeApply } from "./apply-document.ts";
 import { nodeFingerprintKey } from "./fingerprint-key.ts";
-import { TAKEN_BACK, type Wait } from "./hold.ts";
+import { type Hold, TAKEN_BACK, type Wait } from "./hold.ts";
 import { inputHash, secretFingerprints } from "./input-hash.ts";
 import { recoverApplies } from "./recover.ts";
 import { type ApplyDependencies, busy, refused, type ServiceOutcome, type Work } from "./service/model.ts";
 import { applySteps } from "./steps.ts";
 import { markAwaited, readRecords } from "./undo/undo.ts";
 import type { Awaited, Made, NewCa } from "./undo/model.ts";
-import { type Holding, untilItWaits } from "./waiting.ts";
+import { untilItWaits } from "./waiting.ts";
 
 const HOLD_MS = 60 * 60_000;
 
-/** `holding`: for a request that is coordinated, or to be confirmed. */
-export async function runOperation(
-  dependencies: ApplyDependencies,
-  work: Work,
-  holding?: Holding,
-): Promise<ServiceOutcome> {
-  const { host, state, version } = dependencies;
+/** `hold`: for a request that is coordinated, or to be confirmed. */
+export async function runOperation(dependencies: ApplyDependencies, work: Work, hold?: Hold): Promise<ServiceOutcome> {
   const { requester, isCoordinated, confirmWithinMs } = work.request;
   const waits = isCoordinated === true ? "hold" : confirmWithinMs === undefined ? undefined : "confirm";
-  const steps = applySteps(work.plan, waits, isFollower(work)).map((step): OperationStep => ({
-    ...step,
-    state: "pending",
-  }));
-  const begun = state.operations.begin({ kind: "apply", requester, version, steps, atMs: host.clock.nowMs() });
-  if (!begun.ok) return busy(begun.error.running);
-  const operation = begun.value.id;
-  holding?.onBegin(operation);
-  const outcome = await recoverAndApply(dependencies, { work, operation, ...(holding === undefined ? {} : holding) });
-  const ended = concludeOperation(dependencies, operation, outcome);
-  return ended ?? { kind: "answer", answer: { ...work.answer, operation } };
+  const run = beginRun(dependencies, "apply", requester, applySteps(work.plan, waits, isFollower(work)));
+  if (!run.ok) return busy(run.error);
+  return endOperation(run.value, await recoverAndApply(dependencies, run.value, work, hold), work.answer);
 }
 
-interface Begun {
-  readonly work: Work;
-  readonly operation: string;
-  readonly held?: Holding["held"];
-}
-
-async function recoverAndApply(dependencies: ApplyDependencies, begun: Begun): Promise<Outcome> {
+async function recoverAndApply(
+  dependencies: ApplyDependencies,
+  run: Run,
+  work: Work,
+  hold?: Hold,
+): Promise<ApplyOutcome> {
   const { state, timeoutMs } = dependencies;
-  const { work, operation } = begun;
   const { baseline, document } = work;
   const recovered = await recoverApplies(dependencies);
   if (!recovered.ok) return { status: "failed", error: recovered.error };
@@ -60,14 +46,14 @@ async function recoverAndApply(dependencies: ApplyDependencies, begun: Begun): P
   }
   const { requester } = work.request;
   const ports = {
-    ...portsOf(dependencies, operation, { requester, ...newCaIn(work) }),
-    ...waitingPorts(dependencies, begun),
+    ...portsOf(dependencies, run, { requester, ...newCaIn(work) }),
+    ...(hold === undefined ? {} : waitingPorts(dependencies, run, work, hold)),
   };
   const before = work.answer.controlPlane?.members;
   const settle = before === undefined ? undefined : () => waitForMembers(ports, before);
   return applyDocument(
     {
-      operation,
+      operation: run.id,
       plan: work.plan,
       document,
       text: work.request.document,
@@ -85,7 +71,7 @@ async function recoverAndApply(dependencies: ApplyDependencies, begun: Begun): P
   );
 }
 
-/** Of several controllers that get it. Who leads and restarts leads no more afterwards. */
+/** Whether another of the controllers that get the document leads afterwards: a leader that restarts leads no more. */
 function isFollower({ request, baseline, plan, answer }: Work): boolean {
   if (request.isCoordinated !== true) return false;
   return answer.controlPlane?.leader?.toLowerCase() !== baseline.hostname.toLowerCase() || plan.restarts.length > 0;
@@ -99,32 +85,26 @@ interface Author {
   readonly newCa?: NewCa;
 }
 
-function portsOf(dependencies: ApplyDependencies, operation: string, author: Author): ApplyPorts {
-  const { host, state, paths } = dependencies;
-  return {
-    host,
-    paths,
-    report: (message) => state.operations.message(operation, message, host.clock.nowMs()),
-    onStep: (step, stepState) => state.operations.step(operation, { ...step, state: stepState }, host.clock.nowMs()),
-    record: (made) => recordBaseline(dependencies, author, made),
-  };
+function portsOf(dependencies: ApplyDependencies, { report, onStep }: Run, author: Author): ApplyPorts {
+  const { host, paths } = dependencies;
+  return { host, paths, report, onStep, record: (made) => recordBaseline(dependencies, author, made) };
 }
 
 /** Where it waits, and for what. */
 function waitingPorts(
   dependencies: ApplyDependencies,
-  { work, operation, held }: Begun,
+  run: Run,
+  work: Work,
+  hold: Hold,
 ): Pick<ApplyPorts, "hold" | "confirm"> {
   const { host, state, paths, holdFor } = dependencies;
   const { requester, confirmWithinMs } = work.request;
-  if (held === undefined) return {};
   if (confirmWithinMs === undefined) {
     const late = appError("given-up", "nobody said that k0s may restart with it", {
       hint: "the other controllers may have it already: apply to all of them again",
     });
     const sleep = holdFor ?? ((signal) => host.clock.sleep(HOLD_MS, signal));
-    const onWait = (): void => sayItWaits(dependencies, operation, "written; waiting until every controller has it");
-    return { hold: () => waitedFor(dependencies, operation, held.wait({ sleep, late, onWait })) };
+    return { hold: () => hold.wait(run, { sleep, late, message: "written; waiting until every controller has it" }) };
   }
   return {
     async confirm(made, record) {
@@ -133,20 +113,9 @@ function waitingPorts(
       const awaited: Awaited = { ...made, requester, bootId: state.bootId, untilMs, ...newCaIn(work), ...byConnection };
       const marked = await markAwaited(host, paths.stateDir, record, awaited);
       if (!marked.ok) return marked;
-      return waitedFor(dependencies, operation, held.wait(confirmationOf(dependencies, operation, awaited)));
+      return hold.wait(run, confirmationOf(dependencies, run.id, awaited));
     },
   };
-}
-
-/** Whoever comes too late must not read that it waits for him: it is being taken back, which may take minutes. */
-async function waitedFor(
-  { host, state }: ApplyDependencies,
-  operation: string,
-  wait: Promise<Result<void, AppError>>,
-): Promise<Result<void, AppError>> {
-  const word = await wait;
-  if (!word.ok) state.operations.phase(operation, "running", host.clock.nowMs());
-  return word;
 }
 
 function confirmationOf(dependencies: ApplyDependencies, operation: string, awaited: Awaited): Wait {
@@ -156,17 +125,11 @@ function confirmationOf(dependencies: ApplyDependencies, operation: string, awai
   return {
     sleep: holdFor ?? ((signal) => host.clock.sleep(leftMs, signal)),
     late: notConfirmed(),
-    onWait: () => sayItWaits(dependencies, operation, waitingMessage(operation, awaited, host.clock.nowMs() + leftMs)),
+    message: waitingMessage(operation, awaited, host.clock.nowMs() + leftMs),
     objection: (teller) => objectionTo(teller, awaited, since),
     ...(awaited.newCa === undefined ? {} : { newCa: awaited.newCa.operatorCA }),
     ...(awaited.isByConnection === undefined ? {} : { isByConnection: true as const }),
   };
-}
-
-function sayItWaits({ host, state }: ApplyDependencies, operation: string, message: string): void {
-  const atMs = host.clock.nowMs();
-  state.operations.phase(operation, "awaiting-confirmation", atMs);
-  state.operations.message(operation, message, atMs);
 }
 
 /** At the start of the program: waits on for what an earlier one of this boot has made. */
@@ -178,7 +141,7 @@ export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void
   for (const record of records.value) {
     const { operation, awaited } = record;
     if (awaited === undefined || !isAwaited(record, now)) continue;
-    state.operations.adopt(operation, host.clock.nowMs());
+    const run = takeOver(dependencies, operation);
     const answer = {
       status: "reconciled",
       fields: [],
@@ -189,18 +152,14 @@ export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void
     } as const;
     await untilItWaits(state, {
       answer,
-      run: async ({ held, onBegin }) => {
-        onBegin(operation);
+      run: async (hold) => {
         const ports: ApplyPorts = {
-          ...portsOf(dependencies, operation, awaited),
-          confirm: () =>
-            waitedFor(dependencies, operation, held.wait(confirmationOf(dependencies, operation, awaited))),
+          ...portsOf(dependencies, run, awaited),
+          confirm: () => hold.wait(run, confirmationOf(dependencies, run.id, awaited)),
         };
         const before = { record, runs: new Map() };
         const outcome = await concludeApply(timeoutMs === undefined ? {} : { timeoutMs }, ports, before, awaited);
-        return (
-          concludeOperation(dependencies, operation, outcome) ?? { kind: "answer", answer: { ...answer, operation } }
-        );
+        return endOperation(run, outcome, answer);
       },
     });
   }
@@ -255,28 +214,18 @@ function recordBaseline(
   }
 }
 
-/** Ends the operation; a refusal when it did not succeed. */
-function concludeOperation(
-  { host, state }: ApplyDependencies,
-  operation: string,
-  outcome: Outcome,
-): ServiceOutcome | undefined {
-  const atMs = host.clock.nowMs();
+/** Ends the operation, and answers with `answer` or with why it did not succeed. */
+function endOperation(run: Run, outcome: ApplyOutcome, answer: Work["answer"]): ServiceOutcome {
+  const operation = run.id;
   if (outcome.status === "reconciled" || outcome.status === "unchanged") {
-    state.operations.end(operation, { phase: "succeeded" }, atMs);
-    state.events.add({ atMs, kind: "applied", severity: "info", message: `operation ${operation} applied a document` });
-    return undefined;
+    run.succeed({ kind: "applied", severity: "info", message: `operation ${operation} applied a document` });
+    return { kind: "answer", answer: { ...answer, operation } };
   }
   const failureReason = formatError(outcome.error);
   const isTakenBack = outcome.status === "rolled-back" && outcome.error.code === TAKEN_BACK;
   const phase = isTakenBack ? "cancelled" : outcome.status === "rolled-back" ? "rolled-back" : "failed";
-  state.operations.end(operation, { phase, failureReason }, atMs);
-  state.events.add({
-    atMs,
-    kind: "apply-failed",
-    severity: "error",
-    message: `operation ${operation} ${phase}: ${outcome.error.message}`,
-  });
+  const message = `operation ${operation} ${phase}: ${outcome.error.message}`;
+  run.end({ phase, failureReason }, { kind: "apply-failed", severity: "error", message });
   switch (outcome.status) {
     case "rolled-back":
       return refused(409, isTakenBack ? TAKEN_BACK : "rolled-back", `the change was taken back: ${failureReason}`, {

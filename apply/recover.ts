@@ -5,6 +5,7 @@ import { type AppError, appError } from "../kit/app-error.ts";
 import { err, ok, type Result } from "../kit/result.ts";
 import type { Operation } from "../state/model.ts";
 import { isOver } from "../state/model.ts";
+import { cutOff, takeOver } from "../state/runner.ts";
 import { isAwaited } from "./confirmation.ts";
 import { finishRecorded } from "./apply-document.ts";
 import { STEPS } from "./steps.ts";
@@ -39,11 +40,11 @@ export async function recoverApplies(dependencies: ApplyDependencies): Promise<R
   if (!recovered.ok) return recovered;
   const records = await readRecords(host, paths.stateDir);
   if (!records.ok) return records;
-  for (const operation of state.operations.abandoned().filter(({ kind }) => kind === "apply" || kind === "render")) {
+  for (const operation of cutOff(state).filter(({ settledBy }) => settledBy === "undo-record")) {
     const record = records.value.find((one) => one.operation === operation.id);
     if (record !== undefined && isAwaitedHere(dependencies, record)) continue;
     const recovery = recovered.value.find((one) => one.operation === operation.id);
-    endAbandoned(dependencies, operation, { record, wasAwaited: recovery?.wasAwaited === true });
+    endCutOff(dependencies, operation, { record, wasAwaited: recovery?.wasAwaited === true });
   }
   return recovered;
 }
@@ -61,26 +62,23 @@ function mountPointsIn({ parse }: ApplyDependencies, text: string): readonly str
 }
 
 /** By its undo record, which is closed by now: also when only the operation's own end was missing. */
-function endAbandoned(
-  { host, state }: ApplyDependencies,
+function endCutOff(
+  dependencies: ApplyDependencies,
   { id, kind, steps }: Operation,
   { record, wasAwaited }: { readonly record: UndoRecord | undefined; readonly wasAwaited: boolean },
 ): void {
-  const atMs = host.clock.nowMs();
   const isOpen = (wanted: string): boolean => steps.some((step) => step.id === wanted && step.state !== "done");
   const applied = isOpen(STEPS.charts.id) ? "unreleased" : isOpen(STEPS.manifests.id) ? "unseen" : "applied";
-  const [phase, became] = ABANDONED[record?.state === "applied" ? applied : (record?.state ?? "open")];
-  state.operations.adopt(id, atMs);
+  const [phase, became] = ENDINGS[record?.state === "applied" ? applied : (record?.state ?? "open")];
   const why = wasAwaited ? "it was not confirmed before the node or its program stopped" : STOPPED;
-  const failureReason = `${why}; ${became}`;
-  state.operations.end(id, phase === "succeeded" ? { phase } : { phase, failureReason }, atMs);
+  const outcome = phase === "succeeded" ? { phase } : { phase, failureReason: `${why}; ${became}` };
   const message = `the ${kind} ${id} was cut off; ${became}`;
-  state.events.add({ atMs, kind: "apply-recovered", severity: "warning", message });
+  takeOver(dependencies, id).end(outcome, { kind: "apply-recovered", severity: "warning", message });
 }
 
 const STOPPED = "the node or its program stopped in the middle";
 
-const ABANDONED = {
+const ENDINGS = {
   applied: ["succeeded", "it had been recorded and was finished"],
   // Succeeded only when the release is there: whoever waited for it has died, and helm goes on without.
   unreleased: [

@@ -75,6 +75,8 @@ export interface EventRecord {
   readonly message: string;
 }
 
+export type NewEvent = Pick<EventRecord, "kind" | "severity" | "message">;
+
 export interface AuditRecord {
   readonly seq: number;
   readonly atMs: number;

@@ -1,4 +1,5 @@
 import { inTheWay, type OperationKind } from "../../state/model.ts";
+import { beginRun, type Run } from "../../state/runner.ts";
 import { json, problem } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 
@@ -35,27 +36,20 @@ async function leave({ services, requester }: RouteContext, way: Way): Promise<R
   const { state, host } = services;
   const atMs = host.clock.nowMs();
   const bootstrap = await services.bootstrap.state();
-  const begun = state.operations.begin({ kind: way, requester, version: services.version, atMs });
+  const begun = beginRun(services, way, requester);
   // A bootstrap that only waits is no reason: it waits again after the boot.
-  if (!begun.ok && (WAITED_FOR.includes(begun.error.running.kind) || bootstrap === "running")) {
-    const { running } = begun.error;
-    return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
+  if (!begun.ok && (WAITED_FOR.includes(begun.error.kind) || bootstrap === "running")) {
+    return problem(409, inTheWay(begun.error), { reason: "busy", operation: begun.error.id });
   }
   state.events.add({ atMs, kind: way, severity: "info", message: `the machine ${WAYS[way].says} on request` });
-  void leaveSoon(services, way, begun.ok ? begun.value.id : undefined);
+  void leaveSoon(services, way, begun.ok ? begun.value : undefined);
   const answer = way === "reboot" ? { rebooting: true } : { shuttingDown: true };
   return json(202, { ...answer, ...(begun.ok ? { operation: begun.value.id } : {}) });
 }
 
 /** The operation is closed by the next boot: it succeeded when there is one. */
-async function leaveSoon(
-  { host, state }: RouteContext["services"],
-  way: Way,
-  operation: string | undefined,
-): Promise<void> {
+async function leaveSoon({ host }: RouteContext["services"], way: Way, run: Run | undefined): Promise<void> {
   await host.clock.sleep(ANSWER_FIRST_MS);
   const result = await host.exec({ argv: ["systemctl", "--no-block", WAYS[way].verb], timeoutMs: 30_000 });
-  if (result.exitCode === 0 || operation === undefined) return;
-  const failureReason = `systemctl could not ${WAYS[way].could} the machine`;
-  state.operations.end(operation, { phase: "failed", failureReason }, host.clock.nowMs());
+  if (result.exitCode !== 0) run?.fail(`systemctl could not ${WAYS[way].could} the machine`);
 }

@@ -43,11 +43,13 @@ import {
   endFinishedBootstrap,
   concluded,
   failed,
+  IN_SERVICE,
   isSuperseded,
   type Outcome,
   rememberDocument,
   runSteps,
 } from "./run-operation.ts";
+import type { Run } from "../../state/runner.ts";
 
 /** The exit status; a failure was shown on console and API. */
 export async function bootstrap(services: BootstrapServices): Promise<number> {
@@ -60,7 +62,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> 
   const marker = await host.files.stat(paths.marker);
   if (!marker.ok) return failed(marker.error);
   if (marker.value !== null) {
-    endFinishedBootstrap(state, host.clock.nowMs());
+    endFinishedBootstrap(services);
     reporter.say({ state: "done" });
     return { ok: true };
   }
@@ -78,13 +80,11 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> 
   }
   const passed = await passGate(services, first.value);
   if (!passed.ok) return failed(passed.error);
-  const operation = await beginOperation(services, "bootstrap");
-  if (!operation.ok) return failed(operation.error);
-  const provisioned = await provision(services, passed.value, operation.value);
-  if (!provisioned.ok) return failed(provisioned.error, operation.value);
-  const atMs = host.clock.nowMs();
-  state.operations.end(operation.value, { phase: "succeeded" }, atMs);
-  state.events.add({ atMs, kind: "in-service", severity: "info", message: "this node is in service" });
+  const run = await beginOperation(services, "bootstrap");
+  if (!run.ok) return failed(run.error);
+  const provisioned = await provision(services, passed.value, run.value);
+  if (!provisioned.ok) return failed(provisioned.error, run.value);
+  run.value.succeed(IN_SERVICE);
   await remindOfRecovery(host, state, nodeVolumes(host, state));
   reporter.say({ state: "done" });
   return { ok: true };
@@ -111,7 +111,7 @@ async function statePartitions(host: BootstrapServices["host"], boot: BootFacts)
 async function provision(
   services: BootstrapServices,
   { document, found }: Obtained,
-  operation: string,
+  run: Run,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter } = services;
   reporter.say({ state: "running", message: "looking at the machine" });
@@ -128,7 +128,7 @@ async function provision(
   const lossSinceMs = ownLossSinceMs(state);
   const storage = new Set(plan.steps.filter(({ kind }) => /^(disk|raid|luks):/.test(kind)).map(({ id }) => id));
   const done = await runSteps(services, {
-    operation,
+    run,
     steps: plan.steps,
     executors: services.executors(ports),
     secrets: known,

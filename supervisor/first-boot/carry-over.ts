@@ -6,8 +6,8 @@ import type { Result } from "../../kit/result.ts";
 import type { CarryOver } from "../../provision/install/run-steps.ts";
 import { fail } from "../../kit/app-error.ts";
 import { ok } from "../../kit/result.ts";
-import type { State } from "../../state/open.ts";
 import { openState } from "../../state/open.ts";
+import { cutOff, runOf } from "../../state/runner.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 
 export interface CarryOverInput {
@@ -55,8 +55,10 @@ export function createCarryOver({ host, stateDir, snapshotTo, documentText, oper
       copy.meta.set("installation", installation);
       copy.meta.raiseTimeFloor(atMs);
       // In a copy the operation belongs to no process; here its last steps are as good as done.
-      for (const { id } of copy.operations.abandoned()) if (id !== operation) endQuietly(copy, id, atMs);
-      if (copy.operations.running()?.id === operation) copy.operations.end(operation, { phase: "succeeded" }, atMs);
+      const inCopy = { host, state: copy };
+      for (const { id } of cutOff(copy))
+        if (id !== operation) runOf(inCopy, id).end({ phase: "cancelled", failureReason: "the live system was left" });
+      if (copy.operations.running()?.id === operation) runOf(inCopy, operation).succeed();
     } finally {
       copy.close();
     }
@@ -94,8 +96,4 @@ export function createCarryOver({ host, stateDir, snapshotTo, documentText, oper
       return files.write(`${root}/installation`, `${step.installation}\n`, { mode: 0o644 });
     },
   };
-}
-
-function endQuietly(state: State, id: string, atMs: number): void {
-  state.operations.end(id, { phase: "cancelled", failureReason: "the live system was left" }, atMs);
 }

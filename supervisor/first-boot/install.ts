@@ -17,6 +17,7 @@ import { createCarryOver } from "./carry-over.ts";
 import { obtainDocument, refusedBy } from "./obtain-document.ts";
 import { consentOf, mayGiveUp, spendConsent } from "../node/own-consent.ts";
 import { beginOperation, failed, isSuperseded, type Outcome, rememberDocument, runSteps } from "./run-operation.ts";
+import type { Run } from "../../state/runner.ts";
 
 export async function installFromLive(services: BootstrapServices): Promise<Outcome> {
   const { reporter } = services;
@@ -32,24 +33,18 @@ export async function installFromLive(services: BootstrapServices): Promise<Outc
     reporter.say({ state: "idle", message });
     return { ok: true };
   }
-  const operation = await beginOperation(services, "install");
-  if (!operation.ok) return failed(operation.error);
-  const installed = await install(services, obtained.value, operation.value);
-  if (!installed.ok) return failed(installed.error, operation.value);
-  const { host, state } = services;
-  const atMs = host.clock.nowMs();
-  state.operations.end(operation.value, { phase: "succeeded" }, atMs);
+  const run = await beginOperation(services, "install");
+  if (!run.ok) return failed(run.error);
+  const installed = await install(services, obtained.value, run.value);
+  if (!installed.ok) return failed(installed.error, run.value);
+  run.value.succeed();
   reporter.say({ state: "done", message: "installed; restarting from the disk" });
   await reporter.flush();
-  await host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
+  await services.host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
   return { ok: true };
 }
 
-async function install(
-  services: BootstrapServices,
-  obtained: Obtained,
-  operation: string,
-): Promise<Result<void, AppError>> {
+async function install(services: BootstrapServices, obtained: Obtained, run: Run): Promise<Result<void, AppError>> {
   const { host, state, reporter, paths } = services;
   reporter.say({ state: "running", message: "looking at the machine" });
   await releaseMounts(host);
@@ -67,10 +62,10 @@ async function install(
     stateDir: paths.stateDir,
     snapshotTo: (path) => state.snapshotTo(path),
     documentText: obtained.found.text,
-    operation,
+    operation: run.id,
   });
   return runSteps(services, {
-    operation,
+    run,
     steps: plan.steps,
     executors: services.installExecutors(carryOver),
     secrets: new Map(),

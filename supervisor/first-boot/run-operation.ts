@@ -4,7 +4,7 @@ import type { Result } from "../../kit/result.ts";
 import type { Executors, StepBase } from "../../kit/step.ts";
 import type { Secret } from "../../kit/secret.ts";
 import type { Intent, OperationStep } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import { beginRun, cutOff, type Run, type RunnerPorts, runOf, takeOver } from "../../state/runner.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
 import { fail, formatError } from "../../kit/app-error.ts";
 import { ok } from "../../kit/result.ts";
@@ -14,17 +14,15 @@ const pollMs = 1_000;
 
 /** A failure, and the operation that it is the end of, if one was begun. */
 export type Outcome =
-  { readonly ok: true } | { readonly ok: false; readonly error: AppError; readonly operation?: string };
+  { readonly ok: true } | { readonly ok: false; readonly error: AppError; readonly run?: Run | undefined };
 
-export const failed = (error: AppError, operation?: string): Outcome => ({
-  ok: false,
-  error,
-  ...(operation === undefined ? {} : { operation }),
-});
+export const failed = (error: AppError, run?: Run): Outcome => ({ ok: false, error, run });
+
+export const IN_SERVICE = { kind: "in-service", severity: "info", message: "this node is in service" } as const;
 
 /** The exit status, once everybody was told. */
 export async function concluded(services: BootstrapServices, outcome: Outcome): Promise<number> {
-  if (!outcome.ok) failOperation(services, outcome.operation, outcome.error);
+  if (!outcome.ok) failOperation(services, outcome.run, outcome.error);
   await services.reporter.flush();
   return outcome.ok ? 0 : 1;
 }
@@ -33,19 +31,13 @@ export async function concluded(services: BootstrapServices, outcome: Outcome): 
 export async function beginOperation(
   services: BootstrapServices,
   kind: "bootstrap" | "install",
-): Promise<Result<string, AppError>> {
-  const { host, state, reporter, version, signal } = services;
+): Promise<Result<Run, AppError>> {
+  const { host, state, reporter, signal } = services;
   for (;;) {
-    const atMs = host.clock.nowMs();
-    const abandoned = state.operations.abandoned().find((operation) => operation.kind === kind);
-    if (abandoned !== undefined) {
-      state.operations.adopt(abandoned.id, atMs);
-      return ok(abandoned.id);
-    }
-    const begun = state.operations.begin({ kind, requester: { kind: "document" }, version, atMs });
-    if (begun.ok) return ok(begun.value.id);
-    const { running } = begun.error;
-    reporter.say({ state: "waiting", message: `waiting for operation ${running.id} (${running.kind}) to end` });
+    const cut = cutOff(state).find((operation) => operation.kind === kind);
+    const run = cut === undefined ? beginRun(services, kind, { kind: "document" }) : ok(takeOver(services, cut.id));
+    if (run.ok) return run;
+    reporter.say({ state: "waiting", message: `waiting for operation ${run.error.id} (${run.error.kind}) to end` });
     await host.clock.sleep(pollMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for another operation");
   }
@@ -55,17 +47,17 @@ export async function beginOperation(
  * The marker is there but power was lost before the operation's end was recorded. The unit of bootstrap does not start
  * any more, so whatever runs next says it: the API when it starts, or bootstrap called by hand.
  */
-export function endFinishedBootstrap(state: Pick<State, "operations" | "events">, atMs: number): void {
-  const left = state.operations.abandoned().find(({ kind }) => kind === "bootstrap");
-  if (left === undefined) return;
-  const last = left.steps.find(({ state: stepState }) => stepState === "running");
-  if (last !== undefined) state.operations.step(left.id, { id: last.id, title: last.title, state: "done" }, atMs);
-  state.operations.end(left.id, { phase: "succeeded" }, atMs);
-  state.events.add({ atMs, kind: "in-service", severity: "info", message: "this node is in service" });
+export function endFinishedBootstrap(ports: RunnerPorts): void {
+  const cut = cutOff(ports.state).find(({ kind }) => kind === "bootstrap");
+  if (cut === undefined) return;
+  const run = runOf(ports, cut.id);
+  const last = cut.steps.find(({ state }) => state === "running");
+  if (last !== undefined) run.onStep(last, "done");
+  run.succeed(IN_SERVICE);
 }
 
-export interface Run<S extends StepBase> {
-  readonly operation: string;
+interface PlannedSteps<S extends StepBase> {
+  readonly run: Run;
   readonly steps: readonly S[];
   readonly executors: Executors<S>;
   readonly secrets: ReadonlyMap<string, Secret>;
@@ -75,12 +67,10 @@ export interface Run<S extends StepBase> {
 
 export async function runSteps<S extends StepBase>(
   services: BootstrapServices,
-  run: Run<S>,
+  { run, steps, executors, secrets, isSuperseded, onStep }: PlannedSteps<S>,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter, signal } = services;
-  const { operation, steps, executors, secrets, isSuperseded } = run;
-  const pending = steps.map(({ id, title }): OperationStep => ({ id, title, state: "pending" }));
-  state.operations.plan(operation, pending, host.clock.nowMs());
+  run.plan(steps);
   let current: StepBase | undefined;
   return execute(steps, executors, {
     host,
@@ -91,11 +81,11 @@ export async function runSteps<S extends StepBase>(
     ...(signal === undefined ? {} : { signal }),
     onStep: (step, stepState) => {
       if (stepState === "running") current = step;
-      state.operations.step(operation, { id: step.id, title: step.title, state: stepState }, host.clock.nowMs());
-      run.onStep?.(step as S, stepState);
+      run.onStep(step, stepState);
+      onStep?.(step as S, stepState);
     },
     onMessage: (message) => {
-      state.operations.message(operation, message, host.clock.nowMs());
+      run.report(message);
       const step = current === undefined ? {} : { step: { id: current.id, title: current.title } };
       if (message !== undefined) reporter.say({ state: "running", ...step, message });
     },
@@ -103,16 +93,14 @@ export async function runSteps<S extends StepBase>(
 }
 
 /** Shown with its cause, and not the end: a corrected document, `cctl retry` or the next boot goes on. */
-function failOperation(services: BootstrapServices, operation: string | undefined, error: AppError): void {
+function failOperation(services: BootstrapServices, run: Run | undefined, error: AppError): void {
   const { host, state, reporter } = services;
   // The machine is going down: the operation is gone on with at the next boot.
   if (codesOf(error).includes("stopped")) return;
   const atMs = host.clock.nowMs();
   const text = formatError(error);
   const [first = error.message] = text.split("\n");
-  if (operation !== undefined && state.operations.running()?.id === operation) {
-    state.operations.end(operation, { phase: "failed", failureReason: text }, atMs);
-  }
+  if (run !== undefined && state.operations.running()?.id === run.id) run.fail(text);
   state.events.add({ atMs, kind: "bootstrap-failed", severity: "error", message: first });
   reporter.say({ state: "failed", error: text.split("\n") });
 }

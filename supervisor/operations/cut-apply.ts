@@ -10,9 +10,9 @@ import { NOT_MOUNTED } from "../../apply/undo/undo.ts";
 import { type AppError, formatError } from "../../kit/app-error.ts";
 import type { Paths } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import { closeAbandoned } from "./abandoned.ts";
 import { isResetting } from "../node/reset-files.ts";
 import { reconcileDocument } from "../node/reconcile-document.ts";
+import { closeCutOff, cutOff, runOf } from "../../state/runner.ts";
 
 const LOOK_MS = 2_000;
 const K0S_UNITS = ["k0scontroller.service", "k0sworker.service"] as const;
@@ -47,8 +47,8 @@ export async function postponeCutApplies({
   paths,
   state,
 }: Pick<CutApply, "host" | "paths" | "state">): Promise<void> {
-  if (state.operations.abandoned().some(({ kind }) => kind === "apply" || kind === "handover")) return;
-  closeAbandoned(state, host.clock.nowMs(), { isResetting: await isResetting(host, paths) });
+  if (cutOff(state).some(({ mayWait }) => mayWait)) return;
+  closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, paths) });
 }
 
 async function wait(cut: CutApply, signal: AbortSignal): Promise<void> {
@@ -85,16 +85,16 @@ async function attempt(cut: CutApply): Promise<"over" | "waits"> {
     say(formatError(recovered.error));
   }
   if (recovered.ok) await goOnWaiting(cut);
-  closeAbandoned(state, host.clock.nowMs(), { isResetting: await isResetting(host, cut.paths) });
+  closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, cut.paths) });
   await reconcileDocument(cut);
   return "over";
 }
 
 function announce({ host, state, say }: CutApply, message: string): void {
   const atMs = host.clock.nowMs();
-  for (const { id, kind, message: before } of state.operations.abandoned()) {
-    if ((kind !== "apply" && kind !== "handover") || before === message) continue;
-    state.operations.message(id, message, atMs);
+  for (const { id, mayWait, message: before } of cutOff(state)) {
+    if (mayWait !== true || before === message) continue;
+    runOf({ host, state }, id).report(message);
     state.events.add({ atMs, kind: "apply-waits", severity: "warning", message });
     say(message);
   }

@@ -195,7 +195,7 @@ function inventoryOf(kernel: Kernel): Inventory {
   return { disks, arrays: [], unknown: [] };
 }
 
-async function begin({ replacing }: Rig): Promise<{ readonly finished: Promise<void> }> {
+async function begin({ replacing }: Rig): Promise<{ readonly ended: Promise<void> }> {
   const planned = await planReplace(replacing, request);
   if (!planned.ok) throw new Error(planned.error.message);
   expect(planned.value.findings).toEqual([]);
@@ -241,8 +241,8 @@ describe("a disk of an array is replaced", () => {
       if (argv[1] === "/sys/block/md127/md/sync_action" && stdinText === "idle\n") machine.kernel.isChecking = false;
       return "";
     });
-    const { finished } = await begin(machine);
-    await finished;
+    const { ended } = await begin(machine);
+    await ended;
     expectReplaced(machine);
   });
 
@@ -250,7 +250,7 @@ describe("a disk of an array is replaced", () => {
     const machine = rig();
     await (
       await begin(machine)
-    ).finished;
+    ).ended;
     expectReplaced(machine);
     const steps = machine.state.operations.list()[0]?.steps.map(({ id, state }) => `${id} ${state}`);
     expect(steps).toEqual([
@@ -275,7 +275,7 @@ describe("a disk of an array is replaced", () => {
   test("the new disk dies in the rebuild: failed, said, and the record is as before", async () => {
     const machine = rig();
     const { kernel, host, state } = machine;
-    const { finished } = await begin(machine);
+    const { ended } = await begin(machine);
     host.programs.set("mdadm", ({ argv }) => {
       const seat = kernel.seats.get("vdc");
       if (seat?.slot !== undefined) seat.state = "faulty";
@@ -283,7 +283,7 @@ describe("a disk of an array is replaced", () => {
       kernel.show(host);
       return said;
     });
-    await finished;
+    await ended;
     expect(state.operations.list()[0]?.phase).toBe("failed");
     expect(state.operations.list()[0]?.failureReason).toContain("the new disk /dev/vdc of array data is failed");
     expect(state.owned.list()).toContainEqual(record);
@@ -299,7 +299,7 @@ describe("a disk of an array is replaced", () => {
     host.dieAt(1, "before");
     const begun = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
     if (begun.kind !== "begun") throw new Error("busy");
-    await begun.finished;
+    await begun.ended;
     host.crash();
     host.put("/proc/mdstat", "");
     const sleep = async (): Promise<void> => kernel.show(host);
@@ -318,7 +318,7 @@ describe("a disk of an array is replaced", () => {
         host.dieAt(call, when);
         const begun = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
         if (begun.kind !== "begun") throw new Error("busy");
-        await begun.finished;
+        await begun.ended;
         if (state.replacements.open() === undefined) break;
         deaths += 1;
         host.crash();

@@ -21,9 +21,10 @@ import type { ReplacePlan, ReplaceRequest } from "../../provision/replace-plan.t
 import { planReplacement } from "../../provision/replace-plan.ts";
 import { replaceExecutors } from "../../provision/run-storage.ts";
 import { readArrays } from "../../raid/run-steps.ts";
-import { inTheWay, type OperationStep, type Requester } from "../../state/model.ts";
+import type { Requester } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import type { Replacement } from "../../state/replacements.ts";
+import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../state/runner.ts";
 import { isStopped, withAwaitedStart } from "../node/array-stopped.ts";
 import { isStarted, wantedArray } from "../watches/array-watch.ts";
 import type { ReadIdentities } from "../node/disk-identities.ts";
@@ -41,10 +42,6 @@ export interface DiskReplacing {
 }
 
 const START_POLL_MS = 5_000;
-
-export type Begun =
-  | { readonly kind: "begun"; readonly operation: string; readonly finished: Promise<void> }
-  | { readonly kind: "busy"; readonly operation: string; readonly message: string };
 
 /** What would be done, or why not. */
 export async function planReplace(
@@ -88,49 +85,41 @@ export function beginReplace(
   plan: ReplacePlan,
   requester: Requester,
 ): Begun {
-  const { host, state, version } = replacing;
+  const { host, state } = replacing;
   const { replaced } = plan;
   if (replaced === undefined) throw new Error("a refused plan was begun");
-  const atMs = host.clock.nowMs();
-  const operation = state.operations.begin({ kind: "disk-replace", requester, version, atMs });
-  if (!operation.ok) {
-    const { running } = operation.error;
-    return { kind: "busy", operation: running.id, message: inTheWay(running) };
-  }
+  const run = beginRun(replacing, "disk-replace", requester);
+  if (!run.ok) return busyWith(run.error);
   const { isWipeAllowed } = request;
-  const replacement = state.replacements.begin({ ...replaced, isWipeAllowed, begunAtMs: atMs });
-  const { id } = operation.value;
-  return { kind: "begun", operation: id, finished: carryOut(replacing, id, replacement, plan) };
+  const replacement = state.replacements.begin({ ...replaced, isWipeAllowed, begunAtMs: host.clock.nowMs() });
+  return { kind: "begun", operation: run.value.id, ended: carryOut(replacing, run.value, replacement, plan) };
 }
 
 /** At the daemon's start: what a power cut left in the middle. */
 export async function resumeReplace(replacing: DiskReplacing, signal?: AbortSignal): Promise<void> {
   const { host, state } = replacing;
   const replacement = state.replacements.open();
-  const operation = state.operations.abandoned().find(({ kind }) => kind === "disk-replace");
-  if (operation !== undefined) state.operations.adopt(operation.id, host.clock.nowMs());
-  if (replacement === undefined) {
-    // Its end was recorded, and the operation's was not.
-    if (operation !== undefined) state.operations.end(operation.id, { phase: "succeeded" }, host.clock.nowMs());
-    return;
-  }
-  if (operation === undefined) return state.replacements.end(replacement.id, "failed", host.clock.nowMs());
+  const cut = cutOff(state).find(({ kind }) => kind === "disk-replace");
+  const run = cut === undefined ? undefined : takeOver(replacing, cut.id);
+  // The replacement's end was recorded, and the operation's was not.
+  if (replacement === undefined) return run?.succeed();
+  if (run === undefined) return state.replacements.end(replacement.id, "failed", host.clock.nowMs());
   if (await isYetToStart(replacing, replacement.array)) {
-    state.operations.message(operation.id, `waiting for array ${replacement.array} to be started`, host.clock.nowMs());
+    run.report(`waiting for array ${replacement.array} to be started`);
     do {
       await host.clock.sleep(START_POLL_MS, signal);
       if (signal?.aborted === true) return;
     } while (await isYetToStart(replacing, replacement.array));
   }
   const planned = await planReplace(replacing, requestOf(replacement), replacement);
-  if (!planned.ok) return conclude(replacing, operation.id, replacement, planned);
+  if (!planned.ok) return conclude(replacing, run, replacement, planned);
   const { findings } = planned.value;
   if (hasErrors(findings)) {
     const [first] = findings.filter(({ severity }) => severity === "error");
     const why = fail("refused", first === undefined ? "it is refused now" : formatFinding(first));
-    return conclude(replacing, operation.id, replacement, why);
+    return conclude(replacing, run, replacement, why);
   }
-  await carryOut(replacing, operation.id, replacement, planned.value);
+  await carryOut(replacing, run, replacement, planned.value);
 }
 
 /** The array does not run, and the boot or a person is still to start it. */
@@ -157,26 +146,22 @@ function requestOf({ array, old, new: next, newLinks, isWipeAllowed }: Replaceme
 
 async function carryOut(
   replacing: DiskReplacing,
-  operation: string,
+  run: Run,
   replacement: Replacement,
   plan: ReplacePlan,
 ): Promise<void> {
   const { host, state } = replacing;
-  const atMs = (): number => host.clock.nowMs();
-  const pending = plan.steps.map(({ id, title }): OperationStep => ({ id, title, state: "pending" }));
-  state.operations.plan(operation, pending, atMs());
-  let result: Result<void, AppError>;
+  run.plan(plan.steps);
   try {
-    result = await execute(plan.steps, replaceExecutors, {
+    const result = await execute(plan.steps, replaceExecutors, {
       host,
       secrets: new Map(),
       journal: state.journal,
       inventory: replacing.inventory,
-      onStep: (step, stepState) =>
-        state.operations.step(operation, { id: step.id, title: step.title, state: stepState }, atMs()),
-      onMessage: (message) => state.operations.message(operation, message, atMs()),
+      onStep: run.onStep,
+      onMessage: run.report,
     });
-    conclude(replacing, operation, replacement, result);
+    conclude(replacing, run, replacement, result);
   } catch (thrown) {
     // The database is gone, or closed under a daemon that ends: the next one goes on.
     replacing.say(`disk replacement: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
@@ -185,7 +170,7 @@ async function carryOut(
 
 function conclude(
   { host, state }: DiskReplacing,
-  operation: string,
+  run: Run,
   replacement: Replacement,
   result: Result<unknown, AppError>,
 ): void {
@@ -203,14 +188,11 @@ function conclude(
         state.journal.close(stepId, atMs);
   });
   if (result.ok) {
-    state.operations.end(operation, { phase: "succeeded" }, atMs);
     const gone = old.sizeBytes === 0 ? (old.serial ?? old.byPath ?? "a disk") : describeIdentity(old);
     const message = `array ${array}: ${describeIdentity(next)} took the place of ${gone}`;
-    state.events.add({ atMs, kind: "disk-replaced", severity: "info", message });
-    return;
+    return run.succeed({ kind: "disk-replaced", severity: "info", message });
   }
   const failureReason = formatError(result.error);
-  state.operations.end(operation, { phase: "failed", failureReason }, atMs);
   const [message = ""] = failureReason.split("\n");
-  state.events.add({ atMs, kind: "disk-replace-failed", severity: "error", message });
+  run.fail(failureReason, { kind: "disk-replace-failed", severity: "error", message });
 }

@@ -5,9 +5,10 @@ import type { Paths } from "../../kit/paths.ts";
 import type { Result } from "../../kit/result.ts";
 import { err, ok } from "../../kit/result.ts";
 import { mayLeave } from "../../provision/reset/standing.ts";
-import { inTheWay, type OperationStep, type Requester } from "../../state/model.ts";
+import { inTheWay, type Requester } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import { nameOf } from "../../state/requester.ts";
+import { beginRun, cutOff, runOf } from "../../state/runner.ts";
 import { heldError, NOT_HELD } from "../node/board-hold.ts";
 import { readOtherBoard } from "../node/board.ts";
 import { isErasing, removeResetFiles, RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
@@ -39,7 +40,7 @@ export interface ResetServiceInput extends ResetReading {
 }
 
 export function createResetService(input: ResetServiceInput): ResetService {
-  const { host, paths, state, version } = input;
+  const { host, paths, state } = input;
   return {
     async plan(request) {
       const isClone = request.isClone === true;
@@ -59,25 +60,15 @@ export function createResetService(input: ResetServiceInput): ResetService {
     },
     async begin(request, { plan }, requester) {
       const atMs = host.clock.nowMs();
-      const steps = [...plan.leave, ...plan.erase].map(({ id, title }): OperationStep => ({
-        id,
-        title,
-        state: "pending",
-      }));
       if (request.isClone === true) {
         const failureReason = "the original was at it when its disk was copied";
-        for (const { id } of state.operations.abandoned())
-          state.operations.end(id, { phase: "cancelled", failureReason }, atMs);
+        for (const { id } of cutOff(state)) runOf(input, id).end({ phase: "cancelled", failureReason });
       }
-      const begun = state.operations.begin({ kind: "reset", requester, version, steps, atMs });
-      if (!begun.ok) {
-        const { running } = begun.error;
-        const error: AppError = { code: "busy", message: inTheWay(running) };
-        return { ok: false, error: { ...error, operation: running.id } };
-      }
-      const { id } = begun.value;
-      const give = async (error: AppError): Promise<Result<never, AppError>> => {
-        state.operations.end(id, { phase: "failed", failureReason: error.message }, host.clock.nowMs());
+      const run = beginRun(input, "reset", requester, [...plan.leave, ...plan.erase]);
+      if (!run.ok) return err({ code: "busy", message: inTheWay(run.error), operation: run.error.id });
+      const { id } = run.value;
+      const give = (error: AppError): Result<never, AppError> => {
+        run.value.fail(error.message);
         return fail("not-begun", `the reset could not be begun: ${error.message}`);
       };
       const wasErasing = await isErasing(host, paths);

@@ -15,11 +15,11 @@ import type { Journal } from "../../provision/execute.ts";
 import { execute } from "../../provision/execute.ts";
 import { eraseExecutors } from "../../provision/reset/run-steps.ts";
 import { leaveExecutors } from "../../provision/reset/leave.ts";
-import type { LeaveStep, ResetIntent, ResetPorts, Standing } from "../../provision/reset/model.ts";
+import type { ResetIntent, ResetPorts, Standing } from "../../provision/reset/model.ts";
 import { mayLeave } from "../../provision/reset/standing.ts";
 import type { ErasableState } from "../../state/erase.ts";
-import type { OperationStep } from "../../state/model.ts";
 import { isOver } from "../../state/model.ts";
+import { beginRun, type Run, takeOver } from "../../state/runner.ts";
 import { readOtherBoard } from "../node/board.ts";
 import { isErasing, markErasing, readResetIntent, removeResetFiles, writeResetIntent } from "../node/reset-files.ts";
 import type { ResetReading } from "./reset-plan.ts";
@@ -56,7 +56,7 @@ export async function carryOutReset(resetting: Resetting): Promise<number> {
   const intent: ResetIntent = isHeld ? { ...read.value, isClone: true } : read.value;
   const records = resetting.openErasable();
   try {
-    return await new Reset(resetting, records, intent).run();
+    return await new Reset(resetting, records, intent).carryOut();
   } finally {
     records.close();
   }
@@ -66,16 +66,16 @@ class Reset {
   readonly #with: Resetting;
   readonly #records: ErasableState;
   #intent: ResetIntent;
-  readonly #operation: string | undefined;
+  readonly #begun: Run | undefined;
 
   constructor(resetting: Resetting, records: ErasableState, intent: ResetIntent) {
     this.#with = resetting;
     this.#records = records;
     this.#intent = intent;
-    this.#operation = this.#adoptOperation();
+    this.#begun = this.#takeOverOrBegin();
   }
 
-  async run(): Promise<number> {
+  async carryOut(): Promise<number> {
     const { host, paths, say } = this.#with;
     const erasing = await isErasing(host, paths);
     if (!erasing.ok) return this.#fail(erasing.error);
@@ -101,7 +101,7 @@ class Reset {
     const read = await readReset(this.#reading(), standing.value, this.#intent.isWipingDisks);
     if (!read.ok) return read;
     if (!read.value.plan.mayWipe.ok) return read.value.plan.mayWipe;
-    this.#planSteps([...read.value.plan.leave, ...read.value.plan.erase]);
+    this.#run?.plan([...read.value.plan.leave, ...read.value.plan.erase]);
     return this.#execute(read.value.plan.leave, leaveExecutors(this.#ports()));
   }
 
@@ -130,7 +130,7 @@ class Reset {
         );
         return ok({ kind: "gone" });
       }
-      this.#message(`waiting for etcd to answer: ${standing.value.reason}`);
+      this.#run?.report(`waiting for etcd to answer: ${standing.value.reason}`);
       await host.clock.sleep(POLL_MS, signal);
       if (signal?.aborted === true) return fail("stopped", "stopped while waiting for etcd");
     }
@@ -192,9 +192,9 @@ class Reset {
       ...(signal === undefined ? {} : { signal }),
       onStep: ({ id, title }, at) => {
         if (at === "running") say(title);
-        this.#record((operation) => state?.operations.step(operation, { id, title, state: at }, host.clock.nowMs()));
+        this.#run?.onStep({ id, title }, at);
       },
-      onMessage: (message) => this.#message(message),
+      onMessage: (message) => this.#run?.report(message),
     });
   }
 
@@ -232,7 +232,7 @@ class Reset {
     const failureReason = formatError(error);
     const atMs = host.clock.nowMs();
     say(failureReason);
-    this.#record((operation) => state?.operations.end(operation, { phase: "failed", failureReason }, atMs));
+    this.#run?.fail(failureReason);
     const [message = ""] = failureReason.split("\n");
     state?.events.add({ atMs, kind: "reset-failed", severity: "error", message });
     // It may have been stopped for its files to be removed; whoever looks after this node asks it what went wrong.
@@ -247,32 +247,16 @@ class Reset {
     return 1;
   }
 
-  #adoptOperation(): string | undefined {
+  #takeOverOrBegin(): Run | undefined {
     const { host, version } = this.#with;
     const { state } = this.#records;
     if (state === undefined || this.#records.isErased()) return undefined;
-    const atMs = host.clock.nowMs();
     const known = this.#intent.operation === undefined ? undefined : state.operations.get(this.#intent.operation);
     const open = known !== undefined && !isOver(known.phase) ? known : state.operations.running();
-    if (open?.kind === "reset") {
-      state.operations.adopt(open.id, atMs);
-      return open.id;
-    }
+    if (open?.kind === "reset") return takeOver({ host, state }, open.id);
     // Asked for at the rescue menu, or failed before and gone on with.
-    const requester = known?.requester ?? ({ kind: "console" } as const);
-    const begun = state.operations.begin({ kind: "reset", requester, version, atMs });
-    return begun.ok ? begun.value.id : undefined;
-  }
-
-  #planSteps(steps: readonly (LeaveStep | StepBase)[]): void {
-    const { host } = this.#with;
-    const pending = steps.map(({ id, title }): OperationStep => ({ id, title, state: "pending" }));
-    this.#record((operation) => this.#records.state?.operations.plan(operation, pending, host.clock.nowMs()));
-  }
-
-  #message(message: string | undefined): void {
-    const { host } = this.#with;
-    this.#record((operation) => this.#records.state?.operations.message(operation, message, host.clock.nowMs()));
+    const run = beginRun({ host, state, version }, "reset", known?.requester ?? { kind: "console" });
+    return run.ok ? run.value : undefined;
   }
 
   #warn(message: string): void {
@@ -282,11 +266,10 @@ class Reset {
     this.#records.state?.events.add({ atMs, kind: "reset", severity: "warning", message });
   }
 
-  /** Its operation is erased with the records. */
-  #record(work: (operation: string) => void): void {
-    const operation = this.#operation;
-    if (operation === undefined || this.#records.state?.operations.get(operation) === undefined) return;
-    work(operation);
+  /** The operation, until it is erased with the records. */
+  get #run(): Run | undefined {
+    const run = this.#begun;
+    return run === undefined || this.#records.state?.operations.get(run.id) === undefined ? undefined : run;
   }
 }
 

@@ -4,9 +4,10 @@ import type { Result } from "../../kit/result.ts";
 import type { ReplacePlan, ReplaceRequest } from "../../provision/replace-plan.ts";
 import { restoreRefusal } from "../../raid/force-start.ts";
 import type { Requester } from "../../state/model.ts";
+import type { Begun } from "../../state/runner.ts";
 import { type ArrayStarts, arrayStarts } from "../operations/array-start.ts";
 import { watchArrays } from "./array-watch.ts";
-import type { Begun, DiskReplacing } from "../operations/disk-replace.ts";
+import type { DiskReplacing } from "../operations/disk-replace.ts";
 import { beginReplace, planReplace, resumeReplace } from "../operations/disk-replace.ts";
 
 export interface ArrayDuty {

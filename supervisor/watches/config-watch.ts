@@ -34,19 +34,6 @@ export interface ConfigWatcher {
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** The same state; `tell` is called after each operation that this process ends. */
-export const onOperationEnd = (state: State, tell: () => void): State => ({
-  ...state,
-  operations: {
-    ...state.operations,
-    end(...outcome) {
-      const ended = state.operations.end(...outcome);
-      tell();
-      return ended;
-    },
-  },
-});
-
 /** Whoever writes one file often writes the next one too. */
 const SETTLE_MS = 1_000;
 /** Seen twice: a unit that is restarted may be down for a moment. */
