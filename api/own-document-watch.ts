@@ -47,7 +47,7 @@ export async function watchOwnDocument({ services, state, mode, findOwn, say, si
       if (next?.claim !== undefined) claimByDocument(state, next.claim, host.clock.nowMs());
       if (next !== undefined) await enrolment?.setInsecure(next.isInsecure);
       const problem = next?.problem === undefined ? "" : formatError(next.problem);
-      if (problem !== "" && problem !== lastProblem) say(`corium serve: ${problem}`);
+      if (problem !== "" && problem !== lastProblem) say(problem);
       lastProblem = problem;
       next = undefined;
     }
@@ -88,7 +88,7 @@ function raiseTimeFloor({ meta }: State, toMs: number, say: Watch["say"]): void 
     meta.raiseTimeFloor(toMs);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
-    say(`corium serve: the time could not be recorded (${thrown.code})`);
+    say(`the time could not be recorded (${thrown.code})`);
   }
 }
 

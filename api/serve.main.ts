@@ -1,11 +1,9 @@
 /** `corium serve`: the API daemon. Composition root: the only place that knows all the parts of it. */
 import { parseDocument } from "../config/load.ts";
 import { listedK0sVersions } from "../k0s/lock.ts";
-import { SYSTEM_ARRAY } from "../boot/mirror/report.ts";
 import { redactPlain } from "../config/redact.ts";
 import { nodeFingerprintKey } from "../apply/fingerprint-key.ts";
 import { fingerprint } from "../apply/fingerprint.ts";
-import { mayBeSeveral } from "../apply/cluster-content.ts";
 import { serveApply } from "../apply/service/serve.ts";
 import { confirmByConnection, newCaOf, resumeApply } from "../apply/waiting.ts";
 import { adoptBaseline } from "../apply/adopt.ts";
@@ -32,25 +30,9 @@ import { memoryState, openState, openWithoutBaseline } from "../state/open.ts";
 import { closeCutOff, onOperationEnd } from "../state/runner.ts";
 import { readOtherBoard } from "../supervisor/node/board.ts";
 import { postponeCutApplies, recoverCutApplies } from "../supervisor/operations/cut-apply.ts";
-import { watchHandover } from "../supervisor/watches/cni-handover.ts";
-import { watchAddresses } from "../supervisor/watches/address-watch.ts";
-import { arrayDuty } from "../supervisor/watches/array-duty.ts";
 import { bootstrapControl } from "../supervisor/node/bootstrap-control.ts";
-import type { MirrorWatch } from "../supervisor/watches/mirror-watch.ts";
-import { watchMirror } from "../supervisor/watches/mirror-watch.ts";
-import { type AddonWatcher, addonWatcher } from "../supervisor/watches/addon-watch.ts";
-import { watchCertificates } from "../supervisor/watches/certificate-watch.ts";
-import { readCertificateEnds } from "../supervisor/node/certificates.ts";
-import { type ConfigWatcher, configWatcher } from "../supervisor/watches/config-watch.ts";
 import { nodeCollectors } from "../supervisor/status/collectors.ts";
-import { balancerWatcher } from "../supervisor/watches/balancer-watch.ts";
 import { createInstaller } from "../supervisor/first-boot/installer.ts";
-import { halfMembers } from "../supervisor/watches/half-members.ts";
-import { documentReader } from "../supervisor/node/known-document.ts";
-import { kubeletOf } from "../supervisor/node/first-start.ts";
-import { membershipWatcher } from "../supervisor/watches/membership-watch.ts";
-import { manifestWatcher } from "../supervisor/watches/manifest-watch.ts";
-import { overlayWatcher } from "../supervisor/watches/overlay-watch.ts";
 import { identityReader } from "../supervisor/node/disk-identities.ts";
 import { readBootFacts, readMachine } from "../supervisor/node/machine.ts";
 import { reportOtherSystems } from "../supervisor/node/other-systems.ts";
@@ -60,9 +42,10 @@ import { isResetting } from "../supervisor/node/reset-files.ts";
 import { createResetService } from "../supervisor/operations/reset-service.ts";
 import { openServerIdentity } from "../supervisor/node/server-identity.ts";
 import { createStatus } from "../supervisor/status/status.ts";
+import type { ConfigStatus } from "../supervisor/status/config-status.ts";
 import { steadyState } from "../supervisor/node/steady-state.ts";
 import { removeTemporaries } from "../supervisor/node/temporary-files.ts";
-import { vipWatcher } from "../supervisor/watches/vip-watch.ts";
+import { daemonWatches } from "../supervisor/watches/all.ts";
 import { nodeVolumes, remindOfRecovery } from "../supervisor/node/volumes.ts";
 import { createApi } from "./app.ts";
 import { createDoor } from "./caller.ts";
@@ -82,8 +65,6 @@ export const EXIT_DISABLED = 78;
 /** How long the first look for the node's own document may hold back the start: it may be behind a URL. */
 const FIRST_LOOK_MS = 3_000;
 const ANSWERED_MS = 1_000;
-/** Beside what files and operations tell: units, arrays, mounts and links have no file that changes with them. */
-const LOOK_EVERY_MS = 300_000;
 export const WATCHDOG_MS = 5_000;
 
 export const serveCommand: Command = async (argv, io) => {
@@ -104,25 +85,18 @@ export const serveCommand: Command = async (argv, io) => {
 
 async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const { paths } = options;
-  const say = (text: string): void => io.err(`${text}\n`);
+  const say = (text: string): void => io.err(`corium serve: ${text}\n`);
   const notify = realNotify(io.env["NOTIFY_SOCKET"]);
   const boot = await readBootFacts(realHost(), paths);
   const isKeptEtc = options.isNode && boot?.mode !== "live";
   const host = realHost(isKeptEtc ? { keptEtc: paths.keptEtc } : {});
 
   const opened = openState(paths);
-  if (!opened.ok) say(`corium serve: ${formatError(opened.error)}`);
-  let differences: ConfigWatcher | undefined;
-  let addons: AddonWatcher | undefined;
+  if (!opened.ok) say(formatError(opened.error));
+  let wakeWatches: (() => void) | undefined;
   const incomplete = opened.ok ? undefined : openWithoutBaseline(paths);
-  const steady = steadyState(opened.ok ? opened.value : (incomplete ?? memoryState()), {
-    clock: host.clock,
-    say: (line) => say(`corium serve: ${line}`),
-  });
-  const state = onOperationEnd(steady, () => {
-    differences?.wake();
-    addons?.wake();
-  });
+  const steady = steadyState(opened.ok ? opened.value : (incomplete ?? memoryState()), { clock: host.clock, say });
+  const state = onOperationEnd(steady, () => wakeWatches?.());
   const stateProblem = opened.ok ? undefined : opened.error;
   const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs, k0sVersions: listedK0sVersions });
   const connections = countConnections();
@@ -131,17 +105,17 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   if (options.isNode) {
     // The unit is ordered before bootstrap.
     const finished = await finishSecrets(host);
-    if (!finished.ok) say(`corium serve: ${formatError(finished.error)}`);
+    if (!finished.ok) say(formatError(finished.error));
   }
   const ending = new AbortController();
+  const over = AbortSignal.any([io.signal, ending.signal]);
   const adopted = new AbortController();
   let recovering: Promise<void> | undefined;
   const otherBoard = await readOtherBoard(host, paths);
   if (otherBoard !== undefined) await postponeCutApplies(gate);
   else if (stateProblem === undefined) {
     // The unit is ordered before k0s: what an apply left half written is put back before anything reads it.
-    const cut = { ...gate, say: (line: string) => say(`corium serve: ${line}`) };
-    recovering = (await recoverCutApplies(cut, AbortSignal.any([io.signal, ending.signal]))).waiting;
+    recovering = (await recoverCutApplies({ ...gate, say }, over)).waiting;
     // Elsewhere than on a node its files are somebody else's.
     if (options.isNode && boot?.mode === "disk" && recovering === undefined) await rerender(gate);
   }
@@ -162,7 +136,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     FIRST_LOOK_MS,
   );
   if (mode?.isEnabled === false) {
-    say("corium serve: the document turns the API off");
+    say("the document turns the API off");
     state.close();
     return EXIT_DISABLED;
   }
@@ -170,12 +144,12 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const { hostname } = await readMachine(host);
   const identity = await openServerIdentity(host, paths, hostname === "" ? "corium" : hostname);
   if (!identity.ok) {
-    say(`corium serve: ${formatError(identity.error)}`);
+    say(formatError(identity.error));
     return 1;
   }
   const enrolment = await openEnrolmentIfClaimable(host, paths, state, stateProblem, identity.value.fingerprint);
   if (enrolment !== undefined && "code" in enrolment) {
-    say(`corium serve: ${formatError(enrolment)}`);
+    say(formatError(enrolment));
     return 1;
   }
 
@@ -183,92 +157,19 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const inventoryOf = () => readInventory(host, boot ?? { mode: "disk" });
   const volumes = nodeVolumes(host, state);
   const identities = identityReader(host);
-  const sayOf = (line: string): void => say(`corium serve: ${line}`);
-  const mirrored = boot?.isMirrored === true ? (boot.installation ?? "") : undefined;
-  const duty = arrayDuty(
-    {
-      host,
-      state,
-      version,
-      parse,
-      inventory: inventoryOf,
-      identities,
-      ...(mirrored !== undefined && { mirrored }),
-      say: sayOf,
+  const watches = daemonWatches({
+    ...gate,
+    say,
+    inventory: inventoryOf,
+    identities,
+    ...(boot?.isMirrored === true ? { mirrored: boot.installation ?? "" } : {}),
+    config: {
+      watchPaths,
+      read: (): Promise<ConfigStatus> => status.config(),
+      ...(isKeptEtc ? { keptConfig: `${paths.keptEtc}/corium/config.yaml` } : {}),
     },
-    paths.runDir,
-  );
-  const readKnown = documentReader(state);
-  /** Undefined until the node is in service: before that its cluster has nothing to tell of it. */
-  const readServing = () => (state.meta.get("in-service-at-ms") === undefined ? undefined : readKnown()?.document);
-  const overlays = overlayWatcher({
-    host,
-    state,
-    overlays: () => readKnown()?.document.wireguard ?? [],
-    memoryPath: `${paths.runDir}/overlays.json`,
-    say: sayOf,
   });
-  const addresses = {
-    host,
-    state,
-    recorded: () => state.baseline.get()?.addresses ?? {},
-    memoryPath: `${paths.runDir}/addresses.json`,
-    say: sayOf,
-  };
-  const vip = vipWatcher({
-    host,
-    state,
-    // Until then nobody here could hold it, and others may well do.
-    document: readServing,
-    memoryPath: `${paths.runDir}/vip.json`,
-    say: sayOf,
-  });
-  const membership = membershipWatcher({
-    host,
-    state,
-    node: () => kubeletOf(state, readKnown()?.document.role),
-    memoryPath: `${paths.runDir}/membership.json`,
-    say: sayOf,
-  });
-  const halves = halfMembers({
-    host,
-    state,
-    isAsked: () => {
-      const document = readServing();
-      return document !== undefined && mayBeSeveral(document);
-    },
-    memoryPath: `${paths.runDir}/half-members.json`,
-    say: sayOf,
-  });
-  const balancer = balancerWatcher({
-    host,
-    state,
-    node: () => kubeletOf(state, readKnown()?.document.role),
-    memoryPath: `${paths.runDir}/balancer.json`,
-    say: sayOf,
-  });
-  addons = addonWatcher({
-    host,
-    state,
-    isController: () => {
-      const role = readServing()?.role;
-      return role !== undefined && role !== "worker";
-    },
-    memoryPath: `${paths.runDir}/addons.json`,
-    say: sayOf,
-  });
-  const manifests = manifestWatcher({
-    host,
-    state,
-    stateDir: paths.stateDir,
-    stacks: () => {
-      const names = (readServing()?.manifests ?? []).map(({ name }) => name);
-      return names.filter((name) => name !== state.handover.done()?.stack);
-    },
-    memoryPath: `${paths.runDir}/manifests.json`,
-    say: sayOf,
-  });
-  const certificates = { host, state, read: () => readCertificateEnds(host, paths, state), say: sayOf };
+  wakeWatches = watches.wake;
   const status = createStatus({
     host,
     paths,
@@ -276,18 +177,18 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     version,
     bootstrap,
     otherBoard,
-    lost: membership.lost,
-    addons: addons.addons,
-    troubles: () => [...halves.troubles(), ...balancer.troubles(), ...manifests.troubles()],
+    lost: watches.membership.lost,
+    addons: watches.addons.addons,
+    troubles: watches.troubles,
     collectors: nodeCollectors(host, state, {
       hardware: hardwareReader(host.clock),
       volumes,
       identities,
-      peers: overlays.memory,
-      vip: vip.memory,
-      ...(boot === undefined ? {} : { boot }),
+      peers: watches.overlays.memory,
+      vip: watches.vip.memory,
+      ...booted,
     }),
-    ...(boot === undefined ? {} : { boot }),
+    ...booted,
     ...(stateProblem === undefined ? {} : { stateProblem }),
   });
   const services: ApiServices = {
@@ -322,9 +223,9 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     otherBoard,
     caChallenge: caChallenge(host),
     volumes,
-    disks: duty.disks,
-    arrayStarts: duty.starts,
-    halfMembers: halves,
+    disks: watches.arrays.disks,
+    arrayStarts: watches.arrays.starts,
+    halfMembers: watches.halfMembers,
     ...(isAdoptable ? { adopt: adoptThenRestart(gate, () => adopted.abort()) } : {}),
     ...(boot?.mode === "live"
       ? {}
@@ -333,7 +234,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const { handle } = createApi(services);
   const created = await host.files.mkdir(paths.runDir, { mode: 0o755 });
   if (!created.ok) {
-    say(`corium serve: ${formatError(created.error)}`);
+    say(formatError(created.error));
     return 1;
   }
   const doors = await openDoors(options, {
@@ -344,7 +245,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     connections,
   });
   if (!doors.ok) {
-    say(`corium serve: ${formatError(doors.error)}`);
+    say(formatError(doors.error));
     return 1;
   }
   const { remote, local } = doors.value;
@@ -352,58 +253,27 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   // The first caller need not wait for it.
   setTimeout(loadX509, 0);
   if (stateProblem === undefined) {
-    remindOfRecovery(host, state, volumes).catch((thrown: unknown) => say(`corium serve: ${String(thrown)}`));
+    remindOfRecovery(host, state, volumes).catch((thrown: unknown) => say(String(thrown)));
   }
   // Read by those who gave port 0.
-  say(`corium serve: listening on port ${remote.port}, fingerprint ${identity.value.fingerprint}`);
+  say(`listening on port ${remote.port}, fingerprint ${identity.value.fingerprint}`);
 
   const watchdog = setInterval(() => {
     // Also fed while the database is lost: a restart would not bring it back, and would take the API down.
     notify("WATCHDOG=1");
   }, WATCHDOG_MS);
-  if (mirrored !== undefined) keepMirror(mirrored, host, state, io);
-  // Elsewhere than on a node arrays and overlays are somebody else's.
-  const isWatched = options.isNode && stateProblem === undefined;
-  const over = AbortSignal.any([io.signal, ending.signal]);
-  // A clone would speak in the name of its original: on another board only the disks are looked after.
-  const arrays = isWatched ? duty.watch(over) : undefined;
-  const watching =
-    isWatched && otherBoard === undefined
-      ? Promise.all([
-          overlays.watch(over),
-          vip.watch(over),
-          watchAddresses(addresses, over),
-          watchCertificates(certificates, over),
-          watchHandover({ ...gate, say: sayOf }, over),
-          membership.watch(over),
-          addons.watch(over),
-          halves.watch(over),
-          balancer.watch(over),
-          manifests.watch(over),
-        ])
-      : undefined;
-  differences = configWatcher({
-    host,
-    state,
-    paths,
-    watchPaths,
-    ...(isKeptEtc ? { keptConfig: `${paths.keptEtc}/corium/config.yaml` } : {}),
-    read: () => status.config(),
-    document: () => readKnown()?.document,
-    say: sayOf,
-    pollMs: LOOK_EVERY_MS,
-  });
-  const comparing = stateProblem === undefined ? differences.run(over) : undefined;
-  if (isWatched && boot !== undefined) {
-    const others = { host, state, boot, inventory: inventoryOf, say: sayOf, signal: ending.signal };
-    reportOtherSystems(others).catch((thrown: unknown) => sayOf(String(thrown)));
+  const where = { hasState: stateProblem === undefined, isNode: options.isNode, isOwnBoard: otherBoard === undefined };
+  const watching = watches.watch(where, over);
+  if (where.isNode && where.hasState && boot !== undefined) {
+    const others = { host, state, boot, inventory: inventoryOf, say, signal: ending.signal };
+    reportOtherSystems(others).catch((thrown: unknown) => say(String(thrown)));
   }
   const signal = AbortSignal.any([io.signal, adopted.signal]);
   const isDisabled = await watchOwnDocument({ services, state, mode, findOwn, say, signal });
   clearInterval(watchdog);
   notify("STOPPING=1");
   ending.abort();
-  await Promise.all([remote.close(), local.close(), arrays, watching, comparing, recovering]);
+  await Promise.all([remote.close(), local.close(), watching, recovering]);
   state.close();
   return isDisabled ? EXIT_DISABLED : 0;
 }
@@ -419,17 +289,6 @@ function adoptThenRestart(gate: ApplyDependencies, restart: () => void): NonNull
 
 /** Who commands it is no question for its document any more. */
 const isDecided = (state: State): boolean => state.claim.get() !== undefined || isReKeyed(state);
-
-/** For as long as the daemon runs. */
-function keepMirror(installation: string, host: Host, state: State, { signal, err }: CommandIo): void {
-  const tell: MirrorWatch["tell"] = (severity, message) => {
-    if (!signal.aborted) state.events.add({ atMs: host.clock.nowMs(), kind: "mirror", severity, message });
-  };
-  const isReplaced = (): boolean => state.replacements.open()?.array === SYSTEM_ARRAY;
-  watchMirror({ host, installation, tell, isReplaced }, signal).catch((thrown: unknown) => {
-    err(`corium serve: nobody looks after the mirror of the system any more: ${String(thrown)}\n`);
-  });
-}
 
 async function openEnrolmentIfClaimable(
   host: Host,

@@ -9,7 +9,7 @@ import type { KeyPair } from "../../pki/model.ts";
 import { memoryState } from "../../state/open.ts";
 import type { State } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { decideCertificates, watchCertificates } from "../watches/certificate-watch.ts";
+import { decideCertificates, certificateWatcher } from "../watches/certificate-watch.ts";
 import { type CertificateEnd, DAY_MS, readCertificateEnds, tellEnds } from "./certificates.ts";
 import { openServerIdentity } from "./server-identity.ts";
 
@@ -91,7 +91,9 @@ describe("B188: certificates and their ends", () => {
         made.host.setNow(nowMs);
         if (made.host.clock.monotonicMs() > until) stop.abort();
       };
-      await watchCertificates({ ...made, host: { ...made.host, clock: { ...made.host.clock, sleep } } }, stop.signal);
+      await certificateWatcher({ ...made, host: { ...made.host, clock: { ...made.host.clock, sleep } } }).watch(
+        stop.signal,
+      );
       const events = made.state.events.last().slice(before);
       return events.map(({ severity, message }) => `${severity} ${message.split(";")[0]}`);
     };
@@ -127,7 +129,9 @@ describe("B188: certificates and their ends", () => {
         made.host.drop("/var/lib/k0s/kubelet/pki/kubelet-client-current.pem");
       } else stop.abort();
     };
-    await watchCertificates({ ...made, host: { ...made.host, clock: { ...made.host.clock, sleep } } }, stop.signal);
+    await certificateWatcher({ ...made, host: { ...made.host, clock: { ...made.host.clock, sleep } } }).watch(
+      stop.signal,
+    );
     expect(sleeps[0]).toBeGreaterThan(600_000);
     expect(made.state.events.last()).toEqual([]);
   });

@@ -7,29 +7,16 @@ import { freeHeldUp, letGo } from "../../k0s/charts/mend.ts";
 import { type ChartState, isStuckLeaving } from "../../k0s/charts/parse.ts";
 import { isHeldUp } from "../../k0s/charts/pending.ts";
 import { type AddonReport, reportAddons } from "../../k0s/charts/report.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { State } from "../../state/open.ts";
-import { readRemembered } from "./remembered.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
-export interface AddonWatch {
-  readonly host: Host;
-  readonly state: Pick<State, "events" | "operations">;
+export interface AddonWatch extends WatchPorts<"operations"> {
   /** In service, and with a control plane to ask. */
   readonly isController: () => boolean;
-  /** Of this boot: of which add-ons something was told. */
-  readonly memoryPath: string;
-  readonly say: (line: string) => void;
 }
 
-export interface AddonWatcher {
+export interface AddonWatcher extends Watcher {
   /** Undefined until the cluster has answered. */
   readonly addons: () => readonly AddonReport[] | undefined;
-  /** One look with all that follows from it. */
-  round(): Promise<void>;
-  /** An operation is over: what was wrong before it may be well. */
-  wake(): void;
-  /** Until the signal. What fails is said and tried again at the next look. */
-  watch(signal: AbortSignal): Promise<void>;
 }
 
 const POLL_MS = 60_000;
@@ -46,36 +33,36 @@ function withoutProblem(report: AddonReport): AddonReport {
   return known;
 }
 
-export function addonWatcher({ host, state, isController, memoryPath, say }: AddonWatch): AddonWatcher {
+export function addonWatcher(watch: AddonWatch): AddonWatcher {
+  const { host, state, isController, say } = watch;
   let reports: readonly AddonReport[] | undefined;
-  /** Told. */
-  let troubled: readonly string[] = [];
+  /** The add-ons whose trouble was told. */
+  const memory = remembered<readonly string[]>(watch, []);
   /** Wrong at the last look: a first try may fail, and the next one succeed a second later. */
   let suspects: ReadonlySet<string> = new Set();
   const pendingSinceMs = new Map<string, number>();
-  let woken = Promise.withResolvers<void>();
 
   const event = (severity: "info" | "error", message: string): void => {
-    state.events.add({ atMs: host.clock.nowMs(), kind: "addon", severity, message });
+    tell(watch, { kind: "addon", severity, message });
   };
 
-  const tell = async (found: readonly AddonReport[]): Promise<void> => {
+  const tellNews = async (found: readonly AddonReport[]): Promise<void> => {
     const now = found.filter(({ problem }) => problem !== undefined).map(({ name }) => name);
-    const sure = now.filter((name) => suspects.has(name) || troubled.includes(name));
+    const sure = now.filter((name) => suspects.has(name) || memory.value.includes(name));
     suspects = new Set(now);
     reports = found.map(({ problem, ...report }) =>
       problem !== undefined && sure.includes(report.name) ? { ...report, problem } : report,
     );
     for (const { name, problem } of reports) {
-      if (problem !== undefined && !troubled.includes(name)) event("error", `add-on ${name}: ${problem}`);
+      if (problem !== undefined && !memory.value.includes(name)) event("error", `add-on ${name}: ${problem}`);
     }
-    for (const name of troubled.filter((each) => !sure.includes(each))) {
+    for (const name of memory.value.filter((each) => !sure.includes(each))) {
       const isGone = !found.some((report) => report.name === name);
       event("info", `add-on ${name} is ${isGone ? "gone" : "well again"}`);
     }
-    if (troubled.join("\n") === sure.join("\n")) return;
-    troubled = sure;
-    await host.files.write(memoryPath, JSON.stringify(troubled), { mode: 0o600 });
+    memory.value = sure;
+    // Before the mending, which may take long.
+    await memory.save();
   };
 
   /** Whatever keeps k0s from it, in whatever words. */
@@ -104,7 +91,7 @@ export function addonWatcher({ host, state, isController, memoryPath, say }: Add
     }
   };
 
-  const round = async (): Promise<void> => {
+  const look = async (): Promise<void> => {
     // Whoever changes them looks after them.
     if (!isController() || state.operations.running()?.phase === "running") return;
     const asked = await readAsked(host);
@@ -113,36 +100,23 @@ export function addonWatcher({ host, state, isController, memoryPath, say }: Add
     // k0s is down or starting, which its own check tells.
     if (!charts.ok) return;
     const refused = asked.size === 0 ? undefined : await readRefused(host);
-    await tell(withLate(reportAddons(charts.value, asked, { refused, nowMs: host.clock.nowMs() })));
+    await tellNews(withLate(reportAddons(charts.value, asked, { refused, nowMs: host.clock.nowMs() })));
     for (const [name, chart] of charts.value) await mend(name, chart);
   };
 
+  const pollMs = (): number => {
+    const isWell = reports?.every((report) => report.state === "released" && report.problem === undefined) ?? true;
+    return isWell && suspects.size === 0 ? POLL_MS : SOON_MS;
+  };
+  const loop = watcher(watch, { look, memory, pollMs, failure: "add-ons could not be watched" });
   return {
+    ...loop,
     addons: () => reports,
-    round,
+    // What was wrong before an operation may be well after it.
     wake() {
       reports = reports?.map(withoutProblem);
       suspects = new Set();
-      woken.resolve();
-    },
-    async watch(signal) {
-      troubled = await readRemembered<readonly string[]>(host, memoryPath, []);
-      while (!signal.aborted) {
-        woken = Promise.withResolvers();
-        try {
-          await round();
-        } catch (thrown) {
-          say(`add-ons could not be watched: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
-        }
-        const isWell = reports?.every((report) => report.state === "released" && report.problem === undefined) ?? true;
-        const timer = new AbortController();
-        const either = AbortSignal.any([signal, timer.signal]);
-        await Promise.race([
-          woken.promise,
-          host.clock.sleep(isWell && suspects.size === 0 ? POLL_MS : SOON_MS, either),
-        ]);
-        timer.abort();
-      }
+      loop.wake();
     },
   };
 }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { withTimeline } from "../../test/support/timeline.ts";
-import { watchAddresses } from "./address-watch.ts";
+import { addressWatcher } from "./address-watch.ts";
 
 const trie = (...addresses: readonly string[]): string =>
   `Local:\n${addresses.map((address) => `     |-- ${address}\n        /32 host LOCAL\n`).join("")}`;
@@ -24,7 +24,7 @@ async function live(plan: readonly (readonly [seconds: number, ...addresses: str
     memoryPath: "/run/corium/addresses.json",
     say: () => {},
   };
-  await watchAddresses(watch, ending.signal);
+  await addressWatcher(watch).watch(ending.signal);
   return { said: state.events.last().map(({ kind, message }) => `${kind}: ${message}`), calls: host.calls };
 }
 

@@ -6,7 +6,7 @@ import { restoreRefusal } from "../../raid/force-start.ts";
 import type { Requester } from "../../state/model.ts";
 import type { Begun } from "../../state/runner.ts";
 import { type ArrayStarts, arrayStarts } from "../operations/array-start.ts";
-import { watchArrays } from "./array-watch.ts";
+import { type ArrayWatch, arrayWatcher } from "./array-watch.ts";
 import type { DiskReplacing } from "../operations/disk-replace.ts";
 import { beginReplace, planReplace, resumeReplace } from "../operations/disk-replace.ts";
 
@@ -20,8 +20,8 @@ export interface ArrayDuty {
   watch(signal: AbortSignal): Promise<void>;
 }
 
-export function arrayDuty(replacing: DiskReplacing, runDir: string): ArrayDuty {
-  const { host, state, identities, say } = replacing;
+export function arrayDuty(replacing: DiskReplacing & ArrayWatch): ArrayDuty {
+  const { host, say } = replacing;
   return {
     disks: {
       plan: (request) => planReplace(replacing, request),
@@ -32,7 +32,7 @@ export function arrayDuty(replacing: DiskReplacing, runDir: string): ArrayDuty {
       void resumeReplace(replacing, signal).catch((thrown: unknown) => say(`disk replacement: ${String(thrown)}`));
       const restored = await restoreRefusal(host);
       if (!restored.ok) say(restored.error.message);
-      await watchArrays({ host, state, memoryPath: `${runDir}/arrays.json`, identities, signal, say });
+      await arrayWatcher(replacing).watch(signal);
     },
   };
 }

@@ -5,7 +5,8 @@ import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { glance } from "../../raid/tend.ts";
 import type { Memory } from "../../raid/watch.ts";
-import { round, watchArrays } from "./array-watch.ts";
+import { arrayWatcher, tendArrays } from "./array-watch.ts";
+import { remembered } from "./watch.ts";
 
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
 const owned: OwnedStorage = {
@@ -83,12 +84,12 @@ function watched() {
     identities: async () => new Map([...kernel.disks].map(([name, serial]) => [name, { serial, sizeBytes: 1 }])),
     say: () => {},
   };
-  let memory: Memory | undefined;
+  const memory = remembered<Memory | undefined>(watch, undefined);
   const see = async (change: () => void = () => {}): Promise<readonly string[]> => {
     change();
     show();
     const before = state.events.last().length;
-    memory = await round(watch, [owned], memory);
+    await tendArrays(watch, [owned], memory);
     return state.events
       .last()
       .slice(before)
@@ -168,7 +169,7 @@ describe("arrays at run time", () => {
     const said = state.events.last().length;
     const ending = new AbortController();
     state.owned.put(owned);
-    const running = watchArrays({ ...watch, signal: ending.signal });
+    const running = arrayWatcher(watch).watch(ending.signal);
     await Bun.sleep(20);
     ending.abort();
     await running;

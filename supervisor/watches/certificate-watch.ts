@@ -1,23 +1,18 @@
 /** Says 60, 30 and 7 days before a certificate ends, and when it has, once each. */
-import type { Host } from "../../kit/ports.ts";
-import type { EventRecord } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import type { NewEvent } from "../../state/model.ts";
 import { type CertificateEnd, DAY_MS, tellEnds } from "../node/certificates.ts";
-import { lookAgainAndAgain } from "./rounds.ts";
+import { tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
-export interface CertificateWatch {
-  readonly host: Host;
-  readonly state: Pick<State, "events" | "meta">;
+export interface CertificateWatch extends Omit<WatchPorts<"meta">, "memoryPath"> {
   readonly read: () => Promise<readonly CertificateEnd[]>;
-  readonly say: (line: string) => void;
 }
 
-/** Of a certificate: its end, and the smallest of the thresholds that was told. Another end is another certificate. */
+/** For each certificate: its end, and the smallest of the thresholds that was told. Another end is another certificate. */
 export type ToldEnds = Readonly<Record<string, readonly [notAfterMs: number, days: number]>>;
 
 export interface CertificateDecision {
   readonly told: ToldEnds;
-  readonly events: readonly Pick<EventRecord, "kind" | "severity" | "message">[];
+  readonly events: readonly NewEvent[];
 }
 
 const THRESHOLDS = [0, 7, 30, 60] as const;
@@ -54,18 +49,18 @@ export function decideCertificates(
   return { told: next, events };
 }
 
-/** Until the signal. What fails is said and tried again at the next look. */
-export async function watchCertificates(watch: CertificateWatch, signal: AbortSignal): Promise<void> {
-  const { host, say } = watch;
-  await host.clock.sleep(Math.max(0, BOOT_MS - host.clock.monotonicMs()), signal);
-  await lookAgainAndAgain({ host, say, what: "certificates", pollMs: POLL_MS, round: () => look(watch) }, signal);
+export function certificateWatcher(watch: CertificateWatch): Watcher {
+  const failure = "certificates could not be watched";
+  return watcher(watch, { look: () => look(watch), pollMs: POLL_MS, bootMs: BOOT_MS, failure });
 }
 
-async function look({ host, state, read }: CertificateWatch): Promise<void> {
+/** What was told is kept in the database, for it holds over a boot. */
+async function look(watch: CertificateWatch): Promise<void> {
+  const { host, state, read } = watch;
   const atMs = host.clock.nowMs();
   const before = state.meta.get("told-certificates") ?? "{}";
   const { told, events } = decideCertificates(JSON.parse(before) as ToldEnds, await read(), atMs);
-  for (const event of events) state.events.add({ atMs, ...event });
+  tell(watch, ...events);
   const after = JSON.stringify(told);
   if (after !== before) state.meta.set("told-certificates", after);
 }

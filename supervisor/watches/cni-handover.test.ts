@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { watchHandover } from "./cni-handover.ts";
+import { handoverWatcher } from "./cni-handover.ts";
 
 const AUTOMATIC = `role: single
 node: {name: n1}
@@ -43,7 +43,7 @@ async function watched(
     if (fake.clock.monotonicMs() >= until) signal.abort();
   };
   const host = { ...fake, clock: { ...fake.clock, sleep } };
-  await watchHandover({ ...one.dependencies, host, say: (line) => expect(line).toBe("") }, signal.signal);
+  await handoverWatcher({ ...one.dependencies, host, say: (line) => expect(line).toBe("") }).watch(signal.signal);
   return asked.map((atMs) => (atMs - (asked[0] ?? 0)) / 1000);
 }
 
@@ -117,7 +117,7 @@ test("the daemon ends at once, also while the cluster owes an answer", async () 
     return never.promise;
   });
   const signal = new AbortController();
-  const watching = watchHandover({ ...one.dependencies, say: () => undefined }, signal.signal);
+  const watching = handoverWatcher({ ...one.dependencies, say: () => undefined }).watch(signal.signal);
   await asked.promise;
   signal.abort();
   await watching;

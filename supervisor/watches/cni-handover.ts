@@ -4,30 +4,18 @@
  */
 import { beginHandover } from "../../apply/handover/hand-over.ts";
 import { type HandoverDependencies, isGivenUp, lookAtHandover, planHandover } from "../../apply/handover/look.ts";
+import { type Watcher, watcher } from "./watch.ts";
 
-const LOOK_MS = 30_000;
+const POLL_MS = 30_000;
 
 export interface HandoverWatch extends HandoverDependencies {
   readonly say: (line: string) => void;
 }
 
-/**
- * Until the signal, which waits for no answer: a hand-over that is under way then is looked at by the next start. One look
- * begins when the one before, and what came of it, is over.
- */
-export async function watchHandover(watch: HandoverWatch, signal: AbortSignal): Promise<void> {
-  const { host, say } = watch;
-  const ended = Promise.withResolvers<void>();
-  signal.addEventListener("abort", () => ended.resolve(), { once: true });
-  while (!signal.aborted) {
-    const looked = look(watch).catch((thrown: unknown) => {
-      if (signal.aborted) return;
-      const why = thrown instanceof Error ? thrown.message : String(thrown);
-      say(`the hand-over of the CNI could not be looked at: ${why}`);
-    });
-    await Promise.race([looked, ended.promise]);
-    await host.clock.sleep(LOOK_MS, signal);
-  }
+/** A hand-over that is under way when the daemon stops is looked at by the next start. */
+export function handoverWatcher(watch: HandoverWatch): Watcher {
+  const failure = "the hand-over of the CNI could not be looked at";
+  return watcher(watch, { look: () => look(watch), pollMs: POLL_MS, isSlow: true, failure });
 }
 
 async function look(watch: HandoverWatch): Promise<void> {

@@ -39,6 +39,7 @@ function rig() {
       host,
       state,
       paths,
+      memoryPath: `${paths.runDir}/config-state.json`,
       keptConfig: `${paths.keptEtc}/corium/config.yaml`,
       document: () => document,
       say: () => undefined,
@@ -53,7 +54,7 @@ function rig() {
         return { close: () => undefined };
       },
     });
-    const running = watcher.run(ending.signal);
+    const running = watcher.watch(ending.signal);
     return {
       watcher,
       stop: async () => {

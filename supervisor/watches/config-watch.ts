@@ -7,31 +7,20 @@ import { watchedSecrets } from "../../apply/pending.ts";
 import type { Document } from "../../config/document.ts";
 import { secretFields } from "../../config/secrets.ts";
 import type { Paths } from "../../kit/paths.ts";
-import type { Host, WatchPaths } from "../../kit/ports.ts";
-import type { State } from "../../state/open.ts";
+import type { WatchPaths } from "../../kit/ports.ts";
 import { type ConfigStatus, WRITING } from "../status/config-status.ts";
-import { readRemembered } from "./remembered.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
-export interface ConfigWatch {
-  readonly host: Host;
-  readonly state: Pick<State, "baseline" | "events" | "operations">;
-  readonly paths: Pick<Paths, "config" | "marker" | "runDir">;
+export interface ConfigWatch extends WatchPorts<"baseline" | "operations"> {
+  readonly paths: Pick<Paths, "config" | "marker">;
   readonly watchPaths: WatchPaths;
   readonly read: () => Promise<ConfigStatus>;
   /** The one that the node runs. */
   readonly document: () => Document | undefined;
-  readonly say: (line: string) => void;
-  /** Of source 1: the copy that the next boot has it from. Absent where `/etc` is no volatile one. */
+  /** The copy of source 1 that the next boot has it from. Absent where `/etc` is no volatile one. */
   readonly keptConfig?: string;
   /** For what no file tells: units, arrays, mounts, links. Absent: never. */
   readonly pollMs?: number;
-}
-
-export interface ConfigWatcher {
-  /** An operation is over: something may have changed. */
-  wake(): void;
-  /** Until the signal. What fails is said and tried again. */
-  run(signal: AbortSignal): Promise<void>;
 }
 
 /** Whoever writes one file often writes the next one too. */
@@ -43,62 +32,50 @@ const BOOT_MS = 60_000;
 const TOLD_AT_ONCE = 5;
 const DOCUMENT_BYTES = 2 * 1024 * 1024;
 
-export function configWatcher(watch: ConfigWatch): ConfigWatcher {
-  const { host, say, paths } = watch;
-  const memoryPath = `${paths.runDir}/config-state.json`;
-  let woken = Promise.withResolvers<void>();
-  let isOver = false;
-  const wake = (): void => woken.resolve();
+export function configWatcher(watch: ConfigWatch): Watcher {
+  const memory = remembered<readonly string[]>(watch, []);
+  /** The files whose change wakes it; absent once it is stopped. */
+  let followed: { readonly key: string; readonly files: ReturnType<WatchPaths> } | undefined;
+
+  function follow(): void {
+    const inputs = inputPaths(watch);
+    const key = inputs.join("\n");
+    if (key === followed?.key) return;
+    followed?.files.close();
+    followed = { key, files: watch.watchPaths(inputs, loop.wake) };
+  }
 
   async function look(): Promise<void> {
     await keepEdit(watch);
-    const told = await readRemembered<readonly string[]>(host, memoryPath, []);
+    await memory.load();
+    const told = memory.value;
     const reasons = await sure(watch, told);
-    if (reasons === undefined || isOver) return;
+    if (reasons === undefined || followed === undefined) return;
     const keys = reasons.map(keyOf).toSorted();
     if (keys.join("\n") === told.toSorted().join("\n")) return;
     const isNew = (reason: ConfigReason): boolean => !told.includes(keyOf(reason));
-    tell(watch, reasons.length === 0 ? "in-sync" : reasons.filter(isNew));
-    const written = await host.files.write(memoryPath, JSON.stringify(keys), { mode: 0o600 });
-    if (!written.ok) say(written.error.message);
+    tellNews(watch, reasons.length === 0 ? "in-sync" : reasons.filter(isNew));
+    memory.value = keys;
+    const saved = await memory.save();
+    if (!saved.ok) watch.say(saved.error.message);
   }
 
+  const loop: Watcher = watcher(watch, {
+    // What an apply has brought is followed from then on.
+    look: () => look().finally(() => followed && follow()),
+    pollMs: watch.pollMs,
+    settleMs: SETTLE_MS,
+    bootMs: BOOT_MS,
+    isSlow: true,
+    failure: "the configuration could not be watched",
+  });
   return {
-    wake,
-    async run(signal) {
-      const stopped = Promise.withResolvers<void>();
-      const stop = (): void => {
-        isOver = true;
-        stopped.resolve();
-      };
-      signal.addEventListener("abort", stop, { once: true });
-      if (signal.aborted) stop();
-      let inputs = inputPaths(watch);
-      let watching = watch.watchPaths(inputs, wake);
-      const early = BOOT_MS - host.clock.monotonicMs();
-      if (early > 0) await host.clock.sleep(early, signal);
-      while (!isOver) {
-        woken = Promise.withResolvers();
-        const looked = look().catch((thrown: unknown) => {
-          const why = thrown instanceof Error ? thrown.message : String(thrown);
-          if (!isOver) say(`the configuration could not be watched: ${why}`);
-        });
-        // A look may take long on a busy machine, and nobody who stops the program waits for it.
-        await Promise.race([looked, stopped.promise]);
-        if (isOver) break;
-        // What an apply has brought is watched from now on.
-        const now = inputPaths(watch);
-        if (now.join("\n") !== inputs.join("\n")) {
-          watching.close();
-          watching = watch.watchPaths((inputs = now), wake);
-        }
-        const timer = new AbortController();
-        const slept = watch.pollMs === undefined ? [] : [host.clock.sleep(watch.pollMs, timer.signal)];
-        await Promise.race([woken.promise, stopped.promise, ...slept]);
-        timer.abort();
-        if (!isOver) await host.clock.sleep(SETTLE_MS, signal);
-      }
-      watching.close();
+    ...loop,
+    async watch(signal) {
+      follow();
+      await loop.watch(signal);
+      followed?.files.close();
+      followed = undefined;
     },
   };
 }
@@ -142,19 +119,18 @@ async function sure(
   return second.filter((reason) => before.has(keyOf(reason)));
 }
 
-function tell({ host, state }: ConfigWatch, what: "in-sync" | readonly ConfigReason[]): void {
-  const atMs = host.clock.nowMs();
+function tellNews(watch: ConfigWatch, what: "in-sync" | readonly ConfigReason[]): void {
   if (what === "in-sync") {
     const message = "the node is what was applied again";
-    state.events.add({ atMs, kind: "config-in-sync", severity: "info", message });
+    tell(watch, { kind: "config-in-sync", severity: "info", message });
     return;
   }
   for (const { class: effect, message } of what.slice(0, TOLD_AT_ONCE)) {
     const kind = effect === undefined ? "config-drifted" : "config-pending";
-    state.events.add({ atMs, kind, severity: "warning", message });
+    tell(watch, { kind, severity: "warning", message });
   }
   const more = what.length - TOLD_AT_ONCE;
   if (more <= 0) return;
   const message = `and ${more} more differences; \`cctl diff\` shows all of them`;
-  state.events.add({ atMs, kind: "config-drifted", severity: "warning", message });
+  tell(watch, { kind: "config-drifted", severity: "warning", message });
 }

@@ -8,21 +8,13 @@ import { tellRefusal } from "../../k0s/manifests/refusals.ts";
 import { isDue, nextOf, noteRefusal, type Standing } from "../../k0s/manifests/standing.ts";
 import { findObjects } from "../../k0s/objects/ask.ts";
 import { copyOf, kindsNotFound } from "../../k0s/objects/wanted.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { State } from "../../state/open.ts";
 import type { Trouble } from "../status/health.ts";
-import { readRemembered } from "./remembered.ts";
-import { lookAgainAndAgain } from "./rounds.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
-export interface ManifestWatch {
-  readonly host: Host;
-  readonly state: Pick<State, "events" | "operations">;
+export interface ManifestWatch extends WatchPorts<"operations"> {
   readonly stateDir: string;
   /** Names, of a controller in service. */
   readonly stacks: () => readonly string[];
-  /** Of this boot. */
-  readonly memoryPath: string;
-  readonly say: (line: string) => void;
 }
 
 interface Memory {
@@ -38,46 +30,47 @@ const POLL_MS = 30_000;
 /** Until then a k0s that was started anew leads nothing. */
 const LEASE_MS = 60_000;
 
-export interface ManifestWatcher {
+export interface ManifestWatcher extends Watcher {
   readonly troubles: () => readonly Trouble[];
-  /** Until the signal. What fails is said and tried again at the next look. */
-  watch(signal: AbortSignal): Promise<void>;
 }
 
-export function manifestWatcher({ host, state, stateDir, stacks, memoryPath, say }: ManifestWatch): ManifestWatcher {
-  let memory: Memory = { afterMs: 0, standings: {} };
+export function manifestWatcher(watch: ManifestWatch): ManifestWatcher {
+  const { host, state, stateDir, stacks, say } = watch;
+  const memory = remembered<Memory>(watch, { afterMs: 0, standings: {} });
   const leaving = new Map<string, number>();
 
-  async function round(): Promise<void> {
+  async function look(): Promise<void> {
     const isBusy = (): boolean => state.operations.running() !== undefined;
     await tidyUndone(host, stateDir, { seen: leaving, isBusy });
     const names = stacks();
     const unit = names.length === 0 ? undefined : await host.systemd.status("k0scontroller.service");
     if (unit?.ok !== true || unit.value.activeState !== "active") return;
-    const before = JSON.stringify(memory);
     const nowMs = host.clock.nowMs();
     const { mainPid } = unit.value;
-    if (memory.pid !== mainPid) {
-      memory = { ...memory, ...(memory.pid === undefined ? {} : { startedMs: nowMs + LEASE_MS }), pid: mainPid };
+    if (memory.value.pid !== mainPid) {
+      memory.value = {
+        ...memory.value,
+        ...(memory.value.pid === undefined ? {} : { startedMs: nowMs + LEASE_MS }),
+        pid: mainPid,
+      };
     }
     // A clock that went back.
-    const refusals = await readRefusals(host, Math.min(memory.afterMs, nowMs));
+    const refusals = await readRefusals(host, Math.min(memory.value.afterMs, nowMs));
     if (refusals === undefined) return;
     const standings: Record<string, Standing> = {};
     for (const name of names) {
-      const [known, refusal] = [memory.standings[name], refusals.get(name)];
+      const [known, refusal] = [memory.value.standings[name], refusals.get(name)];
       const standing = refusal === undefined ? known : noteRefusal(known, refusal);
       const next = standing === undefined ? undefined : await judge(name, standing, nowMs);
       if (next !== undefined) standings[name] = next;
     }
-    const afterMs = Math.max(memory.afterMs, ...[...refusals.values()].map(({ atMs }) => atMs));
-    memory = { ...memory, afterMs, standings };
-    if (JSON.stringify(memory) !== before) await host.files.write(memoryPath, JSON.stringify(memory), { mode: 0o600 });
+    const afterMs = Math.max(memory.value.afterMs, ...[...refusals.values()].map(({ atMs }) => atMs));
+    memory.value = { ...memory.value, afterMs, standings };
   }
 
   /** Undefined: nothing is refused any more. */
   async function judge(name: string, standing: Standing, nowMs: number): Promise<Standing | undefined> {
-    const touchedMs = Math.max(await touchedAtMs(host, name), memory.startedMs ?? 0);
+    const touchedMs = Math.max(await touchedAtMs(host, name), memory.value.startedMs ?? 0);
     const next = nextOf(standing, touchedMs, nowMs);
     if (next === "wait") return standing;
     const wanted = await readStack(host, name);
@@ -88,13 +81,13 @@ export function manifestWatcher({ host, state, stateDir, stacks, memoryPath, say
       // Another controller may lead by now: then it is its to tell.
       if (isThere && standing.message !== undefined) {
         const message = `k0s has applied the manifests ${name}, of which it had refused something`;
-        state.events.add({ atMs: nowMs, kind: "manifests", severity: "info", message });
+        tell(watch, { kind: "manifests", severity: "info", message });
       }
       return undefined;
     }
     const message = tellRefusal(standing.refusal, wanted);
     if (standing.message === undefined) {
-      state.events.add({ atMs: nowMs, kind: "manifests", severity: "error", message });
+      tell(watch, { kind: "manifests", severity: "error", message });
     }
     const isKindMissing = standing.refusal.reasons.flatMap(kindsNotFound).length > 0;
     const isWorthIt = isKindMissing ? await hasKindsNow(host, standing.refusal, wanted) : isDue(standing, nowMs);
@@ -106,12 +99,9 @@ export function manifestWatcher({ host, state, stateDir, stacks, memoryPath, say
 
   return {
     troubles: () =>
-      Object.entries(memory.standings).flatMap(([name, { message }]) =>
+      Object.entries(memory.value.standings).flatMap(([name, { message }]) =>
         message === undefined ? [] : [{ name: `manifests ${name}`, message }],
       ),
-    async watch(signal) {
-      memory = await readRemembered<Memory>(host, memoryPath, memory);
-      await lookAgainAndAgain({ host, say, what: "the manifests", pollMs: POLL_MS, round }, signal);
-    },
+    ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "the manifests could not be watched" }),
   };
 }

@@ -4,20 +4,12 @@
  */
 import { askMembership } from "../../k0s/membership/ask.ts";
 import type { Membership } from "../../k0s/membership/parse.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { State } from "../../state/open.ts";
 import { type kubeletOf, noteSeen, readReadiness, seenOf } from "../node/first-start.ts";
-import { readRemembered } from "./remembered.ts";
-import { lookAgainAndAgain } from "./rounds.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
-export interface MembershipWatch {
-  readonly host: Host;
-  readonly state: Pick<State, "events" | "meta">;
+export interface MembershipWatch extends WatchPorts<"meta"> {
   /** As Kubernetes calls it; absent while it has no kubelet in service. */
   readonly node: () => ReturnType<typeof kubeletOf>;
-  /** Of this boot. */
-  readonly memoryPath: string;
-  readonly say: (line: string) => void;
 }
 
 /** What two looks agree on; empty while nothing is wrong. */
@@ -28,10 +20,8 @@ export interface Lost {
   readonly cure?: string;
 }
 
-export interface MembershipWatcher {
+export interface MembershipWatcher extends Watcher {
   readonly lost: () => Lost;
-  /** Until the signal. What fails is said and tried again at the next look. */
-  watch(signal: AbortSignal): Promise<void>;
 }
 
 const POLL_MS = 60_000;
@@ -56,11 +46,11 @@ export const tellLost = ({ is, sinceMs, cure }: Lost): string | undefined =>
   is === undefined ? undefined : `${SAID[is]} (since ${new Date(sinceMs ?? 0).toISOString()}); ${cure ?? ""}`;
 
 export function membershipWatcher(watch: MembershipWatch): MembershipWatcher {
-  const { host, state, memoryPath, say } = watch;
-  let lost: Lost = {};
+  const { host, state } = watch;
+  const memory = remembered<Lost>(watch, {});
   let before: Membership | undefined;
 
-  const round = async (): Promise<void> => {
+  const look = async (): Promise<void> => {
     const node = watch.node();
     const now = node === undefined ? undefined : await askMembership(host, node.name);
     // A controller that restarts, or a cable that was pulled, says nothing about membership.
@@ -71,24 +61,19 @@ export function membershipWatcher(watch: MembershipWatch): MembershipWatcher {
     if (seenOf(state) !== "ready") await readReadiness(host, state, node.name);
     const isSure = now === before;
     before = now;
-    if (!isSure || now === (lost.is ?? "known")) return;
-    const atMs = host.clock.nowMs();
+    if (!isSure || now === (memory.value.is ?? "known")) return;
     if (now === "known") {
-      lost = {};
-      state.events.add({ atMs, kind: "membership", severity: "info", message: "the cluster knows this node again" });
+      memory.value = {};
+      tell(watch, { kind: "membership", severity: "info", message: "the cluster knows this node again" });
     } else {
-      lost = { is: now, sinceMs: atMs, cure: cureOf(now, node.unit) };
-      const message = `${SAID[now]}; ${lost.cure ?? ""}`;
-      state.events.add({ atMs, kind: "membership", severity: "error", message });
+      memory.value = { is: now, sinceMs: host.clock.nowMs(), cure: cureOf(now, node.unit) };
+      const message = `${SAID[now]}; ${memory.value.cure ?? ""}`;
+      tell(watch, { kind: "membership", severity: "error", message });
     }
-    await host.files.write(memoryPath, JSON.stringify(lost), { mode: 0o600 });
   };
 
   return {
-    lost: () => lost,
-    async watch(signal) {
-      lost = await readRemembered<Lost>(host, memoryPath, {});
-      await lookAgainAndAgain({ host, say, what: "membership", pollMs: POLL_MS, round }, signal);
-    },
+    lost: () => memory.value,
+    ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "membership could not be watched" }),
   };
 }

@@ -2,66 +2,45 @@
  * Watches the peers of this node's overlays as long as the daemon runs: follows names that moved, says whom it hears no
  * more and why (docs/adr/0306-overlay-watch.md). Every half minute one `wg show`; who is silent, or just came, is asked.
  */
-import type { Host } from "../../kit/ports.ts";
-import type { State } from "../../state/open.ts";
 import type { OverlayMemory, WatchedOverlay } from "../../wireguard/watch.ts";
 import { decide, withAnswer } from "../../wireguard/watch.ts";
-import { readRemembered } from "./remembered.ts";
 import { ask, readInterfaces, refreshEndpoints } from "../../wireguard/ask-peers.ts";
-import { lookAgainAndAgain } from "./rounds.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
-export interface OverlayWatch {
-  readonly host: Host;
-  readonly state: Pick<State, "events">;
-  /** Of the document, as it is now. */
+export interface OverlayWatch extends WatchPorts {
+  /** The overlays that the document declares now. */
   readonly overlays: () => readonly WatchedOverlay[];
-  /** Of this boot: what was said already. */
-  readonly memoryPath: string;
-  readonly say: (line: string) => void;
 }
 
 const POLL_MS = 30_000;
 
-export interface OverlayWatcher {
+export interface OverlayWatcher extends Watcher {
   /** What was found out about peers so far. */
   readonly memory: () => OverlayMemory;
-  /** One look with all that follows from it. */
-  round(): Promise<void>;
-  /** Until the signal. What fails is said and tried again at the next look. */
-  watch(signal: AbortSignal): Promise<void>;
 }
 
-export function overlayWatcher({ host, state, overlays, memoryPath, say }: OverlayWatch): OverlayWatcher {
-  let memory: OverlayMemory = [];
-  let written = "";
+export function overlayWatcher(watch: OverlayWatch): OverlayWatcher {
+  const { host, overlays } = watch;
+  const memory = remembered<OverlayMemory>(watch, []);
 
-  const round = async (): Promise<void> => {
+  const look = async (): Promise<void> => {
     const specs = overlays();
     if (specs.length === 0) return;
     const interfaces = await readInterfaces(host);
-    const decided = decide(memory, specs, interfaces, host.clock.nowMs() / 1000);
-    memory = decided.memory;
-    const atMs = host.clock.nowMs();
-    for (const event of decided.events) state.events.add({ atMs, ...event });
-    for (const message of await refreshEndpoints(host, specs, interfaces, memory)) {
-      state.events.add({ atMs: host.clock.nowMs(), kind: "overlay-endpoint", severity: "info", message });
+    const decided = decide(memory.value, specs, interfaces, host.clock.nowMs() / 1000);
+    memory.value = decided.memory;
+    tell(watch, ...decided.events);
+    for (const message of await refreshEndpoints(host, specs, interfaces, memory.value)) {
+      tell(watch, { kind: "overlay-endpoint", severity: "info", message });
     }
     for (const probe of decided.probes) {
       const answer = await ask(host, probe);
-      memory = withAnswer(memory, probe, answer, host.clock.nowMs() / 1000);
+      memory.value = withAnswer(memory.value, probe, answer, host.clock.nowMs() / 1000);
     }
-    const text = JSON.stringify(memory);
-    if (text === written) return;
-    written = text;
-    await host.files.write(memoryPath, text, { mode: 0o600 });
   };
 
   return {
-    memory: () => memory,
-    round,
-    async watch(signal) {
-      memory = await readRemembered(host, memoryPath, memory);
-      await lookAgainAndAgain({ host, say, what: "overlays", pollMs: POLL_MS, round }, signal);
-    },
+    memory: () => memory.value,
+    ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "overlays could not be watched" }),
   };
 }

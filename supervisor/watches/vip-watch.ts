@@ -10,67 +10,50 @@ import { askAgainMs, noteAnswers, noteHolding } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ownAddressOn, vrrpLink } from "../../provision/addresses.ts";
 import { readNetwork } from "../../provision/gather.ts";
-import type { State } from "../../state/open.ts";
-import { readRemembered } from "./remembered.ts";
-import { lookAgainAndAgain } from "./rounds.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
-export interface VipWatch {
-  readonly host: Host;
-  readonly state: Pick<State, "events">;
-  /** Of a node in service; absent before. */
+export interface VipWatch extends WatchPorts {
+  /** The document, once the node is in service: until then it cannot hold the address, and others may. */
   readonly document: () => Document | undefined;
-  /** Of this boot. */
-  readonly memoryPath: string;
-  readonly say: (line: string) => void;
 }
 
 const POLL_MS = 3_000;
 
-export interface VipWatcher {
+export interface VipWatcher extends Watcher {
   readonly memory: () => VipMemory;
-  /** Until the signal. What fails is said and tried again at the next look. */
-  watch(signal: AbortSignal): Promise<void>;
 }
 
-export function vipWatcher({ host, state, document: read, memoryPath, say }: VipWatch): VipWatcher {
-  let memory: VipMemory = {};
-  let written = "";
+export function vipWatcher(watch: VipWatch): VipWatcher {
+  const { host, document: read } = watch;
+  const memory = remembered<VipMemory>(watch, {});
   let askedAtMs = Number.NEGATIVE_INFINITY;
 
   const take = (decided: VipDecision): void => {
-    const atMs = host.clock.nowMs();
-    for (const event of decided.events) state.events.add({ atMs, ...event });
-    memory = decided.memory;
+    tell(watch, ...decided.events);
+    memory.value = decided.memory;
   };
 
-  const round = async (): Promise<void> => {
+  const look = async (): Promise<void> => {
     const document = read();
     const vip = document?.ha.enabled === true ? document.ha.virtualIP?.split("/")[0] : undefined;
     if (document === undefined || vip === undefined) return;
     const isHeld = await isHeldHere(host, vip);
     if (isHeld === undefined) return;
-    if (isHeld !== memory.isHeld) askedAtMs = host.clock.monotonicMs();
-    take(noteHolding(memory, isHeld, vip));
-    if (host.clock.monotonicMs() - askedAtMs >= askAgainMs(memory)) {
+    if (isHeld !== memory.value.isHeld) askedAtMs = host.clock.monotonicMs();
+    take(noteHolding(memory.value, isHeld, vip));
+    if (host.clock.monotonicMs() - askedAtMs >= askAgainMs(memory.value)) {
       const others = await askLink(host, document, vip);
       askedAtMs = host.clock.monotonicMs();
-      // It may have moved meanwhile: then the answers are of nothing.
+      // The address may have moved meanwhile: then the answers are stale.
       if (others !== undefined && (await isHeldHere(host, vip)) === isHeld) {
-        take(noteAnswers(memory, { isHeld, others }, vip));
+        take(noteAnswers(memory.value, { isHeld, others }, vip));
       }
     }
-    const text = JSON.stringify(memory);
-    if (text === written) return;
-    written = text;
-    await host.files.write(memoryPath, text, { mode: 0o600 });
   };
 
   return {
-    memory: () => memory,
-    async watch(signal) {
-      memory = await readRemembered(host, memoryPath, memory);
-      await lookAgainAndAgain({ host, say, what: "the virtual address", pollMs: POLL_MS, round }, signal);
-    },
+    memory: () => memory.value,
+    ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "the virtual address could not be watched" }),
   };
 }
 
@@ -83,7 +66,7 @@ export async function readHa(
   const vip = document?.ha.enabled === true ? document.ha.virtualIP?.split("/")[0] : undefined;
   if (vip === undefined) return undefined;
   const holder = await isHeldHere(host, vip);
-  // It has just come or gone: what is remembered is of the time before.
+  // The address may just have come or gone: what is remembered is of the time before.
   const isOfNow = holder !== undefined && holder === isHeld;
   return {
     vip,
