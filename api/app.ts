@@ -59,7 +59,7 @@ const saysOf = ({ code }: { readonly code: string }): string =>
     ? "the disk that holds the state is full, so that nothing can be recorded (SQLITE_FULL): make room in /var/lib/corium"
     : `the state database can't be used (${code})`;
 
-/** It was carried out or refused, and whoever asked must know which, also where the audit can't be written. */
+/** The answer when the audit can't be written: the caller must still learn whether the request was carried out. */
 async function unaudited(response: Response, isDryRun: boolean, thrown: unknown): Promise<Response> {
   if (!isSqliteError(thrown)) throw thrown;
   const { error = `it was answered ${response.status}`, operation } =

@@ -47,7 +47,7 @@ export interface Credentials {
 
 interface Verdict {
   readonly of: Obeyed;
-  /** Of the one that issued it; of the pinned one where none did. */
+  /** The CA that issued the certificate; the pinned one where none did. */
   readonly authority: Authority;
   readonly identity: Result<ClientIdentity, AppError>;
 }
@@ -113,7 +113,7 @@ function read(pem: string): Authority {
   return parsed.value;
 }
 
-/** It was checked before it was recorded; unreadable now, it must let nobody in. */
+/** The recorded CA, valid when it was recorded, can't be read now: nobody is let in. */
 class UnreadableAuthority extends Error {
   readonly reason: AppError;
 

@@ -7,7 +7,7 @@ import { setClock } from "../provision/set-clock.ts";
 import { isClockSynced, readImageTime } from "../provision/gather.ts";
 import type { ApiServices } from "./services.ts";
 
-/** Of the claimer's clock, ISO 8601; an older node does not read it, and an older cctl does not send it. */
+/** The time on the claimer's clock, ISO 8601; an older node does not read it, and an older cctl does not send it. */
 export const TIME_HEADER = "corium-time";
 
 /** A difference that is not worth a jump of the clock. */

@@ -27,7 +27,7 @@ export interface Limits {
   readonly idleMs: number;
   readonly slowReaderMs: number;
   readonly connections: number;
-  /** Of them, kept free for those who showed a good certificate. */
+  /** How many of the connections are kept free for those who showed a good certificate. */
   readonly keptForAuthenticated: number;
   readonly inFlightPerClient: number;
   readonly headBytes: number;

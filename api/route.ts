@@ -32,7 +32,7 @@ export interface Route {
   /** Answers with newline-delimited JSON. */
   readonly isStream?: true;
   readonly body?: { readonly schema: ZodType; readonly limitBytes: number };
-  /** It answers without the state database, however broken that is. */
+  /** The route answers without the state database, however broken that is. */
   readonly needsNoState?: true;
   readonly run: (context: RouteContext) => Response | Promise<Response>;
 }

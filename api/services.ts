@@ -93,7 +93,7 @@ export interface ApplyService {
   apply(request: ServiceRequest): Promise<ServiceOutcome>;
   /** Somebody came with a certificate of the CA that waits: what is confirmed by that is done when it resolves. */
   greet(connection: number): Promise<void>;
-  /** Of one that waits: it goes on, or is taken back. */
+  /** Goes on with an apply that waits, or takes it back. */
   resume(operation: string, told: { readonly word: Word; readonly teller: Teller }): Promise<ServiceOutcome>;
 }
 

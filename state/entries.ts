@@ -22,9 +22,9 @@ export interface NewEntry {
 /** The append-only table below operations, events and audit. */
 export interface Entries {
   append(entry: NewEntry): number;
-  /** Of one subject, oldest first. */
+  /** The entries of one subject, oldest first. */
   of(stream: Stream, subject: string): readonly Entry[];
-  /** Of one stream after `seq`, oldest first. */
+  /** The entries of one stream after `seq`, oldest first. */
   since(stream: Stream, seq: number, limit: number): readonly Entry[];
   /** The newest of one stream, oldest first. */
   last(stream: Stream, limit: number): readonly Entry[];

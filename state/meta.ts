@@ -1,7 +1,7 @@
 import type { Database } from "./sqlite.ts";
 
 export type MetaKey =
-  /** Of the disk that the system was installed on. */
+  /** The id of the installation on the system's disk. */
   | "installation"
   /** When the marker was seen together with its baseline. From then on its absence means damage. */
   | "in-service-at-ms"

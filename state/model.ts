@@ -51,7 +51,7 @@ export interface Operation {
   readonly failureReason?: string;
   readonly requester: Requester;
   readonly inputHash?: string;
-  /** Of the program that ran it. */
+  /** The version of the program that ran it. */
   readonly version: string;
   readonly createdAtMs: number;
   readonly endedAtMs?: number;
@@ -118,13 +118,13 @@ export interface Baseline {
   readonly k0sVersion: string;
   readonly inputHash: string;
   readonly renderVersion: number;
-  /** Of the secrets that it was rendered with, by field path; not of those that only the first boot needs. */
+  /** Fingerprints of the secrets it was rendered with, by field path; without those that only the first boot needs. */
   readonly secretFingerprints: Readonly<Record<string, string>>;
   readonly rendered: RenderedDigests;
   readonly atMs: number;
 }
 
-/** Of the CNI to GitOps, as of a Kubernetes condition. */
+/** How far the CNI's hand-over to GitOps is, in the form of a Kubernetes condition. */
 export interface HandoverCondition {
   /** GitOps has it, or has shown that it can: the bootstrap stack is no longer wished here. */
   readonly status: "True" | "False";

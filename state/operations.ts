@@ -11,7 +11,7 @@ import type { Database } from "./sqlite.ts";
 export interface NewOperation {
   readonly kind: OperationKind;
   readonly requester: Requester;
-  /** Of the program. */
+  /** The version of the program. */
   readonly version: string;
   readonly inputHash?: string;
   readonly steps?: readonly OperationStep[];

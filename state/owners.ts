@@ -6,7 +6,7 @@ export interface Owners {
   isAlive(owner: string): boolean;
 }
 
-/** Of this boot of the kernel. */
+/** The kernel's id of this boot. */
 export function readBootId(): string {
   return readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();
 }

@@ -8,7 +8,7 @@ const adoptSchema = z.strictObject({
   document: z.string().meta({ description: "the one that was applied last" }),
 });
 
-/** It answers while the state is incomplete: that is what it mends. */
+/** Routes that answer while the state is incomplete, for they mend it. */
 export const BASELINE_ROUTES: readonly Route[] = [
   withBody({
     method: "POST",

@@ -49,7 +49,7 @@ type Body = z.output<typeof applySchema>;
 /** Changes with each recorded baseline, also when the same document is recorded again. */
 export const etagOf = (baseline: Baseline): string => `"${baseline.document.id}-${baseline.inputHash.slice(0, 16)}"`;
 
-/** Of what GET /v1/config answers; before bootstrap that is the last document given. */
+/** The ETag of what GET /v1/config answers; before bootstrap that is the last document given. */
 function currentEtag({ baseline, documents }: State): string | undefined {
   const recorded = baseline.get();
   if (recorded !== undefined) return etagOf(recorded);
@@ -123,7 +123,7 @@ function getConfig({ services, role, requester }: RouteContext): Response {
     return problem(404, "this node has no document yet; give it one with `cctl apply`", { reason: "unconfigured" });
   }
   const etag = currentEtag(services.state) ?? "";
-  // It holds secrets, so that it is told who took it.
+  // The document holds secrets, so the audit records who read it.
   if (includesRole(role, "admin")) {
     const atMs = services.host.clock.nowMs();
     services.state.audit.add({ atMs, requester, route: "GET /v1/config", status: 200, outcome: "done" });

@@ -10,7 +10,15 @@ import { readObject } from "../../k0s/objects/ask.ts";
 import type { Baseline, HandoverDone } from "../../state/model.ts";
 import { mayBeSeveral, ownOf } from "../cluster-content.ts";
 import type { ApplyDependencies } from "../service/model.ts";
-import { judgeApplication, keptFolder, modeStanding, stackFolder, type Standing, type Wish, wishOf } from "./model.ts";
+import {
+  judgeApplication,
+  keptFolder,
+  modeCondition,
+  stackFolder,
+  type Condition,
+  type Wish,
+  wishOf,
+} from "./model.ts";
 
 export type HandoverDependencies = Pick<ApplyDependencies, "host" | "state" | "version" | "parse" | "timeoutMs">;
 
@@ -31,41 +39,41 @@ export function nodeOf({ state, parse }: Pick<HandoverDependencies, "state" | "p
 }
 
 /** How it stands now, recorded. Only `automatic` asks the cluster; undefined: this node has nothing to hand over. */
-export async function lookAtHandover(dependencies: HandoverDependencies): Promise<Standing | undefined> {
+export async function lookAtHandover(dependencies: HandoverDependencies): Promise<Condition | undefined> {
   const { host, state } = dependencies;
   const node = nodeOf(dependencies);
   if (node?.wish === undefined || state.handover.done() !== undefined) return state.handover.condition();
-  const standing = await readStanding(host, node, node.wish);
+  const condition = await readCondition(host, node, node.wish);
   const before = state.handover.condition();
   // Somebody may have handed over, or applied another document, while the cluster was asked.
   if (state.handover.done() !== undefined) return before;
   // That nobody answers for a moment is no news of the Application.
-  if (standing.reason === "NoAnswer" && before?.status === "True") return before;
+  if (condition.reason === "NoAnswer" && before?.status === "True") return before;
   const atMs = host.clock.nowMs();
-  state.handover.set({ ...standing, atMs });
-  if (before?.status !== standing.status || standing.reason === "WillNeverSync") {
-    const severity = standing.reason === "WillNeverSync" ? "warning" : "info";
-    if (before?.message !== standing.message) {
-      state.events.add({ atMs, kind: "handover", severity, message: standing.message });
+  state.handover.set({ ...condition, atMs });
+  if (before?.status !== condition.status || condition.reason === "WillNeverSync") {
+    const severity = condition.reason === "WillNeverSync" ? "warning" : "info";
+    if (before?.message !== condition.message) {
+      state.events.add({ atMs, kind: "handover", severity, message: condition.message });
     }
   }
-  return standing;
+  return condition;
 }
 
 /** One that failed is not tried again by itself: each try stops k0s. */
 export const isGivenUp = (dependencies: HandoverDependencies): boolean =>
   dependencies.state.handover.condition()?.reason === "Failed" && nodeOf(dependencies)?.wish?.mode === "automatic";
 
-async function readStanding(host: Host, { baseline, document }: RecordedNode, wish: Wish): Promise<Standing> {
-  if (wish.mode !== "automatic") return modeStanding(wish.mode);
-  const standing = judgeApplication(wish.application, await readObject(host, wish.application, LOOK_TIMEOUT_MS));
-  if (standing.status !== "True" || !mayBeSeveral(document)) return standing;
+async function readCondition(host: Host, { baseline, document }: RecordedNode, wish: Wish): Promise<Condition> {
+  if (wish.mode !== "automatic") return modeCondition(wish.mode);
+  const condition = judgeApplication(wish.application, await readObject(host, wish.application, LOOK_TIMEOUT_MS));
+  if (condition.status !== "True" || !mayBeSeveral(document)) return condition;
   const several = await readControlPlane(host, ownOf(baseline));
   if (!several.ok) return { status: "False", reason: "NoAnswer", message: several.error.message };
   const { members } = several.value;
-  if (members.length < 2) return standing;
+  if (members.length < 2) return condition;
   const verb = `\`cctl handover ${members.join(" ")}\``;
-  return { ...standing, message: `${standing.message}: ${verb} hands the CNI over, one controller after the other` };
+  return { ...condition, message: `${condition.message}: ${verb} hands the CNI over, one controller after the other` };
 }
 
 export interface HandoverPlan {
@@ -91,7 +99,7 @@ const refused = (status: 409 | 503, reason: string, error: string): PlannedHando
 });
 
 /** What a hand-over would do now, or why it may not. Changes nothing. `known`: what has just been looked at. */
-export async function planHandover(dependencies: HandoverDependencies, known?: Standing): Promise<PlannedHandover> {
+export async function planHandover(dependencies: HandoverDependencies, known?: Condition): Promise<PlannedHandover> {
   const { host, state } = dependencies;
   const node = nodeOf(dependencies);
   if (node === undefined) return refused(409, "not-in-service", "this node is in no cluster yet");
@@ -122,7 +130,7 @@ export async function planHandover(dependencies: HandoverDependencies, known?: S
     );
   }
   if (wish.mode === "automatic") {
-    const { status, message } = known ?? (await readStanding(host, node, wish));
+    const { status, message } = known ?? (await readCondition(host, node, wish));
     if (status !== "True") {
       return refused(409, "not-synced", `${message}; with network.handover.mode manual it is yours to decide`);
     }

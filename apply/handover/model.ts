@@ -5,7 +5,7 @@ import type { FoundObject, ObjectRef } from "../../k0s/objects/parse.ts";
 import { K0S_DATA, K0S_MANIFESTS } from "../../k0s/paths.ts";
 import type { HandoverCondition } from "../../state/model.ts";
 
-export type Standing = Pick<HandoverCondition, "status" | "reason" | "message">;
+export type Condition = Pick<HandoverCondition, "status" | "reason" | "message">;
 
 /** What a document with `network.handover` wants. */
 export type Wish =
@@ -27,7 +27,7 @@ export const stackFolder = (stack: string): string => `${K0S_MANIFESTS}/${stack}
 /** On the same filesystem, so that one rename moves it: it is never in both places, nor in none. */
 export const keptFolder = (stack: string): string => `${K0S_DATA}/handed-over/${stack}`;
 
-export const modeStanding = (mode: "disabled" | "manual"): Standing =>
+export const modeCondition = (mode: "disabled" | "manual"): Condition =>
   mode === "disabled"
     ? { status: "False", reason: "Disabled", message: "network.handover.mode is disabled" }
     : {
@@ -44,9 +44,9 @@ const textAt = (value: unknown, ...path: readonly string[]): string => {
 const WORD_CHARACTERS = 60;
 
 /** That there is no Argo CD yet, or no Application, is where every cluster begins. */
-export function judgeApplication({ namespace, name }: ObjectRef, found: FoundObject): Standing {
+export function judgeApplication({ namespace, name }: ObjectRef, found: FoundObject): Condition {
   const called = `Application ${namespace}/${name}`;
-  const not = (reason: Standing["reason"], message: string): Standing => ({ status: "False", reason, message });
+  const not = (reason: Condition["reason"], message: string): Condition => ({ status: "False", reason, message });
   switch (found.is) {
     case "no-such-kind":
       return not("WaitingForArgoCD", "Argo CD is not installed in this cluster yet");

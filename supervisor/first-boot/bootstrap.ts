@@ -193,7 +193,7 @@ export async function inspectAndPlan(
   return ok({ plan, k0sVersion: facts.value.k0sVersion ?? "" });
 }
 
-/** Of all documents that this node was given before it was in service: any of them may have come as far as its files. */
+/** What the documents given to this node before it was in service may have left: any may have got as far as its files. */
 async function readEarlier(
   { host, state }: Pick<BootstrapServices, "host" | "state">,
   document: Document,

@@ -12,13 +12,13 @@ import { sha256Of } from "../../kit/sha256.ts";
 
 export interface CarryOverInput {
   readonly host: Host;
-  /** Of the live system. */
+  /** The state folder of the live system. */
   readonly stateDir: string;
   /** A consistent copy of the live database. */
   readonly snapshotTo: (path: string) => void;
   /** Becomes source 1 on the disk, wherever it came from. */
   readonly documentText: string;
-  /** It has succeeded as far as the disk will remember. */
+  /** The installation's operation, which the copy records as succeeded. */
   readonly operation: string;
 }
 

@@ -70,7 +70,7 @@ export function bootstrapControl(host: Host, paths: Paths): BootstrapControl {
   };
   const state: BootstrapControl["state"] = async () => {
     const [status, isRunning] = await Promise.all([read(), isActivating()]);
-    // It has begun and not said anything yet: that is no time to disturb it.
+    // Bootstrap has begun and not said anything yet: that is no time to disturb it.
     if (status === undefined) return isRunning ? "running" : "idle";
     const isStale = !isRunning && (status.state === "running" || status.state === "waiting");
     return isStale ? "failed" : status.state;

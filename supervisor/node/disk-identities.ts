@@ -32,7 +32,7 @@ async function readIdentities(host: Host): Promise<Identities | undefined> {
       // As the record was made: lsblk is silent where udev is not, and the other way round.
       const shown = await host.exec({ argv: ["udevadm", "info", "--query=property", `--name=${node.path}`] });
       const udev = new Map(shown.exitCode === 0 ? [[node.path, parseProperties(shown.stdout)]] : []);
-      // Of a disk with several paths the mapping above them is the member.
+      // Where a disk has several paths, the mapping above them is the member.
       return [top.kernelName, identityOf(node, { udev })] as const;
     }),
   );

@@ -37,7 +37,7 @@ export function noteSeen(state: Pick<State, "meta">, seen: Seen): void {
 }
 
 export interface NodeReadiness extends Readiness {
-  /** It never was ready; `why` is what it waits for. */
+  /** The Node has never been ready; `why` is what it waits for. */
   readonly isStarting?: true;
 }
 

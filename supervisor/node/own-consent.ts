@@ -12,7 +12,7 @@ type Kept = Pick<State, "meta" | "events">;
 const schema = z.object({
   atMs: z.number(),
   by: z.string(),
-  /** Of the console's installer: for these disks and no others. Absent: for all that the document names with `wipe`. */
+  /** The only disks it covers, as chosen in the console's installer. Absent: all that the document names with `wipe`. */
   disks: z.array(z.custom<DiskIdentity>((value) => typeof value === "object" && value !== null)).optional(),
 });
 export type OwnConsent = z.infer<typeof schema>;
@@ -51,7 +51,7 @@ export function mayGiveUp(state: Pick<State, "meta">): (disk: Disk) => boolean {
     (consent.disks === undefined || consent.disks.some((identity) => sameDisk(identity, disk.identity)));
 }
 
-/** It is good for nothing more. */
+/** Removes the consent, so that it covers no further wipe. */
 export function spendConsent({ meta, events }: Kept, atMs: number): void {
   if (meta.get("wipe-own") === undefined) return;
   meta.remove("wipe-own");

@@ -13,7 +13,7 @@ import type { Baseline } from "../../state/model.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 
 export interface Recorded {
-  /** Of this very record: what is found out about it holds for as long. */
+  /** The record's identity: what is found out about it holds while this stays the same. */
   readonly id: string;
   readonly baseline: Baseline;
   readonly replaced: readonly ReplacedDisk[];

@@ -13,7 +13,7 @@ import { isSqliteError } from "../../state/sqlite.ts";
 import type { State } from "../../state/open.ts";
 
 const RETRY_MS = 2_000;
-/** Of what is only shown or told; a disk may be full for weeks. */
+/** How many entries may wait before those that are only shown are dropped; a disk may be full for weeks. */
 const SHOWN_AT_MOST = 1_000;
 
 interface Unwritten {

@@ -26,7 +26,7 @@ export interface Volumes {
   unlock(volume: KnownVolume, key: Secret): Promise<Result<VolumeOpened, AppError>>;
 }
 
-/** Of the document, where the node has made them; also while its first boot is not over yet. */
+/** The document's volumes that the node has made; also while its first boot is not over yet. */
 export function knownVolumes(
   document: Document | undefined,
   state: Pick<State, "owned" | "journal">,

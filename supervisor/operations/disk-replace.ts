@@ -36,7 +36,7 @@ export interface DiskReplacing {
   readonly parse: (text: string, nowMs: number) => { readonly document?: Document };
   readonly inventory: () => Promise<Result<Inventory, AppError>>;
   readonly identities: ReadIdentities;
-  /** Of a mirrored system: its disks are replaced like those of an array called "system". */
+  /** The installation id of a mirrored system, whose disks are replaced like those of an array called "system". */
   readonly mirrored?: string;
   readonly say: (line: string) => void;
 }

@@ -305,7 +305,7 @@ function filesystemsOf(inventory: Inventory, boot: BootFacts, mounts: string): r
     );
 }
 
-/** Of the array that is mounted; it was checked before that. */
+/** One member of a mounted array, which was checked before it was mounted. */
 const half = (disk: Disk, { path }: Partition, what: "state" | "data"): FilesystemSeen => ({
   device: path,
   what,

@@ -235,7 +235,7 @@ class Reset {
     this.#run?.fail(failureReason);
     const [message = ""] = failureReason.split("\n");
     state?.events.add({ atMs, kind: "reset-failed", severity: "error", message });
-    // It may have been stopped for its files to be removed; whoever looks after this node asks it what went wrong.
+    // The API may have been stopped for its files to be removed; whoever looks after this node asks it what went wrong.
     await host.systemd.start("corium-apid.service", { noBlock: true });
     return 1;
   }

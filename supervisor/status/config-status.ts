@@ -45,7 +45,7 @@ export interface ConfigWorld {
   readonly host: Host;
   readonly paths: Pick<Paths, "config">;
   readonly state: Pick<State, "baseline" | "meta" | "owned" | "replacements" | "operations" | "handover">;
-  /** Of this release; another one for tests. */
+  /** The render version; this release's, except in tests. */
   readonly renderVersion?: number;
 }
 

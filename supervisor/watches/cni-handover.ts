@@ -20,9 +20,9 @@ export function handoverWatcher(watch: HandoverWatch): Watcher {
 
 async function look(watch: HandoverWatch): Promise<void> {
   if (watch.state.handover.done() !== undefined || isGivenUp(watch)) return;
-  const standing = await lookAtHandover(watch);
-  if (standing?.reason !== "Synced") return;
-  const planned = await planHandover(watch, standing);
+  const condition = await lookAtHandover(watch);
+  if (condition?.reason !== "Synced") return;
+  const planned = await planHandover(watch, condition);
   if (planned.kind !== "planned") return;
   // One at a time and the leader last: that takes somebody who can see them all.
   if ((planned.plan.controlPlane?.members.length ?? 1) > 1) return;
