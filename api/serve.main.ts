@@ -58,6 +58,7 @@ import { forbiddenIn, parseOptions, type ServeOptions } from "./serve-options.ts
 import { watchOwnDocument } from "./own-document-watch.ts";
 import type { ApiServices } from "./services.ts";
 import { stringify } from "yaml";
+import { KEPT_ETC } from "../provision/parts/table.ts";
 
 const EXIT_USAGE = 2;
 /** The unit has RestartPreventExitStatus=78: a document that turns the API off is obeyed, not tried again. */
@@ -89,7 +90,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const notify = realNotify(io.env["NOTIFY_SOCKET"]);
   const boot = await readBootFacts(realHost(), paths);
   const isKeptEtc = options.isNode && boot?.mode !== "live";
-  const host = realHost(isKeptEtc ? { keptEtc: paths.keptEtc } : {});
+  const host = realHost(isKeptEtc ? { keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } } : {});
 
   const opened = openState(paths);
   if (!opened.ok) say(formatError(opened.error));

@@ -7,12 +7,11 @@
 import { type AppError, appError, fail } from "../kit/app-error.ts";
 import type { Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
 import { err, ok, type Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
 import { parse } from "yaml";
 import { fillSecrets } from "../k0s/fill.ts";
-import { isWritten, validateConfig } from "../k0s/run-steps.ts";
+import { validateConfig } from "../k0s/run-steps.ts";
 import { valueAt } from "../k0s/merge.ts";
 import { waitForStacks } from "../k0s/manifests/ask.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
@@ -22,18 +21,11 @@ import type { OperationStep, RenderedDigests } from "../state/model.ts";
 import type { Document } from "../config/document.ts";
 import { findHandEdits, keepHandEdits } from "./keep-hand-edits.ts";
 import type { ApplyPlan, FileChange } from "./plan.ts";
-import {
-  closeRecord,
-  dropTimers,
-  isUnitPath,
-  markAwaited,
-  restoreInTime,
-  settleTimers,
-  takeSnapshot,
-} from "./undo/undo.ts";
+import { closeRecord, markAwaited, restoreInTime, takeSnapshot } from "./undo/undo.ts";
 import type { Made, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { stacksOf, STEPS } from "./steps.ts";
+import { changeParts } from "../provision/parts/change.ts";
 
 export interface ApplyRequest {
   readonly operation: string;
@@ -105,7 +97,7 @@ export async function applyDocument(request: ApplyRequest, ports: ApplyPorts): P
       stateDir: paths.stateDir,
       operation: request.operation,
       plan: { ...plan, files: changes.value },
-      restarts: plan.restarts.includes("k0scontroller") ? ["k0scontroller"] : [],
+      restarts: plan.restarts,
       documentSha256: sha256Of(request.text),
       sourceSha256: request.sourceSha256,
     });
@@ -167,7 +159,7 @@ async function step<T>(
   return result;
 }
 
-/** Files with their secrets, checked by k0s itself; those that are in place already are left out. */
+/** Files with their secrets, checked by k0s itself. One that somebody has put in place already still needs its notice. */
 async function prepare(
   plan: ApplyPlan,
   secrets: ReadonlyMap<string, Secret>,
@@ -181,9 +173,6 @@ async function prepare(
     }
     const filled = fillSecrets(change.file, secrets);
     if (!filled.ok) return filled;
-    const written = await isWritten(host.files, filled.value);
-    if (!written.ok) return written;
-    if (written.value) continue;
     if (change.path === K0S_CONFIG) {
       const valid = await validateConfig(host, filled.value.content, secrets);
       if (!valid.ok) return valid;
@@ -221,29 +210,15 @@ async function change(
   changes: readonly FileChange[],
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
-  const { host } = ports;
-  const written = await step(ports, STEPS.write, async () => {
-    const dropped = await dropTimers(host, record.timers.gone);
-    if (!dropped.ok) return dropped;
-    for (const one of changes) {
-      const done = one.action === "remove" ? await host.files.remove(one.path) : await writeRendered(host, one.file);
-      if (!done.ok) return done;
-    }
-    const isChanged = changes.some(({ path }) => isUnitPath(path));
-    return settleTimers(host, { isChanged, wanted: record.timers.wanted });
-  });
+  const { host, report: warn } = ports;
+  const files = changes.map(({ action, path, file }) => (action === "remove" ? { path } : file));
+  const written = await step(ports, STEPS.write, () => changeParts({ host, reason: "apply", warn }, files));
   if (!written.ok) return written;
   const { hold } = ports;
   const told = hold === undefined ? ok(undefined) : await step(ports, STEPS.hold, hold);
   if (!told.ok) return told;
   return restart(request, ports, record);
 }
-
-export const writeRendered = (
-  host: Host,
-  { path, content, mode, owner }: RenderedFile,
-): Promise<Result<void, AppError>> =>
-  host.files.write(path, content, { mode, ...(owner === undefined ? {} : { owner }) });
 
 function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): RenderedDigests {
   const digests = new Map(Object.entries(before));

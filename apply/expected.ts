@@ -5,8 +5,9 @@ import { wantedCommand } from "../k0s/unit.ts";
 import type { UnitCommand } from "../k0s/model.ts";
 import type { OwnedStorage } from "../kit/disk.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
-import { type NodeUuids, renderNode } from "../provision/render.ts";
+import { renderNode } from "../provision/render.ts";
 import type { NodeFacts } from "./plan.ts";
+import type { NodeUuids } from "../provision/render-storage.ts";
 
 export interface ExpectedNode {
   readonly files: ReadonlyMap<string, RenderedFile>;

@@ -2,9 +2,9 @@
 import type { ConfigReason, EffectClass } from "../contract/wire.ts";
 import { type Finding, formatFinding } from "../kit/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
-import { K0S_CONFIG, K0S_MANIFESTS } from "../k0s/paths.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isFirstBoot } from "./input-hash.ts";
+import { partOf } from "../provision/parts/table.ts";
 
 /** From what an apply does at once to what none takes. */
 const BY_WEIGHT: readonly EffectClass[] = [
@@ -29,10 +29,10 @@ function effectOf({ fields, removed, reason, restarts }: DocumentDiff): EffectCl
 }
 
 /** What a renderer's change of this file takes. */
-export function effectOfFile(path: string): EffectClass {
-  if (path === K0S_CONFIG) return "restarts-k0s";
-  if (path.startsWith(`${K0S_MANIFESTS}/`) || path.includes("/corium-upgrade.")) return "reboot-free";
-  return "needs-reboot";
+function effectOfFile(path: string): EffectClass {
+  const part = partOf(path);
+  if (part?.isRerendered !== true) return "needs-reboot";
+  return part.notice === "restart-k0s" ? "restarts-k0s" : "reboot-free";
 }
 
 /** Source 1 as it is now, when it is not the text that was applied. */

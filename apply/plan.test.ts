@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { planApply } from "./plan.ts";
+import { partsOf } from "../provision/parts/table.ts";
 
 const node = { hostname: "c1", machineId: "0123", addresses: {} };
 const plan = (baseline: Document, proposal: Document) => planApply({ baseline, proposal, node, fingerprintKey: "key" });
@@ -50,7 +51,7 @@ test("automatic upgrades are not in this release: the plan says so", () => {
     "corium-upgrade.timer",
   ]);
   expect(found.restarts).toEqual([]);
-  expect(found.timers).toEqual({ gone: [], wanted: ["corium-upgrade.timer"] });
+  expect(partsOf(found.files).map(({ notice }) => notice)).toEqual(["timers"]);
 });
 
 test("a refused or unchanged document plans no file", () => {

@@ -7,13 +7,14 @@ import type { Finding } from "../kit/finding.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
 import { joins } from "../k0s/argv.ts";
 import type { ChartStanding } from "../k0s/charts/parse.ts";
-import { K0S_CONFIG } from "../k0s/paths.ts";
+import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
 import { renderNode, type RenderedNode } from "../provision/render.ts";
 import type { HandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
 import { describeConsequences, describeUndo } from "./consequences.ts";
 import { isSameConfig } from "./overrides.ts";
 import { unifiedDiff } from "./show.ts";
+import { partsOf } from "../provision/parts/table.ts";
 
 /** As recorded in the baseline; never derived again. */
 export interface NodeFacts {
@@ -38,20 +39,22 @@ export interface PlanInput {
   readonly handedOver?: string;
 }
 
-export type FileChange =
-  | { readonly action: "write"; readonly path: string; readonly file: RenderedFile; readonly diff: string }
-  | { readonly action: "remove"; readonly path: string; readonly diff: string };
+export interface FileChange {
+  readonly action: "write" | "remove";
+  readonly path: string;
+  /** What is written; where it is removed, what the baseline renders. */
+  readonly file: RenderedFile;
+  readonly diff: string;
+}
 
 export interface ApplyPlan {
   readonly diff: DocumentDiff;
   /** Sorted by path; empty when refused or unchanged. */
   readonly files: readonly FileChange[];
-  /** Timer units that the baseline has and the proposal has not, and those that it has. */
-  readonly timers: { readonly gone: readonly string[]; readonly wanted: readonly string[] };
   /** Charts that helm has to install or upgrade for it. */
   readonly charts: readonly string[];
   /** Services, without suffix. */
-  readonly restarts: readonly string[];
+  readonly restarts: readonly K0sUnit[];
   readonly consequences: readonly string[];
   /** Found on the node: what somebody changed by hand and this replaces. */
   readonly handEdits?: readonly HandEdit[];
@@ -76,7 +79,7 @@ export function planApply(input: PlanInput): ApplyPlan {
     ...(input.standings === undefined ? {} : { standings: input.standings }),
     ...handedOver,
   });
-  const nothing = { files: [], timers: { gone: [], wanted: [] }, charts: [], restarts: [], consequences: [], undo: [] };
+  const nothing = { files: [], charts: [], restarts: [], consequences: [], undo: [] };
   if (diff.result === "unchanged") return { diff, ...nothing, warnings: [] };
   const after = render(proposal);
   if (diff.result === "refused") return { diff, ...nothing, warnings: after.findings };
@@ -85,9 +88,8 @@ export function planApply(input: PlanInput): ApplyPlan {
   return {
     diff,
     files,
-    timers: changedTimers(before, after, files),
     charts: changedCharts(proposal, diff),
-    restarts: diff.restarts,
+    restarts: partsOf(files).some(({ notice }) => notice === "restart-k0s") ? ["k0scontroller"] : [],
     consequences: describeConsequences(baseline, proposal, diff),
     undo: describeUndo(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
@@ -105,7 +107,7 @@ function changedFiles(before: RenderedNode, after: RenderedNode, key: string): r
   }
   for (const [path, file] of old) {
     if (!next.has(path)) {
-      changes.push({ action: "remove", path, diff: unifiedDiff(path, file.content, undefined, key) });
+      changes.push({ action: "remove", path, file, diff: unifiedDiff(path, file.content, undefined, key) });
     }
   }
   return changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));
@@ -129,14 +131,4 @@ function changedCharts(proposal: Document, diff: DocumentDiff): readonly string[
     ),
   );
   return [...changed].filter((name) => rendered.has(name));
-}
-
-const isTimer = (unit: string): boolean => unit.endsWith(".timer");
-
-function changedTimers(before: RenderedNode, after: RenderedNode, files: readonly FileChange[]): ApplyPlan["timers"] {
-  const changed = new Set(files.map((file) => file.path.split("/").at(-1)));
-  return {
-    gone: before.units.filter((unit) => isTimer(unit) && !after.units.includes(unit)),
-    wanted: after.units.filter((unit) => isTimer(unit) && changed.has(unit)),
-  };
 }

@@ -27,6 +27,8 @@ export async function recoverApplies(dependencies: ApplyDependencies): Promise<R
   const recovered = await recoverApply({
     host,
     stateDir: paths.stateDir,
+    warn: (message) =>
+      state.events.add({ atMs: host.clock.nowMs(), kind: "apply-recovered", severity: "warning", message }),
     mountPoints: baseline === undefined ? [] : mountPointsIn(dependencies, baseline.document.text),
     isRecorded: (hash) => baseline?.document.sha256 === hash || hash === rendered,
     isAwaited: (record) => isAwaitedHere(dependencies, record),

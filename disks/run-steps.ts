@@ -14,6 +14,7 @@ import { parseProperties } from "./parse.ts";
 import { howItEnded, probeSignatures } from "./probe.ts";
 import { unmountExecutor } from "./unmount.ts";
 import type { BlockNode, DiskFilesystemStep, DiskMountStep, DiskStep, DiskWipeStep, StepDevice } from "./model.ts";
+import { checkFiles, writeUnwritten } from "../files/write.ts";
 
 const mkfsTimeoutMs = 60 * 60_000;
 const appearTimeoutMs = 30_000;
@@ -230,16 +231,12 @@ async function waitFor(host: Host, path: string, report: StepContext["report"]):
 }
 
 async function checkMount(step: DiskMountStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
-  for (const file of step.files) if (!(await isWritten(host, file.path, file.content))) return ok("todo");
+  const written = await checkFiles(host, step.files);
+  if (!written.ok || written.value === "todo") return written;
   const link = await host.files.stat(step.wantsLink, { noFollow: true });
   if (!link.ok) return link;
   if (link.value === null) return ok("todo");
   return ok((await mountedHere(host, step)) === "ours" ? "done" : "todo");
-}
-
-async function isWritten(host: Host, path: string, content: string): Promise<boolean> {
-  const found = await host.files.readText(path);
-  return found.ok && found.value === content;
 }
 
 async function mountedHere(host: Host, step: DiskMountStep): Promise<"ours" | "other" | "nothing"> {
@@ -255,11 +252,8 @@ async function mount(step: DiskMountStep, { host, report }: StepContext): Promis
   const mounted = await mountedHere(host, step);
   if (mounted === "other")
     return fail("point-taken", `something else is mounted at ${step.point}`, { hint: "free the mount point" });
-  for (const file of step.files) {
-    if (await isWritten(host, file.path, file.content)) continue;
-    const written = await host.files.write(file.path, file.content, { mode: file.mode });
-    if (!written.ok) return written;
-  }
+  const written = await writeUnwritten(host, step.files);
+  if (!written.ok) return written;
   if (mounted === "nothing") {
     const ready = await preparePoint(step, host, report);
     if (!ready.ok) return ready;

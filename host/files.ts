@@ -12,10 +12,10 @@ import { isTemporaryName, temporaryName } from "../kit/temporary.ts";
 
 export interface FilesOptions {
   /**
-   * Where the kept part of /etc lives, e.g. `/var/lib/corium/etc`. Absent: nothing is mirrored (the live system,
+   * What of /etc is kept, and where, e.g. `/var/lib/corium/etc`. Absent: nothing is mirrored (the live system,
    * a workstation).
    */
-  readonly keptEtc?: string;
+  readonly keptEtc?: { readonly folder: string; readonly paths: readonly string[] };
   /**
    * The upper layer of the overlay on /etc. Of what other programs made only this is kept: the image's own links, kept
    * too, would lie over those of a later image. Without it, or where it is not there: what /etc shows.
@@ -33,7 +33,7 @@ export function realFiles(options: FilesOptions = {}): Files {
   const keptCopy = (path: string): string | undefined => {
     if (options.keptEtc === undefined || !path.startsWith(`${etc}/`)) return undefined;
     const below = path.slice(etc.length);
-    return isKept(`/etc${below}`) || isKept(`/etc${below}/`) ? join(options.keptEtc, below) : undefined;
+    return isKept(options.keptEtc.paths, `/etc${below}`) ? join(options.keptEtc.folder, below) : undefined;
   };
   const both = async (path: string, change: (path: string) => Promise<void>): Promise<Result<void, AppError>> => {
     const kept = keptCopy(path);

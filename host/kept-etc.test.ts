@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { realFiles } from "./files.ts";
+import { KEPT_ETC } from "../provision/parts/table.ts";
 
 let base = "";
 let kept = "";
@@ -19,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => fs.rm(base, { recursive: true, force: true }));
 
 test("a kept file is written, renamed and removed in both places", async () => {
-  const files = realFiles({ keptEtc: kept, etc });
+  const files = realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc });
   await files.write(`${live}/config.yaml`, "role: single\n", { mode: 0o600 });
   expect(await fs.readFile(join(kept, "corium/config.yaml"), "utf8")).toBe("role: single\n");
   expect((await fs.stat(join(kept, "corium/config.yaml"))).mode & 0o777).toBe(0o600);
@@ -32,13 +33,13 @@ test("a kept file is written, renamed and removed in both places", async () => {
 
 test("when the copy can't be written the live file is not touched either", async () => {
   await fs.writeFile(join(kept, "blocker"), "");
-  const files = realFiles({ keptEtc: join(kept, "blocker"), etc });
+  const files = realFiles({ keptEtc: { folder: join(kept, "blocker"), paths: KEPT_ETC }, etc });
   expect((await files.write(`${live}/x`, "x", { mode: 0o600 })).ok).toBe(false);
   expect(await files.stat(`${live}/x`)).toEqual({ ok: true, value: null });
 });
 
 test("keep mirrors what another program made, its links and its absences", async () => {
-  const files = realFiles({ keptEtc: kept, etc });
+  const files = realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc });
   await fs.mkdir(`${live}/tree/wants`, { recursive: true });
   await fs.writeFile(`${live}/tree/a`, "a", { mode: 0o640 });
   await fs.symlink("../a", `${live}/tree/wants/a`);
@@ -55,7 +56,7 @@ test("keep mirrors what another program made, its links and its absences", async
 
 test("on an overlay only what differs from the image is kept, or old links would lie over those of a later image", async () => {
   const upper = join(base, "upper");
-  const files = realFiles({ keptEtc: kept, etc, etcUpper: upper });
+  const files = realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc, etcUpper: upper });
   for (const root of [etc, upper]) {
     await fs.mkdir(join(root, "systemd/system/multi-user.target.wants"), { recursive: true });
     await fs.symlink(
@@ -73,7 +74,7 @@ test("on an overlay only what differs from the image is kept, or old links would
 });
 
 test("an overlay that is not where it should be takes nothing away", async () => {
-  const files = realFiles({ keptEtc: kept, etc, etcUpper: join(base, "nowhere") });
+  const files = realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc, etcUpper: join(base, "nowhere") });
   expect((await files.keep(join(etc, "systemd/system/"))).ok).toBe(true);
   expect((await fs.readdir(join(kept, "systemd/system"))).toSorted()).toEqual([
     "fstrim.timer",
@@ -82,6 +83,6 @@ test("an overlay that is not where it should be takes nothing away", async () =>
 });
 
 test("what is not on the list is not kept", async () => {
-  await realFiles({ keptEtc: kept, etc }).write(join(etc, "motd"), "x", { mode: 0o644 });
+  await realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc }).write(join(etc, "motd"), "x", { mode: 0o644 });
   expect(await fs.readdir(kept)).not.toContain("motd");
 });

@@ -1,7 +1,7 @@
 import type { Host } from "../kit/ports.ts";
 import { realClock } from "./clock.ts";
 import { realExec } from "./exec.ts";
-import { realFiles } from "./files.ts";
+import { type FilesOptions, realFiles } from "./files.ts";
 import { realHttp } from "./http.ts";
 import { realRandom } from "./random.ts";
 import { realSystemd } from "./systemd.ts";
@@ -9,9 +9,7 @@ import { realSystemd } from "./systemd.ts";
 /** Where the initramfs puts what differs from the image's /etc. */
 const ETC_UPPER = "/run/corium/etc/upper";
 
-export interface RealHostOptions {
-  /** On a node that boots from disk: where the kept part of /etc is (`paths.keptEtc`). */
-  readonly keptEtc?: string;
+export interface RealHostOptions extends Pick<FilesOptions, "keptEtc"> {
   /** `PATH` of the programs. */
   readonly path?: string;
 }

@@ -1,7 +1,6 @@
 /** k0s on this machine: its files and its unit, one executor per step. Waiting for it: service/control.ts. */
 import { type AppError, fail } from "../kit/app-error.ts";
-import type { Files, Host } from "../kit/ports.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
+import type { Host } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
 import type { Executors, StepContext, StepState } from "../kit/step.ts";
 import type { Secret } from "../kit/secret.ts";
@@ -13,6 +12,7 @@ import { callK0s } from "./call.ts";
 import { type K0sUnit, shownK0s, unitFile, unitWant } from "./paths.ts";
 import { failureOf, isUp, service, unitFails, waitFor, waitUntilReady, whatIsMissing } from "./service/control.ts";
 import { isSameCommand, wantedCommand } from "./unit.ts";
+import { checkFiles, writeFiles, writeUnwritten } from "../files/write.ts";
 
 const INSTALL_TIMEOUT_MS = 120_000;
 const VALIDATE_TIMEOUT_MS = 60_000;
@@ -21,46 +21,6 @@ const START_TIMEOUT_MS = 5 * 60_000;
 
 /** In RAM and gone afterwards: it holds the secrets. */
 const VALIDATED_FILE = "/run/corium/k0s-validate.yaml";
-
-/** Does the file hold this very content with this mode? */
-export async function isWritten(files: Files, file: RenderedFile): Promise<Result<boolean, AppError>> {
-  const stat = await files.stat(file.path);
-  if (!stat.ok) return stat;
-  if (stat.value === null || stat.value.mode !== file.mode) return ok(false);
-  const found = await files.readText(file.path);
-  if (!found.ok) return found;
-  return ok(found.value === file.content);
-}
-
-async function areWritten(
-  files: readonly RenderedFile[],
-  { host, secrets }: StepContext,
-): Promise<Result<StepState, AppError>> {
-  for (const file of files) {
-    const filled = fillSecrets(file, secrets);
-    if (!filled.ok) return filled;
-    const written = await isWritten(host.files, filled.value);
-    if (!written.ok) return written;
-    if (!written.value) return ok("todo");
-  }
-  return ok("done");
-}
-
-async function writeAll(
-  files: readonly RenderedFile[],
-  { host, secrets }: StepContext,
-): Promise<Result<void, AppError>> {
-  for (const file of files) {
-    const filled = fillSecrets(file, secrets);
-    if (!filled.ok) return filled;
-    const written = await isWritten(host.files, filled.value);
-    if (!written.ok) return written;
-    if (written.value) continue;
-    const done = await host.files.write(file.path, filled.value.content, { mode: file.mode });
-    if (!done.ok) return done;
-  }
-  return ok(undefined);
-}
 
 /** k0s's own check of a config with its secrets filled in; it knows what no schema says. */
 export async function validateConfig(
@@ -93,12 +53,13 @@ async function writeConfig(step: ConfigStep, context: StepContext): Promise<Resu
   if (!filled.ok) return filled;
   const valid = await validateConfig(context.host, filled.value.content, context.secrets);
   if (!valid.ok) return valid;
-  return context.host.files.write(step.file.path, filled.value.content, { mode: step.file.mode });
+  return writeFiles(context.host, [filled.value]);
 }
 
 /** A token may be good for one fetch only: once it is stored, a later run does without its source. */
 async function checkToken(step: TokenStep, context: StepContext): Promise<Result<StepState, AppError>> {
-  if (fillSecrets(step.file, context.secrets).ok) return areWritten([step.file], context);
+  const filled = fillSecrets(step.file, context.secrets);
+  if (filled.ok) return checkFiles(context.host, [filled.value]);
   const stored = await context.host.files.readText(step.file.path);
   if (!stored.ok && stored.error.code !== "ENOENT") return stored;
   return ok(stored.ok && stored.value.trim() !== "" ? "done" : "todo");
@@ -107,7 +68,8 @@ async function checkToken(step: TokenStep, context: StepContext): Promise<Result
 /** k0s reads it when it starts: one that still tries an earlier token is stopped, and started by a later step. */
 async function writeToken(step: TokenStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
-  const written = await writeAll([step.file], context);
+  const filled = fillSecrets(step.file, context.secrets);
+  const written = filled.ok ? await writeUnwritten(host, [filled.value]) : filled;
   if (!written.ok) return written;
   const status = await host.systemd.status(service(step.unit));
   if (!status.ok || status.value.loadState === "not-found" || !isUp(status.value)) return ok(undefined);
@@ -126,7 +88,7 @@ async function installedUnit(step: InstallStep, host: Host): Promise<Result<Inst
 
 async function checkInstalled(step: InstallStep, context: StepContext): Promise<Result<StepState, AppError>> {
   const { host } = context;
-  const held = await areWritten(step.files, context);
+  const held = await checkFiles(host, step.files);
   if (!held.ok || held.value === "todo") return held;
   const found = await installedUnit(step, host);
   if (!found.ok || found.value !== "same") return found.ok ? ok("todo") : found;
@@ -137,10 +99,10 @@ async function checkInstalled(step: InstallStep, context: StepContext): Promise<
 
 async function install(step: InstallStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
-  const isHeld = await areWritten(step.files, context);
+  const isHeld = await checkFiles(host, step.files);
   if (!isHeld.ok) return isHeld;
   if (isHeld.value === "todo") {
-    const written = await writeAll(step.files, context);
+    const written = await writeUnwritten(host, step.files);
     if (!written.ok) return written;
     const reloaded = await host.systemd.daemonReload();
     if (!reloaded.ok) return reloaded;
@@ -204,12 +166,15 @@ const answered = new WeakSet<object>();
 export const k0sExecutors: Executors<K0sStep> = {
   "k0s:manifests": {
     argv: () => [],
-    check: (step, context) => areWritten(step.files, context),
-    run: (step, context) => writeAll(step.files, context),
+    check: (step, { host }) => checkFiles(host, step.files),
+    run: (step, { host }) => writeUnwritten(host, step.files),
   },
   "k0s:config": {
     argv: () => [shownK0s("config", "validate", "--config", VALIDATED_FILE)],
-    check: (step, context) => areWritten([step.file], context),
+    check: async (step, { host, secrets }) => {
+      const filled = fillSecrets(step.file, secrets);
+      return filled.ok ? checkFiles(host, [filled.value]) : filled;
+    },
     run: writeConfig,
   },
   "k0s:token": {

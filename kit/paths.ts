@@ -104,22 +104,9 @@ export interface BootFacts {
   readonly problems?: readonly string[];
 }
 
-/** What of /etc is kept over boots; everything else there is volatile. Folders end in a slash. */
-export const KEPT_ETC = [
-  "/etc/machine-id",
-  "/etc/hostname",
-  "/etc/hosts",
-  "/etc/corium/",
-  "/etc/crypttab",
-  "/etc/k0s/",
-  "/etc/systemd/network/",
-  "/etc/systemd/system/",
-  "/etc/mdadm/mdadm.conf.d/",
-  "/etc/ssh/",
-] as const;
-
 /** Certificates of the site, PEM: trusted beside the system's when a secret is fetched. Kept over boots. */
 export const SITE_AUTHORITY = "/etc/corium/site-ca.pem";
 
-export const isKept = (path: string): boolean =>
-  KEPT_ETC.some((kept) => (kept.endsWith("/") ? path.startsWith(kept) : path === kept));
+/** `kept`: files, and folders that end in a slash. */
+export const isKept = (kept: readonly string[], path: string): boolean =>
+  kept.some((one) => (one.endsWith("/") ? `${path}/`.startsWith(one) : path === one));

@@ -53,7 +53,7 @@ export interface WriteOptions {
 
 /**
  * Files as the program needs them. Writing is atomic and durable: temporary file, fsync, rename, fsync of the
- * folder; parent folders are made. Under a kept path (kit/paths.ts) the copy on the state partition is written
+ * folder; parent folders are made. Under a kept path (`KEPT_ETC`) the copy on the state partition is written
  * first, so that what was acknowledged is there after a power cut. `error.code` is `ENOENT`, `EACCES`, … .
  */
 export interface Files {

@@ -1,4 +1,5 @@
 import type { Document } from "../config/document.ts";
+import type { RenderedFile } from "../kit/rendered.ts";
 
 /** Names that an image or an installer gives to every machine: they name nobody. */
 const generic = new Set(["", "localhost", "localhost.localdomain", "debian", "corium", "(none)"]);
@@ -21,3 +22,8 @@ export const renderHosts = (hostname: string): string =>
     "ff02::2 ip6-allrouters",
     "",
   ].join("\n");
+
+export const renderHostname = (hostname: string): readonly RenderedFile[] => [
+  { path: "/etc/hostname", mode: 0o644, content: `${hostname}\n` },
+  { path: "/etc/hosts", mode: 0o644, content: renderHosts(hostname) },
+];

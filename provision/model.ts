@@ -31,11 +31,6 @@ export interface FoundStep extends StepBase {
   readonly server: string;
 }
 
-export interface HostnameStep extends StepBase {
-  readonly kind: "node:hostname";
-  readonly hostname: string;
-}
-
 /** Removes what an earlier document of this first boot had written and this one does not want. */
 export interface EarlierStep extends StepBase {
   readonly kind: "node:earlier";
@@ -47,11 +42,12 @@ export interface EarlierStep extends StepBase {
   readonly mappings: readonly string[];
 }
 
-export interface TimersStep extends StepBase {
-  readonly kind: "node:timers";
+/** Writes the files of one part and gives its notice. */
+export interface PartStep extends StepBase {
+  readonly kind: "node:part";
   readonly files: readonly RenderedFile[];
-  /** Timer units to be enabled and started. */
-  readonly units: readonly string[];
+  /** What a dry run shows of the notice. */
+  readonly argv?: readonly (readonly string[])[];
 }
 
 /** What the node runs from now on, recorded as facts. */
@@ -73,4 +69,4 @@ export interface MarkerStep extends StepBase {
 }
 
 export type NodeStep =
-  ClockStep | SecretsStep | JoinStep | FoundStep | HostnameStep | EarlierStep | TimersStep | BaselineStep | MarkerStep;
+  ClockStep | SecretsStep | JoinStep | FoundStep | EarlierStep | PartStep | BaselineStep | MarkerStep;

@@ -1,18 +1,14 @@
 /** Every file that a node gets from its document: one code path for `corium render`, first boot and each apply. */
-import type { DiskSpec, Document, LuksSpec, RaidSpec } from "../config/document.ts";
+import type { Document } from "../config/document.ts";
 import { unitOf } from "../k0s/argv.ts";
 import { shownK0s } from "../k0s/paths.ts";
 import { renderK0s } from "../k0s/render.ts";
 import type { RecordedAddresses } from "../kit/addresses.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
-import { cryptsetupUnit } from "../luks/argv.ts";
-import { CRYPTTAB, renderCrypttab } from "../luks/render.ts";
-import { renderArrayConfig } from "../raid/render.ts";
-import { renderWireguard } from "../wireguard/render.ts";
-import { chooseHostname, renderHosts } from "./hostname.ts";
-import { mountStep } from "./mount-plan.ts";
-import { renderTimers } from "./timers.ts";
+import { chooseHostname } from "./hostname.ts";
+import { isPlaceOf, PARTS } from "./parts/table.ts";
+import type { NodeUuids } from "./render-storage.ts";
 
 export interface RenderInput {
   readonly document: Document;
@@ -25,17 +21,6 @@ export interface RenderInput {
   /** Of what this node has made, for rendering what it has; absent: a placeholder `<uuid:NAME>`. */
   readonly uuids?: NodeUuids;
 }
-
-/** By name; undefined for what was not made here. */
-export interface NodeUuids {
-  /** Of the array, 8:8:8:8 with colons. */
-  readonly array: (name: string) => string | undefined;
-  /** Of the header of an encrypted volume. */
-  readonly volume: (name: string) => string | undefined;
-  readonly filesystem: (name: string) => string | undefined;
-}
-
-const NO_UUIDS: NodeUuids = { array: () => undefined, volume: () => undefined, filesystem: () => undefined };
 
 export interface RenderedNode {
   readonly hostname: string;
@@ -53,68 +38,22 @@ export function renderNode(input: RenderInput): RenderedNode {
   const hostname = chooseHostname(document, input.hostname, input.machineId);
   const manifests = document.manifests.filter(({ name }) => name !== input.handedOver);
   const k0s = renderK0s({ document: { ...document, manifests }, addresses });
-  const timers = renderTimers(document);
-  const storage = renderStorage(document, input.uuids ?? NO_UUIDS);
-  const files = [
-    { path: "/etc/hostname", mode: 0o644, content: `${hostname}\n` },
-    { path: "/etc/hosts", mode: 0o644, content: renderHosts(hostname) },
-    ...storage.files,
-    ...renderWireguard(document),
-    ...k0s.files,
-    ...timers.files,
-  ];
+  const files = PARTS.flatMap((part) => {
+    const own = part.render({ ...input, hostname, k0s });
+    // Such a file would be lost at the next boot, and nobody would be told of its change.
+    const stray = own.find(({ path }) => !isPlaceOf(part, path));
+    if (stray !== undefined)
+      throw new Error(`the part ${part.name} renders ${stray.path}, which is none of its places`);
+    return own;
+  });
   return {
     hostname,
     files: files.toSorted((a, b) => (a.path < b.path ? -1 : 1)),
     argv: k0s.installArgv === null ? [] : [shownK0s(...k0s.installArgv)],
     units: [
-      ...storage.units,
+      ...files.flatMap(({ path }) => /^\/etc\/systemd\/system\/([^/]+\.(?:mount|timer))$/.exec(path)?.[1] ?? []),
       ...(k0s.installArgv === null ? [] : [`${unitOf(document)}.service`]),
-      ...timers.units,
     ].toSorted(),
     findings: k0s.findings,
   };
-}
-
-interface RenderedStorage {
-  readonly files: readonly RenderedFile[];
-  readonly units: readonly string[];
-}
-
-function renderStorage(document: Document, uuids: NodeUuids): RenderedStorage {
-  const arrays = document.raid.map((array) =>
-    renderArrayConfig({
-      name: array.name,
-      uuid: uuids.array(array.name) ?? `<uuid:${array.name}>`,
-      memberCount: array.devices.length + array.spares.length,
-    }),
-  );
-  const crypttab = renderCrypttab(
-    document.luks.map(({ name, unlock }) => ({
-      name,
-      unlock,
-      uuid: uuids.volume(name) ?? `<uuid:luks:${name}>`,
-    })),
-  );
-  const volumes = crypttab === undefined ? [] : [{ path: CRYPTTAB, mode: 0o644, content: crypttab }];
-  const uuidOf = (name: string): string => uuids.filesystem(name) ?? `<uuid:${name}>`;
-  const mounts = [
-    ...[...document.disks, ...document.raid].flatMap((spec) => renderMount(spec, document, uuidOf)),
-    ...document.luks.flatMap((spec) => renderMount(spec, document, uuidOf, cryptsetupUnit(spec.name))),
-  ];
-  return {
-    files: [...arrays, ...volumes, ...mounts.flatMap((mount) => mount.files)],
-    units: mounts.map((mount) => mount.unit),
-  };
-}
-
-function renderMount(
-  { name, mountPoint: point, filesystem }: DiskSpec | RaidSpec | LuksSpec,
-  { role }: Document,
-  uuidOf: (name: string) => string,
-  volumeUnit?: string,
-): ReturnType<typeof mountStep>[] {
-  if (point === undefined || filesystem === "none") return [];
-  const order = { id: `mount:${name}`, name, point, uuid: uuidOf(name), filesystem, role };
-  return [mountStep(volumeUnit === undefined ? order : { ...order, volumeUnit })];
 }

@@ -3,19 +3,19 @@ import type { AppError } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
-import type { Executors, StepContext, StepExecutor, StepState } from "../kit/step.ts";
+import type { Executors } from "../kit/step.ts";
 import type { RenderedDigests } from "../state/model.ts";
 import type { ClockFloor } from "./clock.ts";
 import type { SecretSourceField } from "./gather.ts";
-import type { BaselineStep, HostnameStep, NodeStep, TimersStep } from "./model.ts";
+import type { BaselineStep, NodeStep } from "./model.ts";
 import { fail } from "../kit/app-error.ts";
 import { ok } from "../kit/result.ts";
 import { resolveSecrets, waitForClock } from "./gather.ts";
 import { earlierExecutor } from "./earlier/remove.ts";
-import { renderHosts } from "./hostname.ts";
 import { askCluster } from "./join/ask.ts";
 import { isKubernetesAt } from "./probe-network.ts";
 import { sha256Of } from "../kit/sha256.ts";
+import { partExecutor } from "./parts/change.ts";
 
 export interface NodePorts {
   readonly clockFloor: () => Promise<ClockFloor>;
@@ -99,9 +99,8 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
         return ok(undefined);
       },
     },
-    "node:hostname": { argv: (step) => [["hostname", step.hostname]], check: checkHostname, run: setHostname },
     "node:earlier": earlierExecutor,
-    "node:timers": timersExecutor(ports.warn),
+    "node:part": partExecutor(ports.warn),
     "node:baseline": {
       argv: () => [],
       check: async (step) => ok(ports.baseline.isRecorded(step) ? "done" : "todo"),
@@ -123,63 +122,6 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
         if (written.ok) ports.recordMarker(atMs);
         return written;
       },
-    },
-  };
-}
-
-async function isText(host: Host, path: string, wanted: string): Promise<boolean> {
-  const text = await host.files.readText(path, { maxBytes: 1_048_576 });
-  return text.ok && text.value === wanted;
-}
-
-async function checkHostname(step: HostnameStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
-  const isDone =
-    (await isText(host, "/etc/hostname", `${step.hostname}\n`)) &&
-    (await isText(host, "/etc/hosts", renderHosts(step.hostname))) &&
-    (await isText(host, "/proc/sys/kernel/hostname", `${step.hostname}\n`));
-  return ok(isDone ? "done" : "todo");
-}
-
-async function setHostname(step: HostnameStep, { host }: StepContext): Promise<Result<void, AppError>> {
-  const hosts = await host.files.write("/etc/hosts", renderHosts(step.hostname), { mode: 0o644 });
-  if (!hosts.ok) return hosts;
-  const name = await host.files.write("/etc/hostname", `${step.hostname}\n`, { mode: 0o644 });
-  if (!name.ok) return name;
-  const ran = await host.exec({ argv: ["hostname", step.hostname] });
-  if (ran.exitCode !== 0) return fail("hostname", `hostname failed: ${ran.failure ?? ran.stderr.trim()}`);
-  return ok(undefined);
-}
-
-/** A timer is of use to a node, and no condition for being one: what does not start is told, and passed over. */
-function timersExecutor(warn: NodePorts["warn"]): StepExecutor<TimersStep> {
-  const refused = new Set<string>();
-  return {
-    argv: () => [],
-    check: async (step, { host }) => {
-      for (const file of step.files) if (!(await isText(host, file.path, file.content))) return ok("todo");
-      for (const unit of step.units.filter((each) => !refused.has(each))) {
-        const status = await host.systemd.status(unit);
-        if (!status.ok) return status;
-        if (status.value.unitFileState !== "enabled" || status.value.activeState !== "active") return ok("todo");
-      }
-      return ok("done");
-    },
-    run: async (step, { host }) => {
-      for (const { path, content, mode, owner } of step.files) {
-        const written = await host.files.write(path, content, { mode, ...(owner === undefined ? {} : { owner }) });
-        if (!written.ok) return written;
-      }
-      if (step.units.length === 0) return ok(undefined);
-      const reloaded = await host.systemd.daemonReload();
-      if (!reloaded.ok) return reloaded;
-      for (const unit of step.units) {
-        const enabled = await host.systemd.enable(unit);
-        const started = enabled.ok ? await host.systemd.start(unit) : enabled;
-        if (started.ok) continue;
-        refused.add(unit);
-        warn(`${unit} does not start, and the node does without it: ${started.error.message}; look at its schedule`);
-      }
-      return ok(undefined);
     },
   };
 }

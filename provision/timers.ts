@@ -2,12 +2,6 @@ import type { Document } from "../config/document.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
 import { renderUnit } from "../kit/unit-file.ts";
 
-export interface RenderedTimers {
-  readonly files: readonly RenderedFile[];
-  /** Timer units to be enabled and started. */
-  readonly units: readonly string[];
-}
-
 const FOLDER = "/etc/systemd/system";
 const COMMENT = "Written by corium from the node's document.";
 
@@ -17,9 +11,9 @@ const COMMENT = "Written by corium from the node's document.";
  */
 const UPGRADE_NOTICE = "<4>automatic upgrades are not in this release of corium: nothing was looked for";
 
-export function renderTimers(document: Document): RenderedTimers {
+export function renderTimers(document: Document): readonly RenderedFile[] {
   const { automatic, schedule } = document.upgrades;
-  if (automatic === "none") return { files: [], units: [] };
+  if (automatic === "none") return [];
   const service = renderUnit(COMMENT, [
     ["Unit", [["Description", `Corium upgrades (automatic: ${automatic})`]]],
     [
@@ -35,11 +29,14 @@ export function renderTimers(document: Document): RenderedTimers {
     ["Timer", [["OnCalendar", schedule]]],
     ["Install", [["WantedBy", "timers.target"]]],
   ]);
-  return {
-    files: [
-      { path: `${FOLDER}/corium-upgrade.service`, mode: 0o644, content: service },
-      { path: `${FOLDER}/corium-upgrade.timer`, mode: 0o644, content: timer },
-    ],
-    units: ["corium-upgrade.timer"],
-  };
+  return [
+    { path: `${FOLDER}/corium-upgrade.service`, mode: 0o644, content: service },
+    { path: `${FOLDER}/corium-upgrade.timer`, mode: 0o644, content: timer },
+  ];
 }
+
+/** The timer units among these files. */
+export const timersIn = (files: readonly { readonly path: string }[]): readonly string[] =>
+  files.flatMap(({ path }) =>
+    path.startsWith(FOLDER) && path.endsWith(".timer") ? path.slice(FOLDER.length + 1) : [],
+  );

@@ -5,12 +5,13 @@ import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
 import type { Executors, StepContext, StepState } from "../kit/step.ts";
 import { arrayPath, assembleArgv, createArgv } from "./argv.ts";
-import type { RaidAssembleStep, RaidConfigStep, RaidCreateStep, RaidStep } from "./model.ts";
+import type { RaidAssembleStep, RaidCreateStep, RaidStep } from "./model.ts";
 import { parseDetailExport, parseExamineUuid, parseMdstat } from "./parse.ts";
 import type { ArrayReport, Identities, RunningArray, WantedArray } from "./report.ts";
 import { isWorking, reportArrays } from "./report.ts";
 import type { ExaminedMember } from "./start.ts";
 import { parseParitySuperblock, planStart, startAdvice } from "./start.ts";
+import { checkFiles, writeFiles } from "../files/write.ts";
 
 const appearTimeoutMs = 30_000;
 
@@ -33,8 +34,8 @@ export const raidExecutors: Executors<RaidStep> = {
   },
   "raid:config": {
     argv: () => [],
-    check: (step, { host }) => checkConfig(step, host),
-    run: (step, { host }) => writeConfig(step, host),
+    check: (step, { host }) => checkFiles(host, step.files),
+    run: (step, { host }) => writeFiles(host, step.files),
   },
 };
 
@@ -187,22 +188,6 @@ async function waitForLink(host: Host, uuid: string, report: StepContext["report
       return fail("device-absent", `${arrayPath(uuid)} did not appear within ${appearTimeoutMs / 1000} s`);
     report(`waiting for ${arrayPath(uuid)} to appear`);
     await host.clock.sleep(500);
-  }
-  return ok(undefined);
-}
-
-async function checkConfig(step: RaidConfigStep, host: Host): Promise<Result<StepState, AppError>> {
-  for (const file of step.files) {
-    const found = await host.files.readText(file.path);
-    if (!found.ok || found.value !== file.content) return ok("todo");
-  }
-  return ok("done");
-}
-
-async function writeConfig(step: RaidConfigStep, host: Host): Promise<Result<void, AppError>> {
-  for (const file of step.files) {
-    const written = await host.files.write(file.path, file.content, { mode: file.mode });
-    if (!written.ok) return written;
   }
   return ok(undefined);
 }

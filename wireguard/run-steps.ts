@@ -1,7 +1,6 @@
 import type { AppError } from "../kit/app-error.ts";
 import { fail } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
 import type { Result } from "../kit/result.ts";
 import { ok } from "../kit/result.ts";
 import type { Executors, StepContext, StepState } from "../kit/step.ts";
@@ -13,6 +12,7 @@ import type { OverlayReport } from "./report.ts";
 import { isLinkUp, reportOverlay } from "./report.ts";
 import type { OverlayMemory, WatchedOverlay } from "./watch.ts";
 import { readInterfaces } from "./ask-peers.ts";
+import { checkFiles, findUnwritten, writeFiles } from "../files/write.ts";
 
 const upTimeoutMs = 30_000;
 
@@ -111,7 +111,8 @@ async function writeKeys(step: WireguardKeyStep, context: StepContext): Promise<
 }
 
 async function checkInterface(step: WireguardInterfaceStep, host: Host): Promise<Result<StepState, AppError>> {
-  for (const file of step.files) if (!(await isWritten(host, file))) return ok("todo");
+  const written = await checkFiles(host, step.files);
+  if (!written.ok || written.value === "todo") return written;
   const link = await readLink(host, step.name);
   const isRight = isLinkUp(step.addresses, link) && hasMtu(step, link) && (await hasItsKeys(step, host));
   return ok(isRight ? "done" : "todo");
@@ -134,25 +135,19 @@ async function hasItsKeys({ name, sharedKeyPaths }: WireguardInterfaceStep, host
   return runsWithKeys(dump.stdout, name, { shared, ...(publicKey === undefined ? {} : { publicKey }) });
 }
 
-async function isWritten(host: Host, file: RenderedFile): Promise<boolean> {
-  const found = await host.files.readText(file.path);
-  return found.ok && found.value === file.content;
-}
-
 async function bringUp(step: WireguardInterfaceStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   // A netdev that is written again, even unchanged, makes networkd drop all sessions: only what differs is written.
-  const changed: string[] = [];
+  const unwritten = await findUnwritten(host, step.files);
+  if (!unwritten.ok) return unwritten;
   const before = await readLink(host, step.name);
   // networkd changes neither the MTU nor, while its netdev stays, the keys of an interface that exists.
   const hasKeys = before === undefined || (await hasItsKeys(step, host));
-  for (const file of step.files) {
-    if ((await isWritten(host, file)) && (hasKeys || file.path !== step.netdevPath)) continue;
-    const how = file.owner === undefined ? { mode: file.mode } : { mode: file.mode, owner: file.owner };
-    const written = await host.files.write(file.path, file.content, how);
-    if (!written.ok) return written;
-    changed.push(file.path);
-  }
-  if (changed.some((path) => path.startsWith("/etc/systemd/system/"))) {
+  const changed = step.files.filter(
+    (file) => unwritten.value.includes(file) || (!hasKeys && file.path === step.netdevPath),
+  );
+  const written = await writeFiles(host, changed);
+  if (!written.ok) return written;
+  if (changed.some(({ path }) => path.startsWith("/etc/systemd/system/"))) {
     const reloaded = await host.systemd.daemonReload();
     if (!reloaded.ok) return reloaded;
   }

@@ -4,7 +4,7 @@ import { parseUnit } from "../../k0s/parse.ts";
 import { doesAllOf, withCommand } from "../../k0s/unit.ts";
 import type { RenderedFile } from "../../kit/rendered.ts";
 import type { Operation, RenderedDigests } from "../../state/model.ts";
-import { effectOfFile } from "../pending.ts";
+import { partOf } from "../../provision/parts/table.ts";
 
 /** A render that was recorded: which one, and by which renderer. Kept beside the baseline. */
 export interface RenderRecord {
@@ -51,11 +51,11 @@ export function planRerender(
 ): RerenderPlan {
   const changed = filled.filter(({ path, content }) => recorded[path] !== digest(content));
   const paths = new Set(filled.map(({ path }) => path));
-  const isWritten = ({ path }: RenderedFile): boolean => effectOfFile(path) !== "needs-reboot";
+  const isRerendered = ({ path }: RenderedFile): boolean => partOf(path)?.isRerendered === true;
   return {
-    write: changed.filter(isWritten),
+    write: changed.filter(isRerendered),
     left: [
-      ...changed.filter((file) => !isWritten(file)).map(({ path }) => path),
+      ...changed.filter((file) => !isRerendered(file)).map(({ path }) => path),
       ...Object.keys(recorded).filter((path) => !paths.has(path)),
     ].toSorted(),
   };

@@ -19,7 +19,7 @@ import type { RenderedFile } from "../../kit/rendered.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { Baseline } from "../../state/model.ts";
 import { findHandEdits, keepHandEdits } from "../keep-hand-edits.ts";
-import { withStoredSecrets, writeRendered } from "../apply-document.ts";
+import { withStoredSecrets } from "../apply-document.ts";
 import { expectedNode } from "../expected.ts";
 import { nodeFingerprintKey } from "../fingerprint-key.ts";
 import { inputHash } from "../input-hash.ts";
@@ -27,7 +27,7 @@ import type { FileChange } from "../plan.ts";
 import { RENDER_VERSION } from "../render-version.ts";
 import type { ApplyDependencies } from "../service/model.ts";
 import { recordTogether } from "../transaction.ts";
-import { closeRecord, isUnitPath, missingMount, readRecords, restoreFiles, takeSnapshot } from "../undo/undo.ts";
+import { closeRecord, missingMount, readRecords, restoreFiles, takeSnapshot } from "../undo/undo.ts";
 import type { UndoRecord } from "../undo/model.ts";
 import {
   parseRenderRecord,
@@ -40,6 +40,8 @@ import {
   wasAppliedByAnother,
 } from "./model.ts";
 import { sha256Of } from "../../kit/sha256.ts";
+import type { NoticeContext, Reason } from "../../kit/notice.ts";
+import { changeParts } from "../../provision/parts/change.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
   /** Of this release; another one for tests. */
@@ -129,13 +131,12 @@ async function carryOut(work: Work): Promise<Result<readonly string[], AppError>
       operation,
       plan: {
         files: write.map((file): FileChange => ({ action: "write", path: file.path, file, diff: "" })),
-        timers: NONE,
       },
       restarts: [],
       documentSha256: renderMark(operation),
     });
     if (!record.ok) return record;
-    const all = await writeAll(work, write);
+    const all = await changeParts(contextOf(work, "re-render"), write);
     return all.ok ? record : takeBack(work, record.value, all.error);
   });
   if (!written.ok) return written;
@@ -149,8 +150,6 @@ async function carryOut(work: Work): Promise<Result<readonly string[], AppError>
   });
   return recorded.ok ? ok(left) : recorded;
 }
-
-const NONE = { gone: [], wanted: [] } as const;
 
 function stepper({ dependencies: { host, state }, operation }: Work) {
   return async <T>(
@@ -231,33 +230,15 @@ async function afterMounts(
   }
 }
 
-async function writeAll(
-  { dependencies: { host } }: Work,
-  files: readonly RenderedFile[],
-): Promise<Result<void, AppError>> {
-  for (const file of files) {
-    const done = await writeRendered(host, file);
-    if (!done.ok) return done;
-  }
-  if (!files.some(({ path }) => isUnitPath(path))) return ok(undefined);
-  const reloaded = await host.systemd.daemonReload();
-  if (!reloaded.ok) return reloaded;
-  // Not waited for: at boot a timer comes after much that comes after this program.
-  for (const unit of files.map(({ path }) => path.slice(path.lastIndexOf("/") + 1))) {
-    if (!unit.endsWith(".timer")) continue;
-    const stopped = await host.systemd.stop(unit);
-    const started = stopped.ok ? await host.systemd.start(unit, { noBlock: true }) : stopped;
-    if (!started.ok) return started;
-  }
-  return ok(undefined);
-}
+const contextOf = ({ dependencies: { host, state } }: Work, reason: Reason): NoticeContext => ({
+  host,
+  reason,
+  warn: (message) => state.events.add({ atMs: host.clock.nowMs(), kind: "rendered", severity: "warning", message }),
+});
 
-async function takeBack(
-  { dependencies: { host, paths } }: Work,
-  record: UndoRecord,
-  error: AppError,
-): Promise<Result<never, AppError>> {
-  const restored = await restoreFiles(host, paths.stateDir, record);
+async function takeBack(work: Work, record: UndoRecord, error: AppError): Promise<Result<never, AppError>> {
+  const { host, paths } = work.dependencies;
+  const restored = await restoreFiles(contextOf(work, "recovery"), paths.stateDir, record);
   if (restored.ok) await closeRecord(host, paths.stateDir, record, "undone");
   return { ok: false, error };
 }

@@ -3,11 +3,12 @@ import type { ChartState } from "../../k0s/charts/parse.ts";
 import type { ObjectId } from "../../k0s/objects/wanted.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import type { Baseline, Claim, Requester } from "../../state/model.ts";
+import type { RenderedFile } from "../../kit/rendered.ts";
 
 export interface KeptFile {
   readonly path: string;
   /** The file as it was, with its name among the copies; null: it was absent. */
-  readonly before: { readonly mode: number; readonly copy: string } | null;
+  readonly before: (Pick<RenderedFile, "mode" | "owner"> & { readonly copy: string }) | null;
   /** SHA-256 of what came instead; absent: it was removed. */
   readonly after?: string;
 }
@@ -47,6 +48,7 @@ export interface UndoRecord {
   /** Those of them that are stacks of manifests, with what k0s makes of them; absent from those of an older release. */
   readonly newStacks?: readonly { readonly folder: string; readonly objects: readonly ObjectId[] }[];
   readonly restarts: readonly K0sUnit[];
+  /** This and `knownTimers` follow from `files`. An older release needs them to undo after a rollback. */
   readonly timers: { readonly gone: readonly string[]; readonly wanted: readonly string[] };
   /** Timers of `wanted` that the node had before. */
   readonly knownTimers: readonly string[];

@@ -13,6 +13,10 @@ import type { ApplyPlan, FileChange } from "../plan.ts";
 import { type Awaited, type KeptFile, parseRecord, recordPath, undoFolder, type UndoRecord } from "./model.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 import { isStack, newStacks } from "./stacks.ts";
+import type { WantedFile } from "../../files/write.ts";
+import type { NoticeContext } from "../../kit/notice.ts";
+import { changeParts } from "../../provision/parts/change.ts";
+import { timersIn } from "../../provision/timers.ts";
 
 /** Of operations that are over; an open one always stays. */
 const KEPT_RECORDS = 3;
@@ -22,7 +26,7 @@ const PRIVATE = 0o600;
 interface SnapshotInput {
   readonly stateDir: string;
   readonly operation: string;
-  readonly plan: Pick<ApplyPlan, "files" | "timers">;
+  readonly plan: Pick<ApplyPlan, "files">;
   readonly restarts: readonly K0sUnit[];
   readonly documentSha256: string;
   readonly sourceSha256?: string;
@@ -38,7 +42,8 @@ async function keepFile(host: Host, change: FileChange, copy: string): Promise<R
   const content = await host.files.read(path);
   if (!content.ok) return content;
   const written = await host.files.write(copy, content.value, { mode: PRIVATE });
-  return written.ok ? ok({ path, before: { mode: stat.value.mode, copy }, ...after }) : written;
+  const owner = change.file.owner === undefined ? {} : { owner: change.file.owner };
+  return written.ok ? ok({ path, before: { mode: stat.value.mode, ...owner, copy }, ...after }) : written;
 }
 
 const folderOf = (path: string): string => path.slice(0, path.lastIndexOf("/"));
@@ -48,22 +53,19 @@ export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Re
   const { stateDir, operation, plan } = input;
   const files: KeptFile[] = [];
   const newFolders = new Set<string>();
-  const knownTimers: string[] = [];
   for (const [index, change] of plan.files.entries()) {
     const { path } = change;
     const kept = await keepFile(host, change, `${undoFolder(stateDir)}/${operation}/${index}`);
     if (!kept.ok) return err(appError("snapshot", `${path} can't be kept for an undo`, { cause: kept.error }));
     files.push(kept.value);
-    if (kept.value.before !== null) {
-      knownTimers.push(...plan.timers.wanted.filter((unit) => path.endsWith(`/${unit}`)));
-      continue;
-    }
+    if (kept.value.before !== null) continue;
     const folder = await host.files.stat(folderOf(path));
     if (!folder.ok) return folder;
     if (folder.value === null) newFolders.add(folderOf(path));
   }
   const known = await readRecords(host, stateDir);
   if (!known.ok) return known;
+  const staying = files.filter(({ after }) => after !== undefined);
   const record: UndoRecord = {
     operation,
     atMs: host.clock.nowMs(),
@@ -73,8 +75,8 @@ export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Re
     newFolders: [...newFolders],
     newStacks: newStacks([...newFolders], plan.files),
     restarts: input.restarts,
-    timers: plan.timers,
-    knownTimers,
+    timers: { gone: timersIn(files.filter(({ after }) => after === undefined)), wanted: timersIn(staying) },
+    knownTimers: timersIn(staying.filter(({ before }) => before !== null)),
     documentSha256: input.documentSha256,
     ...(input.sourceSha256 === undefined ? {} : { sourceSha256: input.sourceSha256 }),
   };
@@ -142,31 +144,32 @@ export async function readRecords(host: Host, stateDir: string): Promise<Result<
 }
 
 /** Puts every file back as it was. May be run again after it was cut off at any point. */
-export async function restoreFiles(host: Host, stateDir: string, record: UndoRecord): Promise<Result<void, AppError>> {
+export async function restoreFiles(
+  context: NoticeContext,
+  stateDir: string,
+  record: UndoRecord,
+): Promise<Result<void, AppError>> {
+  const { host } = context;
   const edited = await keepLateEdits(host, stateDir, record);
   if (!edited.ok) return edited;
-  const addedTimers = record.timers.wanted.filter((unit) => !record.knownTimers.includes(unit));
-  const stopped = await dropTimers(host, addedTimers);
-  if (!stopped.ok) return stopped;
+  const files: WantedFile[] = [];
   for (const { path, before } of record.files) {
     if (before === null) {
-      const removed = await host.files.remove(path);
-      if (!removed.ok) return removed;
+      files.push({ path });
       continue;
     }
     const content = await host.files.read(before.copy);
     if (!content.ok) return content;
-    const written = await host.files.write(path, content.value, { mode: before.mode });
-    if (!written.ok) return written;
+    files.push({ ...before, path, content: content.value });
   }
+  const changed = await changeParts(context, files);
+  if (!changed.ok) return changed;
   // k0s deletes the objects of a stack only while its folder is there: it goes when they are gone (remove-stacks.ts).
   for (const folder of record.newFolders.filter((each) => !isStack(each))) {
     const removed = await host.files.remove(folder, { recursive: true });
     if (!removed.ok) return removed;
   }
-  const wanted = [...record.timers.gone, ...record.knownTimers];
-  // One that did not start before either must not keep k0s waiting for files that are all back.
-  return settleTimers(host, { isChanged: hasUnits(record), wanted, areOptional: true });
+  return ok(undefined);
 }
 
 /** What somebody has changed by hand since the apply wrote it: neither from before nor from it. */
@@ -196,45 +199,11 @@ export async function restoreInTime(
 ): Promise<Result<void, AppError>> {
   const untilMs = host.clock.monotonicMs() + RESTORE_LIMIT_MS;
   for (;;) {
-    const restored = await restoreFiles(host, stateDir, record);
+    const restored = await restoreFiles({ host, reason: "undo", warn: report }, stateDir, record);
     if (restored.ok || host.clock.monotonicMs() >= untilMs) return restored;
     report(`the files can't be put back yet, and it is tried again: ${restored.error.message}`);
     await host.clock.sleep(RESTORE_AGAIN_MS);
   }
-}
-
-const hasUnits = (record: UndoRecord): boolean => record.files.some(({ path }) => isUnitPath(path));
-
-export const isUnitPath = (path: string): boolean => path.startsWith("/etc/systemd/system/");
-
-/** Before their files go: systemd can't disable what it does not find any more. */
-export async function dropTimers(host: Host, units: readonly string[]): Promise<Result<void, AppError>> {
-  for (const unit of units) {
-    const status = await host.systemd.status(unit);
-    if (!status.ok) return status;
-    if (status.value.loadState === "not-found") continue;
-    const stopped = await host.systemd.stop(unit);
-    if (!stopped.ok) return stopped;
-    const disabled = await host.systemd.disable(unit);
-    if (!disabled.ok) return disabled;
-  }
-  return ok(undefined);
-}
-
-/** After their files came or changed: a running timer keeps its old schedule until it is restarted. */
-export async function settleTimers(
-  host: Host,
-  units: { readonly isChanged: boolean; readonly wanted: readonly string[]; readonly areOptional?: true },
-): Promise<Result<void, AppError>> {
-  if (!units.isChanged) return ok(undefined);
-  const reloaded = await host.systemd.daemonReload();
-  if (!reloaded.ok) return reloaded;
-  for (const unit of units.wanted) {
-    const enabled = await host.systemd.enable(unit);
-    const restarted = enabled.ok ? await host.systemd.restart(unit) : enabled;
-    if (!restarted.ok && units.areOptional !== true) return restarted;
-  }
-  return ok(undefined);
 }
 
 export interface Recovery {
@@ -248,6 +217,7 @@ export interface Recovery {
 export interface RecoverPorts {
   readonly host: Host;
   readonly stateDir: string;
+  readonly warn?: NoticeContext["warn"];
   /** Does the baseline already hold the document with this hash? */
   readonly isRecorded: (documentSha256: string) => boolean;
   /** It is made and may still be confirmed: left as it is. */
@@ -286,7 +256,7 @@ export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly
         { hint: "everything is put back, and k0s started, as soon as it is" },
       );
     }
-    const done = isRecorded ? await ports.finish(record) : await undo(host, stateDir, record);
+    const done = isRecorded ? await ports.finish(record) : await undo(ports, record);
     if (!done.ok) {
       const what = isRecorded ? "is recorded and can't be finished" : "was cut off and can't be undone";
       return err(appError("undo", `the apply ${record.operation} ${what}`, { cause: done.error }));
@@ -322,8 +292,11 @@ export async function missingMount(
   return ok(undefined);
 }
 
-async function undo(host: Host, stateDir: string, record: UndoRecord): Promise<Result<void, AppError>> {
-  const restored = await restoreFiles(host, stateDir, record);
+async function undo(
+  { host, stateDir, warn = () => {} }: RecoverPorts,
+  record: UndoRecord,
+): Promise<Result<void, AppError>> {
+  const restored = await restoreFiles({ host, reason: "recovery", warn }, stateDir, record);
   if (!restored.ok) return restored;
   for (const unit of record.restarts) {
     const status = await host.systemd.status(service(unit));

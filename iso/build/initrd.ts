@@ -2,12 +2,12 @@
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
-import { KEPT_ETC } from "../../kit/paths.ts";
 import { BIOS_MODULES, installedCorePrefix } from "../grub.ts";
 import { initrdComplaints } from "../initrd-content.ts";
 import { addTree, inRoot, kernelOf, packageList, takeBootFiles, unpackBase } from "./base.ts";
 import type { Base } from "./base.ts";
 import { BuildError, cached, hashTrees, keyOf } from "./run.ts";
+import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 export interface BootFiles {
   readonly key: string;

@@ -10,6 +10,7 @@ import { CRYPTTAB } from "../../luks/render.ts";
 import { keyFiles, overlayOf } from "../../wireguard/render.ts";
 import type { EarlierStep } from "../model.ts";
 import { renderNode, type RenderInput } from "../render.ts";
+import { timersIn } from "../timers.ts";
 
 /** What of it may be there; the machine tells what is. */
 export interface Earlier {
@@ -63,7 +64,7 @@ export function planEarlier(
     title: `remove what an earlier document had written: ${what.join(", ")}`,
     files,
     overlays,
-    timers: files.filter((path) => path.endsWith(".timer")).map((path) => path.split("/").at(-1) ?? ""),
+    timers: timersIn(files.map((path) => ({ path }))),
     mappings: found.volumes.map(mappingName),
   };
   return { steps: [step], findings };

@@ -9,6 +9,7 @@ import { mappingName } from "../../luks/argv.ts";
 import { CRYPTTAB, lineNames, withoutLines } from "../../luks/render.ts";
 import type { EarlierStep } from "../model.ts";
 import type { Earlier } from "./plan.ts";
+import { changeParts } from "../parts/change.ts";
 
 /** The part of it that is there. */
 export async function findEarlier(host: Pick<Host, "files">, wanted: Earlier): Promise<Earlier> {
@@ -43,21 +44,14 @@ export const earlierExecutor = {
     return ok(step.mappings.some((name) => names.includes(name)) ? "todo" : "done");
   },
   run: async (
-    { files, overlays, timers, mappings }: EarlierStep,
-    { host }: StepContext,
+    { files, overlays, mappings }: EarlierStep,
+    { host, report }: StepContext,
   ): Promise<Result<void, AppError>> => {
-    for (const timer of timers) {
-      const stopped = await host.systemd.stop(timer);
-      if (!stopped.ok && stopped.error.code !== "unit-not-found") return stopped;
-      const disabled = await host.systemd.disable(timer);
-      if (!disabled.ok && disabled.error.code !== "unit-not-found") return disabled;
-    }
     // The interface with its keys; without it networkctl says no.
     for (const name of overlays) await host.exec({ argv: ["networkctl", "delete", name], timeoutMs: 20_000 });
-    for (const path of files) {
-      const removed = await host.files.remove(path);
-      if (!removed.ok) return removed;
-    }
+    const gone = files.map((path) => ({ path }));
+    const removed = await changeParts({ host, reason: "first-boot", warn: report }, gone);
+    if (!removed.ok) return removed;
     if (mappings.length > 0) {
       const text = withoutLines(await readCrypttab(host), mappings);
       const written = await host.files.write(CRYPTTAB, text, { mode: 0o644 });

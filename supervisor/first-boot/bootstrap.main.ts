@@ -27,6 +27,7 @@ import { bootstrap } from "./bootstrap.ts";
 import { dryRun } from "./dry-run.ts";
 import { createReporter } from "./reporter.ts";
 import { sha256Of } from "../../kit/sha256.ts";
+import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 const usage = "usage: corium bootstrap [--dry-run [--config FILE]] [--state-dir DIR] [--run-dir DIR]\n";
 
@@ -40,7 +41,7 @@ export const bootstrapCommand: Command = async (argv, io) => {
   const plain = realHost();
   const boot = await readBootFacts(plain, paths);
   // Only what boots from disk keeps a part of /etc.
-  const host = boot.mode === "disk" ? realHost({ keptEtc: paths.keptEtc }) : plain;
+  const host = boot.mode === "disk" ? realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } }) : plain;
   const log = (line: string): void => io.err(`${line}\n`);
   const reporter = createReporter(host.files, paths.runDir, boot.mode === "live" ? "install" : "bootstrap", log);
   const compose = async (state: State, find: () => Promise<Source>): Promise<BootstrapServices> => ({

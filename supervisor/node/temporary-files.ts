@@ -1,8 +1,9 @@
 /** What a program that was killed in the middle of a write left behind: up to a whole file, with its secrets. */
 import type { Paths } from "../../kit/paths.ts";
-import { KEPT_ETC, STATE_FOLDERS } from "../../kit/paths.ts";
+import { STATE_FOLDERS } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import { temporaryWriter } from "../../kit/temporary.ts";
+import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 /** Deeper than anything that we keep. */
 const MAX_DEPTH = 8;

@@ -34,10 +34,8 @@ test("a power cut in an apply left the new manifests: their disk was mounted aft
     recordBaseline(before, DOCUMENT);
     const begun = before.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
     if (!begun.ok) throw new Error("busy");
-    const plan = {
-      files: [{ path: MANIFEST, mode: 0o600, content: "new" }],
-      timers: { wanted: [], gone: [] },
-    } as unknown as Parameters<typeof takeSnapshot>[1]["plan"];
+    const file = { path: MANIFEST, mode: 0o600, content: "new" };
+    const plan = { files: [{ action: "write" as const, path: MANIFEST, file, diff: "" }] };
     const taken = await takeSnapshot(host, {
       stateDir: "/var/lib/corium",
       operation: begun.value.id,

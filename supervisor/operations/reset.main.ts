@@ -7,6 +7,7 @@ import { version } from "../../kit/version.ts";
 import { openErasable } from "../../state/erase.ts";
 import { readBootFacts } from "../node/machine.ts";
 import { carryOutReset } from "./reset.ts";
+import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 export const resetCommand: Command = async (argv, io) => {
   if (argv.length > 0) {
@@ -20,7 +21,7 @@ export const resetCommand: Command = async (argv, io) => {
     io.err("corium: a live system keeps nothing that could be reset\n");
     return 1;
   }
-  const host = realHost({ keptEtc: paths.keptEtc });
+  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } });
   return carryOutReset({
     host,
     paths,

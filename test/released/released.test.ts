@@ -125,7 +125,6 @@ test("an apply of the earlier release that power cut in the middle is taken back
         const file = { path, mode: 0o600, content: "half" };
         return { action: "write" as const, path, file, diff: "" };
       }),
-      timers: { gone: [], wanted: [] },
     },
     restarts: ["k0scontroller"],
     documentSha256: "of another document",

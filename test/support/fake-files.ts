@@ -10,6 +10,7 @@ import type { Result } from "../../kit/result.ts";
 import { err, ok } from "../../kit/result.ts";
 import type { Call } from "./fake-call.ts";
 import type { FakeNode } from "./fake-host-model.ts";
+import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 export interface FakeFilesOptions {
   readonly call: Call;
@@ -67,7 +68,7 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
     );
   };
   const keptCopy = (path: string): string | undefined =>
-    keptEtc !== undefined && (isKept(path) || isKept(`${path}/`)) ? keptEtc + path.slice("/etc".length) : undefined;
+    keptEtc !== undefined && isKept(KEPT_ETC, path) ? keptEtc + path.slice("/etc".length) : undefined;
   const absent = (path: string): { ok: false; error: AppError } => err(appError("ENOENT", `${path} is not there`));
 
   function set(path: string, node: FakeNode | undefined, isDurable: boolean): void {

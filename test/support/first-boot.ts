@@ -2,8 +2,6 @@
 import type { Source } from "../../config/source.ts";
 import type { Disk, Inventory } from "../../kit/disk.ts";
 import type { BootFacts } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
 import type { Executors, StepContext } from "../../kit/step.ts";
 import type { StorageStep } from "../../provision/storage.ts";
 import type { State } from "../../state/open.ts";
@@ -23,6 +21,7 @@ import { fakeK0s } from "./fake-k0s.ts";
 import { machine } from "../machines/machines.ts";
 import { parseBootstrapStatus } from "../../supervisor/node/bootstrap-status.ts";
 import { createReporter } from "../../supervisor/first-boot/reporter.ts";
+import { checkFiles, writeFiles } from "../../files/write.ts";
 
 /** Disks as far as first boot goes: members of an array, and the filesystem on it. */
 export interface World {
@@ -115,9 +114,9 @@ function storageExecutors(of: World): Executors<StorageStep> {
     },
     "disk:mount": {
       argv: () => [],
-      check: async ({ files }, { host }) => state(of.isMounted && (await areWritten(host, files))),
+      check: async ({ files }, { host }) => (of.isMounted ? checkFiles(host, files) : state(false)),
       run: async ({ files }, context) => {
-        await writeAll(context.host, files);
+        await writeFiles(context.host, files);
         return does(context, "mount");
       },
     },
@@ -131,26 +130,14 @@ function storageExecutors(of: World): Executors<StorageStep> {
     "raid:assemble": { argv: () => [], check: async () => state(true), run: (_, context) => does(context, "assemble") },
     "raid:config": {
       argv: () => [],
-      check: async ({ files }, { host }) => state(await areWritten(host, files)),
+      check: async ({ files }, { host }) => checkFiles(host, files),
       run: async ({ files }, { host }) => {
-        await writeAll(host, files);
+        await writeFiles(host, files);
         return ok(undefined);
       },
     },
     ...luksExecutors,
   };
-}
-
-async function areWritten(host: Host, files: readonly RenderedFile[]): Promise<boolean> {
-  for (const { path, content } of files) {
-    const text = await host.files.readText(path);
-    if (!text.ok || text.value !== content) return false;
-  }
-  return true;
-}
-
-async function writeAll(host: Host, files: readonly RenderedFile[]): Promise<void> {
-  for (const { path, content, mode } of files) await host.files.write(path, content, { mode });
 }
 
 function inventoryOf(of: World): Inventory {

@@ -1,0 +1,19 @@
+/** The kernel's name for the node, which systemd takes from /etc/hostname only at boot. */
+import { fail } from "../../kit/app-error.ts";
+import type { Notice } from "../../kit/notice.ts";
+import { ok } from "../../kit/result.ts";
+
+export const hostnameNotice: Notice = {
+  async after(files, { host }) {
+    const name = files.find(({ path }) => path === "/etc/hostname")?.next?.trim();
+    if (name === undefined) return ok(undefined);
+    const ran = await host.exec({ argv: ["hostname", name] });
+    return ran.exitCode === 0
+      ? ok(undefined)
+      : fail("hostname", `hostname failed: ${ran.failure ?? ran.stderr.trim()}`);
+  },
+  async isInEffect(files, host) {
+    const name = await host.files.readText("/proc/sys/kernel/hostname");
+    return name.ok && files.some(({ content }) => content === name.value);
+  },
+};

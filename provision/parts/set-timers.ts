@@ -1,0 +1,47 @@
+/** Timers that come, change and go. */
+import type { AppError } from "../../kit/app-error.ts";
+import type { Notice, NoticeContext } from "../../kit/notice.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { timersIn } from "../timers.ts";
+
+export const timersNotice: Notice = {
+  // systemd can't disable a unit whose file is gone.
+  async before(files, { host: { systemd } }) {
+    for (const unit of timersIn(files.filter(({ next }) => next === undefined))) {
+      const stopped = await systemd.stop(unit);
+      if (!stopped.ok && stopped.error.code !== "unit-not-found") return stopped;
+      const disabled = await systemd.disable(unit);
+      if (!disabled.ok && disabled.error.code !== "unit-not-found") return disabled;
+    }
+    return ok(undefined);
+  },
+  async after(files, context) {
+    for (const unit of timersIn(files.filter(({ next }) => next !== undefined))) {
+      const started = await restart(unit, context);
+      if (started.ok) continue;
+      // Only what can be taken back fails: a timer is no condition for being a node, nor for an undo.
+      if (context.reason === "apply" || context.reason === "re-render") return started;
+      context.warn(
+        `${unit} does not start, and the node does without it: ${started.error.message}; look at its schedule`,
+      );
+    }
+    return ok(undefined);
+  },
+  async isInEffect(files, { systemd }) {
+    for (const unit of timersIn(files)) {
+      const status = await systemd.status(unit);
+      if (!status.ok || status.value.unitFileState !== "enabled" || status.value.activeState !== "active") return false;
+    }
+    return true;
+  },
+};
+
+/** A running timer keeps its old schedule until it is restarted. */
+async function restart(unit: string, { host: { systemd }, reason }: NoticeContext): Promise<Result<void, AppError>> {
+  const enabled = await systemd.enable(unit);
+  if (!enabled.ok) return enabled;
+  if (reason !== "re-render" && reason !== "recovery") return systemd.restart(unit);
+  // Not waited for: at boot a timer comes after much that comes after this program.
+  const stopped = await systemd.stop(unit);
+  return stopped.ok ? systemd.start(unit, { noBlock: true }) : stopped;
+}

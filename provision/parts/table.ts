@@ -1,0 +1,114 @@
+/** What a node is: its parts, in the order in which first boot, apply, undo, recovery and re-render make them true. */
+import type { Document } from "../../config/document.ts";
+import { K0S_CONFIG, K0S_MANIFESTS, UNIT_FOLDER } from "../../k0s/paths.ts";
+import type { RenderedK0s } from "../../k0s/render.ts";
+import type { RenderedFile } from "../../kit/rendered.ts";
+import { CRYPTTAB } from "../../luks/render.ts";
+import { renderWireguard } from "../../wireguard/render.ts";
+import { renderHostname } from "../hostname.ts";
+import { type NodeUuids, renderStorage } from "../render-storage.ts";
+import { renderTimers } from "../timers.ts";
+
+export interface PartInput {
+  readonly document: Document;
+  readonly hostname: string;
+  readonly uuids?: NodeUuids;
+  /** Rendered once, and shared out among three parts. */
+  readonly k0s: RenderedK0s;
+}
+
+export interface Part {
+  /** Also the id of its step at first boot, unless its domain plans steps of its own. */
+  readonly name: string;
+  readonly render: (input: PartInput) => readonly RenderedFile[];
+  /** Where its files lie; `*` is any text. Of two parts that match a path the later one has it. */
+  readonly places: readonly string[];
+  /** Who is told of a change (change.ts). systemd is always told of unit files. */
+  readonly notice: "nobody" | "hostname" | "restart-k0s" | "timers";
+  /** A change in service waits to be confirmed. */
+  readonly mayCutOff: boolean;
+  /** Its places below /etc survive a reboot. */
+  readonly isKept: boolean;
+  /** A release that renders it otherwise writes it anew; else the difference stays pending. */
+  readonly isRerendered: boolean;
+}
+
+const USUAL = { notice: "nobody", mayCutOff: false, isKept: true, isRerendered: true } as const;
+
+export const PARTS: readonly Part[] = [
+  {
+    ...USUAL,
+    name: "hostname",
+    render: ({ hostname }) => renderHostname(hostname),
+    places: ["/etc/hostname", "/etc/hosts"],
+    notice: "hostname",
+    isRerendered: false,
+  },
+  {
+    ...USUAL,
+    name: "storage",
+    render: ({ document, uuids }) => renderStorage(document, uuids),
+    places: [CRYPTTAB, "/etc/mdadm/mdadm.conf.d/*", `${UNIT_FOLDER}/*.mount`, `${UNIT_FOLDER}/*.d/50-corium-*`],
+    isRerendered: false,
+  },
+  {
+    ...USUAL,
+    name: "overlay",
+    render: ({ document }) => renderWireguard(document),
+    places: ["/etc/systemd/network/*", `${UNIT_FOLDER}/k0s*.d/50-corium-overlay-*`],
+    mayCutOff: true,
+    isRerendered: false,
+  },
+  { ...USUAL, name: "manifests", render: ({ k0s }) => k0s.files.filter(isManifest), places: [`${K0S_MANIFESTS}/*`] },
+  {
+    ...USUAL,
+    name: "k0s-config",
+    render: ({ k0s }) => k0s.files.filter(({ path }) => path === K0S_CONFIG),
+    places: [K0S_CONFIG],
+    notice: "restart-k0s",
+  },
+  {
+    ...USUAL,
+    name: "k0s-service",
+    render: ({ k0s }) => k0s.files.filter((file) => file.path !== K0S_CONFIG && !isManifest(file)),
+    places: ["/etc/k0s/*-token", `${UNIT_FOLDER}/k0s*.service`, `${UNIT_FOLDER}/k0s*.d/50-corium-address.conf`],
+    isRerendered: false,
+  },
+  {
+    ...USUAL,
+    name: "timers",
+    render: ({ document }) => renderTimers(document),
+    places: [`${UNIT_FOLDER}/corium-*.timer`, `${UNIT_FOLDER}/corium-*.service`],
+    notice: "timers",
+  },
+];
+
+const isManifest = ({ path }: RenderedFile): boolean => path.startsWith(`${K0S_MANIFESTS}/`);
+
+export const isPlaceOf = ({ places }: Part, path: string): boolean =>
+  places.some((place) => new RegExp(`^${place.replaceAll(".", "\\.").replaceAll("*", ".*")}$`, "s").test(path));
+
+/** Undefined for a file that only another release renders. */
+export const partOf = (path: string): Part | undefined => PARTS.findLast((part) => isPlaceOf(part, path));
+
+/** The parts that these files belong to, in the table's order. */
+export function partsOf(files: readonly { readonly path: string }[]): readonly Part[] {
+  const found = new Set(files.map(({ path }) => partOf(path)));
+  return PARTS.filter((part) => found.has(part));
+}
+
+/** Who the machine is and what it was given: kept, and rendered from no document. */
+const IDENTITY = ["/etc/machine-id", "/etc/corium/", "/etc/ssh/"];
+
+/**
+ * What of /etc is kept over boots; everything else there is volatile. A place with `*` keeps its whole folder, which ends in
+ * a slash. host/files.ts copies these to the state partition, and the initramfs copies them back.
+ */
+export const KEPT_ETC: readonly string[] = [
+  ...new Set([
+    ...IDENTITY,
+    ...PARTS.flatMap(({ isKept, places }) => (isKept ? places : []))
+      .filter((place) => place.startsWith("/etc/"))
+      .map((place) => place.replace(/[^/]*\*.*/, "")),
+  ]),
+];
