@@ -155,6 +155,16 @@ function strayCalls(sources: Sources): string[] {
     .map(([file]) => `${file}: k0s is called through ${door}`);
 }
 
+/** Files that write operations, or look for those that were cut off, past the runner. */
+function strayOperations(sources: Sources): string[] {
+  // The second wraps the repository below the runner, for a disk that can't be written.
+  const allowed = ["state/runner.ts", "supervisor/node/steady-state.ts"];
+  const byHand = /\boperations\s*\??\.(begin|plan|step|message|phase|end|adopt|abandoned)\b|\} = [\w.?]*\boperations;/;
+  return [...sources]
+    .filter(([file, text]) => !isTest(file) && !allowed.includes(file) && byHand.test(withoutComments(text)))
+    .map(([file]) => file);
+}
+
 function badNames(sources: Sources): string[] {
   const words = /(^|-)(utils?|helpers?|managers?|drivers?|common|misc)(-|$)/;
   return [...sources.keys()].flatMap((file) => {
@@ -278,6 +288,17 @@ describe("architecture", () => {
     });
     expect(strayCalls(faults)).toHaveLength(4);
     expect(strayCalls(sources)).toEqual([]);
+  });
+
+  test("only the runner begins, steps and ends operations", () => {
+    const faults = planted({
+      "apply/a.ts": "state.operations.begin(input);\n",
+      "apply/b.ts": "state?.operations\n  .end(id, outcome, atMs);\n",
+      "apply/c.ts": "const { step } = state.operations;\n",
+      "api/reads.ts": "state.operations.running();\n",
+    });
+    expect(strayOperations(faults)).toEqual(["apply/a.ts", "apply/b.ts", "apply/c.ts"]);
+    expect(strayOperations(sources)).toEqual([]);
   });
 
   test("files are kebab-case and named after their job; nothing is exported by default", () => {

@@ -18,6 +18,7 @@ import type { Host } from "../../kit/ports.ts";
 import type { RenderedFile } from "../../kit/rendered.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { Baseline } from "../../state/model.ts";
+import { beginRun, type Run } from "../../state/runner.ts";
 import { findHandEdits, keepHandEdits } from "../keep-hand-edits.ts";
 import { withStoredSecrets } from "../apply-document.ts";
 import { expectedNode } from "../expected.ts";
@@ -79,30 +80,24 @@ export async function rerender(dependencies: RerenderDependencies): Promise<"suc
     const planned = await prepare({ dependencies, baseline, document });
     if (!planned.ok || planned.value.write.length === 0) return undefined;
   }
-  const steps = STEPS.map((step) => ({ ...step, state: "pending" as const }));
-  const requester = { kind: "document" } as const;
-  const begun = state.operations.begin({ kind: "render", requester, version, steps, atMs: host.clock.nowMs() });
+  const begun = beginRun(dependencies, "render", { kind: "document" }, STEPS);
   if (!begun.ok) return undefined;
-  const operation = begun.value.id;
-  const done = await carryOut({ dependencies, operation, baseline, document, renderVersion, isDone });
-  const atMs = host.clock.nowMs();
+  const run = begun.value;
+  const done = await carryOut({ dependencies, run, baseline, document, renderVersion, isDone });
   if (done.ok) {
-    state.operations.end(operation, { phase: "succeeded" }, atMs);
     const left = done.value.length === 0 ? "" : `; left for a later change: ${done.value.join(", ")}`;
     const message = `the configuration was rendered anew for this release${left}`;
-    state.events.add({ atMs, kind: "rendered", severity: "info", message });
+    run.succeed({ kind: "rendered", severity: "info", message });
     return "succeeded";
   }
-  const failureReason = formatError(done.error);
-  state.operations.end(operation, { phase: "failed", failureReason }, atMs);
   const message = `this release renders otherwise, and that could not be made true: ${done.error.message}`;
-  state.events.add({ atMs, kind: "render-failed", severity: "error", message });
+  run.fail(formatError(done.error), { kind: "render-failed", severity: "error", message });
   return "failed";
 }
 
 interface Work {
   readonly dependencies: RerenderDependencies;
-  readonly operation: string;
+  readonly run: Run;
   readonly baseline: Baseline;
   readonly document: Document;
   readonly renderVersion: number;
@@ -112,35 +107,34 @@ interface Work {
 
 /** What is left. An error: everything is as before, or the next start of the program puts it back. */
 async function carryOut(work: Work): Promise<Result<readonly string[], AppError>> {
-  const { dependencies, operation, baseline } = work;
+  const { dependencies, run, baseline } = work;
   const { host, paths } = dependencies;
-  const step = stepper(work);
-  const planned = await step(STEPS[0], () => prepare(work));
+  const planned = await run.step(STEPS[0], () => prepare(work));
   if (!planned.ok) return planned;
   const { left } = planned.value;
   // No apply changes the unit of k0s: what is other in it by then is somebody's own.
   const unit = work.isDone ? undefined : planned.value.unit;
   const write = [...planned.value.write, ...(unit === undefined ? [] : [unit.file])];
-  const written = await step(STEPS[1], async () => {
+  const written = await run.step(STEPS[1], async () => {
     const digests = { ...baseline.rendered, ...(unit === undefined ? {} : { [unit.file.path]: unit.recorded }) };
     const replaced = write.map(({ path, content }) => ({ path, recorded: digests[path], content }));
     const kept = await keepHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
     if (!kept.ok) return kept;
     const record = await takeSnapshot(host, {
       stateDir: paths.stateDir,
-      operation,
+      operation: run.id,
       plan: {
         files: write.map((file): FileChange => ({ action: "write", path: file.path, file, diff: "" })),
       },
       restarts: [],
-      documentSha256: renderMark(operation),
+      documentSha256: renderMark(run.id),
     });
     if (!record.ok) return record;
     const all = await changeParts(contextOf(work, "re-render"), write);
     return all.ok ? record : takeBack(work, record.value, all.error);
   });
   if (!written.ok) return written;
-  const recorded = await step(STEPS[2], async () => {
+  const recorded = await run.step(STEPS[2], async () => {
     // It is rendered for the k0s that this release brings; one that can't be asked is the one that was there.
     const version = await readVersion(host);
     const done = record(work, planned.value, version.ok ? version.value : baseline.k0sVersion);
@@ -149,18 +143,6 @@ async function carryOut(work: Work): Promise<Result<readonly string[], AppError>
       : takeBack(work, written.value, done.error);
   });
   return recorded.ok ? ok(left) : recorded;
-}
-
-function stepper({ dependencies: { host, state }, operation }: Work) {
-  return async <T>(
-    shown: (typeof STEPS)[number],
-    run: () => Promise<Result<T, AppError>>,
-  ): Promise<Result<T, AppError>> => {
-    state.operations.step(operation, { ...shown, state: "running" }, host.clock.nowMs());
-    const result = await run();
-    state.operations.step(operation, { ...shown, state: result.ok ? "done" : "failed" }, host.clock.nowMs());
-    return result;
-  };
 }
 
 /** Files that are nothing but a secret are of the first boot: neither read nor written. */
@@ -245,7 +227,7 @@ async function takeBack(work: Work, record: UndoRecord, error: AppError): Promis
 
 /** The renderer's version is the baseline's only when nothing is left: until then that is pending. */
 function record(
-  { dependencies, operation, baseline, document, renderVersion }: Work,
+  { dependencies, run, baseline, document, renderVersion }: Work,
   { write, left }: RerenderPlan,
   k0sVersion: string,
 ): Result<void, AppError> {
@@ -274,6 +256,6 @@ function record(
   };
   return recordTogether(state, () => {
     state.baseline.set(next);
-    state.meta.set("rendered", JSON.stringify({ operation, renderVersion } satisfies RenderRecord));
+    state.meta.set("rendered", JSON.stringify({ operation: run.id, renderVersion } satisfies RenderRecord));
   });
 }
