@@ -1,12 +1,13 @@
 /** Carries out the steps that put one disk in the place of another. The array stays mounted throughout. */
 import type { AppError } from "../kit/app-error.ts";
-import { appError, fail } from "../kit/app-error.ts";
+import { fail } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
-import { err, ok } from "../kit/result.ts";
+import { ok } from "../kit/result.ts";
 import type { Executors, StepContext, StepState } from "../kit/step.ts";
 import { readRunning } from "./run-steps.ts";
 import type { RaidAddStep, RaidRebuildStep, RaidReplaceStep, RaidRetireStep } from "./model.ts";
+import { mdadm } from "./mdadm.ts";
 import { parseExamineUuid } from "./parse.ts";
 import type { RunningArray } from "./report.ts";
 import { isWorking } from "./report.ts";
@@ -159,11 +160,4 @@ async function checkRetired(step: RaidRetireStep, host: Host): Promise<Result<St
 async function ownerOf(host: Host, path: string): Promise<string | undefined> {
   const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path] });
   return examined.exitCode === 0 ? parseExamineUuid(examined.stdout) : undefined;
-}
-
-async function mdadm(host: Host, argv: readonly string[]): Promise<Result<void, AppError>> {
-  const ran = await host.exec({ argv: ["mdadm", ...argv], timeoutMs: 120_000 });
-  if (ran.exitCode === 0) return ok(undefined);
-  const details = ran.stderr.split("\n").filter((line) => line.trim() !== "");
-  return err(appError("mdadm", `mdadm ${argv.join(" ")} failed`, { details: details.slice(-3) }));
 }

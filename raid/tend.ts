@@ -1,11 +1,10 @@
 /** Looks at the arrays of this node, and carries out what raid/watch.ts decided. */
 import type { AppError } from "../kit/app-error.ts";
-import { appError } from "../kit/app-error.ts";
 import { sameDisk } from "../kit/disk.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
-import { err, ok } from "../kit/result.ts";
 import { readRunning } from "./run-steps.ts";
+import { mdadm } from "./mdadm.ts";
 import { parseExamineUuid } from "./parse.ts";
 import type { Identities, RunningArray, WantedArray } from "./report.ts";
 import { reportArrays } from "./report.ts";
@@ -103,11 +102,4 @@ export async function carryOut(host: Host, action: ArrayAction): Promise<Result<
       return never;
     }
   }
-}
-
-async function mdadm(host: Host, argv: readonly string[]): Promise<Result<void, AppError>> {
-  const ran = await host.exec({ argv: ["mdadm", ...argv], timeoutMs: 120_000 });
-  if (ran.exitCode === 0) return ok(undefined);
-  const details = ran.stderr.split("\n").filter((line) => line.trim() !== "");
-  return err(appError("mdadm", `mdadm ${argv.join(" ")} failed`, { details: details.slice(-3) }));
 }

@@ -1,0 +1,11 @@
+import { type AppError, appError } from "../kit/app-error.ts";
+import type { Host } from "../kit/ports.ts";
+import { err, ok, type Result } from "../kit/result.ts";
+
+/** Runs mdadm for its effect; a failure carries the last lines of what it said. */
+export async function mdadm(host: Host, argv: readonly string[]): Promise<Result<void, AppError>> {
+  const ran = await host.exec({ argv: ["mdadm", ...argv], timeoutMs: 120_000 });
+  if (ran.exitCode === 0) return ok(undefined);
+  const details = ran.stderr.split("\n").filter((line) => line.trim() !== "");
+  return err(appError("mdadm", `mdadm ${argv.join(" ")} failed`, { details: details.slice(-3) }));
+}
