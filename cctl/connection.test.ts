@@ -1,4 +1,5 @@
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import fc from "fast-check";
 import { type Server, type TLSSocket, createServer } from "node:tls";
 import type { AddressInfo } from "node:net";
 import { realRandom } from "../host/random.ts";
@@ -7,9 +8,12 @@ import { issueClient, mintAuthority, mintServer } from "../pki/issue.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { KeyPair } from "../pki/model.ts";
 import type { NodeAddress } from "./address.ts";
-import { type HttpAnswer, openConnection } from "./connection.ts";
+import { type HttpAnswer, type HttpCall, openConnection } from "./connection.ts";
 import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
 
 const nowMs = Date.now();
 let node: KeyPair;
@@ -170,4 +174,85 @@ test("a line that could not be shown left the command waiting for ever; one with
   const endless = await serve((socket) => socket.write(head + chunk.repeat(6)));
   const cut = await get({ address: endless.address, timeoutMs: 2_000 }, () => undefined);
   expect(!cut.ok && cut.error.message).toContain("a line without an end");
+});
+
+/** A peer sends the text in pieces that end at the given places; the answer, or why it was refused. */
+async function read(text: string, cuts: readonly number[] = [], isClosed = true): Promise<string> {
+  const all = Buffer.from(text);
+  const ends = [...cuts.map((cut) => cut % (all.length + 1)), all.length].sort((a, b) => a - b);
+  const send = async (socket: TLSSocket): Promise<void> => {
+    socket.setNoDelay();
+    for (const [at, end] of ends.entries()) {
+      socket.write(all.subarray(ends[at - 1] ?? 0, end));
+      await Bun.sleep(1);
+    }
+    if (isClosed) socket.end();
+  };
+  const answer = await ask(await serve((socket) => void send(socket)));
+  return answer.ok
+    ? `${answer.value.status} ${answer.value.body}`
+    : `refused: ${answer.error.message.split(": ").at(-1)}`;
+}
+
+async function ask(
+  { address }: { address: NodeAddress },
+  call: Partial<HttpCall> = {},
+): Promise<Result<HttpAnswer, AppError>> {
+  const opened = await openConnection({ address, timeoutMs: 60_000 });
+  return opened.ok ? opened.value.call({ method: "GET", path: "/", idleTimeoutMs: 60_000, ...call }) : opened;
+}
+
+describe("an answer", () => {
+  test.each([
+    ["HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "200 hello"],
+    ["HTTP/1.1 204 No Content\r\n\r\n", "204 "],
+    ["HTTP/1.1 200 OK\r\n\r\nto the end", "200 to the end"],
+    ["HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 409 Conflict\r\nContent-Length: 1\r\n\r\nx", "409 x"],
+    ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5;x=y\r\nhello\r\n1\r\n!\r\n0\r\n\r\n", "200 hello!"],
+    ["HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhello", "refused: its answer broke off"],
+    ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n", "refused: its answer broke off"],
+    ["", "refused: it closed the connection without an answer"],
+    ["SSH-2.0-OpenSSH_9.2\r\n\r\n", "refused: its answer is not HTTP"],
+    ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", "refused: its answer is not HTTP"],
+  ])("%j", async (text, wanted) => {
+    expect(await read(text)).toBe(wanted);
+  });
+
+  test("is the same however the network cuts it", async () => {
+    const texts = fc.array(fc.string({ unit: "grapheme", minLength: 1, maxLength: 40 }), { maxLength: 6 });
+    await fc.assert(
+      fc.asyncProperty(texts, fc.array(fc.nat(400), { maxLength: 8 }), async (pieces, cuts) => {
+        const chunks = pieces.map((piece) => `${Buffer.byteLength(piece).toString(16)}\r\n${piece}\r\n`).join("");
+        const body = pieces.join("");
+        const chunked = `HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`;
+        const sized = `HTTP/1.1 200 OK\r\ncontent-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`;
+        expect(await read(chunked, cuts)).toBe(`200 ${body}`);
+        expect(await read(sized, cuts, false)).toBe(`200 ${body}`);
+      }),
+    );
+  });
+
+  test("is not collected for ever, neither its head nor its body", async () => {
+    expect(await read(`HTTP/1.1 200 OK\r\n${"X: y\r\n".repeat(20_000)}`)).toBe(
+      "refused: its answer has a head without end",
+    );
+    expect((await read(`HTTP/1.1 200 OK\r\n\r\n${"x".repeat(2 ** 26 + 1)}`)).slice(0, 99)).toEndWith(
+      "is larger than 64 MiB",
+    );
+  });
+
+  test("that breaks off loses none of the lines before the break", async () => {
+    const peer = await serve((socket) =>
+      socket.end(`HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${"2\r\na\n\r\n".repeat(50_000)}`),
+    );
+    let count = 0;
+    const answer = await ask(peer, { onLine: () => void (count += 1) });
+    expect([answer.ok, count]).toEqual([false, 50_000]);
+  });
+});
+
+test("a flag's value forges no second header, and arrives as UTF-8 like the body", async () => {
+  const peer = await serve((socket) => peer.received().endsWith("ü") && socket.end("HTTP/1.1 204 No Content\r\n\r\n"));
+  await ask(peer, { method: "POST", headers: { "If-Match": "€\r\nX: y" }, body: "ü" });
+  expect(peer.received()).toEndWith("Content-Length: 2\r\nIf-Match: €X: y\r\n\r\nü");
 });

@@ -3,14 +3,14 @@
  * a request is written, and the request then goes over that very socket. Names, dates and chains are not
  * consulted: the fingerprint is the identity of a node (docs/cctl.md).
  */
+import { type IncomingMessage, request } from "node:http";
 import { isIP } from "node:net";
 import { type TLSSocket, connect } from "node:tls";
 import { type AppError, appError, fail } from "../kit/app-error.ts";
-import { type Result, ok } from "../kit/result.ts";
+import { type Result, err, ok } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
 import { fingerprintOfDer } from "../pki/fingerprint.ts";
 import { type NodeAddress, formatAddress } from "./address.ts";
-import { type ResponseHead, createResponseReader } from "./http-response.ts";
 
 export interface ConnectOptions {
   readonly address: NodeAddress;
@@ -32,20 +32,24 @@ export interface HttpCall {
   readonly idleTimeoutMs: number;
 }
 
-export interface HttpAnswer extends ResponseHead {
+export interface HttpAnswer {
+  readonly status: number;
+  /** Names in lower case. */
+  readonly headers: ReadonlyMap<string, string>;
   readonly body: string;
 }
 
 export interface Connection {
-  /** Of the certificate that the peer has shown. */
+  /** The fingerprint of the certificate that the peer has shown. */
   readonly fingerprint: string;
   /** One call; the connection is closed by it. */
   readonly call: (call: HttpCall) => Promise<Result<HttpAnswer, AppError>>;
   readonly close: () => void;
 }
 
+const maxHeadBytes = 64 * 1024;
 const maxBodyBytes = 64 * 1024 * 1024;
-/** Of a stream; the journal itself cuts messages long before. */
+/** The longest line of a stream; the journal itself cuts messages long before. */
 const maxLineLength = 4 * 1024 * 1024;
 
 /** `code`: `unreachable`, `wrong-peer`, `not-authorised`, `protocol`, `interrupted`. */
@@ -109,13 +113,6 @@ function runCall(
   signal: AbortSignal | undefined,
 ): Promise<Result<HttpAnswer, AppError>> {
   const finished = Promise.withResolvers<Result<HttpAnswer, AppError>>();
-  const reader = createResponseReader();
-  const pieces: Uint8Array[] = [];
-  const decoder = new TextDecoder();
-  let line = "";
-  let size = 0;
-  let timer: ReturnType<typeof setTimeout> | undefined;
-
   const give = (result: Result<HttpAnswer, AppError>): void => {
     clearTimeout(timer);
     signal?.removeEventListener("abort", interrupt);
@@ -123,78 +120,111 @@ function runCall(
     finished.resolve(result);
   };
   const interrupt = (): void => give(fail("interrupted", "interrupted"));
-  const restart = (): void => {
-    clearTimeout(timer);
-    const silent = `${where} sent nothing for ${Math.round(call.idleTimeoutMs / 1000)} s`;
-    timer = setTimeout(() => give(fail("unreachable", silent)), call.idleTimeoutMs);
-  };
-  /** What is thrown in a socket's event ends no command: it would wait for ever. */
-  const show = (text: string): boolean => {
-    try {
-      call.onLine?.(text);
-      return true;
-    } catch {
-      give(fail("protocol", `${where} sent a line that is not understood; is it of a much newer version?`));
-      return false;
-    }
-  };
-  const complete = (): void => {
-    const head = reader.head();
-    if (head === undefined) return;
-    if (call.onLine !== undefined && line !== "" && !show(line)) return;
-    give(ok({ ...head, body: Buffer.concat(pieces).toString("utf8") }));
-  };
-  const accept = (piece: Uint8Array): void => {
-    // Refusals of a stream are ordinary bodies.
-    if (call.onLine === undefined || (reader.head()?.status ?? 0) >= 300) {
-      size += piece.length;
-      pieces.push(piece);
-      return;
-    }
-    const lines = (line + decoder.decode(piece, { stream: true })).split("\n");
-    line = lines.pop() ?? "";
-    for (const whole of lines) if (whole !== "" && !show(whole)) return;
-    if (line.length > maxLineLength) give(fail("protocol", `${where} sent a line without an end`));
-  };
-
+  const silent = `${where} sent nothing for ${Math.round(call.idleTimeoutMs / 1000)} s`;
+  const timer = setTimeout(() => give(fail("unreachable", silent)), call.idleTimeoutMs);
+  const unanswered = lost(where, "it closed the connection without an answer");
   signal?.addEventListener("abort", interrupt);
   if (signal?.aborted === true) interrupt();
-  socket.on("data", (chunk: Buffer) => {
-    restart();
-    const read = reader.push(chunk);
-    if (!read.ok) return give(fail("protocol", `${where} does not speak as a node does: ${read.error}`));
-    for (const piece of read.value) accept(piece);
-    if (size > maxBodyBytes) return give(fail("protocol", `the answer of ${where} is larger than 64 MiB`));
-    if (reader.isComplete()) complete();
-  });
-  socket.on("error", (error) => give({ ok: false, error: describeFailure(error, where) }));
-  socket.on("close", () => {
-    const ended = reader.end();
-    if (ended.ok) complete();
-    else {
-      const hint = "it may be restarting: try again; or it obeys another CA: see 'cctl pki show'";
-      give(fail("unreachable", `${where} was lost: ${ended.error}`, { hint }));
-    }
-  });
-  restart();
-  socket.write(formatCall(call, where));
+  if (socket.destroyed) {
+    give(unanswered);
+    return finished.promise;
+  }
+
+  const garbled = (why: string) => fail("protocol", `${where} does not speak as a node does: its answer ${why}`);
+  const endless = garbled("has a head without end");
+  let hasHead = false;
+  let receivedBytes = 0;
+  /** Runs after the parser, whose own limit counts only the names and values of a head. */
+  const onBytes = (chunk: Buffer): void => {
+    if (!socket.destroyed) timer.refresh();
+    receivedBytes += chunk.length;
+    if (!hasHead && receivedBytes > maxHeadBytes) give(endless);
+  };
+  socket.on("error", (error) => give(err(describeFailure(error, where))));
+  // No host and no agent: the checked socket is the only way out, whatever proxy the environment names.
+  request({
+    createConnection: () => socket,
+    method: call.method,
+    path: call.path,
+    headers: headersOf(call, where),
+    maxHeaderSize: maxHeadBytes,
+  })
+    .on("socket", () => socket.on("data", onBytes))
+    .on("response", (response) => {
+      hasHead = true;
+      readAnswer(response, where, call, give);
+    })
+    .on("error", ({ code = "" }: NodeJS.ErrnoException) => {
+      // HPE_ is the prefix of the HTTP parser's codes.
+      if (code === "HPE_HEADER_OVERFLOW") give(endless);
+      else give(code.startsWith("HPE_") ? garbled("is not HTTP") : unanswered);
+    })
+    .end(Buffer.from(call.body ?? ""));
   return finished.promise;
 }
 
-/** Header values come from our own code and from parsed flags; a line end in one would forge a second header. */
-function formatCall(call: HttpCall, where: string): string {
-  const body = call.body ?? "";
+function readAnswer(
+  response: IncomingMessage,
+  where: string,
+  call: HttpCall,
+  give: (result: Result<HttpAnswer, AppError>) => void,
+): void {
+  const status = response.statusCode ?? 0;
+  const headers = new Map(Object.entries(response.headers).map(([name, value]) => [name, String(value)]));
+  // Refusals of a stream are ordinary bodies.
+  const onLine = status < 300 ? call.onLine : undefined;
+  let text = "";
+  let size = 0;
+  const refuse = (message: string): void => {
+    give(fail("protocol", message));
+    response.destroy();
+  };
+  /** What is thrown in a stream's event ends no command: it would wait for ever. */
+  const show = (lines: readonly string[]): void => {
+    try {
+      for (const line of lines) if (line !== "") onLine?.(line);
+    } catch {
+      refuse(`${where} sent a line that is not understood; is it of a much newer version?`);
+    }
+  };
+  response.setEncoding("utf8");
+  response.on("data", (piece: string) => {
+    text += piece;
+    if (onLine === undefined) {
+      size += Buffer.byteLength(piece);
+      if (size > maxBodyBytes) refuse(`the answer of ${where} is larger than 64 MiB`);
+      return;
+    }
+    const lines = text.split("\n");
+    text = lines.pop() ?? "";
+    show(lines);
+    if (text.length > maxLineLength) refuse(`${where} sent a line without an end`);
+  });
+  response.on("error", () => give(lost(where, "its answer broke off")));
+  response.on("end", () => {
+    show([text]);
+    give(ok({ status, headers, body: onLine === undefined ? text : "" }));
+  });
+}
+
+const lost = (where: string, why: string): Result<never, AppError> =>
+  fail("unreachable", `${where} was lost: ${why}`, {
+    hint: "it may be restarting: try again; or it obeys another CA: see 'cctl pki show'",
+  });
+
+/** Values may come from flags, and `request` throws at a control character or one beyond Latin-1. */
+function headersOf(call: HttpCall, where: string): Record<string, string> {
   const headers = {
     Host: where,
     "User-Agent": "cctl",
     Accept: "application/json, application/x-ndjson",
     Connection: "close",
     ...(call.body === undefined && call.method === "GET" ? {} : { "Content-Type": "application/json" }),
-    ...(call.method === "GET" ? {} : { "Content-Length": String(Buffer.byteLength(body)) }),
+    ...(call.method === "GET" ? {} : { "Content-Length": String(Buffer.byteLength(call.body ?? "")) }),
     ...call.headers,
   };
-  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value.replace(/[\r\n]/g, "")}`);
-  return [`${call.method} ${call.path} HTTP/1.1`, ...lines, "", body].join("\r\n");
+  const asBytes = (value: string): string => Buffer.from(value.replace(/\p{Cc}/gu, "")).toString("latin1");
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, asBytes(value)]));
 }
 
 /** TLS 1.3 refuses a client certificate only after the handshake, as an alert in place of the answer. */
