@@ -24,7 +24,7 @@ interface Asked {
   answer: ReturnType<FakeProgram> | undefined;
 }
 
-/** k0s as facts sections 2.4 and 2.5 have it. */
+/** A stand-in for k0s: it prints a kubeconfig, or a join token, which is a gzipped kubeconfig in base64. */
 function k0s(asked: Asked): FakeProgram {
   return ({ argv }) => {
     asked.argv = argv;

@@ -46,7 +46,7 @@ export interface DiffOptions {
   readonly ownPatch?: boolean;
   /** On this node: a document may name either of the two. */
   readonly replaced?: readonly ReplacedDisk[];
-  /** Of charts that vanish, as the live cluster says it; one that is gone there may go from the document. */
+  /** What the live cluster says of charts that vanish; one that is gone there may go from the document. */
   readonly standings?: ReadonlyMap<string, ChartStanding>;
   /** Stack that GitOps owns now: the document may drop it, and change nothing else about it. */
   readonly handedOver?: string;

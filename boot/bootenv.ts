@@ -110,7 +110,7 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   });
 }
 
-/** Of those on several ESPs the right one, as GRUB chooses it: the newest, and of two as new the one with no trial. */
+/** The environment that GRUB chooses among several ESPs: the newest, and of two as new the one with no trial. */
 export function newestEnv(envs: readonly BootEnv[]): BootEnv | undefined {
   const isBetter = (a: BootEnv, b: BootEnv): boolean =>
     a.generation > b.generation || (a.generation === b.generation && a.try === undefined && b.try !== undefined);

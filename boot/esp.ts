@@ -17,7 +17,7 @@ const LOCK_WAIT_MS = 120_000;
 const LOCK_STALE_MS = 300_000;
 
 /**
- * Of a mirrored system the daemon and `corium bootstate` both mount ESPs; one that is mounted read-only can't be mounted
+ * On a mirrored system the daemon and `corium bootstate` both mount ESPs; one that is mounted read-only can't be mounted
  * for writing by another, and what could not be read must not pass for what is not there.
  */
 export async function withEspLock<T>(

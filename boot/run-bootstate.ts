@@ -28,7 +28,8 @@ export async function bootState(host: Runner, facts: BootFacts, request: Request
 }
 
 /**
- * Of a disk that booted although its installation had not ended: GRUB takes slot A where it finds no environment, or one
+ * Writes the environment of a disk that booted before its installation had ended.
+ * GRUB takes slot A where it finds no environment, or one
  * that power cut short. Without one the node could never change its slot.
  */
 export async function completeEnv(host: Runner, facts: BootFacts): Promise<Result<void, AppError>> {
@@ -57,7 +58,7 @@ async function answer(
   const read: Result<BootEnv, AppError>[] = [];
   for (const device of devices.value) read.push(await readEnv(host, device));
   const found = newestEnv(read.flatMap((each) => (each.ok ? [each.value] : [])));
-  // Of two disks one may hold nothing that can be read: it is written anew by whoever keeps them equal.
+  // One of two disks may hold nothing that can be read: it is written anew by whoever keeps them equal.
   const [first] = read;
   if (found === undefined)
     return first?.ok === false ? first : fail("boot-environment", "there is no boot environment");
@@ -76,7 +77,7 @@ async function answer(
   return ok(decided.value.answer);
 }
 
-/** Of a mirrored system only a disk whose members are all in sync is written: another one may not win over it. */
+/** The ESPs to write. In a mirror only those of disks whose members are all in sync: a stale disk must not win. */
 async function espDevices(
   host: Runner,
   { isMirrored, installation }: BootFacts,

@@ -95,7 +95,7 @@ const nodeBody = (given: Arguments): object => {
   return node === undefined ? {} : { node };
 };
 
-/** It takes nothing away from anybody, so nobody is asked. */
+/** A cordon takes nothing away from anybody, so nobody is asked. */
 async function cordon(context: Context, given: Arguments, isUndo: boolean): Promise<Result<number, AppError>> {
   const client = await clientFor(context, given.positionals[0] ?? "");
   if (!client.ok) return client;
@@ -108,7 +108,7 @@ async function cordon(context: Context, given: Arguments, isUndo: boolean): Prom
   return ok(exitStatus.done);
 }
 
-/** It never takes out what works, so nobody is asked. */
+/** Freeing never takes out a member that works, so nobody is asked. */
 async function freeMember(context: Context, given: Arguments): Promise<Result<number, AppError>> {
   const client = await clientFor(context, given.positionals[0] ?? "");
   if (!client.ok) return client;

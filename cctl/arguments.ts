@@ -8,7 +8,7 @@ export interface FlagSpec {
   /** What the value is called in the help; absent for a switch. */
   readonly value?: string;
   readonly help: string;
-  /** It may be given several times. */
+  /** The flag may be given several times. */
   readonly isRepeatable?: true;
 }
 

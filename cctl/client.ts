@@ -84,7 +84,7 @@ export async function clientFor(context: Context, node: string): Promise<Result<
   });
 }
 
-/** It may have moved: then it is known by the same fingerprint elsewhere. */
+/** Adds the hint for a node that has moved: it is known by the same fingerprint elsewhere. */
 function withNewAddress(error: AppError): AppError {
   if (error.code !== "unreachable" && error.code !== "wrong-peer") return error;
   const moved = "if the node has another address now: cctl trust NEW-ADDRESS, and it keeps its name";

@@ -148,7 +148,7 @@ export async function askToKeep(
   return undone.ok ? fail("declined", "the change was not kept") : undone;
 }
 
-/** Of an apply whose answer was lost: until it waits or is over. */
+/** The operation of an apply whose answer was lost, once it waits or is over. */
 export async function settledOperation(
   context: Context,
   client: Client,

@@ -25,7 +25,7 @@ test("cctl health said ok, with exit 0, of a node whose k0s was down", async () 
   body = { status: "degraded", version: "1.2.3", verdict: "unhealthy", problems };
   expect(await health()).toMatchObject({ status: 5, out: "unhealthy\n", err: `${problems[0]}\n` });
 
-  // Of releases that don't know the verdict.
+  // The answer of releases that don't know the verdict.
   body = { status: "degraded", version: "1.2.2" };
   expect(await health()).toMatchObject({ status: 5, out: "degraded\n" });
   body = { status: "ok", version: "1.2.2" };

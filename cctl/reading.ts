@@ -114,7 +114,7 @@ async function show<T>(
   return ok(exitStatus.done);
 }
 
-/** Of a node that knows no verdict here: its status. */
+/** Shows the node's verdict, or its status where its release has no verdict. */
 async function health(context: Context, given: Arguments): Promise<Result<number, AppError>> {
   const client = await clientFor(context, given.positionals[0] ?? "");
   if (!client.ok) return client;

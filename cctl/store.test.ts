@@ -50,7 +50,7 @@ describe("the store", () => {
     }
     const other = await store.resolve("node2");
     expect(other.ok && other.value.address.host).toBe("10.0.0.7");
-    // It may still answer there as well.
+    // The node may still answer at its old address as well.
     const old = await store.resolve("10.0.0.5");
     expect(old.ok && old.value.pinned?.fingerprint).toBe(fingerprint);
   });

@@ -80,7 +80,7 @@ function timeProblem(text: string): string | undefined {
 
 interface ChainOptions {
   readonly read?: (text: string) => number | undefined;
-  /** Of the step; a second and its step are counted in microseconds. */
+  /** Reads the step; a second and its step are counted in microseconds. */
   readonly readStep?: (text: string) => number | undefined;
   /** What a range without a step goes by. */
   readonly step?: number;

@@ -40,7 +40,7 @@ function pemBlocks(pem: string): readonly string[] {
   return blocks;
 }
 
-/** Of any kind: PKCS #8, RSA, EC, encrypted, OpenSSH. */
+/** Whether the text holds a private key of any kind: PKCS #8, RSA, EC, encrypted, OpenSSH. */
 export const hasPrivateKey = (text: string): boolean => /-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----/.test(text);
 
 /**

@@ -36,7 +36,7 @@ const PARTITION = [
   /^\/dev\/disk\/by-(?:partuuid|partlabel|uuid|label)\//,
 ];
 
-/** Of /dev itself: what the kernel makes there beside disks. */
+/** Names directly in /dev that are no disks. */
 const NO_DISK = new RegExp(
   `^/dev/(?:${[
     // Memory, compressed memory, files that stand for disks: gone or another one at the next boot.

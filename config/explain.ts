@@ -22,7 +22,7 @@ export interface Explanation {
   readonly class: FieldClass | undefined;
 }
 
-/** Of every field that does not say otherwise. */
+/** The `since` of every field that does not say otherwise. */
 const FIRST_RELEASE = "0.1";
 
 /** All of them, as docs/reference has them. */

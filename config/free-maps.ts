@@ -8,7 +8,7 @@ type Plain = Readonly<Record<string, unknown>>;
 
 interface Origin {
   readonly places: ReadonlyMap<string, Place>;
-  /** It is what a node runs already. */
+  /** The document is what a node runs already. */
   readonly isRunning: boolean;
 }
 

@@ -55,7 +55,7 @@ export function maskCidr(text: string): string {
 /** Equal networks have equal keys, however they are written. */
 export const cidrKey = (cidr: Cidr): string => `${cidr.ip.family}:${cidr.first}/${cidr.prefix}`;
 
-/** Of one link only: 169.254.0.0/16 and fe80::/10. The kubelet takes none of them. */
+/** Addresses valid on one link only: 169.254.0.0/16 and fe80::/10. The kubelet takes none of them. */
 export const isLinkLocal = ({ family, value }: Ip): boolean =>
   family === 4 ? value >> 16n === 0xa9_fen : value >> 118n === 0x3fan;
 

@@ -53,7 +53,7 @@ function describeRule(schema: Record<string, unknown>): void {
   for (const keyword of OWN_KEYWORDS) delete schema[keyword];
 }
 
-/** Of a field that may be absent `null` means just that, unless it is refused. What is required stays so. */
+/** Allows `null` for optional fields, unless they refuse a key without a value. What is required stays so. */
 function allowNulls(schema: Record<string, unknown>, { shape }: z.ZodObject): void {
   const { properties = {}, required = [] } = schema as {
     readonly properties?: Readonly<Record<string, Record<string, unknown>>>;

@@ -43,7 +43,7 @@ export function isQualifiedName(text: string): boolean {
 const isSubdomain = (text: string): boolean =>
   text.length <= 253 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(text);
 
-/** Of a label or a taint; may be empty. */
+/** The value of a label or a taint; may be empty. */
 export const isLabelValue = (text: string): boolean =>
   text.length <= 63 && /^([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?)?$/.test(text);
 
@@ -75,7 +75,7 @@ export function isForbiddenNodeLabel(key: string): boolean {
   return !KUBELET_LABELS.has(key) && !isIn("kubelet.kubernetes.io") && !isIn("node.kubernetes.io");
 }
 
-/** facts of k0s: names the manifest deployer skips, and stacks that k0s writes itself. */
+/** Names that k0s's manifest deployer skips, and stacks that k0s writes itself. */
 export const K0S_STACKS: readonly string[] = [
   "helm",
   "api-config",

@@ -9,7 +9,7 @@ import { openText } from "./edited-text.ts";
 
 /** The same on every controller; one that is not given goes from the document. */
 const CONTENT = ["addons", "manifests", "k0s"] as const;
-/** Of each node; one that is not given stays. */
+/** The blocks that each node has for itself; one that is not given stays. */
 const OWN = ["upgrades", "backup"] as const;
 const ALL: readonly string[] = [...CONTENT, ...OWN];
 

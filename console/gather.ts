@@ -90,7 +90,7 @@ export function eventFeed(get: LocalGet, kept = 8): () => Promise<readonly Event
 
 export type Addresses = ConsoleView["addresses"];
 
-/** Of the node's own cards. What `ip` said last stays while it does not answer: an address that is there is not "none". */
+/** The addresses of the node's own cards. While `ip` does not answer, its last answer stays, in place of "none". */
 export function addressFeed(host: Host): () => Promise<Addresses> {
   let known: Addresses = [];
   return async () => {

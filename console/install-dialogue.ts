@@ -15,7 +15,7 @@ export type InstallState =
 
 export type InstallTurn = Turn<InstallState, ApiRequest>;
 
-/** Of up to three lines each; with head and foot that is a screen. */
+/** Disks on a page, of up to three lines each; with head and foot that is a screen. */
 const PER_PAGE = 6;
 
 export const beginInstall = (): InstallTurn => ({

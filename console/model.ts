@@ -21,7 +21,7 @@ export interface ConsoleView {
   readonly events: readonly EventRecord[];
 }
 
-/** Of this boot; gone once the node is claimed. */
+/** What claims the node during this boot; gone once the node is claimed. */
 export interface Enrolment {
   readonly code?: string;
   readonly fingerprint?: string;

@@ -75,7 +75,7 @@ const askTime = (name: string, now: string): TimeTurn => ({
   ]),
 });
 
-/** Of today's form, and a day that there is. */
+/** The typed time, if it has the wanted form and names a day that exists. */
 function readTime(text: string): string | undefined {
   const [, day, time] = /^(\d{4}-\d{2}-\d{2})[T ]+(\d{2}:\d{2}(?::\d{2})?) *(?:Z|UTC)?$/i.exec(text) ?? [];
   const at = new Date(`${day}T${time}Z`);

@@ -1,4 +1,4 @@
-/** Of the contract: letting others into the cluster, taking nodes out of use, and keys of volumes. Imported through contract.ts. */
+/** Bodies for letting others into the cluster, taking nodes out of use, and keys of volumes. Imported through wire.ts. */
 export interface FreeMemberAnswer {
   /** Addresses of controllers whose unfinished join etcd has let go of; usually one, empty where there was none. */
   readonly freed: readonly string[];

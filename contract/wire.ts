@@ -37,7 +37,7 @@ export interface FieldChange {
   /** Secrets as fingerprints; absent when the side does not have it. */
   readonly old?: unknown;
   readonly new?: unknown;
-  /** Of one that is refused: the way to it, where there is one without a reset. */
+  /** The way to a refused change, where there is one without a reset. */
   readonly hint?: string;
 }
 
@@ -120,7 +120,7 @@ export interface NodeAnswer {
       readonly active: number;
       readonly expected: number;
       readonly progressPercent?: number;
-      /** It does not run until a person starts it: `POST /v1/arrays/NAME/start`. */
+      /** The array does not run until a person starts it: `POST /v1/arrays/NAME/start`. */
       readonly awaitsStart?: "safe" | "at-risk";
       /** Absent in what an older node says. */
       readonly members?: readonly {
@@ -178,7 +178,7 @@ export interface NodeAnswer {
     /** What two looks agree on. `contested`: more than one machine has it. `unheld`: nobody answers. */
     readonly state?: VipState;
   };
-  /** Of the CNI to GitOps; left out where the document has none. */
+  /** The hand-over of the CNI to GitOps; left out where the document has none. */
   readonly handover?: {
     readonly status: HandoverCondition["status"];
     readonly reason: HandoverCondition["reason"];
@@ -190,7 +190,7 @@ export interface NodeAnswer {
     /** What happens until it is. */
     readonly warning?: string;
   };
-  /** Of the cluster, as a controller sees them; left out where it has none, or has not looked yet. */
+  /** The cluster's add-ons, as a controller sees them; left out where it has none, or has not looked yet. */
   readonly addons?: readonly {
     readonly name: string;
     /** `refused`: k0s can't begin with it, nor with any other. */
@@ -334,9 +334,9 @@ export interface ConfigReason {
   readonly message: string;
   /** File, unit, mount point, or name of the array or link. */
   readonly path?: string;
-  /** Of what is pending. */
+  /** The class of the pending change. */
   readonly class?: EffectClass;
-  /** Of a file: unified, from what was recorded to what is there, without secrets. */
+  /** A file's unified diff, from what was recorded to what is there, without secrets. */
   readonly diff?: string;
 }
 
@@ -363,7 +363,7 @@ export interface ApplyBody {
   readonly document?: string;
   /**
    * YAML of the blocks `addons`, `manifests`, `k0s`, `upgrades`, `backup` alone, to be put into the node's own document.
-   * Of the first three one that is not here goes from the document; of the other two it stays as it is.
+   * A block that is left out goes from the document if it is one of the first three; the other two stay.
    */
   readonly blocks?: string;
   /** Every controller of the cluster gets it: written now, k0s restarts when the operation is confirmed. */
@@ -393,11 +393,11 @@ export interface ApplyAnswer {
   readonly warnings: readonly Finding[];
   readonly etag?: string;
   readonly operation?: string;
-  /** Of `coordinated`, on a controller whose k0s can say it. */
+  /** The control plane, for `coordinated`, on a controller whose k0s can say it. */
   readonly controlPlane?: ControlPlaneAnswer;
   /** Names of the secrets that the node took with it. */
   readonly secrets?: readonly string[];
-  /** Of a dry run: names of secrets that the document wants from a file which is not on the node. */
+  /** For a dry run: names of secrets that the document wants from a file which is not on the node. */
   readonly missingSecrets?: readonly string[];
 }
 
@@ -426,7 +426,7 @@ export interface CancelAnswer {
 }
 
 export interface ControlPlaneAnswer {
-  /** Of etcd: host names, unless a patch gives others. */
+  /** The members of etcd: host names, unless a patch gives others. */
   readonly members: readonly string[];
   /** Which of them this node is. */
   readonly self?: string;

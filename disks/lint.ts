@@ -10,7 +10,7 @@ export interface DiskClaim {
   readonly wipe: boolean;
   /** What is on it is adopted, or was begun by us: neither consent nor a wipe is asked for. */
   readonly isOurs: boolean;
-  /** It was found whole and is used as it is: nothing of this plan writes over it. */
+  /** What is there was found whole and is used as it is: nothing of this plan writes over it. */
   readonly isKept?: boolean;
 }
 
@@ -97,6 +97,6 @@ function nameArrays(disk: Disk, inventory: Inventory): string {
     .join("");
 }
 
-/** Of the lines that say what could not be read. */
+/** Whether a line that says what could not be read is about this disk. */
 export const isAbout = (line: string, disk: Disk): boolean =>
   [disk.path, ...disk.partitions.map((part) => part.path)].some((path) => line.startsWith(`${path}:`));

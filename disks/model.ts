@@ -25,7 +25,7 @@ export interface BlockNode {
   readonly partitionNumber?: number;
   readonly partUuid?: string;
   readonly partLabel?: string;
-  /** Of the filesystem on it, as udev saw them: to look at, never to decide about data. */
+  /** What udev saw of the filesystem on it: to look at, never to decide about data. */
   readonly filesystem?: string;
   readonly label?: string;
   /** Counts each disk and each change of medium since boot; since util-linux 2.39. */

@@ -159,7 +159,7 @@ async function lookForOpeners(host: Host): Promise<ReadonlyMap<string, readonly 
       );
       if (devices.size === 0) return;
       const name = await host.files.readText(`/proc/${pid}/comm`);
-      // It ended while we looked.
+      // The process ended while we looked.
       if (!name.ok) return;
       const program = name.value.trim();
       if (bystanders.test(program)) return;

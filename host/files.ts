@@ -23,7 +23,7 @@ export interface FilesOptions {
   readonly etcUpper?: string;
   /** What stands for /etc in a test. */
   readonly etc?: string;
-  /** Of a program that a person starts, whose files may come from a shell: `--file <(…)`. */
+  /** Pipes are read too, for a program that a person starts from a shell: `--file <(…)`. */
   readonly takesPipes?: true;
 }
 

@@ -17,7 +17,7 @@ export function hardwareReader(clock: Pick<Clock, "monotonicMs">): () => Promise
   let asked: Promise<Hardware> | undefined;
   const bornMs = clock.monotonicMs();
   return async () => {
-    // It starts two dozen programs, and a machine that boots has better things to do.
+    // Asking starts two dozen programs, and a machine that boots has better things to do.
     if (asked === undefined && clock.monotonicMs() - bornMs < REST_MS) return undefined;
     return (asked ??= readHardware());
   };

@@ -28,7 +28,7 @@ export const watchPaths: WatchPaths = (paths, onChange) => {
         watcher.on("error", () => undefined);
         watchers.push(watcher);
       } catch {
-        // It is not there; the watch of its parent says when it comes.
+        // The path is not there; the watch of its parent says when it comes.
       }
     }
   };

@@ -81,7 +81,7 @@ export interface MdArray {
   readonly path?: string;
   readonly memberPaths: readonly string[];
   readonly expectedMembers?: number;
-  /** Of the filesystem inside, or of the header of a volume, when it could be seen without assembling. */
+  /** The UUID of the filesystem inside, or of the header of a volume, when it could be seen without assembling. */
   readonly filesystemUuid?: string;
   /** As blkid names it: `ext4`, `crypto_LUKS`. */
   readonly filesystemType?: string;
@@ -113,7 +113,7 @@ export interface ReplacedDisk {
 export interface OwnedStorage {
   readonly kind: "disk" | "raid" | "luks";
   readonly name: string;
-  /** Of the array (8:8:8:8 with colons), of the header of a volume, or of the filesystem for a plain disk; of nothing for one without. */
+  /** The UUID of the array (8:8:8:8), a volume's header or a plain disk's filesystem; without a filesystem it names nothing. */
   readonly uuid: string;
   readonly filesystemUuid?: string;
   readonly disks: readonly DiskIdentity[];

@@ -24,7 +24,7 @@ export interface LuksFormatStep extends StepBase {
   readonly kind: "luks:format";
   readonly name: string;
   readonly device: VolumeDevice;
-  /** Of the header, chosen beforehand. */
+  /** The header's UUID, chosen beforehand. */
   readonly uuid: string;
   /** Set as the very last act: a header that has it has its first key. */
   readonly label: string;
@@ -67,7 +67,7 @@ export interface KeySlot {
 
 export interface Header {
   readonly slots: readonly KeySlot[];
-  /** Of each systemd-tpm2 token. */
+  /** The PCRs of each systemd-tpm2 token. */
   readonly tpm2Pcrs: readonly (readonly number[])[];
 }
 

@@ -53,7 +53,7 @@ export async function readHeader(host: Host, path: string): Promise<Result<Heade
   return dumped.exitCode === 0 ? parseHeader(dumped.stdout) : err(toolFailed(`${path} has no header to read`, dumped));
 }
 
-/** Of what is on a device now; undefined when it is no LUKS volume. */
+/** The marks of the header that is on a device now; undefined when it is no LUKS volume. */
 export async function readHeaderMarks(
   host: Host,
   path: string,
@@ -199,7 +199,7 @@ const missing = (name: string): ReturnType<typeof fail> =>
 export interface Unlocked {
   /** The TPM opens it again from the next boot on. */
   readonly isBoundAnew: boolean;
-  /** It is open, but something after that went wrong. */
+  /** What went wrong after the volume was opened. */
   readonly problem?: AppError;
 }
 
@@ -217,7 +217,7 @@ export async function unlockVolume(host: Host, volume: KnownVolume, key: Secret)
   const opened = await host.exec({ argv: openArgv(path, mappingName(name)), stdin: key, timeoutMs: toolTimeoutMs });
   if (opened.exitCode === WRONG_KEY) return fail("wrong-key", `the key does not open volume ${name}`);
   if (opened.exitCode !== 0) return err(toolFailed(`volume ${name} could not be opened`, opened));
-  // It finds the volume open and takes it over, so that it is closed in its turn when the machine goes down.
+  // The unit finds the volume open and takes it over, so that it is closed in its turn when the machine goes down.
   const unit = cryptsetupUnit(name);
   await host.systemd.resetFailed(unit);
   const taken = await host.systemd.start(unit);

@@ -2,7 +2,7 @@
  * The only place that loads @peculiar/x509, when something of it is first used: it takes half of the daemon's start,
  * and a node in service needs it only once somebody calls.
  *
- * It needs the polyfill to have run before it, and as imports the order of the two is not kept: Bun and its bundler
+ * The library needs the polyfill to run first, and as imports the order of the two is not kept: Bun and its bundler
  * evaluate CommonJS modules ahead of the ES modules around them. Two calls of `require` stay in their order.
  */
 import type * as types from "@peculiar/x509";

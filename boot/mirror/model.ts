@@ -8,7 +8,7 @@ import type { MirroredRole } from "../uuids.ts";
 export type MemberState = "in-sync" | "joining" | "gone" | "faulty";
 
 export interface MirrorMember {
-  /** Of the partition: `vda5`. */
+  /** The partition's name: `vda5`. */
   readonly kernelName: string;
   readonly state: MemberState;
 }

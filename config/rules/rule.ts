@@ -10,7 +10,7 @@ export interface RuleContext {
   readonly draft: DocumentDraft;
   /** Wall clock of the caller, for certificates. */
   readonly nowMs: number;
-  /** It is what a node runs already: what an earlier release let through is no reason to refuse it now. */
+  /** The document is what a node runs already: what an earlier release let through is no reason to refuse it now. */
   readonly isRunning: boolean;
   /** The k0s versions that this release lists, where the caller knows. */
   readonly k0sVersions?: readonly string[];
@@ -85,7 +85,7 @@ export function checkExclusive(context: RuleContext, block: Path, first: string,
   return false;
 }
 
-/** Of a secret that may be left out: one that is written and has no value was not meant to be. */
+/** Refuses an optional secret whose key has no value: nobody meant to leave it out. */
 export function checkUnset(context: RuleContext, block: Path, fields: readonly string[]): void {
   if (context.isRunning || fields.some((field) => context.given([...block, field]))) return;
   for (const field of fields.filter((name) => context.isBlank([...block, name]))) {

@@ -44,7 +44,7 @@ function checkNodeAddress(context: RuleContext, path: Path, { address }: Interfa
     context.report([...path, "nodeAddress"], ruleSays.nodeAddressLinkLocal(first));
 }
 
-/** Of two sockets on one port the second does not open; of two interfaces with one address packets find one. */
+/** Ports and addresses must be unique: a second socket does not open, and packets find only one interface. */
 function checkUnique(context: RuleContext): void {
   const ports = new Map<number, string | undefined>();
   const addresses = new Map<string, string | undefined>();
