@@ -3,7 +3,7 @@ import { createPrivateKey, sign, verify, X509Certificate } from "node:crypto";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { type Authority, checkAuthority } from "./authority.ts";
-import { checkStanding, readClient, type Standing } from "./verify.ts";
+import { checkStanding, readClient, type ValidityContext } from "./verify.ts";
 
 export interface Proof {
   /** PEM. */
@@ -28,7 +28,7 @@ const CLIENT = "give the certificate of an admin of the new CA: cctl pki issue -
 /** The CA, once it is known that one of its admins asks for it. */
 export function checkProof(
   { operatorCA, proof, nonce }: { readonly operatorCA: string; readonly proof: Proof; readonly nonce: string },
-  standing: Standing,
+  standing: ValidityContext,
 ): Result<Authority, AppError> {
   const authority = checkAuthority(operatorCA, standing.nowMs);
   if (!authority.ok) return authority;

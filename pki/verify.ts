@@ -68,7 +68,7 @@ export function readClient(der: Uint8Array, authority: Authority): Result<Client
   });
 }
 
-export interface Standing {
+export interface ValidityContext {
   /** The later of wall clock and time floor: a clock set back must not revive what has ended. */
   readonly nowMs: number;
   readonly isRevoked: (issuer: string, serial: string) => boolean;
@@ -78,7 +78,7 @@ export interface Standing {
 export function checkStanding(
   identity: ClientIdentity,
   authority: Authority,
-  standing: Standing,
+  standing: ValidityContext,
 ): Result<void, AppError> {
   if (identity.notAfterMs <= standing.nowMs) {
     return fail("certificate-expired", endedByClock("the client certificate", identity.notAfterMs, standing.nowMs), {

@@ -17,7 +17,7 @@ import type { LuksStep, Probed, TpmFacts } from "../luks/model.ts";
 import type { RaidStep } from "../raid/model.ts";
 import type { Intent } from "../state/model.ts";
 import type { WrittenMount } from "./mount-plan.ts";
-import type { Standing } from "./storage-standing.ts";
+import type { StorageOwnership } from "./storage-standing.ts";
 import { isWipeOpen } from "./storage-standing.ts";
 
 export type StorageStep = DiskStep | RaidStep | LuksStep;
@@ -104,7 +104,7 @@ export function claimed(
   disks: readonly Disk[],
   fieldOf: (at: number) => string,
   wipe: boolean,
-  standing: Pick<Standing, "isOurs" | "findings"> & Partial<Standing>,
+  standing: Pick<StorageOwnership, "isOurs" | "findings"> & Partial<StorageOwnership>,
   findings: readonly Finding[],
 ): Pick<Part, "claims" | "findings"> {
   const { isOurs } = standing;

@@ -12,7 +12,7 @@ import { describeIdentity, sameDisks } from "./identity.ts";
 import { standingOf } from "./install/standing.ts";
 import { lintOwnArray, lintOwnFilesystem } from "./own-lint.ts";
 
-export interface Standing {
+export interface StorageOwnership {
   /** Neither consent nor a wipe is needed. */
   readonly isOurs: boolean;
   /** The array exists as a whole: it is started, not created. */
@@ -81,7 +81,7 @@ export const insideOf = (
     ? undefined
     : inside;
 
-const foreign = (findings: readonly Finding[], uuids: Partial<Standing> = {}): Standing => ({
+const foreign = (findings: readonly Finding[], uuids: Partial<StorageOwnership> = {}): StorageOwnership => ({
   isOurs: false,
   isThere: false,
   hasFilesystem: false,
@@ -100,7 +100,7 @@ export const isWipeOpen = (stepId: string, disk: Disk, intents: readonly Intent[
     (each) => each.stepId === stepId && each.closedAtMs === undefined && sameDisks(each.disks, [disk.identity]),
   );
 
-export function diskStanding(spec: DiskSpec, field: string, disk: Disk, records: Records): Standing {
+export function diskStanding(spec: DiskSpec, field: string, disk: Disk, records: Records): StorageOwnership {
   const { owned, intents } = records;
   const path = `${field}.device`;
   if (spec.filesystem === "none") {
@@ -146,7 +146,12 @@ export function diskStanding(spec: DiskSpec, field: string, disk: Disk, records:
   return foreign(isLost ? [] : guardOwn([disk], records, path), kept);
 }
 
-export function arrayStanding(spec: RaidSpec, field: string, disks: readonly Disk[], records: Records): Standing {
+export function arrayStanding(
+  spec: RaidSpec,
+  field: string,
+  disks: readonly Disk[],
+  records: Records,
+): StorageOwnership {
   const { inventory, owned, intents } = records;
   const identities = disks.map((disk) => disk.identity);
   const create = begun(`raid:${spec.name}:create`, identities, intents);
@@ -197,7 +202,7 @@ const fromRecord = (record: OwnedStorage | undefined): Begun | undefined =>
   record?.filesystemUuid === undefined ? undefined : { uuid: record.filesystemUuid, isOpen: false, openedAtMs: 0 };
 
 /** Our array; its filesystem may still have to be made, or to be made again. */
-function ownArray(spec: RaidSpec, field: string, array: MdArray, made: Begun | undefined): Standing {
+function ownArray(spec: RaidSpec, field: string, array: MdArray, made: Begun | undefined): StorageOwnership {
   const there = { isOurs: true, isThere: true, uuid: array.uuid };
   const found = array.filesystemUuid;
   if (made?.isOpen !== true && found !== undefined && found === made?.uuid) {
@@ -215,7 +220,7 @@ function ownArray(spec: RaidSpec, field: string, array: MdArray, made: Begun | u
   return foreign([incomplete(field, message)]);
 }
 
-const resumed = (uuids: Partial<Standing>): Standing => ({
+const resumed = (uuids: Partial<StorageOwnership>): StorageOwnership => ({
   isOurs: true,
   isThere: false,
   hasFilesystem: false,
@@ -223,7 +228,7 @@ const resumed = (uuids: Partial<Standing>): Standing => ({
   findings: [],
 });
 
-const adopted = (uuids: Partial<Standing>, findings: readonly Finding[]): Standing => ({
+const adopted = (uuids: Partial<StorageOwnership>, findings: readonly Finding[]): StorageOwnership => ({
   isOurs: true,
   isThere: true,
   hasFilesystem: true,

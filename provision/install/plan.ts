@@ -29,7 +29,7 @@ import { arrayPath } from "../../raid/argv.ts";
 import { hasTornTable } from "./mark.ts";
 import type { DataBlocks } from "./purpose-lint.ts";
 import { lintPurposes } from "./purpose-lint.ts";
-import type { Standing } from "./standing.ts";
+import type { InstallMark } from "./standing.ts";
 import { begunOn, installationOf, standingOf } from "./standing.ts";
 
 export interface InstallInput {
@@ -101,7 +101,7 @@ export function planInstall(input: InstallInput): InstallPlan {
 interface Target {
   readonly field: "install.disk" | "install.mirror";
   readonly disk: Disk;
-  readonly standing: Standing;
+  readonly standing: InstallMark;
   /** What a half-made disk is called: the installation, or its twin on the second one. */
   readonly name?: string;
 }

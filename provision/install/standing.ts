@@ -7,10 +7,10 @@ import { bare, partUuidsOf } from "../../boot/uuids.ts";
 import { sameDisk } from "../../kit/disk.ts";
 import { INSTALLING } from "./table.ts";
 
-export type Standing = "installed" | "half-made" | "other";
+export type InstallMark = "installed" | "half-made" | "other";
 
 /** Whose is this disk? Only names together with UUIDs that follow from one another make it ours. */
-export function standingOf(disk: Disk): Standing {
+export function standingOf(disk: Disk): InstallMark {
   const labels = new Map(disk.partitions.map((partition) => [partition.number, partition.label]));
   const state = PARTITIONS.find(({ role }) => role === "state");
   const label = labels.get(state?.number ?? 0);

@@ -12,7 +12,7 @@ import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
 import type { Executors, StepContext, StepState } from "../../kit/step.ts";
-import type { LeaveStep, ResetDrainStep, ResetLeaveStep, ResetPorts, Standing } from "./model.ts";
+import type { LeaveStep, ResetDrainStep, ResetLeaveStep, ResetPorts, ClusterPlace } from "./model.ts";
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;
 const TOOL_TIMEOUT_MS = 120_000;
@@ -114,7 +114,7 @@ export async function readStanding(
     /** Recorded: then k0s was installed, whatever became of its unit. */
     readonly isInService: boolean;
   },
-): Promise<Result<Standing, AppError>> {
+): Promise<Result<ClusterPlace, AppError>> {
   const { role, storage } = node;
   let isInstalled = node.isInService;
   for (const unit of UNITS) {

@@ -78,7 +78,7 @@ export type EraseStep =
   ResetStopStep | ResetUnmountStep | ResetK0sStep | ResetScrubStep | DiskWipeStep | ResetFilesStep | ResetStateStep;
 
 /** What this node is to its cluster, as far as it can be known from here. */
-export type Standing =
+export type ClusterPlace =
   /** k0s was never installed, or erasing has begun already. */
   | { readonly kind: "none" }
   /** Its place in the cluster is the original's. */

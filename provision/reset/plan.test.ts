@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { OwnedStorage } from "../../kit/disk.ts";
 import { machine } from "../../test/machines/machines.ts";
-import type { Standing } from "./model.ts";
+import type { ClusterPlace } from "./model.ts";
 import { mountPoints, pointsToFree, readMountUnit } from "./mounts.ts";
 import type { ResetInput } from "./plan.ts";
 import { planReset } from "./plan.ts";
@@ -28,7 +28,7 @@ const input = (more: Partial<ResetInput> = {}): ResetInput => ({
   ...more,
 });
 const ids = (more: Partial<ResetInput>): readonly string[] => planReset(input(more)).erase.map(({ id }) => id);
-const member = (...reachable: readonly boolean[]): Standing => ({
+const member = (...reachable: readonly boolean[]): ClusterPlace => ({
   kind: "member",
   member: "node1",
   others: reachable.map((isReachable, at) => ({ name: `node${at + 2}`, isReachable })),
@@ -88,7 +88,7 @@ describe("the plan of a reset", () => {
   });
 
   test("B133: what is skipped is named with the reason", () => {
-    const skipped = (standing: Standing) => planReset(input({ standing, role: "controller" })).skipped.join("\n");
+    const skipped = (standing: ClusterPlace) => planReset(input({ standing, role: "controller" })).skipped.join("\n");
     expect(skipped({ kind: "last" })).toContain("no other node");
     expect(skipped({ kind: "worker" })).toContain("kubectl drain node1");
     expect(skipped({ kind: "silent", reason: "etcd is away" })).toContain("etcd is away");
@@ -107,7 +107,7 @@ describe("the plan of a reset", () => {
 
 describe("who may leave", () => {
   test("never the last controller, nor one that takes the quorum with it, unless the cluster may end", () => {
-    const verdicts: readonly (readonly [Standing, string | undefined])[] = [
+    const verdicts: readonly (readonly [ClusterPlace, string | undefined])[] = [
       [{ kind: "none" }, undefined],
       [{ kind: "worker" }, undefined],
       [{ kind: "gone" }, undefined],

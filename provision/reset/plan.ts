@@ -9,7 +9,7 @@ import type { Result } from "../../kit/result.ts";
 import { leaveByHand } from "../../k0s/cluster/members.ts";
 import { headerPath } from "../../luks/argv.ts";
 import { arrayPath } from "../../raid/argv.ts";
-import type { EraseStep, LeaveStep, ResetScrubStep, Standing } from "./model.ts";
+import type { EraseStep, LeaveStep, ResetScrubStep, ClusterPlace } from "./model.ts";
 import type { MountUnit } from "./mounts.ts";
 import { K0S_FOLDERS } from "./mounts.ts";
 import { mayWipe } from "./wipeable.ts";
@@ -18,7 +18,7 @@ export interface ResetInput {
   readonly hostname: string;
   readonly role?: Role;
   readonly cluster?: string;
-  readonly standing: Standing;
+  readonly standing: ClusterPlace;
   readonly isWipingDisks: boolean;
   readonly owned: readonly OwnedStorage[];
   readonly inventory: Inventory;

@@ -3,7 +3,7 @@ import type { AppError } from "../../kit/app-error.ts";
 import { fail } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
-import type { Standing } from "./model.ts";
+import type { ClusterPlace } from "./model.ts";
 
 /** Members of a cluster of this size that have to be there. */
 export const quorumOf = (size: number): number => Math.floor(size / 2) + 1;
@@ -11,7 +11,7 @@ export const quorumOf = (size: number): number => Math.floor(size / 2) + 1;
 const CONSENT = "if the cluster may end with this node: --destroy-cluster (destroyCluster)";
 
 /** Whether it may go. With `destroyCluster` whatever becomes of the cluster is agreed to. */
-export function mayLeave(standing: Standing, mayDestroyCluster: boolean): Result<void, AppError> {
+export function mayLeave(standing: ClusterPlace, mayDestroyCluster: boolean): Result<void, AppError> {
   if (mayDestroyCluster) return ok(undefined);
   switch (standing.kind) {
     case "none":

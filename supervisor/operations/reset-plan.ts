@@ -7,7 +7,7 @@ import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
 import { readMountUnits } from "../../provision/reset/run-steps.ts";
 import { readStanding } from "../../provision/reset/leave.ts";
-import type { Standing } from "../../provision/reset/model.ts";
+import type { ClusterPlace } from "../../provision/reset/model.ts";
 import type { ResetPlan } from "../../provision/reset/plan.ts";
 import { planReset } from "../../provision/reset/plan.ts";
 import type { State } from "../../state/open.ts";
@@ -28,7 +28,11 @@ export interface ReadReset {
   readonly plan: ResetPlan;
 }
 
-export async function readNodeStanding({ host, state, isClone }: ResetReading): Promise<Result<Standing, AppError>> {
+export async function readNodeStanding({
+  host,
+  state,
+  isClone,
+}: ResetReading): Promise<Result<ClusterPlace, AppError>> {
   if (isClone === true) return ok({ kind: "clone" });
   const document = state === undefined ? undefined : documentReader(state)()?.document;
   const peerAddress = state?.baseline.get()?.addresses.peerAddress;
@@ -46,7 +50,7 @@ export async function readNodeStanding({ host, state, isClone }: ResetReading): 
 
 export async function readReset(
   reading: ResetReading,
-  standing: Standing,
+  standing: ClusterPlace,
   isWipingDisks: boolean,
 ): Promise<Result<ReadReset, AppError>> {
   const { host, state } = reading;

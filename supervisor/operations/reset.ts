@@ -15,7 +15,7 @@ import type { Journal } from "../../provision/execute.ts";
 import { execute } from "../../provision/execute.ts";
 import { eraseExecutors } from "../../provision/reset/run-steps.ts";
 import { leaveExecutors } from "../../provision/reset/leave.ts";
-import type { ResetIntent, ResetPorts, Standing } from "../../provision/reset/model.ts";
+import type { ResetIntent, ResetPorts, ClusterPlace } from "../../provision/reset/model.ts";
 import { mayLeave } from "../../provision/reset/standing.ts";
 import type { ErasableState } from "../../state/erase.ts";
 import { isOver } from "../../state/model.ts";
@@ -113,7 +113,7 @@ class Reset {
   }
 
   /** k0s may be starting up, when the machine was restarted in the middle. */
-  async #standing(): Promise<Result<Standing, AppError>> {
+  async #standing(): Promise<Result<ClusterPlace, AppError>> {
     const { host, signal } = this.#with;
     const { mayDestroyCluster, isLeaving } = this.#intent;
     const limitMs = mayDestroyCluster || isLeaving === true ? SHORT_ANSWER_MS : ANSWER_MS;

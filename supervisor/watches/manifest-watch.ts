@@ -5,7 +5,7 @@
 import { tidyUndone } from "../../apply/undo/remove-stacks.ts";
 import { hasKindsNow, readRefusals, readStack, touchedAtMs, tryAgain } from "../../k0s/manifests/ask.ts";
 import { tellRefusal } from "../../k0s/manifests/refusals.ts";
-import { isDue, nextOf, noteRefusal, type Standing } from "../../k0s/manifests/standing.ts";
+import { isDue, nextOf, noteRefusal, type RefusedStack } from "../../k0s/manifests/standing.ts";
 import { findObjects } from "../../k0s/objects/ask.ts";
 import { copyOf, kindsNotFound } from "../../k0s/objects/wanted.ts";
 import type { Trouble } from "../status/health.ts";
@@ -23,7 +23,7 @@ interface Memory {
   /** Process of k0s at the last look. */
   readonly pid?: number;
   readonly startedMs?: number;
-  readonly standings: Readonly<Record<string, Standing>>;
+  readonly standings: Readonly<Record<string, RefusedStack>>;
 }
 
 const POLL_MS = 30_000;
@@ -57,7 +57,7 @@ export function manifestWatcher(watch: ManifestWatch): ManifestWatcher {
     // A clock that went back.
     const refusals = await readRefusals(host, Math.min(memory.value.afterMs, nowMs));
     if (refusals === undefined) return;
-    const standings: Record<string, Standing> = {};
+    const standings: Record<string, RefusedStack> = {};
     for (const name of names) {
       const [known, refusal] = [memory.value.standings[name], refusals.get(name)];
       const standing = refusal === undefined ? known : noteRefusal(known, refusal);
@@ -69,7 +69,7 @@ export function manifestWatcher(watch: ManifestWatch): ManifestWatcher {
   }
 
   /** Undefined: nothing is refused any more. */
-  async function judge(name: string, standing: Standing, nowMs: number): Promise<Standing | undefined> {
+  async function judge(name: string, standing: RefusedStack, nowMs: number): Promise<RefusedStack | undefined> {
     const touchedMs = Math.max(await touchedAtMs(host, name), memory.value.startedMs ?? 0);
     const next = nextOf(standing, touchedMs, nowMs);
     if (next === "wait") return standing;

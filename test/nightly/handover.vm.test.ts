@@ -28,8 +28,8 @@ const node = await openOneNode(await testImage(), { name: "handover" });
 const { operator, file, switchOn, until } = node;
 afterAll(() => node.close());
 
-type Standing = NonNullable<NodeAnswer["handover"]>;
-const untilReason = (reason: Standing["reason"]): Promise<Standing> =>
+type HandoverVerdict = NonNullable<NodeAnswer["handover"]>;
+const untilReason = (reason: HandoverVerdict["reason"]): Promise<HandoverVerdict> =>
   until(`the hand-over is ${reason}`, async () => {
     const standing = (await operator.status("node1"))?.handover;
     return standing?.reason === reason && standing;
