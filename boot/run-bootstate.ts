@@ -28,9 +28,8 @@ export async function bootState(host: Runner, facts: BootFacts, request: Request
 }
 
 /**
- * Writes the environment of a disk that booted before its installation had ended.
- * GRUB takes slot A where it finds no environment, or one
- * that power cut short. Without one the node could never change its slot.
+ * Writes the environment of a disk that booted before its installation had ended. GRUB takes slot A where it finds no
+ * environment, or one that power cut short. Without one the node could never change its slot.
  */
 export async function completeEnv(host: Runner, facts: BootFacts): Promise<Result<void, AppError>> {
   const esp = facts.partUuids?.esp;
