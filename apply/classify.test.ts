@@ -373,7 +373,7 @@ test("a reordered list beside a host change restarts nothing", () => {
 
 test("B048, B054: another virtual address on a living cluster is refused by its field, and so is another link for it", () => {
   const ha = (virtualIP: string, more: object = {}) =>
-    makeDocument({ role: "controller", ha: { enabled: true, authPass: "x", virtualIP, unicastPeers: [], ...more } });
+    makeDocument({ role: "controller", ha: { enabled: true, authPass: "x", virtualIP, ...more } });
   const refused = (proposal: ReturnType<typeof ha>) => {
     const { result, fields } = diffDocuments(ha("10.0.0.5/24"), proposal, options);
     return [result, ...fields.map(({ path, class: kind }) => `${path} ${kind}`)];
@@ -385,7 +385,7 @@ test("B048, B054: another virtual address on a living cluster is refused by its 
 
 test("secrets are shown as fingerprints, equal only for equal secrets, other under another key", () => {
   const ha = (authPass: string) =>
-    makeDocument({ role: "controller", ha: { enabled: true, authPass, virtualIP: "192.0.2.9/24", unicastPeers: [] } });
+    makeDocument({ role: "controller", ha: { enabled: true, authPass, virtualIP: "192.0.2.9/24" } });
   const diff = diffDocuments(ha("hunter22"), ha("swordfis"), options);
   expect(JSON.stringify(diff)).not.toMatch(/hunter22|swordfis/);
   const other = diffDocuments(ha("hunter22"), ha("swordfis"), { fingerprintKey: "another" });

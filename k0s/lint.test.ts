@@ -81,7 +81,7 @@ describe("a port that the patch moves", () => {
 });
 
 test("a patch turned keepalived off under ha, and nobody had the address that every kubeconfig leads to", () => {
-  const ha = { enabled: true, virtualIP: "192.0.2.9/24", authPass: "x", unicastPeers: [] };
+  const ha = { enabled: true, virtualIP: "192.0.2.9/24", authPass: "x" };
   const said = (controlPlaneLoadBalancing: object): readonly string[] => {
     const k0s = { patch: { spec: { network: { controlPlaneLoadBalancing } } } };
     return renderK0s({ document: makeDocument({ role: "controller", ha, k0s }), addresses: {} }).findings.map(

@@ -74,7 +74,7 @@ describe("addresses", () => {
   test("the virtual address is never an address of the node", () => {
     const document = makeDocument({
       role: "controller+worker",
-      cluster: { name: "c", endpoint: "192.0.2.100", subjectAltNames: [] },
+      cluster: { name: "c", endpoint: "192.0.2.100" },
       ha,
     });
     const { files, installArgv } = renderK0s({ document, addresses: addressesToRecord(document, "192.0.2.11") });
@@ -86,7 +86,7 @@ describe("addresses", () => {
   test("with ha the overlay's address wins, VRRP stays on its link", () => {
     const document = makeDocument({
       role: "controller",
-      cluster: { name: "c", endpoint: "vip.example.net", subjectAltNames: [] },
+      cluster: { name: "c", endpoint: "vip.example.net" },
       ha,
       wireguard,
     });
@@ -105,7 +105,7 @@ describe("addresses", () => {
 });
 
 describe("names in the API server's certificate", () => {
-  const ha = { enabled: true, virtualIP: "192.0.2.100/24", authPass: "s3cr3t", unicastPeers: [] };
+  const ha = { enabled: true, virtualIP: "192.0.2.100/24", authPass: "s3cr3t" };
   const apiOf = (endpoint: string, own: string, node: string) => {
     const document = makeDocument({
       role: "controller",
@@ -133,7 +133,7 @@ describe("names in the API server's certificate", () => {
 
   test("an external address in the patch is kept with ha, as k0s takes it: without node-local load balancing", () => {
     const ofPatch = (patch: Record<string, unknown>) => {
-      const cluster = { name: "c", endpoint: "192.0.2.100", subjectAltNames: [] };
+      const cluster = { name: "c", endpoint: "192.0.2.100" };
       const { files, findings } = renderK0s({
         document: makeDocument({ role: "controller", cluster, ha, k0s: { patch } }),
         addresses: { apiAddress: "192.0.2.11" },
@@ -153,7 +153,7 @@ describe("names in the API server's certificate", () => {
 });
 
 test("the password never stands in what is rendered", () => {
-  const ha = { enabled: true, virtualIP: "192.0.2.100/24", authPass: "hunter22", unicastPeers: [] };
+  const ha = { enabled: true, virtualIP: "192.0.2.100/24", authPass: "hunter22" };
   const rendered = renderK0s({ document: makeDocument({ role: "controller", ha }), addresses: {} });
   expect(JSON.stringify(rendered)).not.toContain("hunter22");
   expect(config(rendered.files)).toContain('authPass: "<secret:ha.authPass>"');
@@ -227,7 +227,7 @@ test("what Corium models by itself is clean under k0s's schema, and the same twi
       const document = makeDocument({
         role: role as "single",
         cluster: { name: "c", subjectAltNames: ["k8s.example.net"], ...(endpoint === undefined ? {} : { endpoint }) },
-        network: { podCIDR: "10.244.0.0/16", serviceCIDR: "10.96.0.0/12", cni: cni as "custom" },
+        network: { cni: cni as "custom" },
         addons: [{ ...addon, values }],
         ha: hasHa
           ? { enabled: true, virtualIP: "192.0.2.9/24", authPass: "x", unicastPeers: ["192.0.2.3"] }

@@ -10,8 +10,8 @@ const vip = "10.0.0.50";
 const other = "52:54:00:00:00:02";
 const document: Document = makeDocument({
   role: "controller",
-  cluster: { name: "c", endpoint: vip, subjectAltNames: [] },
-  ha: { enabled: true, virtualIP: `${vip}/24`, authPass: "x", unicastPeers: [] },
+  cluster: { name: "c", endpoint: vip },
+  ha: { enabled: true, virtualIP: `${vip}/24`, authPass: "x" },
 });
 const links = JSON.stringify([
   {
