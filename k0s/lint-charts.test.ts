@@ -36,3 +36,33 @@ test("a chart in k0s.patch whose version k0s reads as a number stops every add-o
     `chart-not-text ${at}.namespace`,
   ]);
 });
+
+const withHelm = (helm: object) => makeDocument({ k0s: { patch: { spec: { extensions: { helm } } } } });
+const CHART = { name: "b", chartname: "r/b", namespace: "default", version: "1.2.3" };
+const HELM = "k0s.patch.spec.extensions.helm";
+
+test("a repository's password of digits stopped every add-on without a warning, as did its other fields", () => {
+  const repository = (more: object) =>
+    withHelm({ charts: [CHART], repositories: [{ name: "r", url: "https://r.example.com", ...more }] });
+  for (const key of ["username", "password", "caFile", "certFile", "keyfile"]) {
+    for (const value of ["817263", "@817263", "*817263", "817263: x"]) {
+      const { findings } = renderK0s({ document: repository({ [key]: value }), addresses: {} });
+      expect(findings).toMatchObject([{ code: "chart-not-text", path: `${HELM}.repositories[0].${key}` }]);
+      expect(JSON.stringify(findings)).not.toContain("817263");
+    }
+    for (const value of ['"817263"', "p@ss:word", ""]) expect(said(repository({ [key]: value }))).toEqual([]);
+  }
+  expect(said(withHelm({ charts: [{ ...CHART, chartname: "oci://r.example.com/b:" }] }))).toEqual([
+    `chart-not-text ${HELM}.charts[0].chartname`,
+  ]);
+});
+
+test("a colon at the end of a repository's address stopped every add-on: the add-on that declares it is named", () => {
+  const pinned = { ...addon, version: "1.2.3" };
+  const second = { ...pinned, name: "b", chart: "r/b", repository: { name: "r", url: "https://r.example.com:" } };
+  expect(said(makeDocument({ addons: [pinned, second] }))).toEqual(["chart-not-text addons[1].repository.url"]);
+});
+
+test("a version in single inner quotes, which k0s reads as text, was said to stop every add-on", () => {
+  expect(said(withHelm({ charts: [{ ...CHART, version: "'1.10.0'" }] }))).toEqual([]);
+});

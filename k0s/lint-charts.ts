@@ -1,13 +1,15 @@
 /**
- * Charts as k0s takes them: it writes name, namespace and version as they are into the text of an object, which is then
- * read as YAML 1.1. One that is no text there stops every add-on of the cluster, without a word to anybody.
+ * Charts as k0s takes them: it writes the fields of a chart and of its repository as they are into the text of an object,
+ * which is then read as YAML 1.1. One that is no text there stops every add-on of the cluster, in silence.
  */
+import type { Document } from "../config/document.ts";
 import { formatPath, getAt } from "../config/path.ts";
 import { isPlainText } from "../config/yaml11.ts";
 import type { Finding } from "../kit/finding.ts";
 import { isMap, valueAt } from "./merge.ts";
 
 const CHARTS = ["spec", "extensions", "helm", "charts"];
+const REPOSITORIES = ["spec", "extensions", "helm", "repositories"];
 
 /** As a chart says it of itself: only then is what is installed what is written. */
 const EXACT = /^v?\d+\.\d+\.\d+(?:-[\dA-Za-z.-]+)?(?:\+[\dA-Za-z.-]+)?$/;
@@ -22,6 +24,7 @@ function textOf(pasted: string): string | undefined {
       return undefined;
     }
   }
+  if (/^'(?:[^']|'')*'$/.test(pasted)) return pasted.slice(1, -1).replaceAll("''", "'");
   const isSyntax = /^[-?:]?(?:\s|$)|^[,[\]{}#&*!|>'"%@`]|:(?:\s|$)|\s#/.test(pasted);
   return isSyntax || !isPlainText(pasted) ? undefined : pasted;
 }
@@ -40,13 +43,15 @@ export function lintCharts(config: unknown, patch: unknown): readonly Finding[] 
     const start = isPatched ? ["k0s", "patch", ...CHARTS, index] : ["addons", index];
     const warn = (key: string, found: Pick<Finding, "code" | "message" | "hint">): void =>
       void findings.push({ severity: "warning", path: formatPath([...start, key]), ...found });
-    for (const key of ["name", "namespace", "version"]) {
+    for (const key of ["name", "chartname", "namespace", "version"]) {
       const value = chart[key];
       if (typeof value !== "string" || (key === "version" && isNone(value)) || textOf(value) !== undefined) continue;
       const shown = JSON.stringify(value);
       const message = `k0s does not read ${shown} as text, and then installs, upgrades and removes no add-on at all`;
       const hint =
-        key === "version" ? `quotes within quotes: '${shown}'` : "another name, with a letter that makes it a word";
+        key === "version" || key === "chartname"
+          ? `quotes within quotes: '${shown}'`
+          : "another name, with a letter that makes it a word";
       warn(key, { code: "chart-not-text", message, hint });
     }
     const version = chart["version"];
@@ -56,6 +61,31 @@ export function lintCharts(config: unknown, patch: unknown): readonly Finding[] 
       const message = `${what}: k0s upgrades ${String(chart["name"])} at each of its starts, to whatever is there by then`;
       const hint = "give the whole version that the chart has, e.g. 1.2.3";
       warn("version", { code: "chart-version", message, hint });
+    }
+  }
+  return findings;
+}
+
+/** No value is quoted in these findings: it may be a password. */
+export function lintRepositories(config: unknown, { addons, k0s }: Document): readonly Finding[] {
+  const repositories = valueAt(config, REPOSITORIES);
+  const isPatched = getAt(k0s.patch, REPOSITORIES) !== undefined;
+  const findings: Finding[] = [];
+  for (const [index, repository] of (Array.isArray(repositories) ? repositories : []).entries()) {
+    if (!isMap(repository)) continue;
+    const addon = addons.findIndex((each) => each.repository?.name === repository["name"]);
+    const start = isPatched ? ["k0s", "patch", ...REPOSITORIES, index] : ["addons", addon, "repository"];
+    for (const key of ["url", "username", "password", "caFile", "certFile", "keyfile"]) {
+      const value = repository[key];
+      if (typeof value !== "string" || value === "" || textOf(value) !== undefined) continue;
+      findings.push({
+        severity: "warning",
+        code: "chart-not-text",
+        path: formatPath([...start, key]),
+        message: `k0s does not read this ${key} as the text that it is, which can stop every add-on of the cluster`,
+        hint:
+          key === "url" ? "an address without spaces, and without a colon at its end" : `quotes within quotes: '"…"'`,
+      });
     }
   }
   return findings;

@@ -5,7 +5,7 @@ import type { RenderedFile } from "../kit/rendered.ts";
 import { installArgv, joins } from "./argv.ts";
 import { clusterConfig } from "./cluster-config.ts";
 import { addressHold } from "./hold.ts";
-import { lintCharts } from "./lint-charts.ts";
+import { lintCharts, lintRepositories } from "./lint-charts.ts";
 import { lintConfig, lintReach } from "./lint.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "./paths.ts";
 import { writeYaml } from "./yaml.ts";
@@ -49,6 +49,7 @@ export function renderK0s(input: { readonly document: Document; readonly address
     const config = clusterConfig(document, addresses);
     files.push({ path: K0S_CONFIG, mode: PRIVATE, content: writeYaml(config) });
     findings.push(...lint(config), ...lintReach(document, config), ...lintCharts(config, document.k0s.patch));
+    findings.push(...lintRepositories(config, document));
   }
   if (joins(document)) {
     const field = document.join?.tokenFrom === undefined ? "join.token" : "join.tokenFrom";

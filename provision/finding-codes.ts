@@ -257,8 +257,8 @@ export const PLANNING_CODES = {
     cure: "the whole version that the chart has, e.g. 1.2.3",
   },
   "chart-not-text": {
-    meaning: "k0s reads the name, namespace or version of a chart as something other than text, and stops all add-ons",
-    cure: "for a version in k0s.patch quotes within quotes: '\"1.10\"'; else another name",
+    meaning: "k0s reads a field of a chart or of its repository as something other than text, and stops all add-ons",
+    cure: "for a version or password in k0s.patch quotes within quotes: '\"1.10\"'; else another name",
   },
   "pod-range": {
     meaning: "the IPv6 range of pods can't be shared out among nodes, so that no node joins",

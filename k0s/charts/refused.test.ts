@@ -23,6 +23,15 @@ describe("what k0s refuses of add-ons stands in its journal alone", () => {
     expect(refusedCharts([STARTED, line, "something else"])).toEqual({ name: "good", reason });
   });
 
+  test("a repository's password that k0s read as a number stood in status and events", () => {
+    const line = FROM_API_SERVER.replace(".spec.version", ".spec.repository.password").replace("1.1}", "817263}");
+    expect(refusedCharts([line])?.reason).toBe(".spec.repository.password: expected string");
+    const alias = NOT_RENDERED.replace(/line 17[^"]*/, "unknown anchor 'hunter2' referenced");
+    expect(refusedCharts([alias])?.reason).toBe("error converting YAML to JSON: yaml: unknown anchor");
+    const map = NOT_RENDERED.replace(/line 17[^"]*/, "invalid map key: map[interface {}]interface {}{hunter2:nil}");
+    expect(refusedCharts([map])?.reason).toBe("error converting YAML to JSON: yaml: invalid map key");
+  });
+
   test("of several that are refused the first is told", () => {
     const line = FROM_K0S.replace(/"$/, String.raw`\ncannot create resource k0s-addon-chart-web: something else"`);
     const { name, reason = "" } = refusedCharts([STARTED, line]) ?? {};

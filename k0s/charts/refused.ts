@@ -24,11 +24,16 @@ export function refusedCharts(journal: readonly string[]): RefusedCharts | undef
     const text = line.replaceAll("\\n", "\n").replaceAll("\\", "");
     for (const pattern of REFUSALS) {
       const [, name = "", reason = ""] = pattern.exec(text) ?? [];
-      if (name !== "") return { name, reason: reason.replaceAll('"', "").slice(0, REASON_CHARACTERS) };
+      if (name !== "")
+        return { name, reason: withoutCredentials(reason).replaceAll('"', "").slice(0, REASON_CHARACTERS) };
     }
   }
   return undefined;
 }
+
+/** The API server and the YAML reader quote the value that they refuse, which may be a repository's password. */
+const withoutCredentials = (reason: string): string =>
+  reason.replace(/(\.repository\.\w+: expected string|unknown anchor|(?:invalid|unsupported) map key).*/is, "$1");
 
 /** It is kept, and shown on every console. */
 const REASON_CHARACTERS = 300;
