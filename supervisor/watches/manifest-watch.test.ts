@@ -78,6 +78,14 @@ test("a webhook that was not there yet: tried again later and later, and told on
   expect(later.told).toEqual([expect.stringContaining("info: ")]);
 });
 
+test("a refusal of the only stack kept the node degraded after that stack was handed over", async () => {
+  const one = controller(POOL);
+  one.stacks.unknownKinds.add(WIDGET);
+  expect((await watched(one, [[5 * MINUTE, () => undefined]])).watcher.troubles()).toHaveLength(1);
+  const later = await watched(one, [[5 * MINUTE, () => undefined]], memoryState(), []);
+  expect(later.watcher.troubles()).toEqual([]);
+});
+
 test("what k0s takes at its third try is nobody's trouble", async () => {
   const one = controller(MAP);
   one.stacks.refused.set("ConfigMap/shop/c", 'namespaces "shop" not found');

@@ -100,7 +100,7 @@ export function manifestWatcher(watch: ManifestWatch): ManifestWatcher {
   return {
     troubles: () =>
       Object.entries(memory.value.standings).flatMap(([name, { message }]) =>
-        message === undefined ? [] : [{ name: `manifests ${name}`, message }],
+        message === undefined || !stacks().includes(name) ? [] : [{ name: `manifests ${name}`, message }],
       ),
     ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "the manifests could not be watched" }),
   };
