@@ -79,6 +79,14 @@ describe("./dev up", () => {
     expect(chosen).not.toHaveProperty("program");
   });
 
+  test("a download with the wrong checksum was told as one that took too long", () => {
+    const version = k0sLock.default;
+    mkdirSync(join(folder, "altered", version), { recursive: true });
+    writeFileSync(join(folder, "altered", version, `k0s-${version}-amd64`), "something else");
+    const chosen = choose({ releases: `file://${join(folder, "altered")}` });
+    expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringContaining("wanted SHA-256") });
+  });
+
   test("a server that never answers is given up", async () => {
     const script = `const s = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } }); console.log(s.port);`;
     const server = Bun.spawn([process.execPath, "-e", script], { stdout: "pipe" });

@@ -62,7 +62,8 @@ export function chooseK0s(choosing: Choosing, say: (text: string) => void): Chos
     return { argv: ["--k0s", "download"], program: join(tree, "usr/bin/k0s"), name: "k0s as it was released" };
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
-    say(`k0s can't be downloaded here within ${limitSeconds} s; --k0s PATH takes it from a file`);
+    const [why] = error.message.split("\n");
+    say(`k0s can't be downloaded here (${why}); --k0s PATH takes it from a file`);
     return STAND_IN;
   }
 }
