@@ -8,6 +8,7 @@ import { readCharts } from "../../k0s/charts/ask.ts";
 import { readPending } from "../../k0s/charts/mend.ts";
 import type { ChartState } from "../../k0s/charts/parse.ts";
 import { addonWatcher } from "../../supervisor/watches/addon-watch.ts";
+import { serveCharts } from "../qemu/harness/chart-repository.ts";
 import { freePort } from "../qemu/harness/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../support/until.ts";
@@ -76,6 +77,24 @@ describe("an apply ends well", () => {
     expect(await state()).toMatchObject({ error: "", released: { version: runs } });
   });
 });
+
+testNeeding(
+  NEEDS,
+  "an add-on was released although its repository was never asked, and lacked that version",
+  async () => {
+    const charts = await serveCharts();
+    const from = { chart: "site/hello", repository: { name: "site", url: `http://127.0.0.1:${charts.port}` } };
+    try {
+      await begin(text());
+      expect(await node.apply(text(web("1.2.3", from)))).toMatchObject({ answer: { status: "reconciled" } });
+      expect([...new Set(charts.requests)]).toEqual(["GET /index.yaml", "GET /hello.tgz"]);
+      expect(await hurried(text(web("9.9.9", from)))).toMatchObject({ status: 409, body: { reason: "chart-failed" } });
+      expect(await state()).toMatchObject({ error: expect.stringContaining("9.9.9"), released: { version: "1.2.3" } });
+    } finally {
+      charts.stop();
+    }
+  },
+);
 
 testNeeding(NEEDS, "a chart that k0s reads as a number is named by the apply that brought it", async () => {
   await begin(text(web("1.2.3")));

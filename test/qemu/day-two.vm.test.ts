@@ -69,6 +69,7 @@ describe("a node in service", () => {
       spec: { chartName: "site/hello", releaseName: "hello", version: "1.2.3", namespace: "hello" },
       status: { releaseName: "hello", revision: 1, version: "1.2.3" },
     });
+    expect(charts.requests).toContain("GET /hello.tgz");
     const [last] = (await operations()).filter(({ kind }) => kind === "apply");
     expect(last?.phase).toBe("succeeded");
     expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");

@@ -12,6 +12,7 @@ import { durationMs } from "../token.ts";
 import { wantedOf } from "./faults.ts";
 import { recordRelease, type Release } from "./records.ts";
 import { finish, reconcileChart, specOf } from "./release.ts";
+import { createDownloader } from "./repository.ts";
 import { renderChart } from "./template.ts";
 
 const COMPONENT = "extensions_controller";
@@ -48,6 +49,7 @@ export function createExtension(options: {
   /** Once it runs it goes on. */
   let isHelmStarted = false;
   const entries = new Map<string, Entry>();
+  const download = createDownloader();
 
   function applyCharts(): void {
     const problem = tryCharts(store, config);
@@ -73,7 +75,7 @@ export function createExtension(options: {
     if (entry.generation !== generation) entry.dueMs = nowMs();
     entry.generation = generation;
     if (entry.dueMs === undefined || nowMs() < entry.dueMs) return;
-    const outcome = reconcileChart(store, chart);
+    const outcome = reconcileChart(store, chart, download);
     if (outcome.is === "waiting") return;
     entry.dueMs = undefined;
     if (outcome.is === "done") entry.failures = 0;

@@ -7,6 +7,7 @@ import { log, rooted } from "../stand-in.ts";
 import type { Store } from "../store.ts";
 import { wantedOf } from "./faults.ts";
 import { forgetReleases, recordRelease, releasesOf, type Release } from "./records.ts";
+import type { Downloader } from "./repository.ts";
 import { FINALIZER } from "./template.ts";
 import { publishedVersion } from "./versions.ts";
 
@@ -18,6 +19,7 @@ interface ChartSpec {
   readonly values?: string;
   readonly timeout?: string;
   readonly forceUpgrade?: boolean;
+  readonly repository?: { readonly url?: string };
 }
 
 interface ChartStatus {
@@ -84,9 +86,9 @@ function writeStatus(
   store.put({ ...chart, status });
 }
 
-export function reconcileChart(store: Store, chart: KubeObject): Outcome {
+export function reconcileChart(store: Store, chart: KubeObject, download: Downloader): Outcome {
   if (chart.metadata.deletionTimestamp !== undefined) return uninstall(store, chart);
-  const outcome = installOrUpgrade(store, chart);
+  const outcome = installOrUpgrade(store, chart, download);
   if (outcome.is !== "failed") return outcome;
   return { is: "failed", error: `can't update or install chart: ${outcome.error}` };
 }
@@ -109,12 +111,20 @@ function uninstall(store: Store, chart: KubeObject): Outcome {
   };
 }
 
-function installOrUpgrade(store: Store, chart: KubeObject): Outcome {
+function installOrUpgrade(store: Store, chart: KubeObject, download: Downloader): Outcome {
   const { releaseName } = statusOf(chart);
   const version = publishedVersion(specOf(chart).version ?? "");
   if (wantedOf("chart-waits", releaseNameOf(chart), version) !== undefined) return { is: "waiting" };
-  if (releaseName === undefined) return install(store, chart, version);
-  return needsUpgrade(chart) ? upgrade(store, chart, version) : DONE;
+  if (releaseName !== undefined && !needsUpgrade(chart)) return DONE;
+  const { chartName, repository } = specOf(chart);
+  const name = chartName.split("/").at(-1) ?? "";
+  const got = download({ release: releaseNameOf(chart), url: repository?.url ?? "", chart: name, version });
+  if (got.is === "running") return { is: "waiting" };
+  if (got.is === "failed") {
+    writeStatus(store, chart, { error: got.error });
+    return got;
+  }
+  return releaseName === undefined ? install(store, chart, version) : upgrade(store, chart, version);
 }
 
 function needsUpgrade(chart: KubeObject): boolean {

@@ -1,0 +1,64 @@
+/**
+ * Downloads from a chart repository that a test serves: the index, then the archive, which is not unpacked. Every other
+ * repository is taken to have every chart, and is never contacted. The error texts are the stand-in's own.
+ */
+import { parse } from "yaml";
+
+/** The loopback, and the host as a guest of QEMU sees it. */
+const OF_A_TEST = /^http:\/\/(?:127\.0\.0\.1|10\.0\.2\.2):\d+(?:\/|$)/;
+const TIMEOUT_MS = 60_000;
+
+export type Download = { readonly is: "running" | "done" } | { readonly is: "failed"; readonly error: string };
+
+export interface WantedChart {
+  readonly release: string;
+  readonly url: string;
+  readonly chart: string;
+  readonly version: string;
+}
+
+/** Polled: the first call begins a download, a later one gets its result, and the one after that begins anew. */
+export type Downloader = (wanted: WantedChart) => Download;
+
+interface Index {
+  readonly entries?: Readonly<
+    Record<string, readonly { readonly version: string; readonly urls: readonly string[] }[]>
+  >;
+}
+
+async function get(url: URL): Promise<string> {
+  const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  if (!response.ok) throw new Error(`${url.href} answers ${response.status}`);
+  return await response.text();
+}
+
+async function download({ url, chart, version }: WantedChart): Promise<void> {
+  const base = url.replace(/\/?$/, "/");
+  const index = parse(await get(new URL("index.yaml", base))) as Index | null;
+  const archive = index?.entries?.[chart]?.find((entry) => entry.version === version)?.urls[0];
+  if (archive === undefined) throw new Error("its index has no such entry");
+  await get(new URL(archive, base));
+}
+
+export function createDownloader(): Downloader {
+  const downloads = new Map<string, Download>();
+  return (wanted) => {
+    if (!OF_A_TEST.test(wanted.url)) return { is: "done" };
+    const key = JSON.stringify(wanted);
+    const known = downloads.get(key);
+    if (known !== undefined) {
+      if (known.is !== "running") downloads.delete(key);
+      return known;
+    }
+    downloads.set(key, { is: "running" });
+    download(wanted).then(
+      () => downloads.set(key, { is: "done" }),
+      (thrown: unknown) => {
+        const why = thrown instanceof Error ? thrown.message : String(thrown);
+        const error = `k0s-sim: no chart ${wanted.chart} ${wanted.version} from ${wanted.url}: ${why}`;
+        downloads.set(key, { is: "failed", error });
+      },
+    );
+    return { is: "running" };
+  };
+}
