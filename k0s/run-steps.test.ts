@@ -74,6 +74,13 @@ test("a second run changes nothing", async () => {
   expect(changing).toEqual([]);
 });
 
+test("systemd would have filled in %h and $HOME in an argument that k0s was installed with", async () => {
+  const { fake, context } = machine();
+  const odd = { ...controller, node: { labels: { a: '%h$HOME"' }, taints: [] } };
+  expect(await run(stepsOf(odd), context)).toBeUndefined();
+  expect(fake.text(UNIT)).toContain(String.raw`--labels=a=%%h$$HOME\"`);
+});
+
 describe("an existing unit", () => {
   test("that does the same is kept: k0s would say 'Init already exists'", async () => {
     const { fake, context } = machine();
