@@ -3,7 +3,7 @@
  * are the same. The stand-in runs below a folder that stands for `/`; a real one, where root starts it, in a mount
  * namespace that has folders of the test where k0s writes, and a systemctl that does nothing.
  */
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, cpSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { buildStandIn } from "../qemu/k0s-sim/build.ts";
@@ -129,13 +129,16 @@ export async function openProgram(): Promise<Program> {
     },
     start: (argv, options = {}) => {
       const log = join(directory, `log-${running.length}`);
+      // k0s logs to stdout and ends with an error on stderr; the journal has both.
+      const output = openSync(log, "a");
       const child = Bun.spawn(commandOf(argv), {
         cwd: directory,
         env: environment(options.env),
         stdin: "ignore",
-        stdout: "ignore",
-        stderr: Bun.file(log),
+        stdout: output,
+        stderr: output,
       });
+      closeSync(output);
       const started: Running = {
         pid: child.pid,
         log: () => Bun.file(log).text(),
