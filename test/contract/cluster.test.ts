@@ -152,12 +152,11 @@ describe("controllers", () => {
       await a.start();
       const other = await b.start(await a.token());
       await other.stop();
-      const ready = async (): Promise<number> =>
-        (await fetch(`https://${a.address}:6443/readyz`, { tls: { rejectUnauthorized: false } })).status;
-      await until("not ready", async () => (await ready()) === 500);
+      const ready = () => a.kubectl("get", "--raw", "/readyz");
+      await until("not ready", async () => (await ready()).stderr.includes("readyz check failed"));
       expect((await a.kubectl("get", "ns")).exitCode).toBe(1);
       await b.start();
-      await until("ready again", async () => (await ready()) === 200);
+      await until("ready again", async () => (await ready()).stdout === "ok");
     },
     60_000,
   );

@@ -108,14 +108,13 @@ describe("status", () => {
 });
 
 describe("the API", () => {
-  testNeeding(needs, "answers /readyz and /version to anybody, and nothing else", async () => {
+  testNeeding(needs, "answers 401 to a caller without credentials, for /readyz and /version too", async () => {
     await start();
     const ask = (path: string): Promise<Response> =>
       fetch(`https://127.0.0.1:${apiPort}${path}`, { tls: { rejectUnauthorized: false } });
-    expect(await (await ask("/readyz")).text()).toBe("ok");
-    expect(((await (await ask("/version")).json()) as { readonly major: string }).major).toBe("1");
+    for (const path of ["/readyz", "/version", "/api/v1/nodes"]) expect((await ask(path)).status).toBe(401);
+    expect(await json<object>(["kubectl", "get", "--raw", "/version"])).toMatchObject({ major: "1" });
     expect(await k0s.run(["kubectl", "get", "--raw", "/readyz"])).toMatchObject({ exitCode: 0, stdout: "ok" });
-    expect((await ask("/api/v1/nodes")).status).toBe(403);
   });
   testNeeding(needs, "registers the node with labels and taints, Ready, once the CNI's files are there", async () => {
     await start("--enable-worker", "--labels", "pool=edge", "--taints", "dedicated=gpu:NoSchedule");
@@ -354,8 +353,7 @@ describe("faults that tests switch on in the stand-in", () => {
   testNeeding(["the stand-in"], "not-ready: /readyz is 500", async () => {
     await start();
     k0s.write("/etc/k0s/sim-faults/not-ready", "");
-    const answer = await fetch(`https://127.0.0.1:${apiPort}/readyz`, { tls: { rejectUnauthorized: false } });
-    expect(answer.status).toBe(500);
+    expect((await get("--raw", "/readyz")).stderr).toContain("readyz check failed");
   });
   testNeeding(["the stand-in"], "every call is recorded, for tests that count them", async () => {
     await k0s.run(["version"]);
@@ -372,18 +370,22 @@ describe("reset", () => {
     expect(existsSync(k0s.host("/var/lib/k0s"))).toBe(false);
     expect(existsSync(k0s.host(CONFIG))).toBe(true);
   });
-  testNeeding(needs, "B130: one that failed has deleted its data, and fails again for what it left", async () => {
-    k0s.write("/etc/k0s/sim-faults/reset-busy", "");
-    k0s.write("/run/k0s/containerd/left", "");
-    k0s.write("/var/lib/k0s/left", "");
-    for (const time of ["first", "second"]) {
-      const ran = await k0s.run(["reset"]);
-      expect([time, ran.exitCode]).toEqual([time, 1]);
-      expect(ran.stderr).toContain("/run/k0s/containerd: device or resource busy");
-      expect(existsSync(k0s.host("/var/lib/k0s"))).toBe(false);
-      expect(existsSync(k0s.host("/run/k0s/containerd/left"))).toBe(true);
-    }
-  });
+  testNeeding(
+    ["the stand-in"],
+    "B130: one that failed has deleted its data, and fails again for what it left",
+    async () => {
+      k0s.write("/etc/k0s/sim-faults/reset-busy", "");
+      k0s.write("/run/k0s/containerd/left", "");
+      k0s.write("/var/lib/k0s/left", "");
+      for (const time of ["first", "second"]) {
+        const ran = await k0s.run(["reset"]);
+        expect([time, ran.exitCode]).toEqual([time, 1]);
+        expect(ran.stderr).toContain("/run/k0s/containerd: device or resource busy");
+        expect(existsSync(k0s.host("/var/lib/k0s"))).toBe(false);
+        expect(existsSync(k0s.host("/run/k0s/containerd/left"))).toBe(true);
+      }
+    },
+  );
   testNeeding(needs, "stops at a configuration that can't be read", async () => {
     k0s.write(CONFIG, "spec: [\n");
     expect((await k0s.run(["reset"])).exitCode).toBe(1);

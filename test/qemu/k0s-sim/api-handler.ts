@@ -1,5 +1,5 @@
 /** Who answers a call of the API: this controller, the one that leads etcd, or, at a shared address, each in its turn. */
-import { answerApi, bootstrapToken, identify, publicAnswer, refusal } from "./api-server.ts";
+import { answerApi, bootstrapToken, identify, publicAnswer, refusal, UNAUTHORIZED } from "./api-server.ts";
 import { callApi, forward, type KubeConfig } from "./api-client.ts";
 import { issue } from "./certificates.ts";
 import type { ClusterConfig } from "./config.ts";
@@ -58,7 +58,7 @@ export function createApiHandler(options: {
 
   return async (call) => {
     const open = publicAnswer(call.path, () => cluster.leader() !== undefined);
-    if (open !== undefined) return open;
+    if (open !== undefined) return identify(store, call) === undefined ? UNAUTHORIZED : open;
     const leader = cluster.leader();
     if (leader === undefined) return { status: 500, json: { message: "etcdserver: no leader" } };
     if (call.path === "/k0s-sim/kubelet-certificate" && call.method === "POST") {

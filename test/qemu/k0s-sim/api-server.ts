@@ -17,7 +17,10 @@ const failure = (status: number, reason: string, message: string): Answer => ({
   json: { kind: "Status", apiVersion: "v1", metadata: {}, status: "Failure", message, reason, code: status },
 });
 
-/** Public on every API server: health and version. */
+/** k0s turns anonymous access off, for health and version too. */
+export const UNAUTHORIZED = failure(401, "Unauthorized", "Unauthorized");
+
+/** Open to every caller that the cluster knows: health and version. */
 export function publicAnswer(path: string, isReady: () => boolean): Answer | undefined {
   if (["/readyz", "/livez", "/healthz"].includes(path))
     return isReady() && fault("not-ready") === undefined
@@ -112,11 +115,7 @@ export function refusal(store: Store, call: Call, identity: Identity): Answer | 
 }
 
 export function answerApi(store: Store, call: Call, identity: Identity | undefined): Answer {
-  // Who says nothing of himself is somebody, and may do nothing; who says something wrong is nobody.
-  if (identity === undefined)
-    return call.bearer === undefined
-      ? failure(403, "Forbidden", `forbidden: User "system:anonymous" cannot ${call.method.toLowerCase()} ${call.path}`)
-      : failure(401, "Unauthorized", "Unauthorized");
+  if (identity === undefined) return UNAUTHORIZED;
   const resources = store.resources();
   if (call.path === "/k0s-sim/resources") return { status: 200, json: resources };
   const target = parsePath(resources, call.path);
