@@ -75,7 +75,7 @@ export async function applyWithSecrets(
 
 /**
  * What `cctl` may find beside the document. Who gives one has claimed the node, so that the operator CA is wanted only where
- * an apply changes it; and that is all that an apply reads.
+ * an apply changes it. Beside it an apply reads only the preshared keys of peers that change.
  */
 export async function missingIn(
   { host }: Pick<ApiServices, "host">,
@@ -84,7 +84,7 @@ export async function missingIn(
 ): Promise<Pick<ApplyAnswer, "missingSecrets">> {
   const isNewCa = changed?.some(({ path }) => path.startsWith(OPERATOR_CA)) === true;
   const wanted = secretFilesOf(document).filter(({ field }) =>
-    field.startsWith(OPERATOR_CA) ? isNewCa : changed === undefined,
+    field.startsWith(OPERATOR_CA) ? isNewCa : (changed?.some(({ path }) => field.startsWith(`${path}[`)) ?? true),
   );
   const missing = await missingSecrets(
     host,

@@ -26,6 +26,8 @@ import type { Made, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { stacksOf, STEPS } from "./steps.ts";
 import { changeParts } from "../provision/parts/change.ts";
+import { fillKey } from "../wireguard/render.ts";
+import { withSharedKeys } from "./overlay.ts";
 
 export interface ApplyRequest {
   readonly operation: string;
@@ -84,7 +86,8 @@ export async function applyDocument(request: ApplyRequest, ports: ApplyPorts): P
   if (plan.diff.result === "refused") {
     return { status: "failed", error: appError("not-applicable", "this change is refused") };
   }
-  const secrets = await withStoredSecrets(host, request.secrets);
+  const stored = await withStoredSecrets(host, request.secrets);
+  const secrets = stored.ok ? await withSharedKeys(ports, request.document, plan.files, stored.value) : stored;
   if (!secrets.ok) return { status: "failed", error: secrets.error };
   const changes = await step(ports, STEPS.check, () => prepare(plan, secrets.value, host));
   if (!changes.ok) return { status: "failed", error: changes.error };
@@ -171,7 +174,8 @@ async function prepare(
       changes.push(change);
       continue;
     }
-    const filled = fillSecrets(change.file, secrets);
+    const keyed = fillKey(change.file, secrets);
+    const filled = keyed.ok ? fillSecrets(keyed.value, secrets) : keyed;
     if (!filled.ok) return filled;
     if (change.path === K0S_CONFIG) {
       const valid = await validateConfig(host, filled.value.content, secrets);

@@ -2,6 +2,8 @@
 import type { Addon, Document } from "../config/document.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isSame } from "./canonical.ts";
+import type { Part } from "../provision/parts/table.ts";
+import { withKey } from "../wireguard/peer-changes.ts";
 
 const named = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
   list.find((one) => one.name === name);
@@ -20,6 +22,25 @@ function describeAddon(addon: Addon, before: Addon | undefined): string | undefi
   }
   return isSame(addon, before) ? undefined : `helm upgrades ${name} with its changed settings`;
 }
+
+function describePeers(baseline: Document, proposal: Document): readonly string[] {
+  return proposal.wireguard.flatMap(({ name, peers }) => {
+    const before = named(baseline.wireguard, name)?.peers ?? [];
+    return [...new Set([...before, ...peers].map(({ publicKey }) => publicKey))].flatMap((key) => {
+      const [old, next] = [withKey(before, key), withKey(peers, key)];
+      const what = old === undefined ? "added" : next === undefined ? "removed" : "changed";
+      return isSame(old, next) ? [] : [`overlay ${name}: peer ${key} is ${what}`];
+    });
+  });
+}
+
+export const describeCutOff = (parts: readonly Part[]): readonly string[] =>
+  parts
+    .filter(({ mayCutOff }) => mayCutOff)
+    .map(
+      ({ name }) =>
+        `a change of the ${name} may cut the node off: it is taken back unless somebody confirms it (--confirm-within)`,
+    );
 
 function describeUpgrades(baseline: Document, proposal: Document): readonly string[] {
   const { automatic, schedule } = proposal.upgrades;
@@ -51,7 +72,7 @@ export function describeConsequences(baseline: Document, proposal: Document, dif
   for (const stack of proposal.manifests) {
     if (!isSame(stack, named(baseline.manifests, stack.name))) lines.push(`k0s applies the manifests of ${stack.name}`);
   }
-  lines.push(...describeUpgrades(baseline, proposal));
+  lines.push(...describePeers(baseline, proposal), ...describeUpgrades(baseline, proposal));
   for (const override of diff.overrides) {
     lines.push(`k0s.patch now decides ${override}: what becomes of the running cluster is yours to know`);
   }
@@ -89,8 +110,8 @@ export function describeUndo(
   return lines;
 }
 
-function describeApi({ fields, result }: DocumentDiff, { api }: Document): readonly string[] {
-  if (result !== "guarded") return [];
+function describeApi({ fields }: DocumentDiff, { api }: Document): readonly string[] {
+  if (!fields.some(({ path }) => path.startsWith("api."))) return [];
   const lines = ["a change of api is taken back by the node itself unless somebody confirms it (--confirm-within)"];
   if (api?.enabled === false) {
     lines.push(

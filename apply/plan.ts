@@ -11,10 +11,13 @@ import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
 import { renderNode, type RenderedNode } from "../provision/render.ts";
 import type { HandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
-import { describeConsequences, describeUndo } from "./consequences.ts";
+import { describeConsequences, describeCutOff, describeUndo } from "./consequences.ts";
 import { isSameConfig } from "./overrides.ts";
 import { unifiedDiff } from "./show.ts";
 import { partsOf } from "../provision/parts/table.ts";
+import { secretFields } from "../config/secrets.ts";
+import { keyFieldOf } from "../wireguard/render.ts";
+import { isSame } from "./canonical.ts";
 
 /** As recorded in the baseline; never derived again. */
 export interface NodeFacts {
@@ -84,25 +87,26 @@ export function planApply(input: PlanInput): ApplyPlan {
   const after = render(proposal);
   if (diff.result === "refused") return { diff, ...nothing, warnings: after.findings };
   const before = render(baseline);
-  const files = changedFiles(before, after, fingerprintKey);
+  const files = changedFiles(before, after, input);
   return {
     diff,
     files,
     charts: changedCharts(proposal, diff),
     restarts: partsOf(files).some(({ notice }) => notice === "restart-k0s") ? ["k0scontroller"] : [],
-    consequences: describeConsequences(baseline, proposal, diff),
+    consequences: [...describeConsequences(baseline, proposal, diff), ...describeCutOff(partsOf(files))],
     undo: describeUndo(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
   };
 }
 
-function changedFiles(before: RenderedNode, after: RenderedNode, key: string): readonly FileChange[] {
+function changedFiles(before: RenderedNode, after: RenderedNode, input: PlanInput): readonly FileChange[] {
+  const key = input.fingerprintKey;
   const old = new Map(before.files.map((file) => [file.path, file]));
   const next = new Map(after.files.map((file) => [file.path, file]));
   const changes: FileChange[] = [];
   for (const [path, file] of next) {
     const known = old.get(path);
-    if (known !== undefined && isSameFile(known, file)) continue;
+    if (known !== undefined && isSameFile(known, file, input)) continue;
     changes.push({ action: "write", path, file, diff: unifiedDiff(path, known?.content, file.content, key) });
   }
   for (const [path, file] of old) {
@@ -113,7 +117,14 @@ function changedFiles(before: RenderedNode, after: RenderedNode, key: string): r
   return changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-function isSameFile(a: RenderedFile, b: RenderedFile): boolean {
+/** The key, or its source, that a key file stands for: the rendered text only says where the document has it. */
+function keyOf(file: RenderedFile, document: Document): unknown {
+  const field = secretFields(document).find(({ path }) => path === keyFieldOf(file));
+  return field?.inline?.reveal() ?? field?.source;
+}
+
+function isSameFile(a: RenderedFile, b: RenderedFile, { baseline, proposal }: PlanInput): boolean {
+  if (keyFieldOf(a) !== undefined) return isSame(keyOf(a, baseline), keyOf(b, proposal));
   if (a.content === b.content && a.mode === b.mode) return true;
   return a.path === K0S_CONFIG && a.mode === b.mode && isSameConfig(parseOwn(a.content), parseOwn(b.content));
 }

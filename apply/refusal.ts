@@ -2,13 +2,14 @@
 import { CONFIRM_WITHIN } from "./confirmation.ts";
 import type { ApplyPlan } from "./plan.ts";
 import { type Refused, refused, type ServiceRequest } from "./service/model.ts";
+import { partsOf } from "../provision/parts/table.ts";
 
 interface Asked extends Pick<ServiceRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
   /** Stack that GitOps owns now. */
   readonly handedOver?: string;
 }
 
-export function refusalOf({ diff }: ApplyPlan, asked: Asked): Refused | undefined {
+export function refusalOf({ diff, files }: ApplyPlan, asked: Asked): Refused | undefined {
   const { isDryRun, confirmWithinMs, isCoordinated } = asked;
   if (diff.reason === "handed-over") {
     const at = `manifests[${asked.handedOver}]`;
@@ -41,8 +42,10 @@ export function refusalOf({ diff }: ApplyPlan, asked: Asked): Refused | undefine
       "an apply to several controllers is confirmed by each restart; leave confirmWithin out",
     );
   }
-  if (diff.result !== "guarded" || isDryRun || confirmWithinMs !== undefined) return undefined;
-  const guarded = diff.fields.filter((field) => field.class === "guarded");
+  const isGuarded = diff.result === "guarded";
+  const mayCutOff = isGuarded || partsOf(files).some((part) => part.mayCutOff);
+  if (!mayCutOff || isDryRun || confirmWithinMs !== undefined) return undefined;
+  const guarded = diff.fields.filter((field) => !isGuarded || field.class === "guarded");
   const error = `a change of ${guarded.map(({ path }) => path).join(", ")} could lock you out, so it is taken back unless somebody confirms it: say within which time with --confirm-within 2m (confirmWithin, ${CONFIRM_WITHIN.words}); nothing was changed`;
   return refused(409, "needs-confirmation", error, { refused: { fields: guarded, removed: [] } });
 }

@@ -134,7 +134,7 @@ function lintOverlayNames(document: Document, { links }: MachineFacts): Finding[
 }
 
 /** Links that are there without us: the document's own overlays come up later and are checked by their own rules. */
-const outsideLinks = (document: Document, facts: MachineFacts): readonly Link[] =>
+const outsideLinks = (document: Document, facts: Pick<MachineFacts, "links">): readonly Link[] =>
   facts.links.filter((link) => isNic(link) && !document.wireguard.some((overlay) => overlay.name === link.name));
 
 /** The node's own network in a cluster range: packets for its gateway would go to a pod. */
@@ -168,7 +168,11 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
 }
 
 /** A peer that takes the node's own network, its service range or its own endpoint into the tunnel cuts the node off. */
-function lintOverlay(document: Document, facts: MachineFacts, { overlayEndpoints = [] }: Probes): Finding[] {
+export function lintOverlay(
+  document: Document,
+  facts: Pick<MachineFacts, "links">,
+  { overlayEndpoints = [] }: Probes,
+): Finding[] {
   const findings: Finding[] = [];
   const vip = document.ha.virtualIP?.split("/")[0];
   const own = outsideLinks(document, facts).flatMap((link) =>

@@ -3,6 +3,9 @@ import { maskCidr } from "../config/ip.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
 import type { KeyFile } from "./model.ts";
 import { sha256Of } from "../kit/sha256.ts";
+import { type AppError, fail } from "../kit/app-error.ts";
+import { ok, type Result } from "../kit/result.ts";
+import type { Secret } from "../kit/secret.ts";
 
 const folder = "/etc/systemd/network";
 
@@ -46,6 +49,23 @@ export const madeMarkPath = (name: string): string => `${keyFolder.path}/${name}
 function sharedKeyPath(name: string, peer: WireguardPeer): string {
   const digest = sha256Of(peer.publicKey).slice(0, 12);
   return `${keyFolder.path}/${name}-${digest}.psk`;
+}
+
+/** The overlay of a preshared key's file; undefined: it is another file. */
+export const overlayOfSharedKey = (path: string): string | undefined => /\/([^/]+)-[\da-f]{12}\.psk$/.exec(path)?.[1];
+
+/** The field whose secret a rendered key file stands for; undefined: it is another file. */
+export const keyFieldOf = ({ path, content }: RenderedFile): string | undefined =>
+  path.startsWith(`${keyFolder.path}/`) ? /^<secret:(.+)>\n$/.exec(content)?.[1] : undefined;
+
+/** A key file with its key; any other file as it is. */
+export function fillKey(file: RenderedFile, secrets: ReadonlyMap<string, Secret>): Result<RenderedFile, AppError> {
+  const field = keyFieldOf(file);
+  if (field === undefined) return ok(file);
+  const key = secrets.get(field)?.reveal().trim();
+  return key === undefined
+    ? fail("secret-missing", `${field} is not resolved yet`)
+    : ok({ ...file, content: `${key}\n` });
 }
 
 /** Everything about the overlays; keys that come from the document stand as `<secret:FIELD>`, made ones do not appear. */

@@ -55,7 +55,7 @@ export async function readOverlay(
   );
 }
 
-async function readLink(host: Host, name: string): Promise<LinkStatus | undefined> {
+export async function readLink(host: Host, name: string): Promise<LinkStatus | undefined> {
   const result = await host.exec({ argv: ["networkctl", "--json=short", "status", name], timeoutMs: 10_000 });
   return result.exitCode === 0 ? parseNetworkctl(result.stdout) : undefined;
 }

@@ -25,6 +25,7 @@ import {
   type ServiceRequest,
   type Work,
 } from "./model.ts";
+import { lintNewPeers } from "../overlay.ts";
 
 /** One apply, from the text to the answer. A dry run and a refusal leave no trace. */
 export async function serveApply(dependencies: ApplyDependencies, request: ServiceRequest): Promise<ServiceOutcome> {
@@ -60,6 +61,15 @@ export async function serveApply(dependencies: ApplyDependencies, request: Servi
   const handedOver = state.handover.done()?.stack;
   const no = refusalOf(gated, { ...request, ...(handedOver === undefined ? {} : { handedOver }) });
   if (no !== undefined) return no;
+  const problems = await lintNewPeers(host, before, document, request.isDryRun);
+  if (problems.length > 0) {
+    return refused(
+      400,
+      "invalid-document",
+      "these peers would cut the node off, and nothing was changed; see problems",
+      { problems },
+    );
+  }
   const isCoordinated = request.isCoordinated === true;
   const several = await lookAround(dependencies, { document, baseline, plan: gated, isCoordinated });
   if (several.kind === "refused") return several;

@@ -141,7 +141,7 @@ export const wireguard = z
           }),
         )
         .default([])
-        .meta({ class: "immutable", description: "Who is reached over it.", examples: [[PEER_EXAMPLE]] }),
+        .meta({ class: "guarded", description: "Who is reached over it.", examples: [[PEER_EXAMPLE]] }),
     }),
   )
   .default([])

@@ -9,10 +9,12 @@ import type { PartStep } from "../model.ts";
 import { hostnameNotice } from "./set-hostname.ts";
 import { timersNotice } from "./set-timers.ts";
 import { type Part, partOf, PARTS, partsOf } from "./table.ts";
+import { peersNotice } from "../../wireguard/sync-peers.ts";
 
 const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   nobody: undefined,
   hostname: hostnameNotice,
+  peers: peersNotice,
   // A step of its own in the plan of an apply and in its undo record: controllers take turns at it.
   "restart-k0s": undefined,
   timers: timersNotice,

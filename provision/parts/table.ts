@@ -24,7 +24,7 @@ export interface Part {
   /** Where its files lie; `*` is any text. Of two parts that match a path the later one has it. */
   readonly places: readonly string[];
   /** Who is told of a change (change.ts). systemd is always told of unit files. */
-  readonly notice: "nobody" | "hostname" | "restart-k0s" | "timers";
+  readonly notice: "nobody" | "hostname" | "peers" | "restart-k0s" | "timers";
   /** A change in service waits to be confirmed. */
   readonly mayCutOff: boolean;
   /** Its places below /etc survive a reboot. */
@@ -56,6 +56,7 @@ export const PARTS: readonly Part[] = [
     name: "overlay",
     render: ({ document }) => renderWireguard(document),
     places: ["/etc/systemd/network/*", `${UNIT_FOLDER}/k0s*.d/50-corium-overlay-*`],
+    notice: "peers",
     mayCutOff: true,
     isRerendered: false,
   },

@@ -113,7 +113,7 @@ describe("corium explain and schema", () => {
     const { status, out } = await run(explainCommand, ["wireguard[wg0].peers[0].endpoint"]);
     expect(status).toBe(0);
     expect(out.split("\n")[0]).toBe("wireguard[].peers[].endpoint");
-    expect(out).toContain("  in service  immutable:");
+    expect(out).toContain("  in service  guarded:");
     expect(out).toContain('    endpoint: "[2001:db8::2]:51820"\n');
     expect((await run(explainCommand, ["backup.keep"])).out).toContain("  default     7\n");
     expect((await run(explainCommand, ["corium.ha.authPass"])).out).toContain("  secret      never shown");

@@ -82,3 +82,18 @@ test("without an overlay in the document no program is run", async () => {
   await overlayWatcher(options).round();
   expect(host.calls).toEqual([]);
 });
+
+test("a new endpoint that waits to be confirmed is not led back to the old name", async () => {
+  const { host, kernel } = machine();
+  Object.assign(kernel, { endpoint: "198.51.100.1:51820", heardAt: 0 });
+  const state = memoryState();
+  state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: startMs });
+  await overlayWatcher({
+    host,
+    state,
+    overlays: () => [wg0],
+    memoryPath: "/run/corium/overlays.json",
+    say: () => {},
+  }).round();
+  expect(kernel.endpoint).toBe("198.51.100.1:51820");
+});

@@ -6,8 +6,10 @@ import type { OverlayMemory, WatchedOverlay } from "../../wireguard/watch.ts";
 import { decide, withAnswer } from "../../wireguard/watch.ts";
 import { ask, readInterfaces, refreshEndpoints } from "../../wireguard/ask-peers.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import type { State } from "../../state/open.ts";
 
 export interface OverlayWatch extends WatchPorts {
+  readonly state: Pick<State, "events" | "operations">;
   /** The overlays that the document declares now. */
   readonly overlays: () => readonly WatchedOverlay[];
 }
@@ -25,7 +27,8 @@ export function overlayWatcher(watch: OverlayWatch): OverlayWatcher {
 
   const look = async (): Promise<void> => {
     const specs = overlays();
-    if (specs.length === 0) return;
+    // Until an apply is recorded the document is the old one, and a peer would be led back to its old name.
+    if (specs.length === 0 || watch.state.operations.running()?.kind === "apply") return;
     const interfaces = await readInterfaces(host);
     const decided = decide(memory.value, specs, interfaces, host.clock.nowMs() / 1000);
     memory.value = decided.memory;

@@ -10,7 +10,7 @@ const FOLDER = join(import.meta.dir, "../../../shared/cases");
 /** Cases that do not hold yet, by name. The lists only shrink: one that holds fails its test until it is taken off. */
 const PENDING = {
   config: [],
-  diff: ["guarded: overlay peer", "guarded: a peer more in the overlay"],
+  diff: [],
 } as const satisfies Readonly<Record<string, readonly string[]>>;
 
 type Table = keyof typeof PENDING;

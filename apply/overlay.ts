@@ -1,0 +1,61 @@
+/** What an apply asks of the node before it changes the peers of an overlay. */
+import type { Document } from "../config/document.ts";
+import { checkResolvedSecret, secretFields } from "../config/secrets.ts";
+import type { AppError } from "../kit/app-error.ts";
+import type { Finding } from "../kit/finding.ts";
+import type { Host } from "../kit/ports.ts";
+import { ok, type Result } from "../kit/result.ts";
+import { Secret } from "../kit/secret.ts";
+import { readNetwork, resolveSecrets } from "../provision/gather.ts";
+import { lintOverlay } from "../provision/lint.ts";
+import { probeNetwork } from "../provision/probe-network.ts";
+import { keyFiles } from "../wireguard/render.ts";
+import { isSame } from "./canonical.ts";
+import type { FileChange } from "./plan.ts";
+
+/** What the first boot would refuse of the new peers. A dry run asks no name server. */
+export async function lintNewPeers(
+  host: Host,
+  before: Document,
+  document: Document,
+  isDryRun: boolean,
+): Promise<readonly Finding[]> {
+  if (isSame(before.wireguard, document.wireguard)) return [];
+  const read = await readNetwork(host);
+  // Links that can't be read leave the confirmation as the only guard of the node's own network.
+  const network = read.ok ? read.value : { links: [], routes: [] };
+  const probes = isDryRun ? { answering: [] } : await probeNetwork(host, document, network, false);
+  const known = new Set(lintOverlay(before, network, probes).map(({ message }) => message));
+  return lintOverlay(document, network, probes).filter(({ message }) => !known.has(message));
+}
+
+/**
+ * Adds the preshared keys that have a source. Only a new one is fetched. The others are read from their files: the source
+ * may be gone, and their fingerprints go by the peer's position in the list, which may be another by now.
+ */
+export async function withSharedKeys(
+  { host, report }: { readonly host: Host; readonly report: (message: string) => void },
+  document: Document,
+  changes: readonly FileChange[],
+  known: ReadonlyMap<string, Secret>,
+): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
+  const secrets = new Map(known);
+  const files = new Map(document.wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
+  for (const { path, source } of secretFields(document)) {
+    const file = files.get(path);
+    if (file === undefined || source === undefined || !path.endsWith(".presharedKeyFrom")) continue;
+    if (!changes.some((change) => change.path === file)) {
+      const stored = await host.files.readText(file);
+      if (stored.ok) secrets.set(path, new Secret(path, stored.value));
+      continue;
+    }
+    const fetched = await resolveSecrets(host, [{ path, source }], { report });
+    if (!fetched.ok) return fetched;
+    for (const secret of fetched.value.values()) {
+      const checked = checkResolvedSecret(path, secret, { nowMs: host.clock.nowMs() });
+      if (!checked.ok) return checked;
+      secrets.set(path, secret);
+    }
+  }
+  return ok(secrets);
+}

@@ -1,0 +1,151 @@
+/**
+ * Gives a running overlay the peers of its files, with `wg` and `ip`, one peer at a time. networkd is not asked: on a
+ * changed netdev it replaces all peers, which ends every session.
+ */
+import { parseIp } from "../config/ip.ts";
+import { type AppError, fail } from "../kit/app-error.ts";
+import type { ChangedFile, Notice, NoticeContext } from "../kit/notice.ts";
+import type { Host } from "../kit/ports.ts";
+import { ok, type Result } from "../kit/result.ts";
+import { parseAhosts, splitEndpoint } from "./endpoints.ts";
+import { parseWgDump, runsWithKeys } from "./parse.ts";
+import { type NetdevPeer, parseNetdevPeers, peerSettings, routeChanges, withKey } from "./peer-changes.ts";
+import { netdevPath, overlayOf, overlayOfSharedKey } from "./render.ts";
+import { readLink } from "./run-steps.ts";
+
+const NETWORKD = "systemd-networkd.service";
+const RELOAD = ["systemctl", "reload", NETWORKD];
+/** For all overlays together: the daemon has two minutes to start. */
+const SETTLE_MS = 30_000;
+
+export const peersNotice: Notice = {
+  async after(files, context) {
+    const { host, reason } = context;
+    // There the interface is made, or deleted, as a whole (run-steps.ts).
+    if (reason === "first-boot") return ok(undefined);
+    const names = new Set(files.flatMap(({ path }) => overlayOf(path) ?? overlayOfSharedKey(path) ?? []));
+    if (reason === "recovery" && !(await waitForNetworkd(host, names))) return ok(undefined);
+    for (const name of names) {
+      const synced = await syncOverlay(
+        context,
+        name,
+        files.find(({ path }) => path === netdevPath(name)),
+      );
+      if (!synced.ok) return synced;
+    }
+    return ok(undefined);
+  },
+};
+
+/** At boot networkd may be busy with the files that were just taken back. False: it has not read any yet. */
+async function waitForNetworkd(host: Host, names: ReadonlySet<string>): Promise<boolean> {
+  const status = await host.systemd.status(NETWORKD);
+  if (status.ok && status.value.activeState === "inactive") return false;
+  const untilMs = host.clock.monotonicMs() + SETTLE_MS;
+  for (const name of names) {
+    while (host.clock.monotonicMs() < untilMs && (await readLink(host, name))?.isConfigured !== true)
+      await host.clock.sleep(500);
+  }
+  return true;
+}
+
+async function syncOverlay(
+  context: NoticeContext,
+  name: string,
+  change: ChangedFile | undefined,
+): Promise<Result<void, AppError>> {
+  const { host } = context;
+  const netdev = await host.files.readText(netdevPath(name));
+  if (!netdev.ok) return netdev.error.code === "ENOENT" ? ok(undefined) : netdev;
+  const wanted = parseNetdevPeers(netdev.value);
+  // A netdev that was in place already says nothing of what the interface was last given.
+  const old = change === undefined ? wanted : parseNetdevPeers(change.old === change.next ? "" : (change.old ?? ""));
+  const dump = await run(host, ["wg", "show", "all", "dump"]);
+  if (!dump.ok) return dump;
+  const commands = await listCommands(context, { name, wanted, old, dump: dump.value });
+  if (!commands.ok) return commands;
+  for (const argv of commands.value) {
+    const done = await run(host, argv);
+    if (!done.ok) return done;
+  }
+  return ok(undefined);
+}
+
+interface Overlay {
+  readonly name: string;
+  readonly wanted: readonly NetdevPeer[];
+  readonly old: readonly NetdevPeer[];
+  /** Holds keys. */
+  readonly dump: string;
+}
+
+/** Looks, and changes nothing. */
+async function listCommands(
+  { host, reason, warn }: NoticeContext,
+  { name, wanted, old, dump }: Overlay,
+): Promise<Result<readonly string[][], AppError>> {
+  const running = parseWgDump(dump).find((each) => each.name === name)?.peers;
+  if (running === undefined) return ok([RELOAD]);
+  const set = (key: string, ...words: readonly string[]): string[] => ["wg", "set", name, "peer", key, ...words];
+  const commands: string[][] = [];
+  // networkd tries a name until it resolves, and then sets all peers as it last read them.
+  let isUnresolved = running.some(
+    (peer) => peer.endpoint === undefined && isNamed(withKey(old, peer.publicKey)?.endpoint),
+  );
+  for (const peer of wanted) {
+    const { publicKey } = peer;
+    const [before, found] = [withKey(old, publicKey), withKey(running, publicKey)];
+    const key = peer.keyPath === undefined ? ok("(none)") : await host.files.readText(peer.keyPath);
+    if (!key.ok) return key;
+    // A session outlives its preshared key by minutes: long enough to confirm a wrong one.
+    const isRekeyed = !runsWithKeys(dump, name, { shared: new Map([[publicKey, key.value.trim()]]) });
+    if (isRekeyed) commands.push(set(publicKey, "remove"));
+    let endpoint = isRekeyed ? found?.endpoint : undefined;
+    // A peer whose endpoint is as before stays where it has roamed to.
+    if (peer.endpoint !== undefined && (found === undefined || peer.endpoint !== before?.endpoint)) {
+      endpoint = await resolve(host, peer.endpoint);
+      if (endpoint === undefined && reason === "apply") {
+        return fail(
+          "overlay-endpoint",
+          `wireguard[${name}].peers: the endpoint '${peer.endpoint}' does not resolve on the node`,
+          {
+            hint: "correct the name, or give its address",
+          },
+        );
+      }
+      isUnresolved ||= endpoint === undefined;
+    }
+    const words = peerSettings(peer, before, isRekeyed ? undefined : found);
+    if (endpoint !== undefined) words.push("endpoint", endpoint);
+    if (words.length > 0) commands.push(set(publicKey, ...words));
+  }
+  for (const { publicKey } of running)
+    if (withKey(wanted, publicKey) === undefined) commands.push(set(publicKey, "remove"));
+  for (const family of [4, 6] as const) {
+    const shown = await run(host, ["ip", `-${family}`, "route", "show", "dev", name]);
+    if (!shown.ok) return shown;
+    commands.push(...routeChanges(name, family, shown.value, wanted));
+  }
+  if (!isUnresolved) return ok(commands);
+  warn(`a peer's name does not resolve, so networkd reads overlay ${name} anew: every peer shakes hands again`);
+  return ok([...commands, RELOAD]);
+}
+
+const isNamed = (endpoint: string | undefined): boolean =>
+  endpoint !== undefined && parseIp(splitEndpoint(endpoint)?.host ?? "") === undefined;
+
+/** wg would try a name for minutes. */
+async function resolve(host: Host, endpoint: string): Promise<string | undefined> {
+  const named = splitEndpoint(endpoint);
+  if (named === undefined || !isNamed(endpoint)) return endpoint;
+  const found = await run(host, ["getent", "ahosts", named.host]);
+  const [address] = found.ok ? parseAhosts(found.value) : [];
+  return address === undefined ? undefined : `${address.includes(":") ? `[${address}]` : address}:${named.port}`;
+}
+
+async function run(host: Host, argv: readonly string[]): Promise<Result<string, AppError>> {
+  const ran = await host.exec({ argv, timeoutMs: 20_000 });
+  return ran.exitCode === 0
+    ? ok(ran.stdout)
+    : fail("overlay-peers", `${argv.join(" ")} failed: ${ran.failure ?? ran.stderr.trim()}`);
+}
