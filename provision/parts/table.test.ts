@@ -30,3 +30,8 @@ test("all that the first release kept is still kept, and not the whole of /etc",
   for (const path of released.split(" ")) expect(KEPT_ETC).toContain(`/etc/${path}`);
   expect(isKept(KEPT_ETC, "/etc/passwd")).toBe(false);
 });
+
+test("docs/architecture.md has the parts in their order", async () => {
+  const [, section = ""] = /## Parts\n(.*?)\n## /s.exec(await Bun.file(join(docs, "architecture.md")).text()) ?? [];
+  expect([...(section.match(/(?<=^\| `)[^`]+/gm) ?? [])]).toEqual(PARTS.map(({ name }) => name));
+});
