@@ -188,6 +188,21 @@ export const valueSays = {
       `${quote(text)} is no label key`,
       "[prefix/]name: the name at most 63 of letters, digits, -, _ and .",
     ),
+  sysctlName: (): Problem =>
+    problem(
+      "value",
+      "this is no name of a kernel parameter",
+      "write it with dots, as `sysctl -a` does: vm.max_map_count",
+    ),
+  sysctlTaken: (name: string): Problem =>
+    problem("value", `${quote(name)} is set by the node or by Kubernetes at each start`, "leave it out"),
+  sysctlOneWay: (name: string): Problem => problem("value", `${quote(name)} could not be taken back`, "leave it out"),
+  sysctlValue: (): Problem =>
+    problem(
+      "value",
+      "this is no value of a kernel parameter",
+      "a whole number, or one line of at most 1024 ASCII characters without spaces around it",
+    ),
   labelValue: (text: string): Problem =>
     problem(
       "value",

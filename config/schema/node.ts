@@ -2,6 +2,7 @@ import * as z from "zod";
 import { valueSays } from "../messages/values.ts";
 import { isLabelValue, isQualifiedName } from "../names.ts";
 import { label, text } from "./fields.ts";
+import { sysctls } from "./sysctls.ts";
 
 const labelValue = z
   .string()
@@ -55,6 +56,7 @@ export const node = z
         description: "Taints that the node registers with.",
         examples: [[{ key: "dedicated", value: "press", effect: "NoSchedule" }]],
       }),
+    sysctls,
   })
   .meta({
     description: "The node itself.",

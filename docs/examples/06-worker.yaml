@@ -10,6 +10,8 @@ node:
     example.com/line: "3" # quoted: 3 would be a number, and labels are text
   taints:
     - { key: dedicated, value: press, effect: NoSchedule } # … and all others stay away
+  sysctls:
+    vm.max_map_count: 262144 # may be changed in service, with --confirm-within
 join:
   tokenFrom:
     url: https://seed.example.net/tokens/press-3 # https only; asked again until it answers

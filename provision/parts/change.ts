@@ -10,6 +10,7 @@ import { hostnameNotice } from "./set-hostname.ts";
 import { timersNotice } from "./set-timers.ts";
 import { type Part, partOf, PARTS, partsOf } from "./table.ts";
 import { peersNotice } from "../../wireguard/sync-peers.ts";
+import { sysctlsNotice } from "./set-sysctls.ts";
 
 const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   nobody: undefined,
@@ -17,6 +18,7 @@ const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   peers: peersNotice,
   // A step of its own in the plan of an apply and in its undo record: controllers take turns at it.
   "restart-k0s": undefined,
+  sysctls: sysctlsNotice,
   timers: timersNotice,
 };
 

@@ -8,6 +8,7 @@ import { renderWireguard } from "../../wireguard/render.ts";
 import { renderHostname } from "../hostname.ts";
 import { type NodeUuids, renderStorage } from "../render-storage.ts";
 import { renderTimers } from "../timers.ts";
+import { renderSysctls } from "../sysctls.ts";
 
 export interface PartInput {
   readonly document: Document;
@@ -24,7 +25,7 @@ export interface Part {
   /** Where its files lie; `*` is any text. Of two parts that match a path the later one has it. */
   readonly places: readonly string[];
   /** Who is told of a change (change.ts). systemd is always told of unit files. */
-  readonly notice: "nobody" | "hostname" | "peers" | "restart-k0s" | "timers";
+  readonly notice: "nobody" | "hostname" | "peers" | "restart-k0s" | "sysctls" | "timers";
   /** A change in service waits to be confirmed. */
   readonly mayCutOff: boolean;
   /** Its places below /etc survive a reboot. */
@@ -59,6 +60,14 @@ export const PARTS: readonly Part[] = [
     notice: "peers",
     mayCutOff: true,
     isRerendered: false,
+  },
+  {
+    ...USUAL,
+    name: "sysctls",
+    render: ({ document }) => renderSysctls(document),
+    places: ["/etc/sysctl.d/*-corium.conf"],
+    notice: "sysctls",
+    mayCutOff: true,
   },
   { ...USUAL, name: "manifests", render: ({ k0s }) => k0s.files.filter(isManifest), places: [`${K0S_MANIFESTS}/*`] },
   {

@@ -258,6 +258,7 @@ function identity(garden: Garden, role: string | undefined): Plain {
     ...seldom(garden, "node", () => ({
       ...maybe(garden, "name", () => "n".repeat(63)),
       labels: Object.fromEntries(list(garden, 4, label)),
+      sysctls: { "vm.max_map_count": 262144, "net.ipv4.tcp_rmem": "4096 131072 16777216" },
       taints: list(garden, 2, () => ({
         key: unique(garden, "example.com/t"),
         ...maybe(garden, "value", () => "v"),

@@ -1,0 +1,76 @@
+/** Kernel parameters on a running node. The kernel knows no defaults, so what each one was is noted before it is first set. */
+import { type AppError, fail } from "../../kit/app-error.ts";
+import type { Notice, NoticeContext } from "../../kit/notice.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { parseSysctls, sysctlPath, withTwin } from "../sysctls.ts";
+
+/** Kept: after a reboot the document's values are set before anybody could look. */
+const ORIGINALS = "/etc/corium/sysctls-before";
+
+/** Only a new document is refused. An undo, or a release with another kernel, goes on with the other parameters. */
+const isStrict = ({ reason }: NoticeContext): boolean => reason === "apply" || reason === "first-boot";
+
+export const sysctlsNotice: Notice = {
+  async before([file], context) {
+    const { host } = context;
+    const originals = await readOriginals(host);
+    if (!originals.ok) return originals;
+    for (const name of [...parseSysctls(file?.next).keys()].flatMap(withTwin)) {
+      if (originals.value.has(name)) continue;
+      const now = await host.files.readText(sysctlPath(name));
+      if (now.ok) originals.value.set(name, now.value.trim());
+      else if (isStrict(context)) {
+        return fail("sysctl", `node.sysctls: this kernel has no parameter '${name}' that can be read`, {
+          cause: now.error,
+          hint: "check its spelling; that of a module or an interface exists only while they do",
+        });
+      }
+    }
+    return writeOriginals(host, [...originals.value]);
+  },
+  async after([file], context) {
+    const { host, warn } = context;
+    const originals = await readOriginals(host);
+    if (!originals.ok) return originals;
+    const wanted = parseSysctls(file?.next);
+    const isWanted = ([name]: readonly [string, string]): boolean => withTwin(name).some((one) => wanted.has(one));
+    for (const [name, value] of [...originals.value].filter((entry) => !isWanted(entry))) {
+      if (value === "0" && withTwin(name).length > 1) continue;
+      const back = await set(host, name, value);
+      if (!back.ok) warn(`${back.error.message}; it stays as it is until the next boot`);
+    }
+    for (const [name, value] of wanted) {
+      const done = await set(host, name, value);
+      if (!done.ok && isStrict(context)) return done;
+      if (!done.ok) warn(done.error.message);
+    }
+    return writeOriginals(host, [...originals.value].filter(isWanted));
+  },
+};
+
+async function readOriginals({ files }: Host): Promise<Result<Map<string, string>, AppError>> {
+  const text = await files.readText(ORIGINALS);
+  if (text.ok) return ok(new Map(parseSysctls(text.value)));
+  return text.error.code === "ENOENT" ? ok(new Map()) : text;
+}
+
+function writeOriginals(
+  { files }: Host,
+  values: readonly (readonly [string, string])[],
+): Promise<Result<void, AppError>> {
+  const text = values.map(([name, value]) => `${name} = ${value}\n`).join("");
+  return text === "" ? files.remove(ORIGINALS) : files.write(ORIGINALS, text, { mode: 0o600 });
+}
+
+/** Through tee: `files.write` renames a new file into place, which /proc does not allow. */
+async function set(host: Host, name: string, value: string): Promise<Result<void, AppError>> {
+  const now = await host.files.readText(sysctlPath(name));
+  if (now.ok && now.value.trim() === value) return ok(undefined);
+  const ran = await host.exec({ argv: ["tee", sysctlPath(name)], stdin: `${value}\n` });
+  if (ran.exitCode === 0) return ok(undefined);
+  return fail("sysctl", `node.sysctls: the kernel does not take '${value}' for ${name}`, {
+    details: [ran.stderr.trim()],
+    hint: "its range is in the kernel's admin guide; some parameters are read-only",
+  });
+}

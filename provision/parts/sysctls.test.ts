@@ -1,0 +1,167 @@
+/** `node.sysctls` through a node's life. The kernel and systemd-sysctl are stand-ins. */
+import { afterEach, expect, test } from "bun:test";
+import { inputHash } from "../../apply/input-hash.ts";
+import { recoverApplies } from "../../apply/recover.ts";
+import { rerender } from "../../apply/rerender/rerender.ts";
+import { serveApply } from "../../apply/service/serve.ts";
+import { resumeApply } from "../../apply/waiting.ts";
+import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
+import { services, world } from "../../test/support/first-boot.ts";
+import { gateService, removeServices } from "../../test/support/gate-service.ts";
+import { parseSysctls, sysctlPath } from "../sysctls.ts";
+
+afterEach(removeServices);
+
+const FILE = "/etc/sysctl.d/90-corium.conf";
+const DEFAULTS = { "vm.swappiness": "60", "vm.dirty_ratio": "20", "vm.dirty_bytes": "0" };
+const documentWith = (sysctls: string): string => `role: single\nnode: {name: n1, sysctls: {${sysctls}}}\n`;
+const parse = (text: string) => parseDocument(text, { nowMs: ANY_TIME });
+const values = (fake: FakeHost): string =>
+  Object.keys(DEFAULTS)
+    .map((name) => fake.text(sysctlPath(name))?.trim())
+    .join(" ");
+
+function startKernel(fake: FakeHost): void {
+  const write = (path: string, value: string) => {
+    if (!(Number(value) > 0)) return { exitCode: 1, stderr: "Invalid argument" };
+    if (path.includes("dirty")) for (const name of ["ratio", "bytes"]) fake.put(`/proc/sys/vm/dirty_${name}`, "0");
+    fake.put(path, value);
+    return "";
+  };
+  for (const [name, value] of [...Object.entries(DEFAULTS), ...parseSysctls(fake.text(FILE))])
+    write(sysctlPath(name), value);
+  fake.programs.set("tee", ({ argv, stdin }) => write(argv[1] ?? "", typeof stdin === "string" ? stdin : ""));
+}
+
+function inService() {
+  const one = gateService(documentWith(""), undefined, { isInMemory: true });
+  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => {}) };
+  startKernel(one.fake);
+  const apply = async (sysctls: string, word: "confirm" | "take-back" = "confirm") => {
+    const request = {
+      requester: { kind: "local" },
+      acknowledge: false,
+      isDryRun: false,
+      confirmWithinMs: 60_000,
+    } as const;
+    const made = await serveApply(dependencies, { ...request, document: documentWith(sysctls) });
+    if (made.kind === "refused") return made;
+    return resumeApply(dependencies, made.answer.operation ?? "", {
+      word,
+      teller: { connection: 1, isOfNewCa: false },
+    });
+  };
+  const reboot = (): void => {
+    one.fake.boot();
+    startKernel(one.fake);
+  };
+  return { ...one, state: () => one.state(), reopen: (bootId: string) => one.reopen(bootId), apply, reboot };
+}
+
+test.each([
+  "swappiness: 1",
+  "vm.//.x: 1",
+  "'vm.*': 1",
+  "vm.a: ''",
+  'vm.a: "1\\nvm.b = 2"',
+  "vm.a: true",
+  "vm.a: 1.5",
+  "net.ipv4.ip_forward: 0",
+  "kernel.modules_disabled: 1",
+])("%s is refused at its key", (entry) => {
+  expect(parse(documentWith(entry)).findings).toMatchObject([
+    { severity: "error", path: expect.stringMatching(/^node\.sysctls./) },
+  ]);
+});
+
+test("no sysctls hash as an absent field, and a number as its text", () => {
+  const hashOf = (text: string): string => {
+    const { document } = parse(text);
+    if (document === undefined) throw new Error(`not valid: ${text}`);
+    return inputHash({
+      document,
+      secrets: {},
+      fingerprintKey: "k",
+      addresses: {},
+      hostname: "n1",
+      k0sVersion: "v",
+      renderVersion: 2,
+    });
+  };
+  // Taken from the release before the field.
+  const released = "7587c4cffdd354f591b4abe37611d5c6ba66afaf92a67f350e834a3d9d3d4f7e";
+  expect([hashOf("role: single\nnode: {name: n1}\n"), hashOf(documentWith(""))]).toEqual([released, released]);
+  expect(hashOf(documentWith("vm.a: 1"))).toBe(hashOf(documentWith("vm.a: '1'")));
+  expect(hashOf(documentWith("vm.a: 1"))).not.toBe(released);
+});
+
+test("the first boot sets them", async () => {
+  const of = world(documentWith("vm.swappiness: 10"));
+  startKernel(of.host);
+  await bootstrap(services(of));
+  expect(values(of.host)).toBe("10 20 0");
+  expect(Object.keys(of.state.baseline.get()?.rendered ?? {})).toContain(FILE);
+});
+
+test("changed, undone, kept over a reboot, and as at first once they are removed", async () => {
+  const { fake, apply, reboot } = inService();
+  await apply("vm.swappiness: 10");
+  await apply("vm.swappiness: 5, vm.dirty_bytes: 9000", "take-back");
+  expect(values(fake)).toBe("10 20 0");
+  await apply("vm.swappiness: 5, vm.dirty_bytes: 9000");
+  reboot();
+  await apply("", "take-back");
+  expect(values(fake)).toBe("5 0 9000");
+  await apply("");
+  expect(values(fake)).toBe("60 20 0");
+  expect(fake.paths().filter((path) => path.includes("sysctl"))).toEqual([]);
+});
+
+test.each([
+  ["vm.swapiness: 1", "has no parameter 'vm.swapiness'"],
+  ["vm.swappiness: much", "does not take 'much' for vm.swappiness"],
+])("%s takes the whole change back", async (entry, words) => {
+  const { fake, apply } = inService();
+  expect(await apply(`vm.dirty_ratio: 5, ${entry}`)).toMatchObject({
+    body: { reason: "rolled-back", error: expect.stringContaining(words) },
+  });
+  expect([values(fake), fake.text(FILE)]).toEqual(["60 20 0", undefined]);
+});
+
+test("a re-render puts back what another release did not render", async () => {
+  const { fake, apply, reboot, state, dependencies } = inService();
+  await apply("vm.swappiness: 10");
+  const baseline = state().baseline.get();
+  if (baseline === undefined) throw new Error("no baseline");
+  const { [FILE]: _gone, ...rendered } = baseline.rendered;
+  state().baseline.set({ ...baseline, rendered, renderVersion: 0 });
+  await fake.files.remove(FILE);
+  reboot();
+  await fake.systemd.stop("k0scontroller.service");
+  expect(values(fake)).toBe("60 20 0");
+  expect(await rerender(dependencies)).toBe("succeeded");
+  expect(values(fake)).toBe("10 20 0");
+});
+
+test("power is lost at any call: the kernel has what the recorded document says", async () => {
+  const seen = new Set<boolean>();
+  for (let call = 1, isOver = false; !isOver; call += 1) {
+    const { fake, apply, reboot, reopen, state } = inService();
+    await apply("vm.swappiness: 10");
+    fake.dieAt(call, "after");
+    try {
+      await apply("vm.dirty_ratio: 5");
+      isOver = true;
+    } catch (error) {
+      if (!(error instanceof MachineDied)) throw error;
+    }
+    reboot();
+    expect((await recoverApplies(reopen("another boot"))).ok).toBe(true);
+    const isNew = state().baseline.get()?.document.text.includes("dirty") === true;
+    expect([call, values(fake)]).toEqual([call, isNew ? "60 5 0" : "10 20 0"]);
+    seen.add(isNew);
+  }
+  expect(seen.size).toBe(2);
+}, 120_000);

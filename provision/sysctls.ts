@@ -1,0 +1,25 @@
+/** `node.sysctls` as the file that systemd-sysctl reads at each boot, after the image's own. */
+import type { Document } from "../config/document.ts";
+import type { RenderedFile } from "../kit/rendered.ts";
+
+export function renderSysctls({ node: { sysctls = {} } }: Document): readonly RenderedFile[] {
+  const lines = Object.entries(sysctls).map(([name, value]) => `${name} = ${value}\n`);
+  const content = `# Written by corium from the node's document.\n${lines.toSorted().join("")}`;
+  return lines.length === 0 ? [] : [{ path: "/etc/sysctl.d/90-corium.conf", mode: 0o644, content }];
+}
+
+export const parseSysctls = (text = ""): ReadonlyMap<string, string> =>
+  new Map([...text.matchAll(/^(\w+(?:[./][\w-]+)+) *= *(.*)$/gm)].map(([, name = "", value = ""]) => [name, value]));
+
+/** Dots and slashes change places: sysctl.d(5). */
+export const sysctlPath = (name: string): string =>
+  `/proc/sys/${name.replace(/[./]/g, (mark) => (mark === "." ? "/" : "."))}`;
+
+const TWINS = [
+  ["vm.dirty_bytes", "vm.dirty_ratio"],
+  ["vm.dirty_background_bytes", "vm.dirty_background_ratio"],
+  ["vm.overcommit_kbytes", "vm.overcommit_ratio"],
+];
+
+/** Setting one of a pair makes the other 0, and only setting that other one takes it back. */
+export const withTwin = (name: string): readonly string[] => TWINS.find((pair) => pair.includes(name)) ?? [name];
