@@ -37,9 +37,9 @@ export interface ApplyRequest {
   readonly text: string;
   /** Resolved, by field path. A secret that only its source knew is taken from the file that is in place. */
   readonly secrets: ReadonlyMap<string, Secret>;
-  /** Of the baseline. */
+  /** The file digests of the baseline. */
   readonly rendered: RenderedDigests;
-  /** Of the baseline's document, which source 1 holds. */
+  /** The hash of the baseline's document, which source 1 holds. */
   readonly sourceSha256: string;
   /** What is recorded of all that was rendered with. */
   readonly inputsWith: (secrets: ReadonlyMap<string, Secret>) => Pick<Made, "inputHash" | "secretFingerprints">;
@@ -67,15 +67,15 @@ export interface ApplyPorts {
 export type ApplyOutcome =
   | { readonly status: "unchanged" }
   | { readonly status: "reconciled"; readonly restarted: readonly string[]; readonly written: readonly string[] }
-  /** It is what the node runs, but helm could not make a release of it; nothing is undone. */
+  /** The document is what the node runs, but helm could not make a release of it; nothing is undone. */
   | { readonly status: "chart-failed"; readonly error: AppError }
-  /** It is what the node runs, but the cluster refuses objects of its manifests; nothing is undone. */
+  /** The document is what the node runs, but the cluster refuses objects of its manifests; nothing is undone. */
   | { readonly status: "manifests-refused"; readonly error: AppError }
   /** Nothing was changed. */
   | { readonly status: "failed"; readonly error: AppError }
-  /** It was changed and is as before again. */
+  /** The node was changed and is as before again. */
   | { readonly status: "rolled-back"; readonly error: AppError }
-  /** It could not be put back: `recoverApply` will try again, and nothing else is applied before. */
+  /** The change could not be put back: `recoverApply` will try again, and nothing else is applied before. */
   | { readonly status: "stuck"; readonly error: AppError };
 
 /** `plan` must be of this baseline and not refused; callers run `recoverApply` first and one apply at a time. */
@@ -284,7 +284,7 @@ export interface Before {
   readonly runs: ReadonlyMap<K0sUnit, number>;
 }
 
-/** Of units that run: one that does not has read nothing, but may be between two tries. */
+/** The process ids of units that run: one that does not has read nothing, but may be between two tries. */
 async function readRuns(host: Host, units: readonly K0sUnit[]): Promise<ReadonlyMap<K0sUnit, number>> {
   const runs = new Map<K0sUnit, number>();
   for (const unit of units) {

@@ -7,7 +7,7 @@ import type { Awaited, UndoRecord } from "./undo/model.ts";
 /** Shorter, and a slow link alone would undo it; longer, and nobody remembers what is still open. */
 export const CONFIRM_WITHIN = { minMs: 5_000, maxMs: 3_600_000, words: "from 5s to 1h, e.g. 30s, 2m, 1m30s" } as const;
 
-/** Of `confirmWithin`; undefined for what is no duration, or beyond the bounds. */
+/** The milliseconds of `confirmWithin`; undefined for what is no duration, or beyond the bounds. */
 export function parseConfirmWithin(text: string): number | undefined {
   const ms = parseDuration(text);
   return ms === undefined || ms < CONFIRM_WITHIN.minMs || ms > CONFIRM_WITHIN.maxMs ? undefined : ms;

@@ -52,7 +52,7 @@ function describeUpgrades(baseline: Document, proposal: Document): readonly stri
   ];
 }
 
-/** Of a difference that is not refused. */
+/** What a person would notice of a difference that is not refused. */
 export function describeConsequences(baseline: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
   if (diff.restarts.length > 0) {

@@ -11,7 +11,7 @@ export interface FoundFile {
 export interface FoundUnit {
   readonly name: string;
   readonly status: Pick<UnitStatus, "loadState" | "activeState" | "unitFileState">;
-  /** It runs another command than the one it was installed with. */
+  /** k0s runs another command than the one it was installed with. */
   readonly isOther?: boolean;
 }
 

@@ -1,7 +1,7 @@
 import type { Random } from "../kit/ports.ts";
 import type { Meta } from "../state/meta.ts";
 
-/** Of this node, made once: what is keyed with it tells equal secrets apart and gives none away. */
+/** The secret key of this node, made once: what is keyed with it tells equal secrets apart and gives none away. */
 export function nodeFingerprintKey(meta: Pick<Meta, "get" | "set">, random: Random): string {
   const known = meta.get("fingerprint-key");
   if (known !== undefined) return known;

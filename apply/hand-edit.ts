@@ -9,7 +9,7 @@ export interface HandEdit {
   /** As the renderer makes it: secrets stand as `<secret:FIELD>`. */
   readonly expected: RenderedFile;
   readonly found: string;
-  /** Of the baseline, by field path. */
+  /** The fingerprints of the baseline, by field path. */
   readonly secretFingerprints: Readonly<Record<string, string>>;
   readonly fingerprintKey: string;
 }

@@ -42,7 +42,7 @@ export function withSortedFiles(stack: unknown): unknown {
   return { ...rest, files: files.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 
-/** Of resolved secrets by field path, without those that only the first boot needs. */
+/** The fingerprints of resolved secrets by field path, without those that only the first boot needs. */
 export function secretFingerprints(
   secrets: ReadonlyMap<string, Secret>,
   key: string,

@@ -5,7 +5,7 @@ import { objectsIn, shownName } from "../k0s/objects/wanted.ts";
 /** `KIND/[NAMESPACE/]NAME` */
 export type ObjectName = string;
 
-/** Of a file that parses; validation refuses the others. */
+/** The objects of a file that parses; validation refuses the others. */
 export const objectsInFile = (content: string): readonly ObjectName[] => objectsIn(content).map(shownName);
 
 export interface GoneObject {

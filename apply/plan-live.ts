@@ -23,7 +23,7 @@ export async function planOnNode(
     readonly before: Document;
     readonly proposal: Document;
     readonly ownPatch: boolean;
-    /** It is taken back unless somebody confirms it. */
+    /** The change is taken back unless somebody confirms it. */
     readonly isConfirmed: boolean;
   },
 ): Promise<ApplyPlan> {

@@ -35,7 +35,7 @@ export interface PlanInput {
   readonly fingerprintKey: string;
   /** The operator owns what the patch overrides. */
   readonly ownPatch?: boolean;
-  /** It is taken back unless somebody confirms it. */
+  /** The change is taken back unless somebody confirms it. */
   readonly isConfirmed?: boolean;
   readonly replaced?: readonly ReplacedDisk[];
   readonly standings?: ReadonlyMap<string, ChartStanding>;

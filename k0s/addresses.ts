@@ -13,7 +13,7 @@ const overlayAddresses = (document: Document): readonly string[] =>
     return ip === undefined || !isLinkLocal(ip);
   });
 
-/** Of several overlay addresses the first of podCIDR's family is the node address. */
+/** Among several overlay addresses the first of podCIDR's family is the node address. */
 export function overlayAddress(document: Document): string | undefined {
   const addresses = overlayAddresses(document);
   return addresses.find((address) => isV6(address) === isV6(document.network.podCIDR)) ?? addresses[0];

@@ -7,7 +7,7 @@ export interface K0sStanding {
   readonly ended?: string;
   /** The condition `Ready` of its Node; absent where it has none, or it could not be asked for. */
   readonly nodeReady?: boolean;
-  /** It starts for the first time and never was ready; `nodeMessage` says what it waits for. */
+  /** The node starts for the first time and never was ready; `nodeMessage` says what it waits for. */
   readonly nodeStarting?: true;
   /** Why not, or what hindered the question. */
   readonly nodeMessage?: string;

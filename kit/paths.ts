@@ -81,7 +81,7 @@ export interface BootFacts {
   readonly installation?: string;
   /** dm-verity root hash of the running root. */
   readonly rootHash?: string;
-  /** Of the installed disk that was booted, lower case; what GRUB and the installer called them. */
+  /** The partition UUIDs of the installed disk that was booted, lower case; what GRUB and the installer called them. */
   readonly partUuids?: {
     readonly esp: string;
     readonly boot: string;

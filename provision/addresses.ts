@@ -42,7 +42,7 @@ function vrrpAddress(document: Document, facts: Network, vip: string | undefined
   return link === undefined || vip === undefined ? undefined : ownAddressOn(link, vip);
 }
 
-/** Of the family of the virtual address, and not that one. */
+/** The link's own address of the family of the virtual address, and not that one. */
 export const ownAddressOn = (link: Link, vip: string): string | undefined =>
   pick(globalAddresses(link, familyOf(vip)), vip)?.address;
 

@@ -13,7 +13,7 @@ export interface LinkAddress {
   readonly scope: string;
   /** Leased or advertised: it may be another one tomorrow. */
   readonly isDynamic: boolean;
-  /** Of privacy, on its way out, or somebody else's: nothing to be known by. */
+  /** An address for privacy, on its way out, or somebody else's: nothing to be known by. */
   readonly isPassing?: true;
 }
 
@@ -47,13 +47,13 @@ export interface Network {
 export interface MachineFacts extends Network {
   readonly hostname: string;
   readonly machineId: string;
-  /** Of the firmware; absent where it gives none. */
+  /** The machine's UUID from the firmware; absent where it gives none. */
   readonly systemUuid?: string;
   readonly nameservers: readonly string[];
   readonly memoryBytes: number;
   readonly kernel: string;
   readonly hasCgroup2: boolean;
-  /** Of /var/lib/k0s: `pki`, `etcd`, `db`, `kubelet.conf`, whatever of it is there. */
+  /** Remains in /var/lib/k0s: `pki`, `etcd`, `db`, `kubelet.conf`, whatever of it is there. */
   readonly oldK0s: readonly string[];
   /** `v1.36.4+k0s.1`, or with `-sim` for the tests' stand-in; absent when the program does not answer. */
   readonly k0sVersion?: string;
@@ -97,7 +97,7 @@ const routes = z.array(
     dst: z.string(),
     metric: z.number().default(0),
     type: z.string().optional(),
-    /** Of a route over several routers, instead of its own. */
+    /** The hops of a route over several routers, instead of its own. */
     nexthops: z.array(z.looseObject(hop)).default([]),
   }),
 );

@@ -8,7 +8,7 @@ import { arrayNameOf, MIRRORED_ROLES } from "../boot/uuids.ts";
 import type { Disk, Inventory } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
 
-/** Of the disks warnings only: they are chosen by the live system, and here it is too late to choose others. */
+/** The disks get warnings only: they are chosen by the live system, and here it is too late to choose others. */
 export function lintInstalled(
   { install, raid }: Pick<Document, "install" | "raid">,
   inventory: Inventory,

@@ -99,7 +99,7 @@ const wantsLink = (unit: string): string => `${unitFolder}/local-fs.target.wants
 export interface WrittenMount {
   readonly unit: string;
   readonly point: string;
-  /** Of the filesystem. */
+  /** The UUID of the filesystem. */
   readonly uuid: string;
 }
 

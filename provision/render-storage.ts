@@ -8,9 +8,9 @@ import { mountStep } from "./mount-plan.ts";
 
 /** By name; undefined for what was not made here. */
 export interface NodeUuids {
-  /** Of the array, 8:8:8:8 with colons. */
+  /** The UUID of the array, 8:8:8:8 with colons. */
   readonly array: (name: string) => string | undefined;
-  /** Of the header of an encrypted volume. */
+  /** The UUID of the header of an encrypted volume. */
   readonly volume: (name: string) => string | undefined;
   readonly filesystem: (name: string) => string | undefined;
 }

@@ -18,7 +18,7 @@ export interface RenderInput {
   readonly addresses: RecordedAddresses;
   /** Stack that GitOps owns now: the document may still have it, the node does not. */
   readonly handedOver?: string;
-  /** Of what this node has made, for rendering what it has; absent: a placeholder `<uuid:NAME>`. */
+  /** The UUIDs of what this node has made, for rendering what it has; absent: a placeholder `<uuid:NAME>`. */
   readonly uuids?: NodeUuids;
 }
 

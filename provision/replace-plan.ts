@@ -29,9 +29,9 @@ export interface ReplaceRequest {
 
 export interface ReplaceInput {
   readonly request: ReplaceRequest;
-  /** Of the request; part of the ids of its steps. */
+  /** The number of the request; part of the ids of its steps. */
   readonly id: number;
-  /** It was begun before: what it left on the new disk is its own. */
+  /** The replacement was begun before: what it left on the new disk is its own. */
   readonly isResumed: boolean;
   readonly document: Pick<Document, "raid">;
   readonly inventory: Inventory;

@@ -23,9 +23,9 @@ export interface NodePorts {
   readonly clockConfirmed: () => void;
   /** An event that a person should see later. */
   readonly warn: (message: string) => void;
-  /** Of the document, by field path. */
+  /** The secret sources of the document, by field path. */
   readonly secretSources: ReadonlyMap<string, SecretSourceField>;
-  /** Of what is resolved: right kind of token, length of the pass, … . A value is a warning. */
+  /** The check of what is resolved: right kind of token, length of the pass, … . A value is a warning. */
   readonly checkSecret: (path: string, secret: Secret) => Result<string | undefined, AppError>;
   /** What a source gave, and it is good. */
   readonly noteSecret: (path: string, secret: Secret) => void;
@@ -126,7 +126,7 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
   };
 }
 
-/** Of the files as they are on the node, secrets filled in: drift is what differs from these. */
+/** The digests of the files as they are on the node, secrets filled in: drift is what differs from these. */
 export async function digestFiles(host: Host, paths: readonly string[]): Promise<Result<RenderedDigests, AppError>> {
   const digests: Record<string, string> = {};
   for (const path of [...paths].sort()) {

@@ -255,7 +255,7 @@ function wholeFilesystem(disk: Disk): Signature | undefined {
   return disk.partitions.length === 0 && more.length === 0 && first?.device === disk.path ? first : undefined;
 }
 
-/** Of all that this node has made and knows of, in one form. */
+/** The UUIDs of all that this node has made and knows of, in one form. */
 export const madeUuids = (records: Pick<Records, "owned" | "intents">): readonly string[] =>
   [
     ...records.owned.flatMap((each) => [each.uuid, each.filesystemUuid ?? each.uuid]),

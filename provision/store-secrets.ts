@@ -93,7 +93,7 @@ export async function presentSecrets(
   return ok(present);
 }
 
-/** Of these names, those that are not there. */
+/** Among these names, those that are not there. */
 export async function missingSecrets({ files }: Files, names: readonly string[]): Promise<readonly string[]> {
   const missing: string[] = [];
   for (const name of names) {

@@ -35,7 +35,7 @@ export interface VolumePlace {
   /** Everything there carries this UUID, or none yet: what an interrupted format of ours leaves. */
   readonly mayBeHalf: (uuid: string) => boolean;
   readonly contentUuid?: string;
-  /** Of an array: when it was made. Absent: it is yet to be made, or nobody knows. */
+  /** For an array: when it was made. Absent: it is yet to be made, or nobody knows. */
   readonly madeAtMs?: number;
   /** An array that is not there yet. */
   readonly isMadeAnew: boolean;

@@ -83,7 +83,7 @@ export interface MdstatArray {
   /** `md127`. */
   readonly device: string;
   readonly isActive: boolean;
-  /** It runs, but too few of its members do: whatever is written to it fails. */
+  /** The array runs, but too few of its members do: whatever is written to it fails. */
   readonly isBroken: boolean;
   readonly isReadOnly: boolean;
   /** Until its first write, as each array is after its start. */

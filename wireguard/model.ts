@@ -6,7 +6,7 @@ export interface KeyFile {
   readonly path: string;
   /** Where the key comes from: a secret's field. Absent: made on this node, and never leaving it. */
   readonly field?: string;
-  /** Of the private key: the file that says that this node made it. */
+  /** For the private key: the file that says that this node made it. */
   readonly madeMark?: string;
 }
 

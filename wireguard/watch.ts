@@ -10,7 +10,7 @@ export type WatchedOverlay = Pick<WireguardSpec, "name" | "address" | "mtu" | "p
 export interface PeerMemory extends PeerHistory {
   readonly overlay: string;
   readonly publicKey: string;
-  /** Of the last look; what is in two of them is said. */
+  /** The state at the last look; what is in two of them is said. */
   readonly seen?: PeerState;
   readonly told?: PeerState;
   /** Unix seconds. */
@@ -27,7 +27,7 @@ export interface PeerProbe {
   readonly overlay: string;
   readonly publicKey: string;
   readonly target: string;
-  /** Of the whole packet; for `size`. */
+  /** The size of the whole packet; for `size`. */
   readonly bytes: number;
 }
 

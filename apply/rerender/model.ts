@@ -36,7 +36,7 @@ export interface RerenderPlan {
   readonly unit?: UnitChange;
 }
 
-/** Of k0s, where this release starts it with other arguments. */
+/** The unit of k0s, where this release starts it with other arguments. */
 export interface UnitChange {
   readonly file: RenderedFile;
   /** Digest of what was there; absent: somebody gave it arguments of their own, and may miss them. */

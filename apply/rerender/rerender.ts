@@ -45,7 +45,7 @@ import type { NoticeContext, Reason } from "../../kit/notice.ts";
 import { changeParts } from "../../provision/parts/change.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
-  /** Of this release; another one for tests. */
+  /** The render version of this release; another one for tests. */
   readonly renderVersion?: number;
 }
 

@@ -13,14 +13,14 @@ export interface ApplyDependencies {
   readonly host: Host;
   readonly paths: Pick<Paths, "stateDir" | "config">;
   readonly state: State;
-  /** Of the program. */
+  /** The version of the program. */
   readonly version: string;
   readonly parse: (
     text: string,
     nowMs: number,
   ) => { readonly findings: readonly Finding[]; readonly document?: Document };
   readonly timeoutMs?: number;
-  /** Of the API: the number of the connection that was opened last. */
+  /** From the API: the number of the connection that was opened last. */
   readonly lastConnection?: () => number;
   /** How long an apply waits for its word; over early when aborted. Default: as long as it is given. */
   readonly holdFor?: (signal: AbortSignal) => Promise<void>;
@@ -33,9 +33,9 @@ export interface ServiceRequest {
   readonly isDryRun: boolean;
   /** Every controller of the cluster gets it: written here, and k0s restarts only when told. */
   readonly isCoordinated?: boolean;
-  /** It is taken back unless somebody confirms it in this time after it is made. */
+  /** The change is taken back unless somebody confirms it in this time after it is made. */
   readonly confirmWithinMs?: number;
-  /** Of a new CA: the first connection with a certificate of it confirms it. */
+  /** With a new CA: the first connection with a certificate of it confirms it. */
   readonly isConfirmedByConnection?: true;
   readonly requester: Requester;
 }

@@ -27,7 +27,7 @@ export type NewCa = Pick<Claim, "operatorCA" | "fingerprint">;
 export interface Awaited extends Made {
   readonly requester: Requester;
   readonly bootId: string;
-  /** Of the monotonic clock of that boot. */
+  /** The deadline by the monotonic clock of that boot. */
   readonly untilMs: number;
   readonly newCa?: NewCa;
   /** The first connection with a certificate of the new CA confirms it. */
@@ -52,9 +52,9 @@ export interface UndoRecord {
   readonly timers: { readonly gone: readonly string[]; readonly wanted: readonly string[] };
   /** Timers of `wanted` that the node had before. */
   readonly knownTimers: readonly string[];
-  /** Of the document that was being applied. */
+  /** The hash of the document that was being applied. */
   readonly documentSha256: string;
-  /** Of the one before it, which source 1 holds until then; absent where it is not written. */
+  /** The hash of the one before it, which source 1 holds until then; absent where it is not written. */
   readonly sourceSha256?: string;
   /** Present while it waits; holds secrets, as the copies do. */
   readonly awaited?: Awaited;

@@ -18,7 +18,7 @@ import type { NoticeContext } from "../../kit/notice.ts";
 import { changeParts } from "../../provision/parts/change.ts";
 import { timersIn } from "../../provision/timers.ts";
 
-/** Of operations that are over; an open one always stays. */
+/** How many records are kept of operations that are over; an open one always stays. */
 const KEPT_RECORDS = 3;
 
 const PRIVATE = 0o600;
@@ -119,7 +119,7 @@ export async function closeRecord(
   return ok(undefined);
 }
 
-/** Of sets whose record was written; copies without one are of an apply that replaced nothing. */
+/** The records of sets whose record was written; copies without one are of an apply that replaced nothing. */
 export async function readRecords(host: Host, stateDir: string): Promise<Result<readonly UndoRecord[], AppError>> {
   const names = await host.files.list(undoFolder(stateDir));
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
@@ -210,7 +210,7 @@ export interface Recovery {
   readonly operation: string;
   /** What became of the operation that a crash or a power cut had left in the middle. */
   readonly outcome: "undone" | "finished";
-  /** It was made, and waited to be confirmed. */
+  /** The change was made, and waited to be confirmed. */
   readonly wasAwaited: boolean;
 }
 
@@ -220,9 +220,9 @@ export interface RecoverPorts {
   readonly warn?: NoticeContext["warn"];
   /** Does the baseline already hold the document with this hash? */
   readonly isRecorded: (documentSha256: string) => boolean;
-  /** It is made and may still be confirmed: left as it is. */
+  /** The change is made and may still be confirmed: left as it is. */
   readonly isAwaited: (record: UndoRecord) => boolean;
-  /** Of the baseline's data disks: files may lie beneath. */
+  /** The mount points of the baseline's data disks: files may lie beneath. */
   readonly mountPoints: readonly string[];
   /** The document was recorded, source 1 may still be the old one: writes it again. */
   readonly finish: (record: UndoRecord) => Promise<Result<void, AppError>>;

@@ -7,7 +7,7 @@ import { callK0s } from "../call.ts";
 import { K0S_DATA } from "../paths.ts";
 import { failureOf } from "../service/control.ts";
 
-/** It writes a Secret to the API, which may be busy. */
+/** Making a token writes a Secret to the API, which may be busy. */
 const TOKEN_TIMEOUT_MS = 60_000;
 
 export async function readKubeconfig(host: Host): Promise<Result<Secret, AppError>> {

@@ -9,7 +9,7 @@ import type { FoundObject, ObjectRef } from "../objects/parse.ts";
 import { secretsIn } from "../secret-like.ts";
 
 export interface ChartState {
-  /** Of the release; 0 while there is none. Says nothing alone: a failed upgrade uses it up, a reinstallation begins anew. */
+  /** The revision of the release; 0 while there is none. Says nothing alone: a failed upgrade uses it up, a reinstallation begins anew. */
   readonly revision: number;
   /** When k0s last wrote the status, as it wrote it. */
   readonly updated: string;

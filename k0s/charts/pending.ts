@@ -4,7 +4,7 @@ import type { ChartState } from "./parse.ts";
 export interface PendingRecord {
   readonly namespace: string;
   readonly release: string;
-  /** Of the release that it would become. */
+  /** The version of the release that it would become. */
   readonly version: string;
   readonly sinceMs: number;
 }
@@ -59,7 +59,7 @@ export function isAbandoned(
   { timeout = "" }: Pick<ChartState, "timeout">,
   now: {
     readonly nowMs: number;
-    /** Of the only controller; absent where there are more. */ readonly startedMs?: number;
+    /** The start time of the only controller; absent where there are more. */ readonly startedMs?: number;
   },
 ): boolean {
   if (now.startedMs !== undefined && sinceMs < now.startedMs) return true;

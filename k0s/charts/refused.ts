@@ -16,7 +16,7 @@ const REFUSALS: readonly RegExp[] = [
   /Failed to apply helm stack[\s\S]*?k0s-addon-chart-([^:"\s]+).*? is invalid: (.+?)(?:\n|"(?:\s+\w+=|$))/,
 ];
 
-/** Of k0s's journal, oldest line first: the latest refusal since it was started. */
+/** Read from k0s's journal, oldest line first: the latest refusal since it was started. */
 export function refusedCharts(journal: readonly string[]): RefusedCharts | undefined {
   const since = journal.findLastIndex((line) => OVER.test(line));
   for (const line of journal.slice(since + 1).toReversed()) {
@@ -35,7 +35,7 @@ export function refusedCharts(journal: readonly string[]): RefusedCharts | undef
 const withoutCredentials = (reason: string): string =>
   reason.replace(/(\.repository\.\w+: expected string|unknown anchor|(?:invalid|unsupported) map key).*/is, "$1");
 
-/** It is kept, and shown on every console. */
+/** The longest reason: it is kept, and shown on every console. */
 const REASON_CHARACTERS = 300;
 
 export const tellRefused = ({ name, reason }: RefusedCharts): string =>

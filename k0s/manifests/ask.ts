@@ -15,7 +15,7 @@ const FILE_BYTES = 2 * 1024 * 1024;
 
 export const stackPath = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
 
-/** Of this boot and after that moment: the latest refusal of each stack. Undefined where the journal can't be read. */
+/** Read from the journal of this boot and after that moment: the latest refusal of each stack. Undefined where the journal can't be read. */
 export async function readRefusals(host: Host, afterMs: number): Promise<ReadonlyMap<string, Refusal> | undefined> {
   const since = Math.max(0, Math.floor(afterMs / 1000));
   const argv = [

@@ -13,7 +13,7 @@ export interface Refusal {
   readonly stack: string;
   /** By the wall clock, as the journal has it. */
   readonly atMs: number;
-  /** It has given up. */
+  /** k0s has given up. */
   readonly isLast: boolean;
   /** One for each object, in its words. */
   readonly reasons: readonly string[];
@@ -25,7 +25,7 @@ const LINE =
 const BEGINS =
   /^(?:cannot create resource|can't update resource|mapping error|unknown api error|unable to build resources)\b/;
 
-/** Of one line of `journalctl --output=json`. */
+/** The refusal in one line of `journalctl --output=json`. */
 export function parseRefusal(line: string): Refusal | undefined {
   const entry = parseJson(line) as { readonly MESSAGE?: unknown; readonly __REALTIME_TIMESTAMP?: unknown } | undefined;
   const message = entry?.MESSAGE;
@@ -49,7 +49,7 @@ export const mayPass = ({ reasons }: Refusal): boolean => reasons.every((reason)
 
 const REASON_CHARACTERS = 300;
 
-/** Of a Secret all that it holds. */
+/** The values to hide; of a Secret all that it holds. */
 function secretsOf(object: WantedObject): ReadonlyMap<string, Secret> {
   const { kind, whole } = object;
   if (kind !== "Secret") return secretsIn(shownName(object), whole);

@@ -25,7 +25,7 @@ export type Next =
   | "wait"
   /** Silence after a try is all that k0s says when it has succeeded. */
   | "ask"
-  /** It has given up, and looks at nothing before a file is touched. */
+  /** k0s has given up, and looks at nothing before a file is touched. */
   | "given-up";
 
 /** `touchedMs`: when a file of the stack was written last, or k0s started. */

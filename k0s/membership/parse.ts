@@ -49,7 +49,7 @@ export function parseKubeletConfig(text: string): KubeletConfig | undefined {
   return { server, authority, certificate, key };
 }
 
-/** Of one file, which the kubelet's is, the part that is asked for. */
+/** From one file, which the kubelet's is, the part that is asked for. */
 export const pemPart = (text: string, label: "CERTIFICATE" | "KEY"): string =>
   text.match(new RegExp(`-----BEGIN [A-Z ]*${label}-----[\\s\\S]*?-----END [A-Z ]*${label}-----`))?.[0] ?? "";
 

@@ -36,5 +36,5 @@ export type DrainRun =
   | { readonly kind: "blocked"; readonly pods: readonly HeldPod[]; readonly said: string }
   /** The cluster has no such node: nothing runs there that could be waited for. */
   | { readonly kind: "gone" }
-  /** It will not go, however long one waits; `cure`: what its operator can do. */
+  /** The pod will not go, however long one waits; `cure`: what its operator can do. */
   | { readonly kind: "refused"; readonly said: string; readonly cure: string };

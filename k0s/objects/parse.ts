@@ -37,7 +37,7 @@ export function parseObject(
   return { is: "unknown", why: last || ended };
 }
 
-/** It is kept, and shown on every console. */
+/** The longest reason: it is kept, and shown on every console. */
 const WHY_CHARACTERS = 300;
 
 function parseFound(name: string, stdout: string): FoundObject {

@@ -32,7 +32,7 @@ function wantedIn(value: unknown): readonly WantedObject[] {
   return [{ apiVersion: textAt(value, "apiVersion"), kind, namespace, name, whole: value }];
 }
 
-/** Of a file that parses; others have none. */
+/** The objects of a file that parses; others have none. */
 export function objectsIn(content: string): readonly WantedObject[] {
   const manifest = readManifest(content);
   return manifest.kind === "objects" ? manifest.objects.flatMap(wantedIn) : [];

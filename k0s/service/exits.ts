@@ -25,13 +25,13 @@ export const noExits = ({ restarts }: Pick<UnitStatus, "restarts">, atMs: number
   sinceMs: atMs,
 });
 
-/** It has ended, and systemd waits before it starts it again: its last words are the journal's last. */
+/** k0s has ended, and systemd waits before it starts it again: its last words are the journal's last. */
 export const isBetweenRuns = ({ activeState, subState }: UnitStatus): boolean =>
   activeState === "activating" && subState.startsWith("auto-restart");
 
 /** k0s ends each failed run with one such line; its parts write theirs with a time and a name before it. */
 const LAST_WORDS = /^(?:Error|panic|fatal error): (.+)/;
-/** Of systemd, about a run that could say nothing: memory ran out, or somebody killed it. */
+/** The line of systemd, about a run that could say nothing: memory ran out, or somebody killed it. */
 const KILLED = /: Main process exited, code=(?:killed|dumped), status=(\S+)/;
 
 /** Why k0s ended, when it did last. */

@@ -4,7 +4,7 @@ import { z } from "zod";
 
 /** One VRRP advertisement (RFC 3768 section 5.1, RFC 9568 section 5.1: the first four bytes are the same). */
 export interface Advertisement {
-  /** Of the sender. */
+  /** The address of the sender. */
   readonly from: string;
   readonly virtualRouterId: number;
   readonly priority: number;

@@ -16,9 +16,9 @@ export interface VipLook {
 export interface VipMemory {
   /** Whether this node had it when last looked; said as it changes. */
   readonly isHeld?: boolean;
-  /** Of the last time that the link was asked. */
+  /** The other holders at the last time that the link was asked. */
   readonly others?: readonly string[];
-  /** Of the last time; what two of them agree on is so. */
+  /** The state seen the last time; what two of them agree on is so. */
   readonly seen?: VipState;
   /** So, and said. */
   readonly told?: VipState;

@@ -40,7 +40,7 @@ export interface SlotStep extends StepBase {
   /** A partition of the disk, or the array over one of each disk. */
   readonly rootPath: string;
   readonly bootPath: string;
-  /** Of the filesystem for kernel and initramfs. */
+  /** The UUID of the filesystem for kernel and initramfs. */
   readonly bootUuid: string;
   /** Content of `slot.env`, all of it printable. */
   readonly slotEnv: string;
@@ -72,7 +72,7 @@ export interface DocumentStep extends StepBase {
   readonly kind: "install:document";
   readonly statePath: string;
   readonly installation: string;
-  /** Of the document that is copied: what is there already is compared with it. */
+  /** The hash of the document that is copied: what is there already is compared with it. */
   readonly documentSha256: string;
 }
 

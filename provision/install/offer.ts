@@ -11,7 +11,7 @@ import { standingOf } from "./standing.ts";
 export type Consent = "none" | "wipe" | "wipe-own";
 
 export interface DiskOffer {
-  /** Of this boot only. */
+  /** The device path, good for this boot only. */
   readonly path: string;
   readonly sizeBytes: number;
   readonly model?: string;

@@ -41,7 +41,7 @@ export interface InstallInput {
   /** Kernel arguments that go along to the disk. */
   readonly args: string;
   readonly uuid: () => string;
-  /** Of this boot: an installation that failed before the table was written is gone on with under the same id. */
+  /** The open intents of this boot: an installation that failed before the table was written is gone on with under the same id. */
   readonly intents: readonly Intent[];
   /** `--wipe-own`: an installed Corium on this disk may be lost. The document's `wipe` is needed as well. */
   readonly mayGiveUp?: (disk: Disk) => boolean;

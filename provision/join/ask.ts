@@ -28,7 +28,7 @@ interface Later {
   readonly kind: "later";
   readonly why: string;
 }
-/** It was asked, and can't be known this way: in words. */
+/** The cluster was asked, and can't be known this way: in words. */
 interface Unknown {
   readonly kind: "unknown";
   readonly why: string;

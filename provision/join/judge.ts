@@ -13,9 +13,9 @@ export interface Joining {
   /** As Kubernetes would call it. */
   readonly node: string;
   readonly machineId: string;
-  /** Of the firmware; the same for a machine that was installed anew, but not unique in all the world. */
+  /** The machine's UUID from the firmware; the same for a machine that was installed anew, but not unique in all the world. */
   readonly systemUuid?: string;
-  /** Of etcd, where it is known. */
+  /** The peer address of etcd, where it is known. */
   readonly peerAddress?: string;
   /** As it says itself: `v1.36.3+k0s.2`. */
   readonly k0sVersion?: string;

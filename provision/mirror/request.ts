@@ -15,9 +15,9 @@ import { planSystemReplacement } from "./plan.ts";
 
 export interface SystemReplaceInput extends Records {
   readonly request: ReplaceRequest;
-  /** Of the request; part of the ids of its steps. */
+  /** The number of the request; part of the ids of its steps. */
   readonly id: number;
-  /** It was begun before: the old disk was judged then. */
+  /** The replacement was begun before: the old disk was judged then. */
   readonly isResumed: boolean;
   readonly installation: string;
   readonly mirror: Mirror;
@@ -63,7 +63,7 @@ const isNamed = ({ path, links, identity }: Disk, wanted: string): boolean =>
     ? path === wanted || links.includes(wanted)
     : identity.serial === wanted || identity.wwn === wanted;
 
-/** Of a disk that is gone nothing is known but how it was named: its size is 0. */
+/** The disk's identity. Of a disk that is gone nothing is known but how it was named: its size is 0. */
 function identityOf(wanted: string, disk: Disk | undefined): DiskIdentity {
   if (disk !== undefined) return disk.identity;
   return { sizeBytes: 0, ...(wanted.startsWith("/") ? { byPath: wanted } : { serial: wanted }) };

@@ -73,7 +73,7 @@ async function tryDrain(name: string, context: StepContext, ports: ResetPorts): 
   return drainNode(context, name, DRAIN_LIMIT_MS);
 }
 
-/** Of a member that was told to go and does not answer any more it is believed. */
+/** Whether the member has left. Of a member that was told to go and does not answer any more it is believed. */
 async function hasLeft(
   { member }: ResetLeaveStep,
   { host }: StepContext,

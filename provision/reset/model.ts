@@ -19,7 +19,7 @@ export interface ResetIntent {
   readonly requestedBy: string;
   /** In the database, for as long as there is one. */
   readonly operation?: string;
-  /** It was in use until it was cordoned for this: undone where the reset comes to nothing. */
+  /** The node was in use until it was cordoned for this: undone where the reset comes to nothing. */
   readonly isCordoning?: true;
   /** etcd was told that this member goes: whether it heard can't be asked of it afterwards. */
   readonly isLeaving?: true;
@@ -58,7 +58,7 @@ export interface ResetK0sStep extends StepBase {
 export interface ResetScrubStep extends StepBase {
   readonly kind: "reset:scrub";
   readonly path: string;
-  /** Of an encrypted volume. */
+  /** Name and UUID of an encrypted volume. */
   readonly volume?: { readonly name: string; readonly uuid: string };
   readonly destroys: readonly DiskIdentity[];
 }

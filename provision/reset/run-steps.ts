@@ -23,7 +23,7 @@ import { overlayOf } from "../../wireguard/render.ts";
 const UNITS = ["k0scontroller", "k0sworker"] as const;
 const UNIT_FOLDER = "/etc/systemd/system";
 const PODS_UNIT = "corium-pods.service";
-/** Of a node that is not in service yet: it would begin in the middle. */
+/** Stopped on a node that is not in service yet: it would begin in the middle. */
 const BOOTSTRAP_UNIT = "corium-bootstrap.service";
 /** A trim keeps its filesystem busy, and results would be written into the erased state. */
 const CARE_UNIT = "corium-disk-care.service";
@@ -36,7 +36,7 @@ const LEFT_BY_K0S = [
   "/var/log/pods",
   "/var/log/containers",
 ];
-/** Of these the one that is a mount of the image's own (iso/initramfs); what is mounted below it is not. */
+/** Among these the one that is a mount of the image's own (iso/initramfs); what is mounted below it is not. */
 const OWN_MOUNT = "/usr/libexec/k0s";
 const TOOL_TIMEOUT_MS = 120_000;
 

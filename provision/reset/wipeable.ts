@@ -7,7 +7,7 @@ import type { Disk, Inventory } from "../../kit/disk.ts";
 import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
 
-/** Of a disk that can't be read whole nobody could say afterwards that it is erased. */
+/** Refuses unreadable disks: of a disk that can't be read whole nobody could say afterwards that it is erased. */
 export function mayWipe(disks: readonly Disk[], { unknown }: Pick<Inventory, "unknown">): Result<void, AppError> {
   const blind = disks.flatMap((disk) => {
     const lines = unknown.filter((line) => isAbout(line, disk));

@@ -145,7 +145,7 @@ async function probe(host: Host, { path, label, filesystem }: SeedDevice, notes:
 interface SeedContent {
   /** `null`: the file is not there. */
   readonly bytes: Uint8Array | null;
-  /** Of all that is at the top. */
+  /** The names of all that is at the top. */
   readonly names: readonly string[];
   readonly beside?: MediumSecrets;
 }
