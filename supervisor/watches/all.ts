@@ -16,7 +16,7 @@ import { type ConfigWatch, configWatcher } from "./config-watch.ts";
 import { halfMembers } from "./half-members.ts";
 import { manifestWatcher } from "./manifest-watch.ts";
 import { membershipWatcher } from "./membership-watch.ts";
-import { type MirrorWatch, mirrorWatcher } from "./mirror-watch.ts";
+import { mirrorWatcher } from "./mirror-watch.ts";
 import { overlayWatcher } from "./overlay-watch.ts";
 import { vipWatcher } from "./vip-watch.ts";
 import { tell } from "./watch.ts";
@@ -85,13 +85,11 @@ export function daemonWatches(daemon: Daemon) {
 }
 
 function keepMirror(daemon: Daemon, installation: string, signal: AbortSignal): void {
-  const watch: MirrorWatch = {
+  void mirrorWatcher({
+    say: daemon.say,
     host: daemon.host,
     installation,
     tell: (severity, message) => (signal.aborted ? undefined : tell(daemon, { kind: "mirror", severity, message })),
     isReplaced: () => daemon.state.replacements.open()?.array === SYSTEM_ARRAY,
-  };
-  mirrorWatcher(watch)
-    .watch(signal)
-    .catch((thrown: unknown) => daemon.say(`nobody looks after the mirror of the system any more: ${String(thrown)}`));
+  }).watch(signal);
 }

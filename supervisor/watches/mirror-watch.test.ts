@@ -7,7 +7,7 @@ import type { BootFacts } from "../../kit/paths.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import type { FakeDisk, FakeMirror } from "../../test/support/fake-mirror.ts";
 import { fakeMirror, INSTALLATION } from "../../test/support/fake-mirror.ts";
-import { mirrorTender } from "./mirror-watch.ts";
+import { mirrorTender, mirrorWatcher } from "./mirror-watch.ts";
 
 const encoded = (more: Partial<BootEnv> = {}): string =>
   new TextDecoder().decode(encodeBootEnv({ ...newBootEnv(INSTALLATION), ...more }));
@@ -260,4 +260,19 @@ describe("a mirrored system", () => {
     await tend();
     expect(host.calls.some((call) => /--re-add|--add/.test(call))).toBe(false);
   });
+});
+
+test("after one look that threw, nobody looked after the mirror until the next boot", async () => {
+  const said: string[] = [];
+  const ending = new AbortController();
+  await mirrorWatcher({
+    host: machine().host,
+    installation: INSTALLATION,
+    tell: () => undefined,
+    say: (line) => (said.push(line) === 2 ? ending.abort() : undefined),
+    isReplaced: () => {
+      throw new Error("database is locked");
+    },
+  }).watch(ending.signal);
+  expect(said).toEqual(Array(2).fill("the mirror of the system could not be watched: database is locked"));
 });

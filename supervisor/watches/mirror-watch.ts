@@ -14,7 +14,7 @@ import { fail, formatError } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
-import { type Watcher, watcher } from "./watch.ts";
+import { type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
 export interface MirrorWatch {
   readonly host: Pick<Host, "exec" | "files" | "clock">;
@@ -28,8 +28,12 @@ const POLL_MS = 10_000;
 /** So many looks in a row an environment may be unreadable before it is taken for lost, and written from the other. */
 const PATIENCE = 3;
 
-export const mirrorWatcher = (watch: MirrorWatch): Watcher =>
-  watcher(watch, { look: mirrorTender(watch), pollMs: POLL_MS });
+export const mirrorWatcher = (watch: MirrorWatch & Pick<WatchPorts, "say">): Watcher =>
+  watcher(watch, {
+    look: mirrorTender(watch),
+    pollMs: POLL_MS,
+    failure: "the mirror of the system could not be watched",
+  });
 
 /** One look, and what it asks for. Where nothing changed since the last one, it costs a few reads of sysfs. */
 export function mirrorTender({ host, installation, tell, isReplaced = () => false }: MirrorWatch): () => Promise<void> {

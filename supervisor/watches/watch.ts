@@ -69,8 +69,8 @@ interface Watch {
   readonly settleMs?: number;
   /** The time from the boot to the first look. */
   readonly bootMs?: number;
-  /** What is said when a look throws; the next one tries again. Absent: the exception ends the watch. */
-  readonly failure?: string;
+  /** What is said when a look throws; the next one tries again. */
+  readonly failure: string;
   /** A look may take long, and a daemon that stops does not wait for it. */
   readonly isSlow?: true;
 }
@@ -85,7 +85,7 @@ export interface Watcher {
 }
 
 export function watcher(
-  { host, say }: { readonly host: Pick<Host, "clock">; readonly say?: WatchPorts["say"] },
+  { host, say }: { readonly host: Pick<Host, "clock">; readonly say: WatchPorts["say"] },
   { look, memory, pollMs, settleMs, bootMs, failure, isSlow }: Watch,
 ): Watcher {
   let pause = new AbortController();
@@ -98,18 +98,18 @@ export function watcher(
 
   async function watch(signal: AbortSignal): Promise<void> {
     const complain = (thrown: unknown): void => {
-      if (failure === undefined) throw thrown;
-      if (!(isSlow && signal.aborted))
-        say?.(`${failure}: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
+      if (!(isSlow && signal.aborted)) say(`${failure}: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
     };
-    const stopped = aborted(signal);
+    let leaveLook: (() => void) | undefined;
+    if (isSlow) signal.addEventListener("abort", () => leaveLook?.(), { once: true });
     signal.addEventListener("abort", wake, { once: true });
     await memory?.load();
     if (bootMs !== undefined) await host.clock.sleep(Math.max(0, bootMs - host.clock.monotonicMs()), signal);
     while (!signal.aborted) {
       pause = new AbortController();
-      const looked = round().catch(complain);
-      await (isSlow ? Promise.race([looked, stopped]) : looked);
+      // A promise for each look: one that all looks raced against would hold on to every one of them.
+      const left = new Promise<void>((resolve) => (leaveLook = resolve));
+      await Promise.race([round().catch(complain), left]);
       if (pollMs === undefined) await aborted(pause.signal);
       else await host.clock.sleep(typeof pollMs === "number" ? pollMs : pollMs(), pause.signal);
       if (settleMs !== undefined) await host.clock.sleep(settleMs, signal);
