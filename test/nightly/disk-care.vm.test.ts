@@ -1,0 +1,195 @@
+// budget: 1800 s
+/**
+ * Scrub, trim and SMART on a mirrored system with QEMU's virtio, NVMe, SCSI and ATA disks. The node's clock is put forward
+ * to make things due. One machine; each test goes on where the last one ended.
+ */
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { NodeAnswer } from "../../api/contract.ts";
+import type { EventRecord } from "../../state/model.ts";
+import { diskDeviceId } from "../qemu/harness/argv.ts";
+import { createRaw } from "../qemu/harness/disk.ts";
+import { testImage } from "../qemu/harness/image.ts";
+import { synchronizeClock } from "../qemu/harness/inside.ts";
+import { installedPair } from "../qemu/harness/installed.ts";
+import { openOperator } from "../qemu/harness/node.ts";
+import type { DiskOptions } from "../qemu/harness/options.ts";
+import { freePort, startVm } from "../qemu/harness/vm.ts";
+
+const LIMIT_MS = 300_000;
+const TEST_MS = 3 * LIMIT_MS;
+const NODE = "node1";
+const UNIT = "corium-disk-care.service";
+const DOCUMENT = `role: single
+cluster: { name: demo }
+node: { name: ${NODE} }
+api: { enabled: true }
+raid:
+  - { name: data, level: 1, devices: [{ serial: nvme }, { serial: scsi }], mountPoint: /srv/data }
+luks:
+  - { name: vault, device: { serial: vault }, unlock: passphrase, passphrase: not-a-secret-at-all, mountPoint: /srv/vault }
+`;
+
+const directory = mkdtempSync(join(tmpdir(), "corium-care-"));
+const raw = (serial: string): string => createRaw(join(directory, `${serial}.raw`), 96);
+const disks: readonly DiskOptions[] = [
+  { serial: "nvme", path: raw("nvme"), bus: "nvme" },
+  { serial: "scsi", path: raw("scsi"), bus: "scsi" },
+  { serial: "vault", path: raw("vault") },
+  ...(await installedPair(await testImage(), directory)),
+];
+const options = {
+  name: "disk-care",
+  memoryMiB: 1536,
+  disks,
+  forwards: [7443],
+  hostPorts: { 7443: await freePort() },
+  extraArgs: ["-drive", `if=none,id=ata,format=raw,file=${raw("ata")}`, "-device", "ide-hd,drive=ata,serial=ata"],
+};
+const operator = await openOperator();
+let vm = await startVm(options);
+afterAll(async () => {
+  await vm.stop();
+  operator.dispose();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+const sh = (script: string): Promise<string> =>
+  vm.shell.must(`md=/sys/block/$(basename $(readlink -f /dev/md/data))/md\n${script}`, LIMIT_MS);
+const cctl = (verb: string, ...more: readonly string[]): Promise<string> =>
+  operator.must([verb, NODE, ...more], LIMIT_MS);
+const status = async (): Promise<NodeAnswer> => JSON.parse(await cctl("status", "--output", "json")) as NodeAnswer;
+const told = async (kind: RegExp): Promise<readonly string[]> =>
+  (await cctl("events", "--output", "json"))
+    .split("\n")
+    .filter((line) => line.startsWith("{"))
+    .map((line) => JSON.parse(line) as EventRecord)
+    .flatMap((event) => (kind.test(event.kind) ? [event.message] : []));
+const FAIL = `{ journalctl -u ${UNIT} -n 30; cat /proc/mdstat; grep -s . $md/*sync* $md/uuid; exit 1; } >&2`;
+const runCare = (): Promise<string> => sh(`systemctl start --wait ${UNIT} || ${FAIL}`);
+const whileCaring = (condition: string): Promise<string> =>
+  sh(`until ${condition}; do systemctl is-active -q ${UNIT} || ${FAIL}; sleep 2; done`);
+/** Whether the last check of array data has passed a checkpoint. */
+const IS_UNDER_WAY = "grep -q '^[1-9]' $md/sync_completed";
+
+test(
+  "each kind of disk is asked for its health, and one without SMART is no fault",
+  async () => {
+    await vm.shell.waitReady(LIMIT_MS);
+    await synchronizeClock(vm.shell);
+    await operator.enroll(vm, NODE, LIMIT_MS, DOCUMENT);
+    await operator.waitInService(NODE, 2 * LIMIT_MS);
+    await sh("mdadm --wait /dev/md/data; systemctl is-active corium-disk-care.timer");
+    await runCare();
+    expect(await sh("systemctl show -P NextElapseUSecMonotonic corium-disk-care.timer")).toMatch(/^\d+(min|h)/);
+    const { storage, health } = await status();
+    const found = storage.care?.disks.map(({ serial, last, silence }) => `${serial} ${last?.health ?? silence}`);
+    expect(found?.toSorted()).toEqual([
+      "ata passed",
+      "first unsupported",
+      "nvme passed",
+      "scsi unsupported",
+      "second unsupported",
+      "vault unsupported",
+    ]);
+    expect(health.checks.filter(({ name }) => name.startsWith("disk"))).toEqual([]);
+  },
+  TEST_MS,
+);
+
+test(
+  "a disk that announces its end is an event, a failed check and a metric",
+  async () => {
+    await vm.qmp.execute("qom-set", {
+      path: `/machine/peripheral/${diskDeviceId(0)}`,
+      property: "smart_critical_warning",
+      value: 4,
+    });
+    await runCare();
+    expect(await told(/^disk-failing/)).toEqual([expect.stringMatching(/serial nvme .* its reliability is degraded/)]);
+    expect(await cctl("status")).toContain("disk serial nvme (/dev/nvme0n1): announces its end");
+    expect(await operator.metrics(vm)).toContain(
+      'corium_disk_health{device="/dev/nvme0n1",serial="nvme",health="failing"} 1',
+    );
+  },
+  TEST_MS,
+);
+
+test(
+  "four weeks later filesystems are trimmed and the system is scrubbed; a running check is no fault",
+  async () => {
+    await sh(`set -e; head -c 1000000 /dev/urandom >/srv/data/kept; sha256sum /srv/data/kept >/var/kept.sum
+    dd if=/dev/urandom of=/srv/data/gone bs=1M count=20 conv=fsync; rm /srv/data/gone; sync`);
+    const allocated = (): number => statSync(vm.diskPath("nvme")).blocks * 512;
+    const before = allocated();
+    await sh(`set -e; echo 2000000 >/proc/sys/dev/raid/speed_limit_max; echo 2000000 >/proc/sys/dev/raid/speed_limit_min
+    echo 300 >$md/sync_speed_min; echo 300 >$md/sync_speed_max
+    systemctl stop systemd-timesyncd; date -s '+28 days'; systemctl start ${UNIT}`);
+    await whileCaring(IS_UNDER_WAY);
+    const { storage, health } = await status();
+    expect(storage.arrays.map(({ state }) => state)).toEqual(["healthy", "checking"]);
+    expect(health.checks).toContainEqual({ name: "array data", ok: true });
+    expect(await told(/^array-scrubbed/)).toEqual([expect.stringContaining("array system is scrubbed")]);
+    expect(storage.care?.trims.map(({ mount, state }) => `${mount} ${state}`)).toEqual([
+      "/var trimmed",
+      "/var/lib/corium trimmed",
+      "/srv/data trimmed",
+      "/srv/vault unsupported",
+    ]);
+    expect(before - allocated()).toBeGreaterThan(16_000_000);
+  },
+  TEST_MS,
+);
+
+test(
+  "after a power cut the scrub goes on and finds what differs, and nothing is forgotten or told twice",
+  async () => {
+    await whileCaring(`grep -qsa '"part":0,"position":[1-9][^}]*nvme' /var/lib/corium/corium.db*`);
+    const before = (await status()).storage.care;
+    const clock = await sh("sync; date -u +%FT%T");
+    await vm.kill();
+    await vm.stop();
+    vm = await startVm({
+      ...options,
+      clock,
+      extraArgs: [...options.extraArgs, "-global", "nvme.smart_critical_warning=4"],
+    });
+    await vm.shell.waitReady(LIMIT_MS);
+    await operator.waitInService(NODE, LIMIT_MS);
+    await sh("until mountpoint -q /srv/data && ! grep -q 'resync =' /proc/mdstat; do sleep 1; done");
+    expect((await status()).storage.care).toMatchObject({ scrubs: before?.scrubs, trims: before?.trims });
+    await sh(`echo 300 >$md/sync_speed_min; echo 300 >$md/sync_speed_max; systemctl start ${UNIT}`);
+    await whileCaring(IS_UNDER_WAY);
+    expect(Number(await sh("cat $md/sync_min"))).toBeGreaterThan(0);
+    // Free space near the end of one member, behind md's back.
+    await sh("dd if=/dev/urandom of=/dev/nvme0n1 bs=64K seek=1500 count=1 oflag=direct; sync");
+    await sh(`echo 200000 >$md/sync_speed_max; while systemctl is-active -q ${UNIT}; do sleep 1; done`);
+    expect(await operator.metrics(vm)).toContain('corium_scrub_mismatched_sectors{array="data"} 128\n');
+    expect(await told(/^array-mismatch/)).toEqual([expect.stringContaining("array data: its copies differ in 128")]);
+    expect(await told(/^disk-failing/)).toHaveLength(1);
+    expect(await told(/^array-(degraded|rebuilding|failed)|^mirror/)).toEqual([]);
+  },
+  TEST_MS,
+);
+
+test(
+  "the failing disk is replaced in the middle of a check",
+  async () => {
+    await sh(`echo 300 >$md/sync_speed_max; echo check >$md/sync_action`);
+    const replacing = operator.must(
+      ["disk", "replace", NODE, "data", "--old", "nvme", "--new", "ata", "--yes"],
+      LIMIT_MS,
+    );
+    await Promise.all([
+      replacing,
+      sh("until grep -q recover $md/sync_action; do sleep 1; done; echo 200000 >$md/sync_speed_max"),
+    ]);
+    const members = (await status()).storage.arrays[1]?.members?.map(({ serial, state }) => `${serial} ${state}`);
+    expect(members?.toSorted()).toEqual(["ata active", "scsi active"]);
+    await sh("sha256sum -c /var/kept.sum");
+    process.stderr.write(await cctl("status"));
+  },
+  TEST_MS,
+);
