@@ -69,6 +69,8 @@ async function switchOn(uuid: string): Promise<Vm> {
 
 const hasCalledPeer = (): boolean => readFileSync(capture).includes(CALL_FOR_PEER);
 const identityOf = ({ shell }: Vm): Promise<string> => shell.must("cat /etc/machine-id; wg show wg0 public-key");
+/** The watch of the overlay leaves this at its first look; it is started together with the watches of the cluster. */
+const WATCHED = "test -e /run/corium/overlays.json";
 let original = "";
 
 async function expectHeld({ console, shell }: Vm): Promise<void> {
@@ -102,6 +104,7 @@ test(
     const health = await operator.cctl(["health", "node"]);
     expect([health.exitCode === 0, health.stdout + health.stderr]).toEqual([false, expect.stringContaining(SECOND)]);
     expect(await operator.must(["reset", "node", "--clone", "--dry-run"])).toContain("node1 is the original");
+    expect((await vm.shell.run(WATCHED)).exitCode).toBe(1);
     await operator.must(["moved", "node", "--yes"]);
     await vm.waitExit(WAIT_MS);
     expect(hasCalledPeer()).toBe(false);
@@ -115,6 +118,7 @@ test(
     const vm = await switchOn(SECOND_SWAPPED);
     await vm.console.expect(/k0s: \S+ active/, WAIT_MS, { fromStart: true });
     expect(await identityOf(vm)).toBe(original);
+    await vm.shell.must(`until ${WATCHED}; do sleep 1; done`);
     // The next boot has no API.
     await vm.shell.must("ln -s /dev/null /var/lib/corium/etc/systemd/system/corium-apid.service && sync");
   },

@@ -7,7 +7,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { NodeAnswer } from "../../api/contract.ts";
+import type { NodeAnswer } from "../../contract/wire.ts";
 import type { EventRecord } from "../../state/model.ts";
 import { diskDeviceId } from "../qemu/harness/argv.ts";
 import { createRaw } from "../qemu/harness/disk.ts";

@@ -1,5 +1,7 @@
 /** A node in memory that the initramfs held back: what status, API and console say and allow. */
 import { expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { beginBoard, stepBoard } from "../../console/board-dialogue.ts";
 import { boardPerformer } from "../../console/board-request.ts";
 import { converse } from "../../console/converse.ts";
@@ -7,9 +9,13 @@ import type { Answer } from "../../console/dialogue.ts";
 import { renderScreen } from "../../console/frame.ts";
 import { gatherView } from "../../console/gather.ts";
 import type { ApiRequest } from "../../console/request.ts";
+import { realHost } from "../../host/real.ts";
+import { nodePaths } from "../../kit/paths.ts";
 import { ok } from "../../kit/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { readOtherBoard } from "../../supervisor/node/board.ts";
+import { createCarryOver } from "../../supervisor/first-boot/carry-over.ts";
+import { postponeCutApplies } from "../../supervisor/operations/cut-apply.ts";
 import { createResetService } from "../../supervisor/operations/reset-service.ts";
 import { machine as disksOf } from "../machines/machines.ts";
 import { fakeApi } from "../support/fake-api.ts";
@@ -21,7 +27,10 @@ const HOLD = `recorded=8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5\nfound=${FOUND}\n`;
 async function node(isHeld = true) {
   const host = machine({ programs: { systemctl: () => "" }, units: { "corium-reset.service": {} } });
   if (isHeld) host.put(paths.otherBoard, HOLD);
-  const state = memoryState();
+  const records = memoryState();
+  // This process owns the operations of a test; on a copied disk their owner is gone.
+  const abandoned = () => [records.operations.running()].filter((each) => each !== undefined);
+  const state = { ...records, operations: { ...records.operations, abandoned } };
   inService(state);
   const otherBoard = await readOtherBoard(host, paths);
   const reset = createResetService({
@@ -82,6 +91,33 @@ test.each([
   "join-token",
 ])("a clone took POST /v1/%s in the original's name", async (path) => {
   expect(await (await node()).post(path, { confirm: "n1", destroyCluster: true })).toEqual([409, "other-board"]);
+});
+
+test("an apply that was copied half done stays open for a move, and is not in the way of a clone's reset", async () => {
+  const { host, state, post } = await node();
+  state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
+  await postponeCutApplies({ host, paths, state });
+  expect(state.operations.running()?.kind).toBe("apply");
+  expect(await post("lifecycle/reset", { confirm: "n1", clone: true })).toEqual([202, undefined]);
+});
+
+test("a disk that never booted did not know the board that installed it", async () => {
+  const folder = mkdtempSync(`${tmpdir()}/carry-over-`);
+  const [live, disk] = [nodePaths(`${folder}/live`), nodePaths(`${folder}/disk`)];
+  const real = realHost();
+  const stat: typeof real.files.stat = async (path) => (path.startsWith(folder) ? real.files.stat(path) : ok(null));
+  const exec: typeof real.exec = (request) => real.exec(request.argv[0] === "sync" ? { argv: ["true"] } : request);
+  const host = { ...real, exec, files: { ...real.files, stat } };
+  try {
+    await host.files.write(live.board, `uuid=${FOUND}\n`, { mode: 0o600 });
+    const snapshotTo = (path: string) => memoryState().snapshotTo(path);
+    const carry = createCarryOver({ host, stateDir: live.stateDir, snapshotTo, documentText: "", operation: "o" });
+    const step = { installation: "i" } as Parameters<typeof carry.copy>[1];
+    expect(await carry.copy(disk.stateDir, step)).toEqual(ok(undefined));
+    expect(readFileSync(disk.board, "utf8")).toContain(FOUND);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
 });
 
 test("what was meant for the clone and reaches the original changes nothing", async () => {
