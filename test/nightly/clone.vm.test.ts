@@ -62,7 +62,7 @@ async function switchOn(uuid: string): Promise<Vm> {
     extraArgs: ["-uuid", uuid, "-smbios", "type=1,serial=Default string"],
   });
   // Nothing is typed on the shell's port before the console is up: GRUB would read it.
-  await started.console.expect(/address: \S+ 10\.0\.2\.15/, WAIT_MS);
+  await started.console.expect(/address: .* 10\.0\.2\.15/, WAIT_MS);
   await started.shell.waitReady(WAIT_MS);
   return started;
 }
