@@ -77,9 +77,9 @@ const IS_UNDER_WAY = "grep -q '^[1-9]' $md/sync_completed";
 test(
   "each kind of disk is asked for its health, and one without SMART is no fault",
   async () => {
+    await operator.enroll(vm, NODE, 2 * LIMIT_MS, DOCUMENT);
     await vm.shell.waitReady(LIMIT_MS);
     await synchronizeClock(vm.shell);
-    await operator.enroll(vm, NODE, LIMIT_MS, DOCUMENT);
     await operator.waitInService(NODE, 2 * LIMIT_MS);
     await sh("mdadm --wait /dev/md/data; systemctl is-active corium-disk-care.timer");
     await runCare();

@@ -43,8 +43,10 @@ END`;
 const link = (path: string, target: string): string => `mkdir -p "$(dirname ${path})" && ln -sf ${target} ${path}`;
 
 /** As a node's own root asks it. */
-async function ask<T>({ shell }: Vm, path: string): Promise<T> {
-  const script = `const answer = await fetch("http://node${path}", { unix: "/run/corium/api.sock" });
+async function ask<T>({ shell }: Vm, path: string, posted?: object): Promise<T> {
+  const post = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(posted) };
+  const options = { unix: "/run/corium/api.sock", ...(posted === undefined ? {} : post) };
+  const script = `const answer = await fetch("http://node${path}", ${JSON.stringify(options)});
 console.log(await answer.text());`;
   const run = "BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /run/.ask.js";
   return JSON.parse(await shell.must(`cat >/run/.ask.js <<'END'\n${script}\nEND\n${run}`)) as T;
@@ -64,7 +66,7 @@ const hasAddon = async ({ shell }: Vm): Promise<boolean> => {
 };
 
 test(
-  "a node of an earlier release is rendered anew once, and keeps its cluster and its add-on",
+  "a node of an earlier release is rendered anew once, keeps its cluster and its add-on, and takes an apply",
   async () => {
     const before = await switchOn();
     const { shell } = before;
@@ -104,6 +106,12 @@ test(
       ["render", "succeeded"],
       ["bootstrap", "succeeded"],
     ]);
+
+    const document = `${await after.shell.must("cat /etc/corium/config.yaml")}\nupgrades: { automatic: download }\n`;
+    expect(await ask<object>(after, "/v1/config", { document })).toMatchObject({ status: "reconciled" });
+    expect(await after.shell.must("systemctl is-active corium-upgrade.timer corium-disk-care.timer")).toBe(
+      "active\nactive",
+    );
   },
   4 * BOOT_MS,
 );
