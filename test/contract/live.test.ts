@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { mayBeSeveral } from "../../apply/cluster-content.ts";
 import { recordBaseline } from "../support/in-service.ts";
-import { readDiffCases, verdictOf, wantedOf } from "../support/diff-cases.ts";
+import { k0sOf, readDiffCases, verdictOf, wantedOf } from "../support/diff-cases.ts";
 import { type LiveProgram, startProgram } from "../support/live-program.ts";
 
 // The program starts beside whatever else this machine does.
@@ -25,7 +25,7 @@ if (cases === undefined) test.skip("diff cases through the API [needs ../shared]
 else {
   for (const one of cases) {
     test(`diff through the API: ${one.name}`, async () => {
-      recordBaseline(corium.state, one.baseline, { atMs: Date.now() });
+      recordBaseline(corium.state, one.baseline, { atMs: Date.now(), ...k0sOf(one) });
       const { document } = parseDocument(one.proposal, { nowMs: Date.now() });
       // Where there may be other controllers a node alone takes no cluster content.
       const coordinated = document !== undefined && mayBeSeveral(document);

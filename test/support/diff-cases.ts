@@ -2,6 +2,7 @@
  * The cases of `corium diff`, and what they look like through the API of a node that runs the baseline: a dry run answers
  * the plan, or a refusal that names only what it refuses.
  */
+import { parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, ErrorBody } from "../../contract/wire.ts";
 import { isPending, readCases } from "./shared-cases.ts";
 
@@ -51,4 +52,10 @@ export function verdictOf({ status, body }: { readonly status: number; readonly 
     removed: (refused?.removed ?? []).map(({ name }) => name),
     restarts: [],
   };
+}
+
+/** The k0s that the node of a case runs: a node that pins a version enters service with no other. */
+export function k0sOf({ baseline }: DiffCase): { readonly k0sVersion?: string } {
+  const k0sVersion = parseDocument(baseline, { nowMs: Date.now() }).document?.kubernetes.version;
+  return k0sVersion === undefined ? {} : { k0sVersion };
 }

@@ -1,7 +1,7 @@
 /** The gate's cases on a machine: each baseline is put into its database, and each proposal asked of its live API. */
 import { parseDocument } from "../../../config/load.ts";
 import { mayBeSeveral } from "../../../apply/cluster-content.ts";
-import type { DiffCase } from "../../support/diff-cases.ts";
+import { type DiffCase, k0sOf } from "../../support/diff-cases.ts";
 import type { Shell } from "./shell.ts";
 
 export interface Answered {
@@ -16,14 +16,14 @@ import { Database } from "bun:sqlite";
 const cases = JSON.parse(await Bun.file("/run/.cases.json").text());
 const db = new Database("/var/lib/corium/corium.db");
 db.exec("PRAGMA busy_timeout = 10000; PRAGMA foreign_keys = ON");
-const before = db.query("SELECT document_id, addresses FROM baseline").get();
+const before = db.query("SELECT document_id, addresses, k0s_version FROM baseline").get();
 const add = db.query("INSERT INTO documents (at_ms, requester, origin, sha256, text) VALUES (?, ?, 'case', ?, ?) RETURNING id");
-const run = db.query("UPDATE baseline SET document_id = ?, addresses = ?");
+const run = db.query("UPDATE baseline SET document_id = ?, addresses = ?, k0s_version = ?");
 const answers = [];
 try {
-  for (const { baseline, body } of cases) {
+  for (const { baseline, body, k0sVersion } of cases) {
     const sha256 = new Bun.CryptoHasher("sha256").update(baseline).digest("hex");
-    run.run(add.get(Date.now(), '{"kind":"document"}', sha256, baseline).id, "{}");
+    run.run(add.get(Date.now(), '{"kind":"document"}', sha256, baseline).id, "{}", k0sVersion ?? before.k0s_version);
     const answer = await fetch("http://node/v1/config?dryRun=true", {
       unix: "/run/corium/api.sock",
       method: "POST",
@@ -33,7 +33,7 @@ try {
     answers.push({ status: answer.status, body: await answer.json() });
   }
 } finally {
-  run.run(before.document_id, before.addresses);
+  run.run(before.document_id, before.addresses, before.k0s_version);
   db.query("DELETE FROM documents WHERE origin = 'case'").run();
 }
 console.log(JSON.stringify(answers));
@@ -50,7 +50,9 @@ function bodyOf({ proposal }: DiffCase): unknown {
 export async function askGate(shell: Shell, cases: readonly DiffCase[]): Promise<readonly Answered[]> {
   const answers: Answered[] = [];
   for (let at = 0; at < cases.length; at += AT_ONCE) {
-    const some = cases.slice(at, at + AT_ONCE).map((one) => ({ baseline: one.baseline, body: bodyOf(one) }));
+    const some = cases
+      .slice(at, at + AT_ONCE)
+      .map((one) => ({ baseline: one.baseline, body: bodyOf(one), ...k0sOf(one) }));
     const script = `cat >/run/.cases.json <<'END'
 ${JSON.stringify(some)}
 END
