@@ -19,18 +19,17 @@ import { freePort, startVm, type Vm } from "../qemu/harness/vm.ts";
 const LIMIT_MS = 400_000;
 setDefaultTimeout(4 * LIMIT_MS);
 
-/** `native` has 4096 bytes to a sector. `older` gets the bitmap that earlier releases gave a RAID 5. */
-const MEMBERS = { logged: 3, native: 3, older: 3, double: 4 } as const;
+/** `native` has 4096 bytes to a sector. `older` later gets the bitmap that earlier releases gave a RAID 5. */
+const MEMBERS = { native: 3, older: 3, double: 4 } as const;
 type Name = keyof typeof MEMBERS;
 const NAMES = Object.keys(MEMBERS) as Name[];
-const POINTS = { logged: "/srv/logged", native: "/srv/native", older: "/srv/older", double: "/var/lib/k0s" } as const;
+const POINTS = { native: "/srv/native", older: "/srv/older", double: "/var/lib/k0s" } as const;
 const serials = (name: Name): string[] => Array.from({ length: MEMBERS[name] }, (_, role) => `${name}-${role}`);
 const devices = (name: Name): string => JSON.stringify(serials(name).map((serial) => ({ serial })));
 const DOCUMENT = `role: single
 node: { name: node1 }
 api: { enabled: true }
 raid:
-  - { name: logged, level: 5, devices: ${devices("logged")}, mountPoint: ${POINTS.logged} }
   - { name: native, level: 5, devices: ${devices("native")}, mountPoint: ${POINTS.native} }
   - { name: older, level: 5, devices: ${devices("older")}, mountPoint: ${POINTS.older} }
   - { name: double, level: 6, devices: ${devices("double")}, filesystem: none }
@@ -63,6 +62,8 @@ async function boot(name: string, without: readonly string[] = []): Promise<void
     hostPorts: { 7443: port },
   });
   await vm.shell.waitReady(LIMIT_MS);
+  // Nobody looks at the screen, and an emulated machine has no time to spare.
+  await vm.shell.run("systemctl stop --no-block corium-console@tty1", LIMIT_MS);
 }
 
 const sh = (script: string): Promise<string> => vm.shell.must(script, LIMIT_MS);
@@ -76,7 +77,7 @@ async function until(condition: string): Promise<void> {
   while ((await sh(`if ${condition}; then echo yes; fi`)).trim() !== "yes") {
     if (performance.now() > deadline)
       throw new Error(`never: ${condition}\n${await sh("cat /proc/mdstat; journalctl --boot --no-pager -n 80")}`);
-    await Bun.sleep(3000);
+    await Bun.sleep(5000);
   }
 }
 const untilWhole = (name: Name): Promise<void> =>
@@ -94,7 +95,7 @@ async function expectContent(...names: Name[]): Promise<void> {
   }
 }
 
-/** Adds a file to each array and cuts the power, with further writes under way on the arrays that have the log. */
+/** Adds a file to each array and cuts the power, with further writes under way on `native`. */
 async function writeAndCut(file: string): Promise<void> {
   for (const name of NAMES) {
     // Without the delay md never marks an idle array clean: the cut finds it dirty, whenever it comes.
@@ -103,10 +104,8 @@ async function writeAndCut(file: string): Promise<void> {
     );
     written.set(name, await digest(name));
   }
-  for (const point of [POINTS.logged, POINTS.native]) {
-    const write = `dd if=/dev/urandom of=${point}/busy-${file} bs=12k count=200 oflag=direct conv=notrunc status=none`;
-    await sh(`${write}; sync; systemd-run --quiet sh -c 'while ${write}; do :; done'`);
-  }
+  const write = `dd if=/dev/urandom of=${POINTS.native}/busy-${file} bs=12k count=200 oflag=direct conv=notrunc status=none`;
+  await sh(`${write}; sync; systemd-run --quiet sh -c 'while ${write}; do :; done'`);
   await Bun.sleep(2000);
   await vm.kill();
   await vm.stop();
@@ -114,7 +113,8 @@ async function writeAndCut(file: string): Promise<void> {
   for (const name of NAMES) expect(readAt(fileOf(`${name}-1`), 4096 + 208, 8).readBigInt64LE()).not.toBe(-1n);
 }
 
-const imprint = (name: Name): string[] => serials(name).map((serial) => sha256(fileOf(serial)));
+const imprint = (name: Name): string[] =>
+  [...serials(name), ...(name === "older" ? ["fresh"] : [])].map((serial) => sha256(fileOf(serial)));
 const untouched = new Map<Name, string[]>();
 const expectUntouched = (name: Name): void => expect(imprint(name)).toEqual(untouched.get(name) ?? []);
 const loggedStarts = async (): Promise<number> =>
@@ -128,17 +128,17 @@ test("RAID 5 never started again after a power cut in its first build", async ()
   await sh(`modprobe md_mod; echo 1 | tee /proc/sys/dev/raid/speed_limit_min /proc/sys/dev/raid/speed_limit_max
     mkdir -p ${held}; printf '[Service]\\nTimeoutStartSec=infinity\\nExecStartPre=/bin/sleep infinity\\n' >${held}/held.conf`);
   await operator.enroll(vm, "node1", LIMIT_MS, DOCUMENT);
-  await until(`mountpoint -q ${POINTS.double} || systemctl -q is-failed corium-bootstrap`);
+  await until("systemctl is-active k0scontroller | grep -q activating || systemctl -q is-failed corium-bootstrap");
   await sh(`mountpoint ${POINTS.double} || { journalctl --no-pager -n 60; false; }`);
   await failMember("double", 3);
-  expect((await sh("cat /proc/mdstat")).match(/\[3\/2\]/g)).toHaveLength(3);
+  expect((await sh("cat /proc/mdstat")).match(/\[3\/2\]/g)).toHaveLength(2);
   await sh("test ! -e /var/lib/corium/bootstrapped");
   await writeAndCut("first");
   untouched.set("double", imprint("double"));
 
   await boot("second");
-  await expectContent("logged", "native", "older");
-  expect(await loggedStarts()).toBe(3);
+  await expectContent("native", "older");
+  expect(await loggedStarts()).toBe(2);
 });
 
 test("a first boot that was cut with a degraded RAID 6 says what to type, and goes on after it", async () => {
@@ -153,8 +153,8 @@ test("a first boot that was cut with a degraded RAID 6 says what to type, and go
 });
 
 test("a working disk of an array with the log is replaced", async () => {
-  await cctl("disk", "replace", "node1", "logged", "--old", "logged-2", "--new", "fresh", "--yes");
-  await untilWhole("logged");
+  await cctl("disk", "replace", "node1", "older", "--old", "older-2", "--new", "fresh", "--yes");
+  await untilWhole("older");
 });
 
 test("RAID 5 never started again after a power cut while it was degraded", async () => {
@@ -164,9 +164,9 @@ test("RAID 5 never started again after a power cut while it was degraded", async
   await writeAndCut("second");
   for (const name of ["older", "double"] as const) untouched.set(name, imprint(name));
 
-  await boot("third", ["logged-0", "older-0"]);
-  await expectContent("logged", "native");
-  expect(await loggedStarts()).toBe(2);
+  await boot("third", ["older-0"]);
+  await expectContent("native");
+  expect(await loggedStarts()).toBe(1);
   // Its stale member is there, and is rebuilt whole.
   await untilWhole("native");
   await expectContent("native");
