@@ -57,6 +57,7 @@ function machine(options: {
     `#!/bin/sh\necho "$@" >> ${root}/log\ncase "$1" in\n--detail) echo MD_UUID=${uuid} ;;\n--assemble) ${start} ;;\nesac\n`,
     0o755,
   );
+  put("bin/udevadm", `#!/bin/sh\necho "udevadm $1" >> ${root}/log\n`, 0o755);
   const more = options.trickle === true ? `echo $((n + 1)) > ${root}/members` : ":";
   put(
     "bin/lsblk",
@@ -118,6 +119,10 @@ describe("arrays assemble", () => {
   test("an array that can't start is a failure that says how many members are here", () => {
     const ran = machine({ members: 1, canStart: false })("assemble");
     expect(ran).toMatchObject({ status: 1, stdout: "array data could not be started, 1 of 2 members are here\n" });
+  });
+
+  test("the array after one that md refused ran, and was never mounted: udev catches up between them", () => {
+    expect(machine({ members: 2, canStart: false })("assemble").mdadm.at(-1)).toBe("udevadm settle");
   });
 
   test("one that runs is left alone", () => {

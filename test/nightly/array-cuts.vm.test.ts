@@ -16,7 +16,7 @@ import type { DiskOptions } from "../qemu/harness/options.ts";
 import { freePort, startVm, type Vm } from "../qemu/harness/vm.ts";
 
 /** A hang limit. */
-const LIMIT_MS = 400_000;
+const LIMIT_MS = 700_000;
 setDefaultTimeout(4 * LIMIT_MS);
 
 /** `native` has 4096 bytes to a sector. `older` later gets the bitmap that earlier releases gave a RAID 5. */

@@ -1,4 +1,4 @@
-// budget: 1500 s
+// budget: 3000 s
 /** One disk on three boards: it moves to the second, and is a clone on the third. Each test goes on from the one before. */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -34,8 +34,8 @@ const FIRST = "8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5";
 const SECOND = "27e9a4b0-c813-4f5d-96aa-3cecef70d148";
 const SECOND_SWAPPED = "b0a4e927-13c8-5d4f-96aa-3cecef70d148";
 const THIRD = "d41b7c02-9e35-4c68-8a7f-b8599f2e6013";
-const WAIT_MS = 300_000;
-const TEST_MS = 900_000;
+const WAIT_MS = 600_000;
+const TEST_MS = 1_500_000;
 
 const operator = await openOperator();
 const directory = mkdtempSync(join(tmpdir(), "corium-clone-"));

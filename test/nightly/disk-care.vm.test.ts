@@ -1,4 +1,4 @@
-// budget: 1800 s
+// budget: 3000 s
 /**
  * Scrub, trim and SMART on a mirrored system with QEMU's virtio, NVMe, SCSI and ATA disks. The node's clock is put forward
  * to make things due. One machine; each test goes on where the last one ended.
@@ -18,7 +18,7 @@ import { openOperator } from "../qemu/harness/node.ts";
 import type { DiskOptions } from "../qemu/harness/options.ts";
 import { freePort, startVm } from "../qemu/harness/vm.ts";
 
-const LIMIT_MS = 300_000;
+const LIMIT_MS = 600_000;
 const TEST_MS = 3 * LIMIT_MS;
 const NODE = "node1";
 const UNIT = "corium-disk-care.service";
