@@ -34,6 +34,8 @@ export interface Operations {
   plan(id: string, steps: readonly OperationStep[], atMs: number, inputHash?: string): void;
   /** One step goes on: its times follow from the state. Unknown ids are appended. */
   step(id: string, step: Pick<OperationStep, "id" | "title" | "state">, atMs: number): void;
+  /** Whether any operation ever began this step. Its list of steps can't tell: going on after a cut replaces that. */
+  hasBegun(stepId: string): boolean;
   /** What it is doing or waiting for; repeating the last one writes nothing. */
   message(id: string, message: string | undefined, atMs: number): void;
   phase(id: string, phase: OperationPhase, atMs: number): void;
@@ -76,6 +78,10 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
     `SELECT id FROM operations WHERE NOT EXISTS (
        SELECT 1 FROM entries WHERE stream = 'operation' AND subject = operations.id AND kind = 'over')
      ORDER BY first_seq DESC`,
+  );
+  const begun = database.prepare<[string], { seq: number }>(
+    `SELECT seq FROM entries WHERE stream = 'operation' AND kind = 'step'
+       AND data ->> '$.step.id' = ? AND data ->> '$.step.state' = 'running' LIMIT 1`,
   );
   const append = (id: string, change: Change, atMs: number): void => {
     const { kind, ...data } = change;
@@ -126,6 +132,7 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
       append(id, { kind: "plan", steps, ...(inputHash === undefined ? {} : { inputHash }) }, atMs),
     step: (id, { id: stepId, title, state }, atMs) =>
       append(id, { kind: "step", step: { id: stepId, title, state } }, atMs),
+    hasBegun: (stepId) => begun.get(stepId) !== undefined,
     message(id, message, atMs) {
       if (known(id).message === message) return;
       append(id, { kind: "message", ...(message === undefined ? {} : { message }) }, atMs);

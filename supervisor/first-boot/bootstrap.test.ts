@@ -113,6 +113,23 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
     // For what hangs; no measure of a loaded machine, which is many times slower.
   }, 300_000);
 
+  test("cut once k0s ran and again early in the next boot, a node took its own k0s for another installation's", async () => {
+    const of = world(plain);
+    const { step } = of.state.operations;
+    for (const cutAt of ["k0s:ready", "clock"]) {
+      const cutting: typeof step = (id, told, atMs) => {
+        if (told.id === cutAt) throw new Error("power cut");
+        step(id, told, atMs);
+      };
+      const usual = services(of);
+      const state = { ...usual.state, operations: { ...usual.state.operations, step: cutting } };
+      await expect(bootstrap({ ...usual, state })).rejects.toThrow("power cut");
+      of.host.put("/var/lib/k0s/pki/ca.crt", "its own");
+      powerOn(of);
+    }
+    expect([await bootstrap(services(of)), statusOf(of)?.error]).toEqual([0, undefined]);
+  });
+
   test("the consent of --wipe-own is used up once the storage stands, and is an event", async () => {
     const of = world(plain);
     giveConsent(of.state, { atMs: 1, by: "operator ann" });

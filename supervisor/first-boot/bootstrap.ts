@@ -224,13 +224,7 @@ async function passphraseNow(
 }
 
 /** Did an earlier attempt begin with k0s? Each step is recorded before it runs. */
-const hasK0sRecord = ({ state }: Pick<BootstrapServices, "state">): boolean =>
-  state.operations
-    .list()
-    .some(
-      ({ kind, steps }) =>
-        kind === "bootstrap" && steps.some(({ id, startedAtMs }) => id === "k0s:install" && startedAtMs !== undefined),
-    );
+const hasK0sRecord = ({ state }: Pick<BootstrapServices, "state">): boolean => state.operations.hasBegun("k0s:install");
 
 function nodePorts(
   services: BootstrapServices,
