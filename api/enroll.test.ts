@@ -275,6 +275,8 @@ test("nor one whose k0s was started, however bootstrap ended; and a document doe
   });
   if (!begun.ok) throw new Error("busy");
   api.state.operations.step(begun.value.id, { id: "k0s:start", title: "start k0s", state: "running" }, 2);
+  // Gone on with after a power cut: its steps are planned anew.
+  api.state.operations.plan(begun.value.id, begun.value.steps, 3);
   api.state.operations.end(begun.value.id, { phase: "failed" }, 3);
   expect(await reasonOf(enroll(api, { code, operatorCA }))).toEqual([409, "in-service"]);
   isUntouched(api);

@@ -81,7 +81,7 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
   );
   const begun = database.prepare<[string], { seq: number }>(
     `SELECT seq FROM entries WHERE stream = 'operation' AND kind = 'step'
-       AND data ->> '$.step.id' = ? AND data ->> '$.step.state' = 'running' LIMIT 1`,
+       AND data ->> '$.step.id' = ? AND data ->> '$.step.state' <> 'pending' LIMIT 1`,
   );
   const append = (id: string, change: Change, atMs: number): void => {
     const { kind, ...data } = change;

@@ -113,12 +113,7 @@ async function checkCode(
 /** From the moment that k0s is first started, not only once bootstrap is over. */
 function isMember(state: ApiServices["state"]): boolean {
   if (state.baseline.get() !== undefined || state.meta.get("in-service-at-ms") !== undefined) return true;
-  return state.operations
-    .list()
-    .some(
-      ({ kind, steps }) =>
-        kind === "bootstrap" && steps.some(({ id, state: at }) => id === "k0s:start" && at !== "pending"),
-    );
+  return state.operations.hasBegun("k0s:start");
 }
 
 /** Certificates may have been made by its clock, which then jumps only when somebody wants just that. */

@@ -114,7 +114,7 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
   }, 300_000);
 
   test("cut once k0s ran and again early in the next boot, a node took its own k0s for another installation's", async () => {
-    const of = world(plain);
+    const of = world("role: single\n");
     const { step } = of.state.operations;
     for (const cutAt of ["k0s:ready", "clock"]) {
       const cutting: typeof step = (id, told, atMs) => {
@@ -124,8 +124,8 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
       const usual = services(of);
       const state = { ...usual.state, operations: { ...usual.state.operations, step: cutting } };
       await expect(bootstrap({ ...usual, state })).rejects.toThrow("power cut");
-      of.host.put("/var/lib/k0s/pki/ca.crt", "its own");
       powerOn(of);
+      of.host.put("/var/lib/k0s/kubelet.conf", "its own");
     }
     expect([await bootstrap(services(of)), statusOf(of)?.error]).toEqual([0, undefined]);
   });
