@@ -298,3 +298,8 @@ describe("writer", () => {
     expect(appendChanges(["a", "b"], ["a"])).toBe("");
   });
 });
+
+test("the hint of a warning stood behind a question mark instead of on its own line", () => {
+  const lines = renderLines(view({ bootstrap: { kind: "bootstrap", state: "running", warnings: ["a\n  hint: b"] } }));
+  expect(lines.join("\n")).toContain("warning: a\n  hint: b");
+});

@@ -114,7 +114,7 @@ function renderWork({ bootstrap, node }: ConsoleView): string[] {
 
 /** Below the claim code: nobody can go on without that. */
 const renderWarnings = ({ bootstrap }: ConsoleView): string[] => [
-  ...(bootstrap?.warnings ?? []).map((line) => `warning: ${line.replace(/^warning: /, "")}`),
+  ...(bootstrap?.warnings ?? []).flatMap((text) => `warning: ${text.replace(/^warning: /, "")}`.split("\n")),
   ...(bootstrap?.looked ?? []).map((line) => `no document: ${line}`),
 ];
 
