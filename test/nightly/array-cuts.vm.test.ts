@@ -189,7 +189,7 @@ test("RAID 6 never started again: it waits untouched until cctl confirms, then v
   await until("systemctl -q is-active k0scontroller");
   await untilWhole("double");
   await expectContent("double");
-  expect(await cctl("events", "node1", "--output", "json")).toMatch(/array-awaits-start.*array-started/s);
+  expect(await cctl("events", "node1", "--output", "json")).toMatch(/(array-awaits-start.*array-started.*){2}/s);
 });
 
 test("a RAID 5 with a bitmap waits untouched until it is confirmed on the console", async () => {

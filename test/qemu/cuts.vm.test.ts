@@ -18,6 +18,9 @@ import { openOperator } from "./harness/node.ts";
 import type { DiskOptions } from "./harness/options.ts";
 import { freePort, type Vm, withVm } from "./harness/vm.ts";
 
+/** For what hangs; no measure of an emulated machine that runs beside another. */
+const WAIT_MS = 500_000;
+
 const MARKER = "/var/lib/corium/bootstrapped";
 // On the data disk, which is mounted long after the API's daemon began.
 const MANIFESTS = "/var/lib/k0s/manifests/site";
@@ -73,7 +76,7 @@ function boot<T>(
 ): Promise<T> {
   const options = { name, memoryMiB: 1536, disks: at.disks, forwards: [7443], hostPorts: { 7443: port } };
   return withVm(options, async (vm) => {
-    await vm.shell.waitReady(240_000);
+    await vm.shell.waitReady(WAIT_MS);
     await early(vm);
     await synchronizeClock(vm.shell);
     return use(vm);
@@ -104,7 +107,7 @@ async function waitForStep(id: string, timeoutMs: number): Promise<void> {
 }
 
 async function waitForApplyStep(id: string): Promise<void> {
-  const deadline = performance.now() + 120_000;
+  const deadline = performance.now() + WAIT_MS;
   for (;;) {
     const [newest] = (await operations()).filter(({ kind }) => kind === "apply");
     if (newest?.phase === "running" && newest.steps.some((step) => step.id === id && step.state === "running")) return;
@@ -124,7 +127,7 @@ function lookAt(member: string): { readonly array: string; readonly isExt4: bool
 }
 
 async function waitHealthy(): Promise<void> {
-  const deadline = performance.now() + 120_000;
+  const deadline = performance.now() + WAIT_MS;
   for (;;) {
     const node = await operator.status("node1");
     if (node?.health.verdict === "healthy") {
@@ -138,10 +141,10 @@ async function waitHealthy(): Promise<void> {
 
 /** The same array and filesystem as were chosen at the start, mounted, and one k0s that runs. */
 async function expectWhole(vm: Vm): Promise<void> {
-  await operator.waitInService("node1", 300_000);
+  await operator.waitInService("node1", WAIT_MS);
   const { shell } = vm;
   // In service from its marker on; at a later boot everything else comes up after the API.
-  await shell.must("until k0s kubectl get nodes | grep -q '^node1  *Ready'; do sleep 1; done", 120_000);
+  await shell.must("until k0s kubectl get nodes | grep -q '^node1  *Ready'; do sleep 1; done", WAIT_MS);
   await waitHealthy();
   expect(await shell.must("mdadm --detail --export /dev/md/data | sed -n s/^MD_UUID=//p")).toBe(arrayUuid);
   expect(await shell.must("findmnt -no SOURCE,FSTYPE,LABEL /var/lib/k0s")).toMatch(/^\/dev\/md\S+ +ext4 +corium-data$/);
@@ -170,7 +173,7 @@ async function cutInMkfs(at: Machine): Promise<boolean> {
         iops_rd: 0,
         iops_wr: 0,
       });
-    await operator.enroll(vm, "node1", 240_000, MIRRORED_NODE);
+    await operator.enroll(vm, "node1", WAIT_MS, MIRRORED_NODE);
     // Sees mkfs, and sees something of it go to the array; at the end mkfs must still be there.
     const seen = await vm.shell.must(
       `found=
@@ -186,7 +189,7 @@ async function cutInMkfs(at: Machine): Promise<boolean> {
        done
        name=; read -r name 2>/dev/null <$found/comm
        echo "$name $written"`,
-      300_000,
+      WAIT_MS,
     );
     expect(seen).toMatch(/^mkfs.ext4 [1-9]/);
     await vm.kill();
@@ -206,7 +209,7 @@ describe("power is cut", () => {
     const found = whole.members.map(lookAt);
     arrayUuid = found[0]?.array ?? "";
     expect(found.map(({ array }) => array)).toEqual([arrayUuid, arrayUuid]);
-  }, 900_000);
+  }, 1_200_000);
 
   test("right after k0s install: the filesystem was made under the UUIDs of before", async () => {
     await boot(machine(), "cut-install", async (vm) => {
@@ -218,7 +221,7 @@ describe("power is cut", () => {
          kill -STOP $pid && sed -n 's/^State:[[:space:]]*//p' /proc/$pid/status
          [ ! -e ${MARKER} ] || { echo too late; exit 1; }
          systemctl show ${K0S_UNIT} -p ActiveState --value`,
-        300_000,
+        WAIT_MS,
       );
       expect(held).toMatch(/^T \(stopped\)\ninactive$/);
       expect(await vm.shell.must("mdadm --detail --export /dev/md/data | sed -n s/^MD_UUID=//p")).toBe(arrayUuid);
@@ -226,17 +229,17 @@ describe("power is cut", () => {
       await vm.kill();
     });
     expect(lookAt(machine().members[0] ?? "")).toEqual({ array: arrayUuid, isExt4: true, label: "corium-data" });
-  }, 420_000);
+  }, 1_200_000);
 
   test("after k0s was started, before the marker", async () => {
     const cut = async (vm: Vm): Promise<void> => {
-      await waitForStep("k0s:ready", 300_000);
+      await waitForStep("k0s:ready", WAIT_MS);
       expect(await unitRun(vm.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
       expect(await vm.shell.must(`[ -e ${MARKER} ] && echo there || echo absent`)).toBe("absent");
       await vm.kill();
     };
     await boot(machine(), "cut-start", cut, ({ shell }) => setFault(shell, "never-ready"));
-  }, 420_000);
+  }, 1_200_000);
 
   let before = "";
   let documents: unknown;
@@ -255,7 +258,7 @@ describe("power is cut", () => {
       await shell.must(
         `until pid=$(systemctl show ${K0S_UNIT} -p MainPID --value) && [ "$pid" != ${pid} ] && [ "$pid" != 0 ]; do sleep 0.2; done
          test -f ${MANIFESTS}/namespace.yaml && grep -q site/hello /etc/k0s/k0s.yaml && grep -q site/hello /var/lib/corium/etc/k0s/k0s.yaml`,
-        120_000,
+        WAIT_MS,
       );
       const now = await readDatabase(shell);
       expect({ documents: now.documents, baseline: now.baseline }).toEqual(documents as typeof database);
@@ -263,7 +266,7 @@ describe("power is cut", () => {
       await vm.kill();
       expect((await applying).exitCode).not.toBe(0);
     });
-  }, 420_000);
+  }, 1_200_000);
 
   test("the apply was undone before k0s started, and the same apply goes through", async () => {
     await boot(machine(), "cut-after", async (vm) => {
@@ -285,7 +288,7 @@ describe("power is cut", () => {
       expect(log).not.toContain("hello");
       expect(await shell.must("k0s kubectl get namespace site --ignore-not-found -o name")).toBe("");
 
-      await operator.must(["apply", "node1", "--file", "addon.yaml", "--yes"], 240_000);
+      await operator.must(["apply", "node1", "--file", "addon.yaml", "--yes"], WAIT_MS);
       expect(await shell.must("cat /etc/k0s/k0s.yaml")).toContain("site/hello");
       expect(await shell.must("k0s kubectl get chart -n kube-system k0s-addon-chart-hello -o name")).toContain("hello");
 
@@ -297,7 +300,7 @@ describe("power is cut", () => {
       await vm.kill();
       expect((await applying).exitCode).not.toBe(0);
     });
-  }, 600_000);
+  }, 1_200_000);
 
   test("after an apply was recorded: the new document stays, and helm goes on", async () => {
     await boot(machine(), "cut-recorded", async (vm) => {
@@ -315,5 +318,5 @@ describe("power is cut", () => {
       const chart = "k0s kubectl get chart -n kube-system k0s-addon-chart-hello -o yaml";
       await shell.must(`until ${chart} | grep -q 'appVersion: .*1.2.4'; do sleep 1; done`, 60_000);
     });
-  }, 600_000);
+  }, 1_200_000);
 });
