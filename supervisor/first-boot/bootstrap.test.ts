@@ -115,7 +115,7 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
 
   test("cut once k0s ran and again early in the next boot, a node took its own k0s for another installation's", async () => {
     const of = world("role: single\n");
-    const { step } = of.state.operations;
+    const step = of.state.operations.step.bind(of.state.operations);
     for (const cutAt of ["k0s:ready", "clock"]) {
       const cutting: typeof step = (id, told, atMs) => {
         if (told.id === cutAt) throw new Error("power cut");
