@@ -10,8 +10,6 @@ import type { Host } from "../kit/ports.ts";
 import { err, ok, type Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
 import { parse } from "yaml";
-import { fillSecrets } from "../k0s/fill.ts";
-import { validateConfig } from "../k0s/run-steps.ts";
 import { valueAt } from "../k0s/merge.ts";
 import { waitForStacks } from "../k0s/manifests/ask.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
@@ -25,8 +23,7 @@ import { closeRecord, markAwaited, restoreInTime, takeSnapshot } from "./undo/un
 import type { Made, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { stacksOf, STEPS } from "./steps.ts";
-import { changeParts } from "../provision/parts/change.ts";
-import { fillKey } from "../wireguard/render.ts";
+import { changeParts, prepareFiles } from "../provision/parts/change.ts";
 import { withSharedKeys } from "./overlay.ts";
 
 export interface ApplyRequest {
@@ -168,22 +165,11 @@ async function prepare(
   secrets: ReadonlyMap<string, Secret>,
   host: Host,
 ): Promise<Result<readonly FileChange[], AppError>> {
-  const changes: FileChange[] = [];
-  for (const change of plan.files) {
-    if (change.action === "remove") {
-      changes.push(change);
-      continue;
-    }
-    const keyed = fillKey(change.file, secrets);
-    const filled = keyed.ok ? fillSecrets(keyed.value, secrets) : keyed;
-    if (!filled.ok) return filled;
-    if (change.path === K0S_CONFIG) {
-      const valid = await validateConfig(host, filled.value.content, secrets);
-      if (!valid.ok) return valid;
-    }
-    changes.push({ ...change, file: filled.value });
-  }
-  return ok(changes);
+  const written = plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : []));
+  const prepared = await prepareFiles({ host, secrets }, written);
+  if (!prepared.ok) return prepared;
+  const byPath = new Map(prepared.value.map((file) => [file.path, file]));
+  return ok(plan.files.map((change) => ({ ...change, file: byPath.get(change.path) ?? change.file })));
 }
 
 /** The VRRP password can't change in service, and its source may be gone: the file in place has it. */

@@ -22,16 +22,6 @@ export interface UnitCommand {
   readonly flags: ReadonlyMap<string, string>;
 }
 
-export interface ManifestsStep extends StepBase {
-  readonly kind: "k0s:manifests";
-  readonly files: readonly RenderedFile[];
-}
-
-export interface ConfigStep extends StepBase {
-  readonly kind: "k0s:config";
-  readonly file: RenderedFile;
-}
-
 export interface TokenStep extends StepBase {
   readonly kind: "k0s:token";
   readonly file: RenderedFile;
@@ -60,4 +50,4 @@ export interface ReadyStep extends StepBase {
   readonly isJoining: boolean;
 }
 
-export type K0sStep = ManifestsStep | ConfigStep | TokenStep | InstallStep | StartStep | ReadyStep;
+export type K0sStep = TokenStep | InstallStep | StartStep | ReadyStep;

@@ -14,3 +14,7 @@ export const unitFile = (unit: K0sUnit): string => `${UNIT_FOLDER}/${unit}.servi
 
 /** What `systemctl enable` makes of WantedBy=multi-user.target. */
 export const unitWant = (unit: K0sUnit): string => `${UNIT_FOLDER}/multi-user.target.wants/${unit}.service`;
+
+/** The copy of k0s.yaml that k0s checks. In RAM and gone afterwards: it holds the secrets. */
+export const VALIDATED_FILE = "/run/corium/k0s-validate.yaml";
+export const VALIDATE_ARGS = ["config", "validate", "--config", VALIDATED_FILE] as const;

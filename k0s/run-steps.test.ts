@@ -9,6 +9,9 @@ import { k0sExecutors } from "./run-steps.ts";
 import type { K0sStep } from "./model.ts";
 import { planK0s } from "./plan.ts";
 import { renderK0s } from "./render.ts";
+import type { PartStep } from "../provision/model.ts";
+import { partExecutor } from "../provision/parts/change.ts";
+import { partsOf, partStep } from "../provision/parts/table.ts";
 
 const UNIT = "/etc/systemd/system/k0scontroller.service";
 const KEPT = "/var/lib/corium/etc/systemd/system";
@@ -18,11 +21,18 @@ const ha = { enabled: true, virtualIP: "192.0.2.9/24", authPass: 'a"b\\c', unica
 const controller = makeDocument({ role: "controller+worker", ha, manifests: [stack] });
 const secrets = new Map([["ha.authPass", new Secret("ha.authPass", 'a"b\\c')]]);
 
-const stepsOf = (document: Document): readonly K0sStep[] => planK0s(document, renderK0s({ document, addresses: {} }));
+/** k0s's share of a first boot: the two parts that it reads, then its service. */
+function stepsOf(document: Document, addresses = {}): readonly (K0sStep | PartStep)[] {
+  const rendered = renderK0s({ document, addresses });
+  const read = partsOf(rendered.files).filter(({ name }) => name !== "k0s-service");
+  return [...read.map((part) => partStep(part, rendered.files, "n1")), ...planK0s(document, rendered)];
+}
 
-async function run(steps: readonly K0sStep[], context: StepContext): Promise<string | undefined> {
+const executors = { ...k0sExecutors, "node:part": partExecutor(() => {}) };
+
+async function run(steps: readonly (K0sStep | PartStep)[], context: StepContext): Promise<string | undefined> {
   for (const step of steps) {
-    const executor = k0sExecutors[step.kind] as (typeof k0sExecutors)["k0s:start"];
+    const executor = executors[step.kind];
     const before = await executor.check(step as never, context);
     if (!before.ok) return `${step.id}: ${before.error.message}`;
     if (before.value === "done") continue;
@@ -56,7 +66,7 @@ test("a controller is installed, kept, started and waited for", async () => {
 test("B181: what holds it back is there, and known to systemd, before the unit is", async () => {
   const { fake, context } = machine();
   const addresses = { apiAddress: "192.0.2.2", nodeIp: "192.0.2.2" };
-  const steps = planK0s(controller, renderK0s({ document: controller, addresses }));
+  const steps = stepsOf(controller, addresses);
   expect(await run(steps, context)).toBeUndefined();
   const path = "k0scontroller.service.d/50-corium-address.conf";
   expect(fake.text(`${KEPT}/${path}`)).toContain("Requires=corium-address@192.0.2.2.service");
@@ -72,6 +82,16 @@ test("a second run changes nothing", async () => {
   expect(await run(stepsOf(controller), context)).toBeUndefined();
   const changing = fake.calls.slice(before).filter((call) => /write|install|keep|start |restart|remove/.test(call));
   expect(changing).toEqual([]);
+});
+
+test("a corrected document with one more stack leaves the files of the others untouched", async () => {
+  const { fake, context } = machine();
+  await run(stepsOf(controller), context);
+  const before = fake.calls.length;
+  const corrected = { ...controller, manifests: [stack, { ...stack, name: "more" }] };
+  expect(await run(stepsOf(corrected), context)).toBeUndefined();
+  const written = fake.calls.slice(before).filter((call) => call.startsWith("files.write"));
+  expect(written).toEqual(["files.write /var/lib/k0s/manifests/more/ns.yaml"]);
 });
 
 test("systemd would have filled in %h and $HOME in an argument that k0s was installed with", async () => {

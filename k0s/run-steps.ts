@@ -1,4 +1,4 @@
-/** k0s on this machine: its files and its unit, one executor per step. Waiting for it: service/control.ts. */
+/** k0s on this machine: its token and its unit, one executor per step. Waiting for it: service/control.ts. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
@@ -6,21 +6,18 @@ import type { Executors, StepContext, StepState } from "../kit/step.ts";
 import type { Secret } from "../kit/secret.ts";
 import { escapeWord } from "./exec-start.ts";
 import { fillSecrets, withoutSecrets } from "./fill.ts";
-import type { ConfigStep, InstallStep, K0sStep, StartStep, TokenStep } from "./model.ts";
+import type { InstallStep, K0sStep, StartStep, TokenStep } from "./model.ts";
 import { parseUnit } from "./parse.ts";
 import { callK0s } from "./call.ts";
-import { type K0sUnit, shownK0s, unitFile, unitWant } from "./paths.ts";
+import { type K0sUnit, shownK0s, unitFile, unitWant, VALIDATE_ARGS, VALIDATED_FILE } from "./paths.ts";
 import { failureOf, isUp, service, unitFails, waitFor, waitUntilReady, whatIsMissing } from "./service/control.ts";
 import { isSameCommand, wantedCommand } from "./unit.ts";
-import { checkFiles, writeFiles, writeUnwritten } from "../files/write.ts";
+import { checkFiles, writeUnwritten } from "../files/write.ts";
 
 const INSTALL_TIMEOUT_MS = 120_000;
 const VALIDATE_TIMEOUT_MS = 60_000;
 /** k0s is ordered after network-online.target, which a machine without network reaches only after a minute. */
 const START_TIMEOUT_MS = 5 * 60_000;
-
-/** In RAM and gone afterwards: it holds the secrets. */
-const VALIDATED_FILE = "/run/corium/k0s-validate.yaml";
 
 /** k0s's own check of a config with its secrets filled in; it knows what no schema says. */
 export async function validateConfig(
@@ -30,9 +27,7 @@ export async function validateConfig(
 ): Promise<Result<void, AppError>> {
   const written = await host.files.write(VALIDATED_FILE, content, { mode: 0o600 });
   if (!written.ok) return written;
-  const result = await callK0s(host, ["config", "validate", "--config", VALIDATED_FILE], {
-    timeoutMs: VALIDATE_TIMEOUT_MS,
-  });
+  const result = await callK0s(host, VALIDATE_ARGS, { timeoutMs: VALIDATE_TIMEOUT_MS });
   const removed = await host.files.remove(VALIDATED_FILE);
   if (result.exitCode === 0) return removed;
   if (result.exitCode === null) return fail("k0s-validate", `k0s config validate: ${failureOf(result)}`);
@@ -46,14 +41,6 @@ export async function validateConfig(
     details: problems,
     hint: "most often k0s.patch holds a value that k0s does not take",
   });
-}
-
-async function writeConfig(step: ConfigStep, context: StepContext): Promise<Result<void, AppError>> {
-  const filled = fillSecrets(step.file, context.secrets);
-  if (!filled.ok) return filled;
-  const valid = await validateConfig(context.host, filled.value.content, context.secrets);
-  if (!valid.ok) return valid;
-  return writeFiles(context.host, [filled.value]);
 }
 
 /** A token may be good for one fetch only: once it is stored, a later run does without its source. */
@@ -164,19 +151,6 @@ async function start(step: StartStep, context: StepContext): Promise<Result<void
 const answered = new WeakSet<object>();
 
 export const k0sExecutors: Executors<K0sStep> = {
-  "k0s:manifests": {
-    argv: () => [],
-    check: (step, { host }) => checkFiles(host, step.files),
-    run: (step, { host }) => writeUnwritten(host, step.files),
-  },
-  "k0s:config": {
-    argv: () => [shownK0s("config", "validate", "--config", VALIDATED_FILE)],
-    check: async (step, { host, secrets }) => {
-      const filled = fillSecrets(step.file, secrets);
-      return filled.ok ? checkFiles(host, [filled.value]) : filled;
-    },
-    run: writeConfig,
-  },
   "k0s:token": {
     argv: () => [],
     check: checkToken,

@@ -46,7 +46,7 @@ export interface EarlierStep extends StepBase {
 export interface PartStep extends StepBase {
   readonly kind: "node:part";
   readonly files: readonly RenderedFile[];
-  /** What a dry run shows of the notice. */
+  /** The programs that a dry run shows. */
   readonly argv?: readonly (readonly string[])[];
 }
 

@@ -9,7 +9,7 @@ import type { Intent } from "../state/model.ts";
 import type { K0sStep } from "../k0s/model.ts";
 import type { MachineFacts } from "./facts.ts";
 import type { Probes } from "./lint.ts";
-import type { NodeStep, PartStep } from "./model.ts";
+import type { NodeStep } from "./model.ts";
 import type { WrittenMount } from "./mount-plan.ts";
 import type { RenderedNode } from "./render.ts";
 import type { VolumeFacts } from "./storage-part.ts";
@@ -28,7 +28,7 @@ import { lintBootstrap } from "./lint.ts";
 import { renderNode } from "./render.ts";
 import { isBehindOverlay } from "./secrets.ts";
 import { planStorage } from "./storage.ts";
-import { type Part, partOf, PARTS } from "./parts/table.ts";
+import { type Part, PARTS, partStep } from "./parts/table.ts";
 
 export type ProvisionStep = NodeStep | StorageStep | WireguardStep | K0sStep;
 
@@ -96,26 +96,21 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const [direct, behindOverlay] = splitSecrets(input);
   const ask = [...joinSteps(input, rendered.hostname, addresses), ...foundSteps(input)];
   const isLate = isAskedThroughOverlay(input);
-  const { hostname } = rendered;
   const k0s = planK0s(document, renderK0s({ document, addresses }));
   const stepsOf = (part: Part): readonly ProvisionStep[] => {
-    const files = rendered.files.filter(({ path }) => partOf(path) === part);
-    const step: PartStep = { kind: "node:part", id: part.name, title: `set the ${part.name}`, files };
+    const step = partStep(part, rendered.files, rendered.hostname);
     // A part that is not named here is its files and its notice, and has no step while it has no files.
     const own: Readonly<Record<string, readonly ProvisionStep[]>> = {
-      hostname: [{ ...step, title: `name the node ${hostname}`, argv: [["hostname", hostname]] }],
       storage: [...storage.steps, ...earlier.steps],
       overlay: [
         ...overlays.steps,
         ...secretsStep("secrets:overlay", behindOverlay, " through the overlay"),
         ...(isLate ? ask : []),
       ],
-      manifests: k0s.filter(({ kind }) => kind === "k0s:manifests"),
-      "k0s-config": k0s.filter(({ kind }) => kind === "k0s:config"),
-      "k0s-service": k0s.filter(({ kind }) => kind !== "k0s:manifests" && kind !== "k0s:config"),
+      "k0s-service": k0s,
       timers: [step],
     };
-    return own[part.name] ?? (files.length === 0 ? [] : [step]);
+    return own[part.name] ?? (step.files.length === 0 ? [] : [step]);
   };
   const steps: readonly ProvisionStep[] = [
     { kind: "node:clock", id: "clock", title: "make sure of the time" },

@@ -8,14 +8,12 @@ import { ANY_TIME } from "../../config/load.ts";
 import { inlineSecrets } from "../../config/secrets.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { validateConfig } from "../../k0s/run-steps.ts";
-import { fillSecrets } from "../../k0s/fill.ts";
 import { unitOf } from "../../k0s/argv.ts";
 import type { UnitCommand } from "../../k0s/model.ts";
 import { K0S_CONFIG, unitFile } from "../../k0s/paths.ts";
 import { isUp, readVersion, service } from "../../k0s/service/control.ts";
 import { type AppError, formatError } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { Baseline } from "../../state/model.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
@@ -42,7 +40,7 @@ import {
 } from "./model.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 import type { NoticeContext, Reason } from "../../kit/notice.ts";
-import { changeParts } from "../../provision/parts/change.ts";
+import { changeParts, fillFiles } from "../../provision/parts/change.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
   /** The render version of this release; another one for tests. */
@@ -156,17 +154,14 @@ async function prepare({
   if (!secrets.ok) return secrets;
   const handedOver = state.handover.done()?.stack;
   const expected = expectedNode({ document, node: baseline, owned: state.owned.list(), handedOver });
-  const filled: RenderedFile[] = [];
-  const untouched = new Set<string>();
-  for (const file of expected.files.values()) {
-    const isSecret = file.path !== K0S_CONFIG && file.content.includes("<secret:");
-    if (isSecret) untouched.add(file.path);
-    const done = isSecret ? undefined : fillSecrets(file, secrets.value);
-    if (done?.ok === false) return done;
-    if (done !== undefined) filled.push(done.value);
-  }
+  const files = [...expected.files.values()];
+  const keyFiles = files.filter(({ path, content }) => path !== K0S_CONFIG && content.includes("<secret:"));
+  const untouched = new Set(keyFiles.map(({ path }) => path));
+  const others = files.filter(({ path }) => !untouched.has(path));
+  const filled = fillFiles(others, secrets.value);
+  if (!filled.ok) return filled;
   const known = Object.entries(baseline.rendered).filter(([path]) => !untouched.has(path));
-  const plan = planRerender(filled, Object.fromEntries(known), sha256Of);
+  const plan = planRerender(filled.value, Object.fromEntries(known), sha256Of);
   const config = plan.write.find(({ path }) => path === K0S_CONFIG);
   const valid = config === undefined ? ok(undefined) : await validateConfig(host, config.content, secrets.value);
   if (!valid.ok) return valid;

@@ -1,16 +1,20 @@
 /** The one way in which parts change, whatever the reason: notices before, the files, systemd, notices after. */
-import { checkFiles, type WantedFile, writeFiles } from "../../files/write.ts";
-import { UNIT_FOLDER } from "../../k0s/paths.ts";
+import { checkFiles, findUnwritten, type WantedFile, writeFiles } from "../../files/write.ts";
+import { K0S_CONFIG, UNIT_FOLDER } from "../../k0s/paths.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import type { ChangedFile, Notice, NoticeContext } from "../../kit/notice.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import type { StepExecutor } from "../../kit/step.ts";
+import type { StepContext, StepExecutor } from "../../kit/step.ts";
 import type { PartStep } from "../model.ts";
 import { hostnameNotice } from "./set-hostname.ts";
 import { timersNotice } from "./set-timers.ts";
 import { type Part, partOf, PARTS, partsOf } from "./table.ts";
 import { peersNotice } from "../../wireguard/sync-peers.ts";
 import { sysctlsNotice } from "./set-sysctls.ts";
+import { fillSecrets } from "../../k0s/fill.ts";
+import { validateConfig } from "../../k0s/run-steps.ts";
+import type { RenderedFile } from "../../kit/rendered.ts";
+import { fillKey } from "../../wireguard/render.ts";
 
 const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   nobody: undefined,
@@ -21,6 +25,30 @@ const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   sysctls: sysctlsNotice,
   timers: timersNotice,
 };
+
+type Filled = Result<readonly RenderedFile[], AppError>;
+
+/** Rendered files as they may be written: their secrets filled in, and k0s.yaml accepted by k0s itself. */
+export async function prepareFiles(
+  { host, secrets }: Pick<StepContext, "host" | "secrets">,
+  files: readonly RenderedFile[],
+): Promise<Filled> {
+  const filled = fillFiles(files, secrets);
+  const config = filled.ok ? filled.value.find(({ path }) => path === K0S_CONFIG) : undefined;
+  const valid = config && (await validateConfig(host, config.content, secrets));
+  return valid?.ok === false ? valid : filled;
+}
+
+export function fillFiles(files: readonly RenderedFile[], secrets: StepContext["secrets"]): Filled {
+  const all: RenderedFile[] = [];
+  for (const file of files) {
+    const keyed = fillKey(file, secrets);
+    const filled = keyed.ok ? fillSecrets(keyed.value, secrets) : keyed;
+    if (!filled.ok) return filled;
+    all.push(filled.value);
+  }
+  return ok(all);
+}
 
 /** `files`: with their secrets filled in. May be run again after it was cut off at any point. */
 export async function changeParts(
@@ -60,16 +88,21 @@ export async function changeParts(
 /** A part as a step of the first boot. */
 export function partExecutor(warn: NoticeContext["warn"]): StepExecutor<PartStep> {
   const changed = new WeakSet<PartStep>();
+  const noticeOf = ({ files }: PartStep): Notice | undefined => NOTICES[partsOf(files)[0]?.notice ?? "nobody"];
   return {
     argv: (step) => step.argv ?? [],
-    check: async (step, { host }) => {
-      const written = await checkFiles(host, step.files);
+    check: async (step, { host, secrets }) => {
+      const filled = fillFiles(step.files, secrets);
+      const written = filled.ok ? await checkFiles(host, filled.value) : filled;
       if (!written.ok || written.value === "todo" || changed.has(step)) return written;
-      const notice = NOTICES[partsOf(step.files)[0]?.notice ?? "nobody"];
+      const notice = noticeOf(step);
       return ok(notice === undefined || (await notice.isInEffect?.(step.files, host)) === true ? "done" : "todo");
     },
-    run: async (step, { host }) => {
-      const done = await changeParts({ host, reason: "first-boot", warn }, step.files);
+    run: async (step, { host, secrets }) => {
+      const all = await prepareFiles({ host, secrets }, step.files);
+      // A notice sees every file. Otherwise what is right stays untouched: k0s applies a stack again when a file of it is written.
+      const files = all.ok && noticeOf(step) === undefined ? await findUnwritten(host, all.value) : all;
+      const done = files.ok ? await changeParts({ host, reason: "first-boot", warn }, files.value) : files;
       if (done.ok) changed.add(step);
       return done;
     },

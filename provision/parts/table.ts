@@ -1,6 +1,6 @@
 /** What a node is: its parts, in the order in which first boot, apply, undo, recovery and re-render make them true. */
 import type { Document } from "../../config/document.ts";
-import { K0S_CONFIG, K0S_MANIFESTS, UNIT_FOLDER } from "../../k0s/paths.ts";
+import { K0S_CONFIG, K0S_MANIFESTS, shownK0s, UNIT_FOLDER, VALIDATE_ARGS } from "../../k0s/paths.ts";
 import type { RenderedK0s } from "../../k0s/render.ts";
 import type { RenderedFile } from "../../kit/rendered.ts";
 import { CRYPTTAB } from "../../luks/render.ts";
@@ -9,6 +9,7 @@ import { renderHostname } from "../hostname.ts";
 import { type NodeUuids, renderStorage } from "../render-storage.ts";
 import { renderTimers } from "../timers.ts";
 import { renderSysctls } from "../sysctls.ts";
+import type { PartStep } from "../model.ts";
 
 export interface PartInput {
   readonly document: Document;
@@ -19,8 +20,9 @@ export interface PartInput {
 }
 
 export interface Part {
-  /** Also the id of its step at first boot, unless its domain plans steps of its own. */
   readonly name: string;
+  /** How its step at first boot is shown, where not by the part's name. */
+  readonly shown?: (fileCount: number, hostname: string) => Partial<Pick<PartStep, "id" | "title" | "argv">>;
   readonly render: (input: PartInput) => readonly RenderedFile[];
   /** Where its files lie; `*` is any text. Of two parts that match a path the later one has it. */
   readonly places: readonly string[];
@@ -40,6 +42,7 @@ export const PARTS: readonly Part[] = [
   {
     ...USUAL,
     name: "hostname",
+    shown: (_, hostname) => ({ title: `name the node ${hostname}`, argv: [["hostname", hostname]] }),
     render: ({ hostname }) => renderHostname(hostname),
     places: ["/etc/hostname", "/etc/hosts"],
     notice: "hostname",
@@ -69,10 +72,17 @@ export const PARTS: readonly Part[] = [
     notice: "sysctls",
     mayCutOff: true,
   },
-  { ...USUAL, name: "manifests", render: ({ k0s }) => k0s.files.filter(isManifest), places: [`${K0S_MANIFESTS}/*`] },
+  {
+    ...USUAL,
+    name: "manifests",
+    shown: (count) => ({ id: "k0s:manifests", title: `write ${count} manifest ${count === 1 ? "file" : "files"}` }),
+    render: ({ k0s }) => k0s.files.filter(isManifest),
+    places: [`${K0S_MANIFESTS}/*`],
+  },
   {
     ...USUAL,
     name: "k0s-config",
+    shown: () => ({ id: "k0s:config", title: "write and check k0s.yaml", argv: [shownK0s(...VALIDATE_ARGS)] }),
     render: ({ k0s }) => k0s.files.filter(({ path }) => path === K0S_CONFIG),
     places: [K0S_CONFIG],
     notice: "restart-k0s",
@@ -105,6 +115,13 @@ export const partOf = (path: string): Part | undefined => PARTS.findLast((part) 
 export function partsOf(files: readonly { readonly path: string }[]): readonly Part[] {
   const found = new Set(files.map(({ path }) => partOf(path)));
   return PARTS.filter((part) => found.has(part));
+}
+
+/** The step of a first boot that makes a part true, with the part's share of the node's files. */
+export function partStep(part: Part, rendered: readonly RenderedFile[], hostname: string): PartStep {
+  const files = rendered.filter(({ path }) => partOf(path) === part);
+  const shown = part.shown?.(files.length, hostname);
+  return { kind: "node:part", id: part.name, title: `set the ${part.name}`, files, ...shown };
 }
 
 /** Who the machine is and what it was given: kept, and rendered from no document. */
