@@ -2,7 +2,7 @@
 import type { AppError } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { err, ok, type Result } from "../kit/result.ts";
 import type { StepState } from "../kit/step.ts";
 
 /** A file as it is to be. Without content it is to be absent; bytes are what an undo puts back. */
@@ -52,4 +52,10 @@ export async function writeFiles({ files }: Host, wanted: readonly WantedFile[])
 export async function writeUnwritten(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
   const unwritten = await findUnwritten(host, files);
   return unwritten.ok ? writeFiles(host, unwritten.value) : unwritten;
+}
+
+/** Sets a value below /sys or /proc; the error is the kernel's words. Through tee: neither allows the rename of `files.write`. */
+export async function writeKernelValue(host: Host, path: string, value: string): Promise<Result<void, string>> {
+  const ran = await host.exec({ argv: ["tee", path], stdin: value });
+  return ran.exitCode === 0 ? ok(undefined) : err(ran.stderr.trim() || "no answer");
 }

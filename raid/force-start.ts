@@ -6,6 +6,7 @@ import type { Result } from "../kit/result.ts";
 import { ok } from "../kit/result.ts";
 import { assembleArray } from "./run-steps.ts";
 import type { StartPlan } from "./start.ts";
+import { writeKernelValue } from "../files/write.ts";
 
 const DIRTY_DEGRADED = "/sys/module/md_mod/parameters/start_dirty_degraded";
 
@@ -33,12 +34,11 @@ export async function restoreRefusal(host: Host): Promise<Result<void, AppError>
   return now.ok && now.value.trim() !== "0" ? setDirtyDegraded(host, "0") : ok(undefined);
 }
 
-/** Through tee: `files.write` renames a new file into place, which sysfs does not allow. */
 async function setDirtyDegraded(host: Host, value: "0" | "1"): Promise<Result<void, AppError>> {
-  const ran = await host.exec({ argv: ["tee", DIRTY_DEGRADED], stdin: value });
-  if (ran.exitCode === 0) return ok(undefined);
+  const written = await writeKernelValue(host, DIRTY_DEGRADED, value);
+  if (written.ok) return written;
   return fail("md-parameter", `${DIRTY_DEGRADED} could not be set to ${value}`, {
-    details: [ran.stderr.trim()],
+    details: [written.error],
     hint: "restart the node",
   });
 }

@@ -4,6 +4,7 @@ import type { Notice, NoticeContext } from "../../kit/notice.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { parseSysctls, sysctlPath, withTwin } from "../sysctls.ts";
+import { writeKernelValue } from "../../files/write.ts";
 
 /** Kept: after a reboot the document's values are set before anybody could look. */
 const ORIGINALS = "/etc/corium/sysctls-before";
@@ -63,14 +64,13 @@ function writeOriginals(
   return text === "" ? files.remove(ORIGINALS) : files.write(ORIGINALS, text, { mode: 0o600 });
 }
 
-/** Through tee: `files.write` renames a new file into place, which /proc does not allow. */
 async function set(host: Host, name: string, value: string): Promise<Result<void, AppError>> {
   const now = await host.files.readText(sysctlPath(name));
   if (now.ok && now.value.trim() === value) return ok(undefined);
-  const ran = await host.exec({ argv: ["tee", sysctlPath(name)], stdin: `${value}\n` });
-  if (ran.exitCode === 0) return ok(undefined);
+  const written = await writeKernelValue(host, sysctlPath(name), `${value}\n`);
+  if (written.ok) return written;
   return fail("sysctl", `node.sysctls: the kernel does not take '${value}' for ${name}`, {
-    details: [ran.stderr.trim()],
+    details: [written.error],
     hint: "its range is in the kernel's admin guide; some parameters are read-only",
   });
 }

@@ -3,9 +3,9 @@ import type { AppError } from "../../kit/app-error.ts";
 import { fail } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
 import { mdUuid } from "../argv.ts";
 import type { SyncFacts } from "./progress.ts";
+import { writeKernelValue } from "../../files/write.ts";
 
 /** A check makes a `read-auto` array writable by itself. */
 const WRITABLE = new Set(["clean", "active", "active-idle", "write-pending", "read-auto"]);
@@ -62,9 +62,8 @@ export async function startCheck(host: Host, device: string, position: number): 
 export const stopCheck = (host: Host, device: string): Promise<Result<void, AppError>> =>
   set(host, device, "sync_action", "idle");
 
-/** `files.write` renames a temporary file, which sysfs does not allow. */
 async function set(host: Host, device: string, name: string, value: string): Promise<Result<void, AppError>> {
-  const ran = await host.exec({ argv: ["tee", `/sys/block/${device}/md/${name}`], stdin: `${value}\n` });
-  if (ran.exitCode === 0) return ok(undefined);
-  return fail("md", `${device} did not take '${value}' as its ${name}: ${ran.stderr.trim() || "no answer"}`);
+  const written = await writeKernelValue(host, `/sys/block/${device}/md/${name}`, `${value}\n`);
+  if (written.ok) return written;
+  return fail("md", `${device} did not take '${value}' as its ${name}: ${written.error}`);
 }
