@@ -24,6 +24,8 @@ api: { enabled: true }
 const withAddon = `${base}${HELLO_ADDON}`;
 const withTimer = `${base}upgrades: { automatic: download, schedule: weekly }\n`;
 const SLOW_MS = 600_000;
+/** docs/cctl.md. */
+const EXIT_NOT_HEALTHY = 5;
 
 const node = await openOneNode(await testImage(), { name: "keep" });
 const { operator, file, switchOn, until } = node;
@@ -56,6 +58,19 @@ const untilApply = (phase: Operation["phase"]): Promise<Operation> =>
   until(`the apply is ${phase}`, async () => {
     const last = await lastApply();
     return last?.phase === phase && last;
+  });
+
+/** A node says that it is in service as soon as its API is up, and k0s starts after that. */
+const untilK0sAnswers = (): Promise<string> =>
+  node.shell.must("until k0s kubectl get --raw /readyz; do sleep 1; done", SLOW_MS);
+
+/** The verdict covers every part, and one that answers late fails it for that moment. */
+const untilHealthy = (): Promise<string> =>
+  until("the node is healthy", async () => {
+    const { exitCode, stdout, stderr } = await other.cctl(["health", "node1"], SLOW_MS);
+    if (exitCode === EXIT_NOT_HEALTHY) return false;
+    if (exitCode !== 0) throw new Error(`cctl health: exit ${exitCode}\n${stderr}`);
+    return stdout;
   });
 
 /** What must be as before once a change was taken back. */
@@ -95,6 +110,7 @@ BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /
 sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`);
     await node.cut();
     await switchOn();
+    await untilK0sAnswers();
     expect(await config()).toMatchObject({ state: "pending", reasons: [{ code: "document-edited" }] });
     expect(await run("systemctl list-unit-files corium-upgrade.timer --no-legend || true")).toBe("");
     const renders = async (): Promise<readonly string[]> => {
@@ -145,6 +161,7 @@ else
     await run("systemctl stop k0scontroller");
     const answers = await askGate(node.shell, cases);
     await run("systemctl start k0scontroller");
+    await untilK0sAnswers();
     expect(answers.map((answer, at) => [cases[at]?.name, verdictOf(answer)])).toEqual(
       cases.map((one) => [one.name, wantedOf(one)]),
     );
@@ -188,6 +205,7 @@ describe("a change that is to be confirmed", () => {
     expect(await run("sha256sum </etc/k0s/k0s.yaml")).not.toBe(k0s);
     await node.cut();
     await switchOn();
+    await untilK0sAnswers();
     expect(await untilApply("rolled-back")).toMatchObject({ kind: "apply" });
     expect(await standing()).toEqual(before);
     await until("it is uninstalled", async () => (await run("k0s kubectl get charts -n kube-system -o name")) === "");
@@ -214,7 +232,7 @@ describe("a change that is to be confirmed", () => {
     await other.must(["trust", `127.0.0.1:${node.port}`, "--fingerprint", pinned, "--name", "node1"], SLOW_MS);
     expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("kept: nothing restarted");
     expect((await operator.cctl(["health", "node1"], SLOW_MS)).exitCode).toBe(4);
-    expect(await other.must(["health", "node1"], SLOW_MS)).toContain("ok");
+    expect(await untilHealthy()).toContain("ok");
   }, 2_000_000);
 
   test("the API off undoes itself; confirmed, it stays off, and k0s goes on", async () => {
@@ -228,7 +246,7 @@ describe("a change that is to be confirmed", () => {
       const { operations } = JSON.parse(listed.stdout) as { readonly operations: readonly Operation[] };
       return operations.find(({ kind }) => kind === "apply")?.phase === "rolled-back";
     });
-    expect(await other.must(["health", "node1"], SLOW_MS)).toContain("ok");
+    expect(await untilHealthy()).toContain("ok");
     await other.must([...argv, "1h"], SLOW_MS);
     expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("is off now: only its console is left");
     await run("until [ $(systemctl show -P ActiveState corium-apid) != active ]; do sleep 1; done");
