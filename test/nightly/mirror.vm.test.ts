@@ -49,7 +49,8 @@ describe("a disk of the mirrored system is replaced", () => {
         const both = { name: "mirror-replace", memoryMiB: 1536, cpus: 2, disks: [first, third], forwards: [7443] };
         await withVm(both, async (vm) => {
           await operator.enroll(vm, "node1", BOOT_MS);
-          await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS);
+          // The line to claim with waits for an address, and may come after this one.
+          await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS, { fromStart: true });
           const refused = await operator.cctl(replace("first"), 120_000);
           expect([refused.exitCode, refused.stdout]).toEqual([1, ""]);
           expect(refused.stderr).toContain("alone has the whole system");
