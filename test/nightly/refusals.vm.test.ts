@@ -26,15 +26,9 @@ import {
   zfsLabels,
 } from "../loop/imprint.ts";
 import { diskDeviceId } from "../qemu/harness/argv.ts";
-import {
-  createRaw,
-  makeFilesystemInPartition,
-  makeForeignArray,
-  runTool,
-  sha256,
-  writeAt,
-} from "../qemu/harness/disk.ts";
+import { createRaw, makeFilesystemInPartition, makeForeignArray, runTool, writeAt } from "../qemu/harness/disk.ts";
 import { liveBoot, testImage } from "../qemu/harness/image.ts";
+import { synchronizeClock } from "../qemu/harness/inside.ts";
 import { openOperator } from "../qemu/harness/node.ts";
 import type { DiskOptions } from "../qemu/harness/options.ts";
 import { type Vm, withVm } from "../qemu/harness/vm.ts";
@@ -121,15 +115,14 @@ makeForeignArray([strangerA.path, strangerB.path], { name: "strangers", level: 1
 const names = PARTITIONS.map(({ name, typeGuid }) => `size=16MiB, type=${typeGuid}, name="${name}"`);
 await runTool(["sfdisk", "--quiet", installed.path], ["label: gpt", ...names, ""].join("\n"));
 
-const hashes = new Map(
-  [...refused, ...untouched, ...kinds, installed, small].map(({ path }) => [path, sha256(path)] as const),
-);
-const originalSystem = join(directory, "system-before.raw");
-await runTool(["cp", "--sparse=always", system.path, originalSystem]);
+for (const { path } of [...node, installed, small]) await runTool(["cp", "--sparse=always", path, `${path}.before`]);
 
-function expectUnchanged(disks: readonly FixtureDisk[]): void {
-  const changed = disks.filter(({ path }) => sha256(path) !== hashes.get(path));
-  expect(changed.map(({ path }) => path)).toEqual([]);
+/** Every byte is as in the copy; qemu-img skips the holes that both have. */
+async function expectUnchanged(disks: readonly FixtureDisk[]): Promise<void> {
+  for (const { path } of disks) {
+    const compared = await runTool(["qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", path, `${path}.before`]);
+    expect(compared).toBe("Images are identical.\n");
+  }
 }
 
 /** Of each disk that got any: write requests since the machine started. By position, because two share a serial. */
@@ -281,25 +274,13 @@ describe("a live system", () => {
 
       expect(await written(vm, disks, disks)).toEqual([]);
       await vm.pause();
-      const compared = await runTool([
-        "qemu-img",
-        "compare",
-        "-U",
-        "-f",
-        "raw",
-        "-F",
-        "raw",
-        system.path,
-        originalSystem,
-      ]);
-      expect(compared).toContain("Images are identical");
-      expectUnchanged(others);
+      await expectUnchanged(disks);
       await vm.resume();
 
       await apply(goodInstall + storage(false) + ambiguous);
       await vm.waitExit(400_000);
     });
-    expectUnchanged(others);
+    await expectUnchanged(others);
   }, 2_400_000);
 });
 
@@ -327,7 +308,7 @@ describe("a first boot from disk", () => {
 
       expect(await written(vm, node, [...refused, ...untouched])).toEqual([]);
       await vm.pause();
-      expectUnchanged([...refused, ...untouched]);
+      await expectUnchanged([...refused, ...untouched]);
       await vm.resume();
 
       await apply(head + everyKind);
@@ -339,6 +320,7 @@ describe("a first boot from disk", () => {
       expect(await written(vm, node, [...refused, ...untouched, ...kinds])).toEqual([]);
 
       await vm.shell.waitReady(60_000);
+      await synchronizeClock(vm.shell);
       await vm.shell.must("mkdir /run/old && mount /dev/disk/by-id/virtio-gpt-ext4-part1 /run/old");
       await apply(head + storage(true));
       const mounted = await failure("bootstrap", /in use/);
@@ -360,7 +342,7 @@ describe("a first boot from disk", () => {
       await vm.powerdown();
       await vm.waitExit(180_000);
     });
-    expectUnchanged([...twins, ...untouched, ...kinds]);
+    await expectUnchanged([...twins, ...untouched, ...kinds]);
   }, 2_400_000);
 
   test("and its second boot assembles its own array and no other", async () => {
@@ -378,6 +360,6 @@ describe("a first boot from disk", () => {
       await vm.powerdown();
       await vm.waitExit(180_000);
     });
-    expectUnchanged([...twins, ...untouched, ...kinds]);
+    await expectUnchanged([...twins, ...untouched, ...kinds]);
   }, 2_400_000);
 });
