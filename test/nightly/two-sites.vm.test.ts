@@ -140,8 +140,8 @@ test(
       const role = number === 12 ? "controller" : "worker";
       const token = await operator.must(["join-token", "n11", "--role", role, "--expiry", "1h"], SLOW_MS);
       await Bun.write(join(directory, "tokens", `n${number}`), token);
-      // The step that names the node writes the file anew.
-      const isNamed = `until grep -qx '127.0.1.1 n${number}' /etc/hosts; do sleep 1; done`;
+      // The step that names the node writes the file anew and reads it back; the overlay's step comes after it.
+      const isNamed = `until grep -qx '127.0.1.1 n${number}' /etc/hosts && ls /etc/systemd/network/*wg0*; do sleep 1; done`;
       await member(number).vm().shell.must(isNamed, LONG_MS);
       await nameHub(number, "192.168.77.11");
       await operator.waitInService(`n${number}`, LONG_MS);
@@ -286,6 +286,8 @@ test(
   async () => {
     const each = member(14);
     const kept = "/var/lib/corium/etc/systemd/network";
+    // Five minutes otherwise.
+    await each.lay("systemd/system/corium-overlay@.service.d/90-test.conf", "[Service]\nEnvironment=CORIUM_WAIT=15\n");
     const moved = await on(14, `cd ${kept} && mkdir -p /var/lib/away && mv -v *wg0.netdev /var/lib/away/ && sync`);
     expect(moved).toContain("wg0.netdev");
     await each.kill();
@@ -294,7 +296,7 @@ test(
     await nameHub(14, "192.168.77.21");
     const gone = async () => (await operator.status("n14"))?.overlay[0];
     while ((await gone())?.up !== false) await Bun.sleep(2000);
-    // Five minutes, and then the wait for it begins anew.
+    // The wait for it runs out, and begins anew.
     await each
       .vm()
       .shell.must("until [ $(systemctl show -P NRestarts corium-overlay@wg0) != 0 ]; do sleep 2; done", LONG_MS);
