@@ -15,7 +15,7 @@ import { freePort } from "../qemu/harness/vm.ts";
 import { openWire, type Claim } from "../qemu/harness/wire.ts";
 import { HANDOVER_BLOCKS } from "../qemu/harness/documents.ts";
 import { testClusterHandover } from "./cluster-handover.ts";
-import { testClusterVerbs, type WholeCluster } from "./cluster-verbs.ts";
+import { eventually, testClusterVerbs, type WholeCluster } from "./cluster-verbs.ts";
 
 const VIP = "192.168.77.100";
 const CONTROLLERS = [11, 12, 13];
@@ -86,6 +86,15 @@ async function clusterWide(from: Member): Promise<string> {
 async function etcdMembers(number: number): Promise<Readonly<Record<string, string>>> {
   const text = await member(number).vm().shell.must("k0s etcd member-list", 120_000);
   return (JSON.parse(text) as { readonly members: Readonly<Record<string, string>> }).members;
+}
+
+/** A node says that it is in service as soon as its API is up; k0s answers once etcd has taken it back. */
+async function switchOnAgain(controller: Member): Promise<void> {
+  await controller.start();
+  const { shell } = controller.vm();
+  await shell.waitReady(LONG_MS);
+  await operator.waitInService(controller.name, LONG_MS);
+  await shell.must("until k0s kubectl get --raw /readyz; do sleep 2; done", LONG_MS);
 }
 
 const answers = (): readonly Claim[] => wire.claims.filter(({ address }) => address === VIP);
@@ -190,7 +199,10 @@ describe("a cluster", () => {
       expect(new Set(texts).size).toBe(1);
       expect(texts[0]).toContain(`- "${VIP}"`);
       for (const [number, role] of roles) {
-        const node = await operator.status(`n${number}`);
+        const node = await eventually(`the end of n${number}'s first start`, async () => {
+          const found = await operator.waitInService(`n${number}`, LONG_MS);
+          return found.kubernetes?.nodeStarting === true ? undefined : found;
+        });
         expect(node).toMatchObject({
           phase: "in-service",
           role,
@@ -253,11 +265,7 @@ describe("a cluster", () => {
           const electedMs = overlapOf(claims);
           wire.clear();
           const healedMs = performance.now();
-          if (isKill) {
-            await from.start();
-            await from.vm().shell.waitReady(LONG_MS);
-            await operator.waitInService(from.name, LONG_MS);
-          } else await from.vm().setLink(true, "nic1");
+          await (isKill ? switchOnAgain(from) : from.vm().setLink(true, "nic1"));
           await Bun.sleep(SETTLE_MS);
           const after = changesOf(wire.claims.filter(({ atMs }) => atMs > performance.now() - SETTLE_MS / 2));
           expect([turn, after.length]).toEqual([turn, 1]);
@@ -299,9 +307,7 @@ describe("a cluster", () => {
       } finally {
         await again.stop();
       }
-      await member(11).start();
-      await member(11).vm().shell.waitReady(LONG_MS);
-      await operator.waitInService("n11", LONG_MS);
+      await switchOnAgain(member(11));
     },
     LONG_MS,
   );
