@@ -1,6 +1,7 @@
 /** What of a node is otherwise than it was recorded although nobody asked for it. Named, never corrected. */
 import type { ConfigReason } from "../contract/wire.ts";
 import type { UnitStatus } from "../kit/ports.ts";
+import { countMembers } from "../raid/report.ts";
 
 export interface FoundFile {
   readonly path: string;
@@ -36,7 +37,7 @@ export function driftReasons(recorded: { readonly hostname: string }, found: Fou
   for (const unit of found.units) reasons.push(...unitReason(unit));
   for (const { name, state, active, expected } of found.arrays) {
     if (active >= expected && state !== "missing" && state !== "inactive" && state !== "failed") continue;
-    const message = `array ${name} is ${state} with ${active} of ${expected} members`;
+    const message = `array ${name} is ${state} with ${countMembers({ active, expected })}`;
     reasons.push({ code: "array-changed", message, path: name });
   }
   for (const { path, mounted } of found.mounts) {

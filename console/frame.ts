@@ -181,7 +181,7 @@ function renderArrays(node: NodeAnswer | undefined): string[] {
       const doing = array.state === "checking" ? "scrubbed" : "rebuilding";
       const progress = array.progressPercent === undefined ? "" : `, ${doing} ${Math.floor(array.progressPercent)} %`;
       const waits = array.awaitsStart === undefined ? "" : "; waits for a confirmed start: key a";
-      return `array: ${array.name} ${array.level} ${array.state} ${array.active}/${array.expected}${progress}${waits}`;
+      return `array: ${array.name} ${array.level} ${array.state} ${array.active}/${array.expected || "?"}${progress}${waits}`;
     });
 }
 

@@ -15,6 +15,10 @@ export interface ArrayReport {
   readonly members: readonly ArrayMember[];
 }
 
+/** `1 of 2 members`. An array that does not run may not tell how many it should have: then `expected` is 0. */
+export const countMembers = ({ active, expected }: Pick<ArrayReport, "active" | "expected">): string =>
+  expected === 0 ? "no active member" : `${active} of ${expected} members`;
+
 export interface ArrayMember {
   /** `/dev/vdb`; of a member that is gone its last name, of a missing one none. */
   readonly device?: string;

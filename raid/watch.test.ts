@@ -1,6 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { ArrayMember, MemberState } from "./report.ts";
+import { type ArrayMember, type MemberState, reportArrays } from "./report.ts";
 import type { Decision, Look, Memory, ReturnedDisk, WatchedArray } from "./watch.ts";
 import { decide } from "./watch.ts";
 
@@ -50,6 +50,13 @@ const said = ({ events }: Decision): string[] => events.map(({ kind, message }) 
 
 const whole = mirror();
 const alone = mirror({ state: "degraded", active: 1, members: [member("a", "active", 0), member("b", "missing")] });
+
+test("a stopped array was told as 'missing: 0 of 0 members'", () => {
+  const stopped = reportArrays([{ name: "data", uuid }], []).map((one) => ({ ...one, uuid, isAutoReadOnly: false }));
+  for (const earlier of [[], [at(whole)]]) {
+    expect(said(live(...earlier, at(...stopped))).at(-1)).toBe("array-failed: array data is missing: no active member");
+  }
+});
 
 describe("a member that goes", () => {
   test("of an idle array is failed and removed by us: the kernel never finds out", () => {

@@ -1,5 +1,5 @@
 /** What happens to arrays while the node runs: two looks at them → what to do, and what to say. Pure. */
-import type { ArrayMember, ArrayReport } from "./report.ts";
+import { type ArrayMember, type ArrayReport, countMembers } from "./report.ts";
 import type { Judgement } from "./returned.ts";
 
 /** One array of ours as a look found it. */
@@ -143,7 +143,7 @@ function changes(before: WatchedArray, now: WatchedArray, leaving: readonly stri
   const isMended = events.some(({ kind }) => kind === "array-spare-used");
   const wasPartial = before.active < before.expected || LOST.has(before.state) || isMended;
   if (wasPartial && now.active >= now.expected) {
-    const message = `array ${now.name} is whole again: ${now.active} of ${now.expected} members`;
+    const message = `array ${now.name} is whole again: ${countMembers(now)}`;
     events.push({ kind: "array-recovered", severity: "info", message });
   }
   return events;
@@ -171,12 +171,12 @@ function progress(before: WatchedArray | undefined, now: WatchedArray): ArrayEve
 const failed = (now: WatchedArray): ArrayEvent => ({
   kind: "array-failed",
   severity: "error",
-  message: `array ${now.name} is ${now.state}: ${now.active} of ${now.expected} members`,
+  message: `array ${now.name} is ${now.state}: ${countMembers(now)}`,
 });
 
 function degraded(now: WatchedArray, missing: readonly ArrayMember[]): ArrayEvent {
   const names = missing.length === 0 ? "" : `, without ${missing.map(who).join(", ")}`;
-  const message = `array ${now.name} is degraded: ${now.active} of ${now.expected} members${names}`;
+  const message = `array ${now.name} is degraded: ${countMembers(now)}${names}`;
   return { kind: "array-degraded", severity: "warning", message };
 }
 

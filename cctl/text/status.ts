@@ -3,6 +3,7 @@ import type { NodeAnswer } from "../../contract/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type Paint, duration, printable } from "../printable.ts";
 import { careRows } from "./care.ts";
+import { countMembers } from "../../raid/report.ts";
 
 const indent = 13;
 
@@ -63,7 +64,7 @@ export function statusText(node: NodeAnswer, paint: Paint): string {
   }
   for (const { name: array, level, state, active, expected, progressPercent, members: all = [] } of node.storage
     .arrays) {
-    const members = `${active} of ${expected} members`;
+    const members = countMembers({ active, expected });
     add(
       "array",
       `${printable(array)} ${printable(level)} ${printable(state)}`,

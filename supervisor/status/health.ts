@@ -3,6 +3,7 @@ import type { NodeAnswer } from "../../contract/wire.ts";
 import { startAdvice } from "../../raid/start.ts";
 import { describeHold, type OtherBoard, WAYS_ON } from "../node/board-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
+import { countMembers } from "../../raid/report.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
 
@@ -84,7 +85,7 @@ export function judgeHealth(found: Judged): readonly Check[] {
   for (const array of found.arrays) {
     const isFine = WORKING.has(array.state);
     const advice = array.awaitsStart === undefined ? "" : `; ${startAdvice(array.name, array.awaitsStart)}`;
-    const message = `${array.state}, ${array.active} of ${array.expected} members${advice}`;
+    const message = `${array.state}, ${countMembers(array)}${advice}`;
     checks.push({ name: `array ${array.name}`, ok: isFine, ...(isFine ? {} : { message }) });
   }
   if (!isServing) return checks;
