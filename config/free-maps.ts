@@ -3,6 +3,7 @@ import { formatPath, type Path } from "./path.ts";
 import { fromEntries } from "./schema/walk.ts";
 import type { Place } from "./yaml.ts";
 import { readPlain } from "./yaml11.ts";
+import { patternsWhere } from "./schema/table.ts";
 
 type Plain = Readonly<Record<string, unknown>>;
 
@@ -29,22 +30,15 @@ function reread(value: unknown, path: Path, from: Origin): unknown {
   return isTooLarge && isRunning ? value : read;
 }
 
-const replaceIn = (map: unknown, key: string, change: (value: unknown) => unknown): unknown =>
-  isMap(map) && Object.hasOwn(map, key)
-    ? fromEntries(Object.entries(map).map(([name, value]) => [name, name === key ? change(value) : value]))
-    : map;
+const FREE_MAPS = patternsWhere(({ isYaml11 }) => isYaml11 === true).map((pattern) => pattern.split(/\.|(?=\[)/));
 
 /** The schema's root with its free maps read anew; everything else in it is YAML 1.2. */
 export function readFreeMaps(root: Plain, from: Origin): Plain {
-  const withValues = replaceIn(root, "addons", (addons) =>
-    Array.isArray(addons)
-      ? addons.map((addon: unknown, index) =>
-          replaceIn(addon, "values", (values) => reread(values, ["addons", index, "values"], from)),
-        )
-      : addons,
-  );
-  const withPatch = replaceIn(withValues, "k0s", (k0s) =>
-    replaceIn(k0s, "patch", (patch) => reread(patch, ["k0s", "patch"], from)),
-  );
-  return withPatch as Plain;
+  const follow = (value: unknown, [key, ...rest]: readonly string[], path: Path): unknown => {
+    if (key === undefined) return reread(value, path, from);
+    if (key === "[]") return Array.isArray(value) ? value.map((item, at) => follow(item, rest, [...path, at])) : value;
+    if (!isMap(value) || !Object.hasOwn(value, key)) return value;
+    return { ...value, [key]: follow(value[key], rest, [...path, key]) };
+  };
+  return FREE_MAPS.reduce((read, keys) => follow(read, keys, []) as Plain, root);
 }

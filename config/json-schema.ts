@@ -39,6 +39,7 @@ const OWN_KEYWORDS = Object.keys({
   assumed: 0,
   normal: 0,
   hidden: 0,
+  isYaml11: 0,
   valueless: 0,
   rule: 0,
   since: 0,

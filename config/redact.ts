@@ -42,7 +42,7 @@ export function redactPlain(value: unknown, options: RedactOptions = {}): unknow
 }
 
 /** Lists of the schema's root are of named things; peers are not. */
-function nameOf(pattern: string, entry: unknown): string | undefined {
+export function nameOf(pattern: string, entry: unknown): string | undefined {
   if (pattern.includes(".") && pattern !== "manifests[].files") return undefined;
   const name = typeof entry === "object" && entry !== null ? (entry as { readonly name?: unknown }).name : undefined;
   return typeof name === "string" ? name : undefined;

@@ -7,6 +7,8 @@ import { readCertificates } from "./certificate.ts";
 import type { Document, Role, SecretSource } from "./document.ts";
 import { isKey32 } from "./schema/wireguard.ts";
 import { decodeJoinToken, NO_AUTHORITY, serverElsewhere } from "./token.ts";
+import { getAt } from "./path.ts";
+import { nameOf, SECRET_PATTERNS } from "./redact.ts";
 
 /** Exactly one of inline and source. */
 export interface SecretField {
@@ -17,27 +19,28 @@ export interface SecretField {
 }
 
 /**
- * Every secret of the document, in its order. `<secret:PATH>` in a rendered file stands for the one with that path.
+ * Every secret of the document, in the schema's order. `<secret:PATH>` in a rendered file stands for the one with that path.
  * A key that the node makes itself (`generateKey`) is none of them, nor is the operator CA: that is public.
  */
-export function secretFields(document: Document): readonly SecretField[] {
-  const fields: SecretField[] = [];
-  const add = (path: string, inline: string | undefined, source: SecretSource | undefined): void => {
-    if (inline !== undefined) fields.push({ path, inline: new Secret(path, inline) });
-    else if (source !== undefined) fields.push({ path: `${path}From`, source });
-  };
-  add("join.token", document.join?.token, document.join?.tokenFrom);
-  add("ha.authPass", document.ha.authPass, document.ha.authPassFrom);
-  for (const { name, passphrase, passphraseFrom } of document.luks) {
-    add(`luks[${name}].passphrase`, passphrase, passphraseFrom);
-  }
-  for (const { name, privateKey, privateKeyFrom, peers } of document.wireguard) {
-    add(`wireguard[${name}].privateKey`, privateKey, privateKeyFrom);
-    for (const [index, { presharedKey, presharedKeyFrom }] of peers.entries()) {
-      add(`wireguard[${name}].peers[${index}].presharedKey`, presharedKey, presharedKeyFrom);
+export const secretFields = (document: Document): readonly SecretField[] => secretsIn(document, SECRET_KEYS, "");
+
+/** What the schema calls `hidden: "always"`, key by key. Each has its source beside it, as `KEYFrom`. */
+const SECRET_KEYS = SECRET_PATTERNS.map((pattern) => pattern.replaceAll("[]", "").split("."));
+
+function secretsIn(block: unknown, patterns: readonly (readonly string[])[], prefix: string): readonly SecretField[] {
+  return [...Map.groupBy(patterns, ([key = ""]) => key)].flatMap(([key, group]): readonly SecretField[] => {
+    const [path, value] = [prefix + key, getAt(block, [key])];
+    const below = group.map((keys) => keys.slice(1)).filter((keys) => keys.length > 0);
+    if (below.length === 0) {
+      if (typeof value === "string") return [{ path, inline: new Secret(path, value) }];
+      const source = getAt(block, [`${key}From`]) as SecretSource | undefined;
+      return source === undefined ? [] : [{ path: `${path}From`, source }];
     }
-  }
-  return fields;
+    if (!Array.isArray(value)) return secretsIn(value, below, `${path}.`);
+    return value.flatMap((entry: unknown, index) =>
+      secretsIn(entry, below, `${path}[${nameOf(path, entry) ?? index}].`),
+    );
+  });
 }
 
 /** Those that the document holds itself, by field path. */

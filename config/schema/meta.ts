@@ -24,6 +24,8 @@ export interface OwnMeta {
   normal?: (value: never, document: Readonly<Record<string, unknown>>) => unknown;
   /** A secret is hidden always; what may hold anything is shown to admins only. */
   hidden?: "always" | "from-readers";
+  /** A free map whose reader (Helm, k0s) takes it as YAML 1.1: `no` is false, `0400` is 256. */
+  isYaml11?: true;
   /** Without it, a key that has no value is as good as absent. */
   valueless?: Valueless;
   /** What a value has to be beyond its kind. */

@@ -1,6 +1,9 @@
 import { expect, test } from "bun:test";
 import * as z from "zod";
-import { fieldTable } from "./table.ts";
+import { fieldTable, patternsWhere } from "./table.ts";
+import { NOT_IN_RELEASE } from "../../provision/storage.ts";
+import { isSecretPath } from "../path.ts";
+import { SECRET_PATTERNS } from "../redact.ts";
 
 const tableOf = (field: z.ZodType) => fieldTable(z.strictObject({ node: z.strictObject({ field }) }));
 const named = z.array(z.strictObject({ name: z.string().meta({ class: "immutable" }) }));
@@ -14,4 +17,15 @@ test("a field without a class, whose changes nobody would see, is refused by its
 test("a part of a field has the class of the whole; in a list compared by names it has its own", () => {
   expect(tableOf(named.meta({ class: "safe" })).get("node.field[].name")?.class).toBe("safe");
   expect(tableOf(named.meta({ entry: "safe" })).get("node.field[].name")?.class).toBe("immutable");
+});
+
+test("no source is left unfetched: each stands beside a hidden field, whose value no message shows", () => {
+  const sources = patternsWhere(({ shape }) => shape.kind === "map" && "authFile" in shape.fields);
+  const secret = sources.filter((pattern) => pattern !== "api.operatorCAFrom");
+  expect(secret).toEqual(SECRET_PATTERNS.map((pattern) => `${pattern}From`));
+  expect(SECRET_PATTERNS.filter((pattern) => !isSecretPath(pattern.split(".")))).toEqual([]);
+});
+
+test("a node refuses the very lists that the schema says are not carried out yet", () => {
+  expect(patternsWhere(({ notYet, shape }) => notYet !== undefined && shape.kind === "list")).toEqual(NOT_IN_RELEASE);
 });

@@ -72,6 +72,7 @@ export const addons = z
       values: freeMap.optional().meta({
         class: "safe",
         hidden: "from-readers",
+        isYaml11: true,
         description: "Values of the chart, as Helm reads them: no is false, 0400 is 256.",
         rule: "a map",
         examples: [{ crds: { enabled: true } }],
@@ -166,6 +167,7 @@ export const k0s = z
     patch: freeMap.default({}).meta({
       class: "safe",
       hidden: "from-readers",
+      isYaml11: true,
       description: "Merged last into k0s.yaml, and read as k0s reads it: maps by key, all else is replaced.",
       rule: "keys that k0s does not know are warnings",
       examples: [PATCH_EXAMPLE],
