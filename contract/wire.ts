@@ -1,17 +1,13 @@
 /** Bodies and answers of the REST API, shared by the server and cctl. Times are ISO 8601 in UTC. */
-import type { CareAnswer } from "./care.ts";
 import type { Disk } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { DeviceRef, Role } from "../config/document.ts";
 import type { FieldClass } from "../config/schema/meta.ts";
-import type { AddonState } from "../k0s/charts/report.ts";
-import type { K0sStanding } from "../k0s/standing.ts";
-import type { VipState } from "../k0s/vip/watch.ts";
-import type { PeerState } from "../wireguard/peers.ts";
-import type { AuditRecord, EventRecord, HandoverCondition, Operation } from "../state/model.ts";
+import type { AuditRecord, EventRecord, Operation } from "../state/model.ts";
 
 export type * from "./arrays.ts";
 export type * from "./cluster.ts";
+export type * from "./node.ts";
 
 export const API_PORT = 7443;
 
@@ -70,160 +66,6 @@ export interface EnrollAnswer {
   /** Fingerprint. */
   readonly operatorCA: string;
   readonly operation?: string;
-}
-
-export interface HealthAnswer {
-  readonly status: "ok" | "degraded" | "maintenance";
-  readonly role?: Role;
-  readonly version: string;
-  /** Where it was asked for: that of GET /v1/node. `status` is then `degraded` unless it is healthy. */
-  readonly verdict?: NodeAnswer["health"]["verdict"];
-  /** With the verdict: the checks that failed, in words. */
-  readonly problems?: readonly string[];
-}
-
-/** Unknown things are left out, never a placeholder. */
-export interface NodeAnswer {
-  readonly hostname: string;
-  readonly machineID: string;
-  readonly bootstrapped: boolean;
-  readonly phase: "live" | "maintenance" | "provisioning" | "in-service" | "degraded";
-  readonly role?: Role;
-  readonly cluster?: string;
-  readonly endpoint?: string;
-  readonly os: {
-    readonly name: string;
-    readonly kernel: string;
-    readonly booted: { readonly slot?: string; readonly version: string; readonly digest?: string };
-  };
-  /** For showing; what is not known is left out. */
-  readonly machine?: {
-    readonly manufacturer?: string;
-    readonly model?: string;
-    readonly serial?: string;
-    readonly cpu?: string;
-    readonly cores?: number;
-    readonly memoryBytes?: number;
-  };
-  readonly kubernetes?: K0sStanding;
-  readonly health: {
-    readonly verdict: "healthy" | "degraded" | "unhealthy";
-    readonly uptimeSeconds: number;
-    readonly checks: readonly { readonly name: string; readonly ok: boolean; readonly message?: string }[];
-  };
-  readonly management: { readonly claimedBy?: string; readonly unauthenticated?: boolean };
-  readonly storage: {
-    readonly arrays: readonly {
-      readonly name: string;
-      readonly level: string;
-      readonly state: string;
-      readonly active: number;
-      readonly expected: number;
-      readonly progressPercent?: number;
-      /** The array does not run until a person starts it: `POST /v1/arrays/NAME/start`. */
-      readonly awaitsStart?: "safe" | "at-risk";
-      /** Absent in what an older node says. */
-      readonly members?: readonly {
-        readonly device?: string;
-        readonly serial?: string;
-        readonly role?: number;
-        /** `missing`: a recorded disk that is no member now. */
-        readonly state: "active" | "rebuilding" | "spare" | "failed" | "detached" | "missing";
-      }[];
-    }[];
-    readonly mounts: readonly {
-      readonly path: string;
-      readonly source: string;
-      readonly filesystem: string;
-      readonly mounted: boolean;
-      readonly sizeBytes?: number;
-      readonly availableBytes?: number;
-    }[];
-    /** Left out until the disks were looked at for the first time. */
-    readonly care?: CareAnswer;
-    /** Encrypted volumes; left out where there are none. */
-    readonly volumes?: readonly {
-      readonly name: string;
-      readonly unlock: "tpm2" | "passphrase";
-      /** `missing`: the device that it lies on is not here. */
-      readonly state: "open" | "locked" | "missing";
-      readonly hasRecoveryKey?: boolean;
-    }[];
-  };
-  readonly overlay: readonly {
-    readonly name: string;
-    readonly up: boolean;
-    readonly addresses: readonly string[];
-    readonly publicKey?: string;
-    readonly listenPort?: number;
-    readonly peers: readonly {
-      readonly publicKey: string;
-      readonly endpoint?: string;
-      readonly lastHandshake?: string;
-      /** Since the interface is there. Absent in what an older node says, as are the two below. */
-      readonly receivedBytes?: number;
-      readonly sentBytes?: number;
-      /** Whether it is heard, and if not, as much of why as this side can tell. */
-      readonly state?: PeerState;
-      /** In words; absent where there is nothing to explain. */
-      readonly cause?: string;
-    }[];
-  }[];
-  readonly ha?: {
-    readonly vip: string;
-    /** Has this node the address now? */
-    readonly holder?: boolean;
-    /** Link addresses of other machines that answered for it when the link was asked last; absent: it was not asked. */
-    readonly others?: readonly string[];
-    /** What two looks agree on. `contested`: more than one machine has it. `unheld`: nobody answers. */
-    readonly state?: VipState;
-  };
-  /** The hand-over of the CNI to GitOps; left out where the document has none. */
-  readonly handover?: {
-    readonly status: HandoverCondition["status"];
-    readonly reason: HandoverCondition["reason"];
-    readonly message: string;
-    readonly since: string;
-    readonly stack?: string;
-    /** Folder with the files of the stack, once it is handed over. */
-    readonly keptAt?: string;
-    /** What happens until it is. */
-    readonly warning?: string;
-  };
-  /** The cluster's add-ons, as a controller sees them; left out where it has none, or has not looked yet. */
-  readonly addons?: readonly {
-    readonly name: string;
-    /** `refused`: k0s can't begin with it, nor with any other. */
-    readonly state: AddonState;
-    readonly namespace?: string;
-    /** That is installed. */
-    readonly version?: string;
-    /** What is wrong with it, in words. */
-    readonly problem?: string;
-  }[];
-  readonly config: {
-    readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
-    readonly reasons: readonly string[];
-    /** Equal on controllers whose documents say the same of the cluster. */
-    readonly clusterDigest?: string;
-  };
-  /** Absent in what an older node says. */
-  readonly certificates?: readonly {
-    /** `api`, `operator CA`, `k0s server`, `etcd peer`, `kubelet client`, … */
-    readonly name: string;
-    readonly path?: string;
-    readonly notAfter: string;
-    /** By the node's clock; negative once it has ended. */
-    readonly daysLeft: number;
-    /** Who renews it and when, in words. */
-    readonly renewal: string;
-  }[];
-  readonly operation?: {
-    readonly id: string;
-    readonly kind: string;
-    readonly step?: string;
-    readonly message?: string;
-  };
 }
 
 export interface DiskAnswer extends Disk {

@@ -1,18 +1,7 @@
 import type { Clock } from "../kit/ports.ts";
+import type { Hardware } from "../kit/hardware.ts";
 
-/**
- * What the machine is, for showing only: no decision may come from here (systeminformation knows no layout of virtio
- * disks and guesses where it does not know). Loaded when first asked: it costs forty milliseconds.
- */
-export interface Hardware {
-  readonly manufacturer?: string;
-  readonly model?: string;
-  readonly serial?: string;
-  readonly cpu?: string;
-  readonly cores?: number;
-  readonly memoryBytes?: number;
-}
-
+/** systeminformation is loaded when first asked: it costs forty milliseconds. */
 export function hardwareReader(clock: Pick<Clock, "monotonicMs">): () => Promise<Hardware | undefined> {
   let asked: Promise<Hardware> | undefined;
   const bornMs = clock.monotonicMs();

@@ -6,32 +6,7 @@ import { resolveDevice } from "../../disks/select.ts";
 import type { InstallInput } from "./plan.ts";
 import { planInstall } from "./plan.ts";
 import { standingOf } from "./standing.ts";
-
-/** What has to be agreed to: nothing, the loss of data, the loss of an installed Corium. */
-export type Consent = "none" | "wipe" | "wipe-own";
-
-export interface DiskOffer {
-  /** The device path, good for this boot only. */
-  readonly path: string;
-  readonly sizeBytes: number;
-  readonly model?: string;
-  readonly serial?: string;
-  readonly wwn?: string;
-  /** How a document names it; absent when nothing tells it from another one. */
-  readonly ref?: DeviceRef;
-  readonly isAccepted: boolean;
-  readonly consent: Consent;
-  /** What is on it, in words; empty when it is blank. */
-  readonly content: string;
-  /** Why it is not accepted; empty when it is. */
-  readonly reason: string;
-}
-
-export interface InstallOffers {
-  readonly disks: readonly DiskOffer[];
-  /** Whether there are two disks for it. */
-  readonly canMirror: boolean;
-}
+import type { InstallOffer, InstallOffersAnswer } from "../../contract/wire.ts";
 
 export type OfferInput = Pick<
   InstallInput,
@@ -39,14 +14,14 @@ export type OfferInput = Pick<
 >;
 
 /** The very plan of an installation decides, asked for each disk with every consent given. */
-export function offerDisks(input: OfferInput): InstallOffers {
+export function offerDisks(input: OfferInput): InstallOffersAnswer {
   const { inventory } = input;
   const disks = inventory.disks.map((disk) => offerDisk(disk, input));
   const canMirror = disks.filter(({ ref, isAccepted }) => isAccepted && ref !== undefined).length > 1;
   return { disks, canMirror };
 }
 
-function offerDisk(disk: Disk, input: OfferInput): DiskOffer {
+function offerDisk(disk: Disk, input: OfferInput): InstallOffer {
   const { model, serial, wwn } = disk.identity;
   const ref = refTo(disk, input.inventory);
   const said = ref === undefined ? [whyNameless(disk, input.inventory)] : errorsOf({ disk: ref }, input);
@@ -102,7 +77,7 @@ const planOf = (install: { readonly disk: DeviceRef }, input: OfferInput) =>
     mayGiveUp: () => true,
   });
 
-export function consentFor(disk: Disk): Consent {
+export function consentFor(disk: Disk): InstallOffer["consent"] {
   const standing = standingOf(disk);
   if (standing === "installed") return "wipe-own";
   return standing === "other" && (holdsData(disk) || disk.users.length > 0) ? "wipe" : "none";

@@ -4,7 +4,7 @@ import type { Disk } from "../../kit/disk.ts";
 import type { Finding } from "../../kit/finding.ts";
 import type { Result } from "../../kit/result.ts";
 import type { InstallBlock } from "../../config/with-install.ts";
-import type { InstallOffers } from "../../provision/install/offer.ts";
+import type { InstallOffersAnswer } from "../../contract/wire.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { ok } from "../../kit/result.ts";
 import { resolveDevice } from "../../disks/select.ts";
@@ -21,7 +21,7 @@ export interface Judged {
 }
 
 export interface Installer {
-  offers(): Promise<Result<InstallOffers, AppError>>;
+  offers(): Promise<Result<InstallOffersAnswer, AppError>>;
   judge(install: InstallBlock, isOwnGivenUp: boolean): Promise<Result<Judged, AppError>>;
 }
 
