@@ -17,27 +17,9 @@ export interface NewBaseline extends Pick<
 }
 
 export function newBaseline(input: NewBaseline): Baseline {
-  const { document, stored, secrets, fingerprintKey, isHandedOver } = input;
-  const { hostname, machineId, addresses, k0sVersion, rendered, atMs } = input;
-  const fingerprints = secretFingerprints(secrets, fingerprintKey);
-  return {
-    document: stored,
-    hostname,
-    machineId,
-    addresses,
-    k0sVersion,
-    inputHash: inputHash({
-      document,
-      secrets: fingerprints,
-      addresses,
-      hostname,
-      k0sVersion,
-      fingerprintKey,
-      isHandedOver,
-    }),
-    renderVersion: RENDER_VERSION,
-    secretFingerprints: fingerprints,
-    rendered,
-    atMs,
-  };
+  const { stored: document, hostname, machineId, addresses, k0sVersion, rendered, atMs } = input;
+  const secrets = secretFingerprints(input.secrets, input.fingerprintKey);
+  const node = { hostname, machineId, addresses, k0sVersion, renderVersion: RENDER_VERSION };
+  const hash = inputHash({ ...input, ...node, secrets });
+  return { ...node, document, inputHash: hash, secretFingerprints: secrets, rendered, atMs };
 }

@@ -1,8 +1,8 @@
 /** One apply as an operation: begun, carried out, waiting where it has to, and ended with what became of it. */
 import { inlineSecrets, secretFields } from "../config/secrets.ts";
 import type { Document } from "../config/document.ts";
-import { type AppError, appError, fail, formatError } from "../kit/app-error.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { type AppError, appError, formatError } from "../kit/app-error.ts";
+import type { Result } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
 import { waitForMembers } from "../k0s/cluster/ask.ts";
 import type { Requester } from "../state/model.ts";
@@ -18,6 +18,7 @@ import { applySteps } from "./steps.ts";
 import { markAwaited, readRecords } from "./undo/undo.ts";
 import type { Awaited, Made, NewCa } from "./undo/model.ts";
 import { untilItWaits } from "./waiting.ts";
+import { recordTogether } from "./transaction.ts";
 
 const HOLD_MS = 60 * 60_000;
 
@@ -172,21 +173,12 @@ function inputsOf(
   { baseline, document }: Work,
   secrets: ReadonlyMap<string, Secret>,
 ): Pick<Made, "inputHash" | "secretFingerprints"> {
-  const { hostname, addresses, k0sVersion, renderVersion } = baseline;
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
   // What an apply neither reads nor writes is as it was: keys of overlays, and files that an older release rendered.
   const known = Object.entries(baseline.secretFingerprints).filter(([field]) => fieldsOf(document).has(field));
   const fingerprints = { ...Object.fromEntries(known), ...secretFingerprints(secrets, fingerprintKey) };
-  const hash = inputHash({
-    document,
-    secrets: fingerprints,
-    addresses,
-    hostname,
-    k0sVersion,
-    fingerprintKey,
-    isHandedOver: state.handover.done() !== undefined,
-    renderVersion,
-  });
+  const isHandedOver = state.handover.done() !== undefined;
+  const hash = inputHash({ ...baseline, document, secrets: fingerprints, fingerprintKey, isHandedOver });
   return { inputHash: hash, secretFingerprints: fingerprints };
 }
 
@@ -197,21 +189,16 @@ function recordBaseline(
   { text, rendered, inputHash: hash, secretFingerprints: fingerprints }: Made,
 ): Result<void, AppError> {
   const atMs = host.clock.nowMs();
-  try {
-    state.transaction(() => {
-      const baseline = state.baseline.get();
-      if (baseline === undefined) throw new Error("there is none to replace");
-      const document = state.documents.add({ text, atMs, requester, origin: "apply" });
-      state.baseline.set({ ...baseline, document, inputHash: hash, secretFingerprints: fingerprints, rendered, atMs });
-      if (newCa === undefined) return;
-      state.claim.replace({ ...newCa, atMs, by: "document" });
-      const message = `the operator CA ${newCa.fingerprint} is obeyed from now on, and no other`;
-      state.events.add({ atMs, kind: "ca-rotated", severity: "warning", message });
-    });
-    return ok(undefined);
-  } catch (error) {
-    return fail("state", `the baseline could not be recorded: ${error instanceof Error ? error.message : "unknown"}`);
-  }
+  return recordTogether(state, () => {
+    const baseline = state.baseline.get();
+    if (baseline === undefined) throw new Error("there is no baseline to replace");
+    const document = state.documents.add({ text, atMs, requester, origin: "apply" });
+    state.baseline.set({ ...baseline, document, inputHash: hash, secretFingerprints: fingerprints, rendered, atMs });
+    if (newCa === undefined) return;
+    state.claim.replace({ ...newCa, atMs, by: "document" });
+    const message = `the operator CA ${newCa.fingerprint} is obeyed from now on, and no other`;
+    state.events.add({ atMs, kind: "ca-rotated", severity: "warning", message });
+  });
 }
 
 /** Ends the operation, and answers with `answer` or with why it did not succeed. */

@@ -12,21 +12,9 @@ export function baselineWithout(
   stack: string,
   { host, state }: { readonly host: Host; readonly state: Pick<State, "meta"> },
 ): Baseline {
-  const { addresses, hostname, k0sVersion, renderVersion } = baseline;
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
   const left = Object.entries(baseline.rendered).filter(([path]) => !path.startsWith(`${stackFolder(stack)}/`));
-  return {
-    ...baseline,
-    rendered: Object.fromEntries(left),
-    inputHash: inputHash({
-      document,
-      secrets: baseline.secretFingerprints,
-      addresses,
-      hostname,
-      k0sVersion,
-      renderVersion,
-      fingerprintKey,
-      isHandedOver: true,
-    }),
-  };
+  const secrets = baseline.secretFingerprints;
+  const hash = inputHash({ ...baseline, document, secrets, fingerprintKey, isHandedOver: true });
+  return { ...baseline, rendered: Object.fromEntries(left), inputHash: hash };
 }

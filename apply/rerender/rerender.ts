@@ -230,12 +230,10 @@ function record(
   const recorded = left.length === 0 ? renderVersion : baseline.renderVersion;
   const digests = new Map(Object.entries(baseline.rendered));
   for (const { path, content } of write) digests.set(path, sha256Of(content));
-  const { secretFingerprints, addresses, hostname } = baseline;
   const hash = inputHash({
+    ...baseline,
     document,
-    secrets: secretFingerprints,
-    addresses,
-    hostname,
+    secrets: baseline.secretFingerprints,
     k0sVersion,
     fingerprintKey: nodeFingerprintKey(state.meta, host.random),
     isHandedOver: state.handover.done() !== undefined,
