@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 
-import { refused, type ServiceOutcome } from "../apply/service/model.ts";
+import { refused, type ApplyOutcome } from "../apply/service/model.ts";
 import type { Baseline } from "../state/model.ts";
 import type { State } from "../state/open.ts";
 import { fakeApi, operator } from "../test/support/fake-api.ts";
@@ -144,7 +144,7 @@ describe("every answer", () => {
       throw Object.assign(new Error("database or disk is full"), { code: "SQLITE_FULL" });
     };
     Object.assign(services.state.audit, { add });
-    const apply = (outcome: ServiceOutcome): void => {
+    const apply = (outcome: ApplyOutcome): void => {
       Object.assign(services.apply, { apply: () => Promise.resolve(outcome) });
     };
     const post = (path: string) => call("POST", path, { as: operator("admin"), json: { document: SINGLE } });
@@ -230,7 +230,7 @@ describe("POST /v1/config", () => {
     inService(api.state);
     const refused = await api.call("POST", "/v1/config", { as: operator("admin"), json: { document: SINGLE } });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "immutable"]);
-    expect(api.applied[0]).toMatchObject({ isDryRun: false, acknowledge: false, requester: { name: "alice" } });
+    expect(api.applied[0]).toMatchObject({ isDryRun: false, ownPatch: false, requester: { name: "alice" } });
     const { headers } = await api.call("GET", "/v1/config");
     const etag = headers.get("etag") ?? "";
     api.outcome = {

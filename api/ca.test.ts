@@ -45,7 +45,7 @@ describe("a proof", () => {
     const proof = signProof(await nonceOf(api), await issue(of(next)));
     await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: of(next).certificate, proof } });
     expect(api.applied).toMatchObject([{ isConfirmedByConnection: true, confirmWithinMs: 600_000, isDryRun: false }]);
-    const { document } = parseDocument(api.applied[0]?.document ?? "", { nowMs: NOW });
+    const { document } = parseDocument(api.applied[0]?.text ?? "", { nowMs: NOW });
     expect(document?.api).toMatchObject({ enabled: true, operatorCA: of(next).certificate });
     // Used up.
     const again = await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: of(next).certificate, proof } });

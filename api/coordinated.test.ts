@@ -18,7 +18,7 @@ describe("POST /v1/config with blocks", () => {
     const api = await inService();
     await api.call("POST", "/v1/config", { json: { blocks, coordinated: true } });
     expect(api.applied).toMatchObject([{ isCoordinated: true, isDryRun: false }]);
-    const { document } = api.services.config.parse(api.applied[0]?.document ?? "");
+    const { document } = api.services.config.parse(api.applied[0]?.text ?? "");
     expect([document?.node.name, document?.addons.map(({ name }) => name)]).toEqual(["n2", ["ingress"]]);
   });
 

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, test } from "bun:test";
-import type { ServiceOutcome, ServiceRequest } from "../apply/service/model.ts";
+import type { ApplyOutcome, ApplyRequest } from "../apply/service/model.ts";
 import { realRandom } from "../host/random.ts";
 import { mintAuthority } from "../pki/issue.ts";
 import { type FakeApi, type FakeAnswer, fakeApi, fakeCode, operator } from "../test/support/fake-api.ts";
@@ -87,7 +87,7 @@ test("a node in service has them while it applies, and its old ones back when th
   const seen: unknown[] = [];
   const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [] };
   let isGood = false;
-  const outcomes = async ({ isDryRun }: ServiceRequest): Promise<ServiceOutcome> => {
+  const outcomes = async ({ isDryRun }: ApplyRequest): Promise<ApplyOutcome> => {
     seen.push([isDryRun, api.fake.text(VRRP)]);
     if (isDryRun) return { kind: "answer", answer: { ...answer, status: "planned" } };
     if (isGood) return { kind: "answer", answer: { ...answer, status: "reconciled" } };

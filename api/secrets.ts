@@ -1,7 +1,7 @@
 /** Secrets that come along with a claim or a document, or alone: what is taken, and when it is put down. */
 import { z } from "zod";
 
-import type { ServiceOutcome } from "../apply/service/model.ts";
+import type { ApplyOutcome } from "../apply/service/model.ts";
 import type { Document } from "../config/document.ts";
 import { MAX_SECRETS, SECRETS_FOLDER, secretFilesOf, secretProblem } from "../config/secret-files.ts";
 import type { AppError } from "../kit/app-error.ts";
@@ -58,8 +58,8 @@ export async function takeSecrets(
 export async function applyWithSecrets(
   { host }: Pick<ApiServices, "host">,
   secrets: Secrets,
-  apply: { readonly plan: () => Promise<ServiceOutcome>; readonly run: () => Promise<ServiceOutcome> },
-): Promise<ServiceOutcome | Response> {
+  apply: { readonly plan: () => Promise<ApplyOutcome>; readonly run: () => Promise<ApplyOutcome> },
+): Promise<ApplyOutcome | Response> {
   if (Object.keys(secrets).length === 0) return apply.run();
   const planned = await apply.plan();
   if (planned.kind === "refused") return planned;

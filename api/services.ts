@@ -1,6 +1,6 @@
 /** What the routes work with; the composition root fills it, tests fill it with fakes. */
 import type { Teller, Word } from "../apply/hold.ts";
-import type { ServiceOutcome, ServiceRequest } from "../apply/service/model.ts";
+import type { ApplyOutcome, ApplyRequest } from "../apply/service/model.ts";
 import type { AdoptOutcome, AdoptRequest } from "../apply/adopt.ts";
 import type { Document } from "../config/document.ts";
 import type { AppError } from "../kit/app-error.ts";
@@ -90,11 +90,11 @@ export interface StatusService {
 
 /** The gate (apply/): refuses without a trace, or makes the whole document true. */
 export interface ApplyService {
-  apply(request: ServiceRequest): Promise<ServiceOutcome>;
+  apply(request: ApplyRequest): Promise<ApplyOutcome>;
   /** Somebody came with a certificate of the CA that waits: what is confirmed by that is done when it resolves. */
   greet(connection: number): Promise<void>;
   /** Goes on with an apply that waits, or takes it back. */
-  resume(operation: string, told: { readonly word: Word; readonly teller: Teller }): Promise<ServiceOutcome>;
+  resume(operation: string, told: { readonly word: Word; readonly teller: Teller }): Promise<ApplyOutcome>;
 }
 
 /** Encrypted volumes of this node. */

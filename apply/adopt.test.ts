@@ -53,7 +53,7 @@ function lost(text: string, addresses: RecordedAddresses = {}): Lost {
     fake,
     dependencies,
     state,
-    adopt: (given, isDryRun = false) => adoptBaseline(dependencies, { document: given, isDryRun, requester }),
+    adopt: (given, isDryRun = false) => adoptBaseline(dependencies, { text: given, isDryRun, requester }),
   };
 }
 
@@ -72,7 +72,7 @@ test("the document that it runs becomes the record again: one operation, source 
   expect(baseline?.document.text).toBe(PLAIN);
   expect(Object.keys(baseline?.rendered ?? {})).toContain(CONFIG);
   // From here on it is a node as any other.
-  const apply = { document: PLAIN, acknowledge: false, isDryRun: false, requester };
+  const apply = { text: PLAIN, ownPatch: false, isDryRun: false, requester };
   expect(await serveApply(one.dependencies, apply)).toMatchObject({ answer: { status: "unchanged" } });
 });
 
@@ -80,7 +80,7 @@ test("an operator adopted a document that turns the API off, and the API that wa
   const one = lost(PLAIN);
   const operator = { kind: "operator", name: "ann", role: "admin", fingerprint: "f", address: "192.0.2.7" } as const;
   const asked = (isDryRun: boolean, document = `${PLAIN}api: { enabled: false }\n`) =>
-    adoptBaseline(one.dependencies, { document, isDryRun, requester: operator });
+    adoptBaseline(one.dependencies, { text: document, isDryRun, requester: operator });
   for (const isDryRun of [true, false])
     expect(await asked(isDryRun)).toMatchObject({ kind: "refused", status: 409, body: { reason: "closes-api" } });
   expect([writes(one), one.state.baseline.get()]).toEqual([[], undefined]);

@@ -34,7 +34,7 @@ import { recordTogether } from "./transaction.ts";
 import { sha256Of } from "../kit/sha256.ts";
 
 export interface AdoptRequest {
-  readonly document: string;
+  readonly text: string;
   readonly isDryRun: boolean;
   readonly requester: Requester;
 }
@@ -43,7 +43,7 @@ export type AdoptOutcome = { readonly kind: "answer"; readonly answer: AdoptAnsw
 
 export async function adoptBaseline(dependencies: ApplyDependencies, request: AdoptRequest): Promise<AdoptOutcome> {
   // The document is to be recorded as what runs, whatever has ended since.
-  const { findings, document } = dependencies.parse(request.document, ANY_TIME);
+  const { findings, document } = dependencies.parse(request.text, ANY_TIME);
   if (document === undefined) {
     return refused(400, "invalid-document", "the document is not valid, and nothing was recorded; see problems", {
       problems: findings,
@@ -198,15 +198,15 @@ async function record(
   request: AdoptRequest,
   { document, node, k0sVersion, rendered, secrets }: Compared & { readonly document: Document },
 ): Promise<Result<void, AppError>> {
-  const source = [{ path: paths.config, recorded: undefined, content: request.document }];
+  const source = [{ path: paths.config, recorded: undefined, content: request.text }];
   const kept = await keepHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, source));
   if (!kept.ok) return kept;
-  const written = await writeSource(host, paths.config, request.document);
+  const written = await writeSource(host, paths.config, request.text);
   if (!written.ok) return written;
   const atMs = host.clock.nowMs();
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
   const isHandedOver = state.handover.done() !== undefined;
-  const { requester, document: text } = request;
+  const { requester, text } = request;
   return recordTogether(state, () => {
     const stored = state.documents.add({ text, atMs, requester, origin: "apply" });
     const made = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };

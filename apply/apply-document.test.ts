@@ -10,7 +10,7 @@ import { renderNode } from "../provision/render.ts";
 import { changeDocument, makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
-import { applyDocument, type ApplyOutcome, type ApplyPorts, finishRecorded } from "./apply-document.ts";
+import { applyDocument, type ApplyEnd, type ApplyPorts, finishRecorded } from "./apply-document.ts";
 import { planApply } from "./plan.ts";
 import { recoverApply } from "./undo/undo.ts";
 import { sha256Of } from "../kit/sha256.ts";
@@ -101,14 +101,14 @@ class Node {
   apply(
     to: Document = after,
     more: { host?: Host; ports?: Partial<ApplyPorts>; from?: Document } = {},
-  ): Promise<ApplyOutcome> {
-    const plan = planApply({ baseline: more.from ?? before, proposal: to, node, fingerprintKey: "key" });
+  ): Promise<ApplyEnd> {
+    const plan = planApply({ running: more.from ?? before, proposal: to, node, fingerprintKey: "key" });
     const ports = { ...this.ports(more.host), ...more.ports };
     return applyDocument(
       {
         operation: "op1",
         plan,
-        document: to,
+        proposal: to,
         text: text(to),
         secrets: new Map(),
         rendered: {},
@@ -281,7 +281,7 @@ describe("the disk is full when the files are to be put back", () => {
     };
     return { host: { ...fake, files: { ...fake.files, write } }, fill };
   }
-  async function applyOn(one: Node, roomAfterMs: number): Promise<ApplyOutcome> {
+  async function applyOn(one: Node, roomAfterMs: number): Promise<ApplyEnd> {
     const { host, fill } = full(one, roomAfterMs);
     const record: ApplyPorts["record"] = () => {
       fill();
@@ -378,7 +378,7 @@ describe("helm", () => {
     const from = (url: string) =>
       single({ addons: [{ ...ingress, chart: "in/ingress", repository: { name: "in", url } }] });
     const plan = planApply({
-      baseline: from("https://a.example.com"),
+      running: from("https://a.example.com"),
       proposal: from("https://b.example.com"),
       node,
       fingerprintKey: "k",

@@ -16,7 +16,7 @@ import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
 import { readCharts, waitForCharts, waitForHelm } from "../k0s/charts/ask.ts";
 import { restartAndWait, service } from "../k0s/service/control.ts";
 import type { OperationStep, RenderedDigests } from "../state/model.ts";
-import type { Document } from "../config/document.ts";
+import type { PlannedApply } from "./service/model.ts";
 import { findHandEdits, keepHandEdits } from "./keep-hand-edits.ts";
 import type { ApplyPlan, FileChange } from "./plan.ts";
 import { closeRecord, markAwaited, restoreInTime, takeSnapshot } from "./undo/undo.ts";
@@ -26,12 +26,8 @@ import { stacksOf, STEPS } from "./steps.ts";
 import { changeParts, prepareFiles } from "../provision/parts/change.ts";
 import { withSharedKeys } from "./overlay.ts";
 
-export interface ApplyRequest {
+export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "text"> {
   readonly operation: string;
-  readonly plan: ApplyPlan;
-  readonly document: Document;
-  /** As it was given; becomes source 1. */
-  readonly text: string;
   /** Resolved, by field path. A secret that only its source knew is taken from the file that is in place. */
   readonly secrets: ReadonlyMap<string, Secret>;
   /** The file digests of the baseline. */
@@ -61,7 +57,8 @@ export interface ApplyPorts {
   readonly confirm?: (made: Made, record: UndoRecord) => Promise<Result<void, AppError>>;
 }
 
-export type ApplyOutcome =
+/** What became of the machine. */
+export type ApplyEnd =
   | { readonly status: "unchanged" }
   | { readonly status: "reconciled"; readonly restarted: readonly string[]; readonly written: readonly string[] }
   /** The document is what the node runs, but helm could not make a release of it; nothing is undone. */
@@ -76,15 +73,15 @@ export type ApplyOutcome =
   | { readonly status: "stuck"; readonly error: AppError };
 
 /** `plan` must be of this baseline and not refused; callers run `recoverApply` first and one apply at a time. */
-export async function applyDocument(request: ApplyRequest, ports: ApplyPorts): Promise<ApplyOutcome> {
-  const { plan } = request;
+export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promise<ApplyEnd> {
+  const { plan } = input;
   const { host, paths } = ports;
   if (plan.diff.result === "unchanged") return { status: "unchanged" };
   if (plan.diff.result === "refused") {
     return { status: "failed", error: appError("not-applicable", "this change is refused") };
   }
-  const stored = await withStoredSecrets(host, request.secrets);
-  const secrets = stored.ok ? await withSharedKeys(ports, request.document, plan.files, stored.value) : stored;
+  const stored = await withStoredSecrets(host, input.secrets);
+  const secrets = stored.ok ? await withSharedKeys(ports, input.proposal, plan.files, stored.value) : stored;
   if (!secrets.ok) return { status: "failed", error: secrets.error };
   const changes = await step(ports, STEPS.check, () => prepare(plan, secrets.value, host));
   if (!changes.ok) return { status: "failed", error: changes.error };
@@ -95,42 +92,42 @@ export async function applyDocument(request: ApplyRequest, ports: ApplyPorts): P
     if (!kept.ok) return kept;
     return takeSnapshot(host, {
       stateDir: paths.stateDir,
-      operation: request.operation,
+      operation: input.operation,
       plan: { ...plan, files: changes.value },
       restarts: plan.restarts,
-      documentSha256: sha256Of(request.text),
-      sourceSha256: request.sourceSha256,
+      documentSha256: sha256Of(input.text),
+      sourceSha256: input.sourceSha256,
     });
   });
   if (!snapshot.ok) return { status: "failed", error: snapshot.error };
   const chartsBefore = plan.charts.length === 0 ? undefined : await readCharts(host);
   const runs = ports.hold === undefined ? new Map<K0sUnit, number>() : await readRuns(host, snapshot.value.restarts);
   const before = { record: snapshot.value, runs };
-  const done = await change(request, ports, changes.value, snapshot.value);
-  if (!done.ok) return rollBack(ports, request, before, done.error);
+  const done = await change(input, ports, changes.value, snapshot.value);
+  if (!done.ok) return rollBack(ports, input, before, done.error);
   const made: Made = {
-    text: request.text,
-    rendered: digestsAfter(request.rendered, changes.value),
-    ...request.inputsWith(secrets.value),
+    text: input.text,
+    rendered: digestsAfter(input.rendered, changes.value),
+    ...input.inputsWith(secrets.value),
     // Unknown before counts as absent: then a release that is there is taken for the new one.
     charts: { names: plan.charts, before: chartsBefore?.ok === true ? [...chartsBefore.value] : [] },
   };
-  return concludeApply(request, ports, before, made);
+  return concludeApply(input, ports, before, made);
 }
 
 /** From the change that is made to the record of it; also of one that an earlier process has made. */
 export async function concludeApply(
-  request: Pick<ApplyRequest, "timeoutMs">,
+  input: Pick<ApplyInput, "timeoutMs">,
   ports: ApplyPorts,
   before: Before,
   made: Made,
-): Promise<ApplyOutcome> {
+): Promise<ApplyEnd> {
   const { record } = before;
   const { confirm } = ports;
   const confirmed =
     confirm === undefined ? ok(undefined) : await step(ports, STEPS.confirm, () => confirm(made, record));
   const recorded = confirmed.ok ? await step(ports, STEPS.record, async () => ports.record(made)) : confirmed;
-  if (!recorded.ok) return rollBack(ports, request, before, recorded.error);
+  if (!recorded.ok) return rollBack(ports, input, before, recorded.error);
   const finished = await finish(made.text, ports, record);
   // Recorded: from here on it is what the node runs, and the next start finishes what is left.
   if (!finished.ok) ports.report(`recorded, but not yet tidied up: ${finished.error.message}`);
@@ -195,7 +192,7 @@ export async function withStoredSecrets(
 
 /** A failure anywhere is undone by the caller. */
 async function change(
-  request: ApplyRequest,
+  input: ApplyInput,
   ports: ApplyPorts,
   changes: readonly FileChange[],
   record: UndoRecord,
@@ -207,7 +204,7 @@ async function change(
   const { hold } = ports;
   const told = hold === undefined ? ok(undefined) : await step(ports, STEPS.hold, hold);
   if (!told.ok) return told;
-  return restart(request, ports, record);
+  return restart(input, ports, record);
 }
 
 function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): RenderedDigests {
@@ -219,12 +216,12 @@ function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): 
   return Object.fromEntries([...digests].toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-async function restart(request: ApplyRequest, ports: ApplyPorts, record: UndoRecord): Promise<Result<void, AppError>> {
+async function restart(input: ApplyInput, ports: ApplyPorts, record: UndoRecord): Promise<Result<void, AppError>> {
   for (const unit of record.restarts) {
     const shown = { id: `apply:restart:${unit}`, title: `restart ${unit}` };
     const done = await step(ports, shown, async () => {
-      const wait = { unit, ...(request.timeoutMs === undefined ? {} : { timeoutMs: request.timeoutMs }) };
-      if (request.plan.diff.charts.length > 0) await waitForHelm(ports);
+      const wait = { unit, ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }) };
+      if (input.plan.diff.charts.length > 0) await waitForHelm(ports);
       const restarted = await restartAndWait(ports, wait);
       return restarted.ok && ports.settle !== undefined ? ports.settle() : restarted;
     });
@@ -284,17 +281,17 @@ const TRIED_AGAIN = "the next apply, or the next start of the node, tries again 
 
 async function rollBack(
   ports: ApplyPorts,
-  request: Pick<ApplyRequest, "timeoutMs">,
+  input: Pick<ApplyInput, "timeoutMs">,
   before: Before,
   cause: AppError,
-): Promise<ApplyOutcome> {
+): Promise<ApplyEnd> {
   const { host, paths } = ports;
   const { record } = before;
   ports.report("putting the files back");
   // A start in the middle of it must not wait for a confirmation of what is half put back. Where no room is left for that
   // mark, what is put back is worth more.
   if (ports.confirm !== undefined) await markAwaited(host, paths.stateDir, record);
-  const undone = await putBack(ports, request, before);
+  const undone = await putBack(ports, input, before);
   if (undone.ok) {
     const closed = await closeRecord(host, paths.stateDir, record, "undone");
     if (closed.ok) return { status: "rolled-back", error: cause };
@@ -312,7 +309,7 @@ async function rollBack(
 
 async function putBack(
   ports: ApplyPorts,
-  request: Pick<ApplyRequest, "timeoutMs">,
+  input: Pick<ApplyInput, "timeoutMs">,
   { record, runs }: Before,
 ): Promise<Result<void, AppError>> {
   const restored = await restoreInTime(ports, ports.paths.stateDir, record);
@@ -323,7 +320,7 @@ async function putBack(
     if (runs.has(unit) && runs.get(unit) === running.get(unit)) continue;
     const back = await restartAndWait(ports, {
       unit,
-      ...(request.timeoutMs === undefined ? {} : { timeoutMs: request.timeoutMs }),
+      ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }),
     });
     // The files are as before, and that is what can be done: k0s goes on trying by itself.
     if (!back.ok) ports.report(`${unit} does not answer with the old files either: ${back.error.message}`);

@@ -122,13 +122,13 @@ const isEdited = (stack: string | undefined, { changes, gone }: FieldDiff): bool
 };
 
 function findRemoved(
-  { baseline, proposal }: { readonly baseline: Document; readonly proposal: Document },
+  { running, proposal }: { readonly running: Document; readonly proposal: Document },
   gone: readonly Gone[],
   vanished: readonly string[],
   options: DiffOptions,
 ): Removal[] {
   const removed = gone.map((one) => removalOf(one, options));
-  for (const { stack, file, object } of goneObjects(baseline.manifests, proposal.manifests)) {
+  for (const { stack, file, object } of goneObjects(running.manifests, proposal.manifests)) {
     removed.push({
       path: `manifests[${stack}].files[${file}].content`,
       name: `${stack}/${file}/${object}`,
@@ -175,22 +175,22 @@ function hintOf(path: string, fieldClass: FieldClass, { standings }: DiffOptions
   return name === undefined ? {} : { hint: chartHint(name, standings?.get(name), "this apply installs it anew") };
 }
 
-export function diffDocuments(baseline: Document, proposal: Document, options: DiffOptions): DocumentDiff {
+export function diffDocuments(running: Document, proposal: Document, options: DiffOptions): DocumentDiff {
   const replaced = options.replaced ?? [];
-  const before = withStandIns(baseline, replaced);
+  const before = withStandIns(running, replaced);
   const after = wordedAs(before, withStandIns(proposal, replaced), options.k0sVersion);
   const found = letGo(diffFields(before, after), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};
-  const configs = { baseline: configOf(baseline, addresses), proposal: configOf(proposal, addresses) };
+  const configs = { running: configOf(running, addresses), proposal: configOf(proposal, addresses) };
   const charts = chartNames(configs.proposal);
-  const vanished = vanishedCharts(gone, { before: chartNames(configs.baseline), after: charts }, options);
-  const removed = findRemoved({ baseline, proposal }, gone, vanished, options);
+  const vanished = vanishedCharts(gone, { before: chartNames(configs.running), after: charts }, options);
+  const removed = findRemoved({ running, proposal }, gone, vanished, options);
   const isRefusedClass = changes.some((change) => change.class === "immutable" || change.class === "own-verb");
   const isPatched = changes.some((change) => change.path === "k0s.patch");
   const overrides = isPatched
     ? changedOverrides(
-        { config: configs.baseline, plain: configOf(withoutPatch(baseline), addresses) },
+        { config: configs.running, plain: configOf(withoutPatch(running), addresses) },
         { config: configs.proposal, plain: configOf(withoutPatch(proposal), addresses) },
       )
     : [];
@@ -199,7 +199,7 @@ export function diffDocuments(baseline: Document, proposal: Document, options: D
   const isRefused = isRefusedClass || removed.length > 0 || mustOwn || isHandedOverEdited;
   const reason = isHandedOverEdited ? "handed-over" : mustOwn ? "patch-overrides" : undefined;
   const fields = changes.map((change) => publicChange(change, options.fingerprintKey, options));
-  const doesRestart = fields.length > 0 && !isRefused && !isSameConfig(configs.baseline, configs.proposal);
+  const doesRestart = fields.length > 0 && !isRefused && !isSameConfig(configs.running, configs.proposal);
   return {
     result: resultOf(changes, isRefused),
     ...(reason === undefined ? {} : { reason }),

@@ -7,7 +7,7 @@ import { fakeK0s } from "../test/support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../test/support/gate-service.ts";
 import { recoverApplies } from "./recover.ts";
 import { serveApply } from "./service/serve.ts";
-import type { ApplyDependencies, ServiceOutcome, ServiceRequest } from "./service/model.ts";
+import type { ApplyDependencies, ApplyOutcome, ApplyRequest } from "./service/model.ts";
 import { confirmByConnection, newCaOf, resumeApply } from "./waiting.ts";
 import { goOnWaiting } from "./operation.ts";
 
@@ -38,8 +38,8 @@ class Window {
     return Object.assign(dependencies, { holdFor: () => this.#late.promise, lastConnection: () => 1 });
   }
 
-  post(document: string, more: Partial<ServiceRequest> = {}): Promise<ServiceOutcome> {
-    const request = { document, requester, acknowledge: false, isDryRun: false, confirmWithinMs: 60_000, ...more };
+  post(document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> {
+    const request = { text: document, requester, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000, ...more };
     return serveApply(this.one.dependencies, request);
   }
 
@@ -286,7 +286,7 @@ describe("a change of api", () => {
     expect(refused.kind === "refused" ? refused.body.error : "").toContain("--confirm-within 2m");
     const { confirmWithinMs: _none, ...plain } = { confirmWithinMs: 0, isDryRun: true };
     expect(
-      await serveApply(window.one.dependencies, { document: OFF, requester, acknowledge: false, ...plain }),
+      await serveApply(window.one.dependencies, { text: OFF, requester, ownPatch: false, ...plain }),
     ).toMatchObject({
       answer: { status: "planned", consequences: [expect.stringContaining("--confirm-within"), expect.any(String)] },
     });

@@ -23,9 +23,9 @@ function describeAddon(addon: Addon, before: Addon | undefined): string | undefi
   return isSame(addon, before) ? undefined : `helm upgrades ${name} with its changed settings`;
 }
 
-function describePeers(baseline: Document, proposal: Document): readonly string[] {
+function describePeers(running: Document, proposal: Document): readonly string[] {
   return proposal.wireguard.flatMap(({ name, peers }) => {
-    const before = named(baseline.wireguard, name)?.peers ?? [];
+    const before = named(running.wireguard, name)?.peers ?? [];
     return [...new Set([...before, ...peers].map(({ publicKey }) => publicKey))].flatMap((key) => {
       const [old, next] = [withKey(before, key), withKey(peers, key)];
       const what = old === undefined ? "added" : next === undefined ? "removed" : "changed";
@@ -42,9 +42,9 @@ export const describeCutOff = (parts: readonly Part[]): readonly string[] =>
         `a change of the ${name} may cut the node off: it is taken back unless somebody confirms it (--confirm-within)`,
     );
 
-function describeUpgrades(baseline: Document, proposal: Document): readonly string[] {
+function describeUpgrades(running: Document, proposal: Document): readonly string[] {
   const { automatic, schedule } = proposal.upgrades;
-  if (isSame(baseline.upgrades, proposal.upgrades)) return [];
+  if (isSame(running.upgrades, proposal.upgrades)) return [];
   if (automatic === "none") return ["the upgrade timer goes away"];
   return [
     `the upgrade timer runs at "${schedule}"`,
@@ -53,7 +53,7 @@ function describeUpgrades(baseline: Document, proposal: Document): readonly stri
 }
 
 /** What a person would notice of a difference that is not refused. */
-export function describeConsequences(baseline: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
+export function describeConsequences(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
   if (diff.restarts.length > 0) {
     lines.push(
@@ -61,18 +61,18 @@ export function describeConsequences(baseline: Document, proposal: Document, dif
     );
   }
   for (const addon of proposal.addons) {
-    const line = describeAddon(addon, named(baseline.addons, addon.name));
+    const line = describeAddon(addon, named(running.addons, addon.name));
     if (line !== undefined) lines.push(line);
   }
-  for (const { name } of baseline.addons) {
+  for (const { name } of running.addons) {
     if (named(proposal.addons, name) === undefined) {
       lines.push(`${name} leaves k0s.yaml; it is uninstalled already, so the cluster loses nothing`);
     }
   }
   for (const stack of proposal.manifests) {
-    if (!isSame(stack, named(baseline.manifests, stack.name))) lines.push(`k0s applies the manifests of ${stack.name}`);
+    if (!isSame(stack, named(running.manifests, stack.name))) lines.push(`k0s applies the manifests of ${stack.name}`);
   }
-  lines.push(...describePeers(baseline, proposal), ...describeUpgrades(baseline, proposal));
+  lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));
   for (const override of diff.overrides) {
     lines.push(`k0s.patch now decides ${override}: what becomes of the running cluster is yours to know`);
   }

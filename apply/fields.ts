@@ -54,7 +54,7 @@ const namesOf = (entries: unknown): Map<string, Plain> =>
     (Array.isArray(entries) ? entries : []).map((entry: unknown) => [String(asBlock(entry)["name"]), asBlock(entry)]),
   );
 
-export function diffFields(baseline: object, proposal: object): FieldDiff {
+export function diffFields(running: object, proposal: object): FieldDiff {
   const changes: Change[] = [];
   const gone: Gone[] = [];
 
@@ -88,7 +88,7 @@ export function diffFields(baseline: object, proposal: object): FieldDiff {
     }
   }
 
-  compare("", documentSchema, baseline, proposal);
+  compare("", documentSchema, running, proposal);
   return { changes: changes.toSorted((a, b) => (a.path < b.path ? -1 : 1)), gone };
 }
 

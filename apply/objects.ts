@@ -16,10 +16,10 @@ export interface GoneObject {
 
 /** What stays a stack but lost an object: not even another file of it has that object now. */
 export function goneObjects(
-  baseline: readonly ManifestStack[],
+  running: readonly ManifestStack[],
   proposal: readonly ManifestStack[],
 ): readonly GoneObject[] {
-  return baseline.flatMap((stack) => {
+  return running.flatMap((stack) => {
     const next = proposal.find((one) => one.name === stack.name);
     if (next === undefined) return [];
     const lost = stack.files.flatMap((file) => lostIn(file, next).map((object) => ({ file: file.name, object })));

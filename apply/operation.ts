@@ -5,15 +5,14 @@ import { type AppError, appError, formatError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
 import { waitForMembers } from "../k0s/cluster/ask.ts";
-import type { Requester } from "../state/model.ts";
 import { beginRun, type Run, takeOver } from "../state/runner.ts";
 import { isAwaited, notConfirmed, objectionTo, waitingMessage } from "./confirmation.ts";
-import { applyDocument, type ApplyOutcome, type ApplyPorts, concludeApply } from "./apply-document.ts";
+import { applyDocument, type ApplyEnd, type ApplyPorts, concludeApply } from "./apply-document.ts";
 import { nodeFingerprintKey } from "./fingerprint-key.ts";
 import { type Hold, TAKEN_BACK, type Wait } from "./hold.ts";
 import { inputHash, secretFingerprints } from "./input-hash.ts";
 import { recoverApplies } from "./recover.ts";
-import { type ApplyDependencies, busy, refused, type ServiceOutcome, type Work } from "./service/model.ts";
+import { type ApplyDependencies, busy, refused, type ApplyOutcome, type PlannedApply } from "./service/model.ts";
 import { applySteps } from "./steps.ts";
 import { markAwaited, readRecords } from "./undo/undo.ts";
 import type { Awaited, Made, NewCa } from "./undo/model.ts";
@@ -23,70 +22,70 @@ import { recordTogether } from "./transaction.ts";
 const HOLD_MS = 60 * 60_000;
 
 /** `hold`: for a request that is coordinated, or to be confirmed. */
-export async function runOperation(dependencies: ApplyDependencies, work: Work, hold?: Hold): Promise<ServiceOutcome> {
-  const { requester, isCoordinated, confirmWithinMs } = work.request;
+export async function runOperation(
+  dependencies: ApplyDependencies,
+  planned: PlannedApply,
+  hold?: Hold,
+): Promise<ApplyOutcome> {
+  const { requester, isCoordinated, confirmWithinMs } = planned;
   const waits = isCoordinated === true ? "hold" : confirmWithinMs === undefined ? undefined : "confirm";
-  const run = beginRun(dependencies, "apply", requester, applySteps(work.plan, waits, isFollower(work)));
+  const run = beginRun(dependencies, "apply", requester, applySteps(planned.plan, waits, isFollower(planned)));
   if (!run.ok) return busy(run.error);
-  return endOperation(run.value, await recoverAndApply(dependencies, run.value, work, hold), work.answer);
+  return endOperation(run.value, await recoverAndApply(dependencies, run.value, planned, hold), planned.answer);
 }
 
 async function recoverAndApply(
   dependencies: ApplyDependencies,
   run: Run,
-  work: Work,
+  planned: PlannedApply,
   hold?: Hold,
-): Promise<ApplyOutcome> {
+): Promise<ApplyEnd> {
   const { state, timeoutMs } = dependencies;
-  const { baseline, document } = work;
+  const { baseline, proposal } = planned;
   const recovered = await recoverApplies(dependencies);
   if (!recovered.ok) return { status: "failed", error: recovered.error };
   // What was finished just now is another baseline than the one that was planned on.
   if (state.baseline.get()?.document.id !== baseline.document.id) {
     return { status: "failed", error: appError("changed-in-between", "somebody applied in between; plan again") };
   }
-  const { requester } = work.request;
   const ports = {
-    ...portsOf(dependencies, run, { requester, ...newCaIn(work) }),
-    ...(hold === undefined ? {} : waitingPorts(dependencies, run, work, hold)),
+    ...portsOf(dependencies, run, planned),
+    ...(hold === undefined ? {} : waitingPorts(dependencies, run, planned, hold)),
   };
-  const before = work.answer.controlPlane?.members;
+  const before = planned.answer.controlPlane?.members;
   const settle = before === undefined ? undefined : () => waitForMembers(ports, before);
   return applyDocument(
     {
+      ...planned,
       operation: run.id,
-      plan: work.plan,
-      document,
-      text: work.request.document,
-      secrets: inlineSecrets(document),
+      secrets: inlineSecrets(proposal),
       rendered: baseline.rendered,
       sourceSha256: baseline.document.sha256,
-      inputsWith: (secrets) => inputsOf(dependencies, work, secrets),
+      inputsWith: (secrets) => inputsOf(dependencies, planned, secrets),
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     },
     {
       ...ports,
       ...(settle === undefined ? {} : { settle }),
-      ...(isFollower(work) ? { isFollower: true as const } : {}),
+      ...(isFollower(planned) ? { isFollower: true as const } : {}),
     },
   );
 }
 
 /** Whether another of the controllers that get the document leads afterwards: a leader that restarts leads no more. */
-function isFollower({ request, baseline, plan, answer }: Work): boolean {
-  if (request.isCoordinated !== true) return false;
+function isFollower({ isCoordinated, baseline, plan, answer }: PlannedApply): boolean {
+  if (isCoordinated !== true) return false;
   return answer.controlPlane?.leader?.toLowerCase() !== baseline.hostname.toLowerCase() || plan.restarts.length > 0;
 }
 
 const newCaIn = ({ newCa }: { readonly newCa?: NewCa }): { readonly newCa?: NewCa } =>
   newCa === undefined ? {} : { newCa };
 
-interface Author {
-  readonly requester: Requester;
-  readonly newCa?: NewCa;
-}
-
-function portsOf(dependencies: ApplyDependencies, { report, onStep }: Run, author: Author): ApplyPorts {
+function portsOf(
+  dependencies: ApplyDependencies,
+  { report, onStep }: Run,
+  author: Pick<PlannedApply, "requester" | "newCa">,
+): ApplyPorts {
   const { host, paths } = dependencies;
   return { host, paths, report, onStep, record: (made) => recordBaseline(dependencies, author, made) };
 }
@@ -95,11 +94,11 @@ function portsOf(dependencies: ApplyDependencies, { report, onStep }: Run, autho
 function waitingPorts(
   dependencies: ApplyDependencies,
   run: Run,
-  work: Work,
+  planned: PlannedApply,
   hold: Hold,
 ): Pick<ApplyPorts, "hold" | "confirm"> {
   const { host, state, paths, holdFor } = dependencies;
-  const { requester, confirmWithinMs } = work.request;
+  const { requester, confirmWithinMs } = planned;
   if (confirmWithinMs === undefined) {
     const late = appError("given-up", "nobody said that k0s may restart with it", {
       hint: "the other controllers may have it already: apply to all of them again",
@@ -110,8 +109,15 @@ function waitingPorts(
   return {
     async confirm(made, record) {
       const untilMs = host.clock.monotonicMs() + confirmWithinMs;
-      const byConnection = work.request.isConfirmedByConnection === true ? ({ isByConnection: true } as const) : {};
-      const awaited: Awaited = { ...made, requester, bootId: state.bootId, untilMs, ...newCaIn(work), ...byConnection };
+      const byConnection = planned.isConfirmedByConnection === true ? ({ isByConnection: true } as const) : {};
+      const awaited: Awaited = {
+        ...made,
+        requester,
+        bootId: state.bootId,
+        untilMs,
+        ...newCaIn(planned),
+        ...byConnection,
+      };
       const marked = await markAwaited(host, paths.stateDir, record, awaited);
       if (!marked.ok) return marked;
       return hold.wait(run, confirmationOf(dependencies, run.id, awaited));
@@ -159,33 +165,33 @@ export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void
           confirm: () => hold.wait(run, confirmationOf(dependencies, run.id, awaited)),
         };
         const before = { record, runs: new Map() };
-        const outcome = await concludeApply(timeoutMs === undefined ? {} : { timeoutMs }, ports, before, awaited);
-        return endOperation(run, outcome, answer);
+        const end = await concludeApply(timeoutMs === undefined ? {} : { timeoutMs }, ports, before, awaited);
+        return endOperation(run, end, answer);
       },
     });
   }
 }
 
-const fieldsOf = (document: Document): ReadonlySet<string> => new Set(secretFields(document).map(({ path }) => path));
+const fieldsOf = (proposal: Document): ReadonlySet<string> => new Set(secretFields(proposal).map(({ path }) => path));
 
 function inputsOf(
   { host, state }: ApplyDependencies,
-  { baseline, document }: Work,
+  { baseline, proposal }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
 ): Pick<Made, "inputHash" | "secretFingerprints"> {
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
   // What an apply neither reads nor writes is as it was: keys of overlays, and files that an older release rendered.
-  const known = Object.entries(baseline.secretFingerprints).filter(([field]) => fieldsOf(document).has(field));
+  const known = Object.entries(baseline.secretFingerprints).filter(([field]) => fieldsOf(proposal).has(field));
   const fingerprints = { ...Object.fromEntries(known), ...secretFingerprints(secrets, fingerprintKey) };
   const isHandedOver = state.handover.done() !== undefined;
-  const hash = inputHash({ ...baseline, document, secrets: fingerprints, fingerprintKey, isHandedOver });
+  const hash = inputHash({ ...baseline, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver });
   return { inputHash: hash, secretFingerprints: fingerprints };
 }
 
 /** Document, baseline and, with a new CA, the claim: one moment. */
 function recordBaseline(
   { host, state }: ApplyDependencies,
-  { requester, newCa }: Author,
+  { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
   { text, rendered, inputHash: hash, secretFingerprints: fingerprints }: Made,
 ): Result<void, AppError> {
   const atMs = host.clock.nowMs();
@@ -202,35 +208,35 @@ function recordBaseline(
 }
 
 /** Ends the operation, and answers with `answer` or with why it did not succeed. */
-function endOperation(run: Run, outcome: ApplyOutcome, answer: Work["answer"]): ServiceOutcome {
+function endOperation(run: Run, end: ApplyEnd, answer: PlannedApply["answer"]): ApplyOutcome {
   const operation = run.id;
-  if (outcome.status === "reconciled" || outcome.status === "unchanged") {
+  if (end.status === "reconciled" || end.status === "unchanged") {
     run.succeed({ kind: "applied", severity: "info", message: `operation ${operation} applied a document` });
     return { kind: "answer", answer: { ...answer, operation } };
   }
-  const failureReason = formatError(outcome.error);
-  const isTakenBack = outcome.status === "rolled-back" && outcome.error.code === TAKEN_BACK;
-  const phase = isTakenBack ? "cancelled" : outcome.status === "rolled-back" ? "rolled-back" : "failed";
-  const message = `operation ${operation} ${phase}: ${outcome.error.message}`;
+  const failureReason = formatError(end.error);
+  const isTakenBack = end.status === "rolled-back" && end.error.code === TAKEN_BACK;
+  const phase = isTakenBack ? "cancelled" : end.status === "rolled-back" ? "rolled-back" : "failed";
+  const message = `operation ${operation} ${phase}: ${end.error.message}`;
   run.end({ phase, failureReason }, { kind: "apply-failed", severity: "error", message });
-  switch (outcome.status) {
+  switch (end.status) {
     case "rolled-back":
       return refused(409, isTakenBack ? TAKEN_BACK : "rolled-back", `the change was taken back: ${failureReason}`, {
         operation,
       });
     case "chart-failed":
     case "manifests-refused":
-      return refused(409, outcome.status, `the document is applied, but ${failureReason}`, { operation });
+      return refused(409, end.status, `the document is applied, but ${failureReason}`, { operation });
     case "stuck":
       return refused(503, "stuck", failureReason, { operation });
     case "failed":
       return refused(
-        outcome.error.code === "k0s-config" ? 400 : 503,
-        outcome.error.code,
+        end.error.code === "k0s-config" ? 400 : 503,
+        end.error.code,
         `nothing was changed: ${failureReason}`,
         { operation },
       );
     default:
-      return outcome satisfies never;
+      return end satisfies never;
   }
 }

@@ -16,17 +16,17 @@ import type { FileChange } from "./plan.ts";
 /** What the first boot would refuse of the new peers. A dry run asks no name server. */
 export async function lintNewPeers(
   host: Host,
-  before: Document,
-  document: Document,
+  running: Document,
+  proposal: Document,
   isDryRun: boolean,
 ): Promise<readonly Finding[]> {
-  if (isSame(before.wireguard, document.wireguard)) return [];
+  if (isSame(running.wireguard, proposal.wireguard)) return [];
   const read = await readNetwork(host);
   // Links that can't be read leave the confirmation as the only guard of the node's own network.
   const network = read.ok ? read.value : { links: [], routes: [] };
-  const probes = isDryRun ? { answering: [] } : await probeNetwork(host, document, network, false);
-  const known = new Set(lintOverlay(before, network, probes).map(({ message }) => message));
-  return lintOverlay(document, network, probes).filter(({ message }) => !known.has(message));
+  const probes = isDryRun ? { answering: [] } : await probeNetwork(host, proposal, network, false);
+  const known = new Set(lintOverlay(running, network, probes).map(({ message }) => message));
+  return lintOverlay(proposal, network, probes).filter(({ message }) => !known.has(message));
 }
 
 /**
@@ -35,13 +35,13 @@ export async function lintNewPeers(
  */
 export async function withSharedKeys(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
-  document: Document,
+  proposal: Document,
   changes: readonly FileChange[],
   known: ReadonlyMap<string, Secret>,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const secrets = new Map(known);
-  const files = new Map(document.wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
-  for (const { path, source } of secretFields(document)) {
+  const files = new Map(proposal.wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
+  for (const { path, source } of secretFields(proposal)) {
     const file = files.get(path);
     if (file === undefined || source === undefined || !path.endsWith(".presharedKeyFrom")) continue;
     if (!changes.some((change) => change.path === file)) {

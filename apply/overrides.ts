@@ -33,11 +33,11 @@ export interface Patched {
 }
 
 /** Paths in k0s.yaml that the two configurations have differently, or where the new patch loses what the document has. */
-export function changedOverrides(baseline: Patched, proposal: Patched): readonly string[] {
-  const [before, after] = [normalConfig(baseline.config), normalConfig(proposal.config)];
+export function changedOverrides(running: Patched, proposal: Patched): readonly string[] {
+  const [before, after] = [normalConfig(running.config), normalConfig(proposal.config)];
   const changed = MODELLED.filter((path) => !isSame(valueAt(before, path), valueAt(after, path)));
   const lost = LISTS.filter((path) => {
-    const known = lostBy(baseline, path);
+    const known = lostBy(running, path);
     return lostBy(proposal, path).some((item) => !known.includes(item));
   });
   return [...changed, ...lost].map((path) => path.join("."));

@@ -1,5 +1,4 @@
 /** The plan of an apply on the node itself: with what it has recorded, and what its cluster says of charts that vanish. */
-import type { Document } from "../config/document.ts";
 import type { Host } from "../kit/ports.ts";
 import { readChartStandings } from "../k0s/objects/ask.ts";
 import type { Baseline } from "../state/model.ts";
@@ -17,24 +16,14 @@ export interface LiveNode {
 
 export async function planOnNode(
   { host, state }: Pick<LiveNode, "host" | "state">,
-  change: {
-    readonly baseline: Baseline;
-    /** The baseline's document. */
-    readonly before: Document;
-    readonly proposal: Document;
-    readonly ownPatch: boolean;
-    /** The change is taken back unless somebody confirms it. */
-    readonly isConfirmed: boolean;
-  },
+  baseline: Baseline,
+  change: Pick<PlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed">,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;
   const input: PlanInput = {
-    baseline: change.before,
-    proposal: change.proposal,
-    node: change.baseline,
+    ...change,
+    node: baseline,
     fingerprintKey: nodeFingerprintKey(state.meta, host.random),
-    ownPatch: change.ownPatch,
-    isConfirmed: change.isConfirmed,
     replaced: state.replacements.done(),
     ...(handedOver === undefined ? {} : { handedOver }),
   };

@@ -5,7 +5,7 @@ import { planApply } from "./plan.ts";
 import { partsOf } from "../provision/parts/table.ts";
 
 const node = { hostname: "c1", machineId: "0123", addresses: {} };
-const plan = (baseline: Document, proposal: Document) => planApply({ baseline, proposal, node, fingerprintKey: "key" });
+const plan = (running: Document, proposal: Document) => planApply({ running, proposal, node, fingerprintKey: "key" });
 const addon = (more: object) => ({
   name: "ingress",
   chart: "oci://r.example.com/ingress",

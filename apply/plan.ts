@@ -28,7 +28,7 @@ export interface NodeFacts {
 }
 
 export interface PlanInput {
-  readonly baseline: Document;
+  readonly running: Document;
   readonly proposal: Document;
   readonly node: NodeFacts;
   /** Secret of the node; keys the fingerprints that stand for secrets. */
@@ -67,13 +67,13 @@ export interface ApplyPlan {
 }
 
 export function planApply(input: PlanInput): ApplyPlan {
-  const { baseline, proposal, fingerprintKey } = input;
+  const { running, proposal, fingerprintKey } = input;
   // Picked one by one: a recorded baseline passes for NodeFacts and has a document of its own.
   const { hostname, machineId, addresses } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
   const render = (document: Document): RenderedNode =>
     renderNode({ document, hostname, machineId, addresses, ...handedOver });
-  const diff = diffDocuments(baseline, proposal, {
+  const diff = diffDocuments(running, proposal, {
     addresses,
     k0sVersion: input.node.k0sVersion,
     fingerprintKey,
@@ -86,14 +86,14 @@ export function planApply(input: PlanInput): ApplyPlan {
   if (diff.result === "unchanged") return { diff, ...nothing, warnings: [] };
   const after = render(proposal);
   if (diff.result === "refused") return { diff, ...nothing, warnings: after.findings };
-  const before = render(baseline);
+  const before = render(running);
   const files = changedFiles(before, after, input);
   return {
     diff,
     files,
     charts: changedCharts(proposal, diff),
     restarts: partsOf(files).some(({ notice }) => notice === "restart-k0s") ? ["k0scontroller"] : [],
-    consequences: [...describeConsequences(baseline, proposal, diff), ...describeCutOff(partsOf(files))],
+    consequences: [...describeConsequences(running, proposal, diff), ...describeCutOff(partsOf(files))],
     undo: describeUndo(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
   };
@@ -123,8 +123,8 @@ function keyOf(file: RenderedFile, document: Document): unknown {
   return field?.inline?.reveal() ?? field?.source;
 }
 
-function isSameFile(a: RenderedFile, b: RenderedFile, { baseline, proposal }: PlanInput): boolean {
-  if (keyFieldOf(a) !== undefined) return isSame(keyOf(a, baseline), keyOf(b, proposal));
+function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal }: PlanInput): boolean {
+  if (keyFieldOf(a) !== undefined) return isSame(keyOf(a, running), keyOf(b, proposal));
   if (a.content === b.content && a.mode === b.mode) return true;
   return a.path === K0S_CONFIG && a.mode === b.mode && isSameConfig(parseOwn(a.content), parseOwn(b.content));
 }

@@ -1,10 +1,10 @@
 /** What the gate refuses of a plan, everything at once and each with the way to do it properly. */
 import { CONFIRM_WITHIN } from "./confirmation.ts";
 import type { ApplyPlan } from "./plan.ts";
-import { type Refused, refused, type ServiceRequest } from "./service/model.ts";
+import { type Refused, refused, type ApplyRequest } from "./service/model.ts";
 import { partsOf } from "../provision/parts/table.ts";
 
-interface Asked extends Pick<ServiceRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
+interface Asked extends Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
   /** Stack that GitOps owns now. */
   readonly handedOver?: string;
 }

@@ -13,9 +13,9 @@ function apply(running: string, proposed: string) {
   if (baseline === undefined) throw new Error("no baseline");
   dependencies.state.baseline.set({ ...baseline, k0sVersion: RUNS });
   return serveApply(dependencies, {
-    document: NODE + proposed,
+    text: NODE + proposed,
     requester: { kind: "local" },
-    acknowledge: false,
+    ownPatch: false,
     isDryRun: true,
   });
 }

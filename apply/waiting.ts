@@ -3,12 +3,12 @@ import type { ApplyAnswer } from "../contract/wire.ts";
 import type { State } from "../state/open.ts";
 import type { Run } from "../state/runner.ts";
 import { type Hold, newHold, NOT_WAITING, type Teller, type Word } from "./hold.ts";
-import { type ApplyDependencies, refused, type ServiceOutcome } from "./service/model.ts";
+import { type ApplyDependencies, refused, type ApplyOutcome } from "./service/model.ts";
 
 interface WaitingApply {
   readonly run: Run;
   readonly hold: Hold;
-  readonly outcome: () => Promise<ServiceOutcome>;
+  readonly outcome: () => Promise<ApplyOutcome>;
 }
 
 /** The last apply that began to wait in this process, until it is over. The state stands for the node. */
@@ -17,9 +17,9 @@ const waiting = new WeakMap<State, WaitingApply>();
 /** Carries an apply out; resolves with `answer` when it waits, or with its outcome when it ends without waiting. */
 export function untilItWaits(
   state: State,
-  apply: { readonly answer: ApplyAnswer; readonly run: (hold: Hold) => Promise<ServiceOutcome> },
-): Promise<ServiceOutcome> {
-  const waits = Promise.withResolvers<ServiceOutcome>();
+  apply: { readonly answer: ApplyAnswer; readonly run: (hold: Hold) => Promise<ApplyOutcome> },
+): Promise<ApplyOutcome> {
+  const waits = Promise.withResolvers<ApplyOutcome>();
   const hold: Hold = newHold((run) => {
     waiting.set(state, { run, hold, outcome: () => outcome });
     waits.resolve({ kind: "answer", answer: { ...apply.answer, operation: run.id } });
@@ -35,7 +35,7 @@ export async function resumeApply(
   { state }: Pick<ApplyDependencies, "state">,
   operation: string,
   { word, teller }: { readonly word: Word; readonly teller: Teller },
-): Promise<ServiceOutcome> {
+): Promise<ApplyOutcome> {
   const apply = waiting.get(state);
   const told = apply?.run.id === operation ? apply.hold.tell(word, teller) : undefined;
   if (told?.ok === false && told.error.code !== NOT_WAITING) {

@@ -35,7 +35,7 @@ async function adopt(context: RouteContext<z.output<typeof adoptSchema>>): Promi
       : problem(409, "this node has a record of what it runs; `cctl apply` changes it", { reason: "has-baseline" });
   }
   const isDryRun = dryRun.value;
-  const outcome = await services.adopt({ document: body.document, isDryRun, requester });
+  const outcome = await services.adopt({ text: body.document, isDryRun, requester });
   const status = outcome.kind === "refused" ? outcome.status : 200;
   const said = outcome.kind === "refused" ? (outcome.body.reason ?? "refused") : "done";
   // The general audit is off while the state is incomplete; this part of it is there.

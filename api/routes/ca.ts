@@ -59,8 +59,8 @@ async function rotate({ services, body, requester }: RouteContext<Body>): Promis
   const text = withOperatorCa(own, authority.value.pem);
   if (!text.ok) return problem(409, sentence(text.error), { reason: text.error.code });
   const outcome = await services.apply.apply({
-    document: text.value,
-    acknowledge: false,
+    text: text.value,
+    ownPatch: false,
     isDryRun: false,
     confirmWithinMs: ROTATE_WITHIN_MS,
     isConfirmedByConnection: true,

@@ -198,7 +198,7 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
     const taken = await oneAtATime(services, () => takeSecrets(services, secrets, isDryRun));
     return taken instanceof Response ? taken : json(200, taken);
   }
-  const text = documentOf(context);
+  const text = textOf(context);
   if (!text.ok) return text.error;
   if (services.state.baseline.get() === undefined) {
     const { findings, document } = services.config.parse(text.value);
@@ -217,8 +217,8 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
   if (stale !== undefined) return stale;
 
   const request = {
-    document: text.value,
-    acknowledge: body.acknowledge === true,
+    text: text.value,
+    ownPatch: body.acknowledge === true,
     isDryRun,
     ...(body.coordinated === true ? { isCoordinated: true } : {}),
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
@@ -248,7 +248,7 @@ const invalid = (problems: readonly Finding[]): Response =>
   });
 
 /** As it was given, or the node's own with the blocks that were given. */
-function documentOf({ services, body }: RouteContext<Body>): Result<string, Response> {
+function textOf({ services, body }: RouteContext<Body>): Result<string, Response> {
   const { document, blocks } = body;
   if ((document === undefined) === (blocks === undefined)) {
     return err(problem(400, "send either a document or blocks", { reason: "invalid-body" }));

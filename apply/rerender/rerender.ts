@@ -93,7 +93,7 @@ export async function rerender(dependencies: RerenderDependencies): Promise<"suc
   return "failed";
 }
 
-interface Work {
+interface Rerendering {
   readonly dependencies: RerenderDependencies;
   readonly run: Run;
   readonly baseline: Baseline;
@@ -104,14 +104,14 @@ interface Work {
 }
 
 /** What is left. An error: everything is as before, or the next start of the program puts it back. */
-async function carryOut(work: Work): Promise<Result<readonly string[], AppError>> {
-  const { dependencies, run, baseline } = work;
+async function carryOut(rerendering: Rerendering): Promise<Result<readonly string[], AppError>> {
+  const { dependencies, run, baseline } = rerendering;
   const { host, paths } = dependencies;
-  const planned = await run.step(STEPS[0], () => prepare(work));
+  const planned = await run.step(STEPS[0], () => prepare(rerendering));
   if (!planned.ok) return planned;
   const { left } = planned.value;
   // No apply changes the unit of k0s: what is other in it by then is somebody's own.
-  const unit = work.isDone ? undefined : planned.value.unit;
+  const unit = rerendering.isDone ? undefined : planned.value.unit;
   const write = [...planned.value.write, ...(unit === undefined ? [] : [unit.file])];
   const written = await run.step(STEPS[1], async () => {
     const digests = { ...baseline.rendered, ...(unit === undefined ? {} : { [unit.file.path]: unit.recorded }) };
@@ -128,17 +128,17 @@ async function carryOut(work: Work): Promise<Result<readonly string[], AppError>
       documentSha256: renderMark(run.id),
     });
     if (!record.ok) return record;
-    const all = await changeParts(contextOf(work, "re-render"), write);
-    return all.ok ? record : takeBack(work, record.value, all.error);
+    const all = await changeParts(contextOf(rerendering, "re-render"), write);
+    return all.ok ? record : takeBack(rerendering, record.value, all.error);
   });
   if (!written.ok) return written;
   const recorded = await run.step(STEPS[2], async () => {
     // It is rendered for the k0s that this release brings; one that can't be asked is the one that was there.
     const version = await readVersion(host);
-    const done = record(work, planned.value, version.ok ? version.value : baseline.k0sVersion);
+    const done = record(rerendering, planned.value, version.ok ? version.value : baseline.k0sVersion);
     return done.ok
       ? closeRecord(host, paths.stateDir, written.value, "applied")
-      : takeBack(work, written.value, done.error);
+      : takeBack(rerendering, written.value, done.error);
   });
   return recorded.ok ? ok(left) : recorded;
 }
@@ -148,7 +148,7 @@ async function prepare({
   dependencies,
   baseline,
   document,
-}: Pick<Work, "dependencies" | "baseline" | "document">): Promise<Result<RerenderPlan, AppError>> {
+}: Pick<Rerendering, "dependencies" | "baseline" | "document">): Promise<Result<RerenderPlan, AppError>> {
   const { host, state } = dependencies;
   const secrets = await withStoredSecrets(host, inlineSecrets(document));
   if (!secrets.ok) return secrets;
@@ -207,22 +207,26 @@ async function afterMounts(
   }
 }
 
-const contextOf = ({ dependencies: { host, state } }: Work, reason: Reason): NoticeContext => ({
+const contextOf = ({ dependencies: { host, state } }: Rerendering, reason: Reason): NoticeContext => ({
   host,
   reason,
   warn: (message) => state.events.add({ atMs: host.clock.nowMs(), kind: "rendered", severity: "warning", message }),
 });
 
-async function takeBack(work: Work, record: UndoRecord, error: AppError): Promise<Result<never, AppError>> {
-  const { host, paths } = work.dependencies;
-  const restored = await restoreFiles(contextOf(work, "recovery"), paths.stateDir, record);
+async function takeBack(
+  rerendering: Rerendering,
+  record: UndoRecord,
+  error: AppError,
+): Promise<Result<never, AppError>> {
+  const { host, paths } = rerendering.dependencies;
+  const restored = await restoreFiles(contextOf(rerendering, "recovery"), paths.stateDir, record);
   if (restored.ok) await closeRecord(host, paths.stateDir, record, "undone");
   return { ok: false, error };
 }
 
 /** The renderer's version is the baseline's only when nothing is left: until then that is pending. */
 function record(
-  { dependencies, run, baseline, document, renderVersion }: Work,
+  { dependencies, run, baseline, document, renderVersion }: Rerendering,
   { write, left }: RerenderPlan,
   k0sVersion: string,
 ): Result<void, AppError> {

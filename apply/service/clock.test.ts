@@ -7,7 +7,7 @@ import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
 import { recoverApplies } from "../recover.ts";
 import { serveApply } from "./serve.ts";
-import type { ServiceOutcome, ServiceRequest } from "./model.ts";
+import type { ApplyOutcome, ApplyRequest } from "./model.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(60_000);
@@ -22,8 +22,8 @@ const withCa = (pem: string, more = ""): string =>
 const found = (severity: "error" | "warning") =>
   expect.arrayContaining([expect.objectContaining({ severity, code: "expired", path: "api.operatorCA" })]);
 const BACKUP = "backup: {enabled: true, keep: 3}\n";
-const post = (one: GateService, document: string, more: Partial<ServiceRequest> = {}): Promise<ServiceOutcome> =>
-  serveApply(one.dependencies, { document, requester, acknowledge: false, isDryRun: false, ...more });
+const post = (one: GateService, document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> =>
+  serveApply(one.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
 
 let first: string;
 let other: string;
@@ -81,7 +81,7 @@ test("the clock went back: an apply that was recorded and cut off was said to ha
     state.operations.step(id, shown, atMs);
   };
   const dying = { ...one.dependencies, state: { ...state, operations: { ...state.operations, step } } };
-  const request = { document: document(5), requester, acknowledge: false, isDryRun: false };
+  const request = { text: document(5), requester, ownPatch: false, isDryRun: false };
   await expect(serveApply(dying, request)).rejects.toThrow(MachineDied);
   const again = one.reopen();
   const [operation] = again.state.operations.list();

@@ -6,7 +6,7 @@ import { type GateService, gateService, removeServices } from "../../test/suppor
 import { recoverApplies } from "../recover.ts";
 import { resumeApply } from "../waiting.ts";
 import { serveApply } from "./serve.ts";
-import type { ServiceOutcome } from "./model.ts";
+import type { ApplyOutcome } from "./model.ts";
 
 const BEFORE = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoint: api.example.com}\n";
 const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com/ingress"}\n`;
@@ -26,12 +26,12 @@ const post = (
   one: GateService,
   document: string,
   more: { isDryRun?: boolean; isCoordinated?: boolean } = {},
-): Promise<ServiceOutcome> =>
-  serveApply(one.dependencies, { document, requester, acknowledge: false, isDryRun: false, ...more });
+): Promise<ApplyOutcome> =>
+  serveApply(one.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
 
 const restarts = (one: GateService): number =>
   one.fake.calls.filter((call) => call.startsWith("systemd.restart")).length;
-const operationOf = (outcome: ServiceOutcome): string =>
+const operationOf = (outcome: ApplyOutcome): string =>
   (outcome.kind === "answer" ? outcome.answer.operation : undefined) ?? "";
 const hasNew = (one: GateService): boolean => one.fake.text("/etc/k0s/k0s.yaml")?.includes("ingress") === true;
 

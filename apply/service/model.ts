@@ -27,9 +27,11 @@ export interface ApplyDependencies {
 }
 
 /** What the API hands over, already checked as a request. */
-export interface ServiceRequest {
-  readonly document: string;
-  readonly acknowledge: boolean;
+export interface ApplyRequest {
+  /** The document as it was given; becomes source 1. */
+  readonly text: string;
+  /** The operator owns what the patch overrides. */
+  readonly ownPatch: boolean;
   readonly isDryRun: boolean;
   /** Every controller of the cluster gets it: written here, and k0s restarts only when told. */
   readonly isCoordinated?: boolean;
@@ -46,7 +48,7 @@ export interface Refused {
   readonly body: ErrorBody;
 }
 
-export type ServiceOutcome = { readonly kind: "answer"; readonly answer: ApplyAnswer } | Refused;
+export type ApplyOutcome = { readonly kind: "answer"; readonly answer: ApplyAnswer } | Refused;
 
 export const refused = (
   status: 400 | 409 | 503,
@@ -62,11 +64,10 @@ export const refused = (
 export const busy = (running: Pick<Operation, "id" | "kind" | "phase">): Refused =>
   refused(409, "busy", inTheWay(running), { operation: running.id });
 
-/** One that the gate let through. */
-export interface Work {
-  readonly request: ServiceRequest;
+/** A request that the gate let through. */
+export interface PlannedApply extends ApplyRequest {
   readonly baseline: Baseline;
-  readonly document: Document;
+  readonly proposal: Document;
   readonly plan: ApplyPlan;
   readonly answer: ApplyAnswer;
   /** Obeyed once it is confirmed. */

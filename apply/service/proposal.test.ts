@@ -15,9 +15,9 @@ test("an object without a namespace that the node has from an earlier release: o
   const one = gateService(document(stack("old")));
   const apply = (text: string) =>
     serveApply(one.dependencies, {
-      document: text,
+      text,
       requester: { kind: "local" },
-      acknowledge: false,
+      ownPatch: false,
       isDryRun: true,
     });
   const at = (path: string, severity: string) => expect.objectContaining({ path, severity });
@@ -33,9 +33,9 @@ test("an object without a namespace that the node has from an earlier release: o
 const CONTROLLER = "role: controller\nnode: {name: n1}\n";
 const plan = (running: string, proposed: string) =>
   serveApply(gateService(CONTROLLER + running).dependencies, {
-    document: `${CONTROLLER}${proposed}manifests:\n${other}`,
+    text: `${CONTROLLER}${proposed}manifests:\n${other}`,
     requester: { kind: "local" },
-    acknowledge: false,
+    ownPatch: false,
     isDryRun: true,
   });
 

@@ -4,7 +4,7 @@ import { ANY_TIME } from "../../config/load.ts";
 import type { Finding } from "../../kit/finding.ts";
 import { isSame } from "../canonical.ts";
 
-export interface Proposal {
+export interface Parsed {
   readonly findings: readonly Finding[];
   /** Present when nothing is wrong with it but what the node runs with anyway. */
   readonly document?: Document;
@@ -15,28 +15,28 @@ export interface Proposal {
  * release refuses, is no reason to refuse what is asked of the rest: where the field is as in the baseline it is a warning.
  */
 export function readProposal<Text>(
-  parse: (text: Text, nowMs: number) => Proposal,
+  parse: (text: Text, nowMs: number) => Parsed,
   text: Text,
-  { before, nowMs }: { readonly before: Document; readonly nowMs: number },
-): Proposal {
+  { running, nowMs }: { readonly running: Document; readonly nowMs: number },
+): Parsed {
   const parsed = parse(text, nowMs);
   if (parsed.document !== undefined) return parsed;
-  const { document } = parse(text, ANY_TIME);
-  if (document === undefined) return parsed;
+  const { document: proposal } = parse(text, ANY_TIME);
+  if (proposal === undefined) return parsed;
   const findings = parsed.findings.map((finding): Finding =>
-    isAsBefore(finding.path, document, before) ? { ...finding, severity: "warning" } : finding,
+    isAsBefore(finding.path, proposal, running) ? { ...finding, severity: "warning" } : finding,
   );
-  return findings.some(({ severity }) => severity === "error") ? { findings } : { findings, document };
+  return findings.some(({ severity }) => severity === "error") ? { findings } : { findings, document: proposal };
 }
 
 /** A key without a value is in neither document. In a list its whole entry is compared: another one may lack it by right. */
-function isAsBefore(path: string, document: Document, before: Document): boolean {
-  const [found] = valuesAt(document, path, "here");
-  const earlier = valuesAt(before, path, "anywhere");
+function isAsBefore(path: string, proposal: Document, running: Document): boolean {
+  const [found] = valuesAt(proposal, path, "here");
+  const earlier = valuesAt(running, path, "anywhere");
   if (found !== undefined) return earlier.some((value) => isSame(value, found));
   const entry = path.slice(0, path.lastIndexOf("]") + 1);
   if (entry === "") return earlier.every((value) => value === undefined);
-  return entry !== path && isAsBefore(entry, document, before);
+  return entry !== path && isAsBefore(entry, proposal, running);
 }
 
 /** At `a.b[0].c`. `anywhere`: in each entry of the lists on the way, because lists go by name and not by position. */

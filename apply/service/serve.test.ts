@@ -7,7 +7,7 @@ import type { Operation } from "../../state/model.ts";
 import { findHandEdits, keepHandEdits } from "../keep-hand-edits.ts";
 import { recoverApplies } from "../recover.ts";
 import { serveApply } from "./serve.ts";
-import type { ServiceOutcome } from "./model.ts";
+import type { ApplyOutcome } from "./model.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);
@@ -24,9 +24,9 @@ const service = (k0s?: FakeK0s): GateService => gateService(BEFORE, k0s);
 const post = (
   one: GateService,
   document: string,
-  more: { isDryRun?: boolean; acknowledge?: boolean } = {},
-): Promise<ServiceOutcome> =>
-  serveApply(one.dependencies, { document, requester, acknowledge: false, isDryRun: false, ...more });
+  more: { isDryRun?: boolean; ownPatch?: boolean } = {},
+): Promise<ApplyOutcome> =>
+  serveApply(one.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
 
 test("an add-on: planned, applied as one operation, and then unchanged", async () => {
   const one = service();
@@ -160,7 +160,7 @@ test("kept copies are bounded, and the same edit is kept once", async () => {
 });
 
 describe("refused without a trace", () => {
-  const traceless = async (document: string): Promise<ServiceOutcome> => {
+  const traceless = async (document: string): Promise<ApplyOutcome> => {
     const one = service();
     const outcome = await post(one, document);
     expect(one.fake.calls).toEqual([]);

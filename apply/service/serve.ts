@@ -21,14 +21,14 @@ import {
   busy,
   type Refused,
   refused,
-  type ServiceOutcome,
-  type ServiceRequest,
-  type Work,
+  type ApplyOutcome,
+  type ApplyRequest,
+  type PlannedApply,
 } from "./model.ts";
 import { lintNewPeers } from "../overlay.ts";
 
 /** One apply, from the text to the answer. A dry run and a refusal leave no trace. */
-export async function serveApply(dependencies: ApplyDependencies, request: ServiceRequest): Promise<ServiceOutcome> {
+export async function serveApply(dependencies: ApplyDependencies, request: ApplyRequest): Promise<ApplyOutcome> {
   const { host, state } = dependencies;
   const baseline = state.baseline.get();
   if (baseline === undefined) {
@@ -36,32 +36,31 @@ export async function serveApply(dependencies: ApplyDependencies, request: Servi
   }
   // What runs is what runs: a certificate that expired since is no reason to doubt the baseline.
   const recorded = dependencies.parse(baseline.document.text, ANY_TIME);
-  const before = recorded.document;
-  if (before === undefined) {
+  const running = recorded.document;
+  if (running === undefined) {
     const error =
       "what the node runs was recorded from a document that is not valid for this release, so nothing can be compared with it; see problems; start the release that took it, and apply one there that is valid for both";
     return refused(503, "baseline-unreadable", error, { problems: recorded.findings });
   }
   const nowMs = host.clock.nowMs();
-  const { findings, document } = readProposal(dependencies.parse, request.document, { before, nowMs });
-  if (document === undefined) {
+  const { findings, document: proposal } = readProposal(dependencies.parse, request.text, { running, nowMs });
+  if (proposal === undefined) {
     return refused(400, "invalid-document", "the document is not valid, and nothing was changed; see problems", {
       problems: findings,
     });
   }
-  const planned = await planOnNode(dependencies, {
-    baseline,
-    before,
-    proposal: document,
-    ownPatch: request.acknowledge,
+  const whole = await planOnNode(dependencies, baseline, {
+    running,
+    proposal,
+    ownPatch: request.ownPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
   // The leader, which is last, makes the releases: none of the others could wait for them.
-  const gated = request.isCoordinated === true ? { ...planned, charts: [] } : planned;
+  const gated = request.isCoordinated === true ? { ...whole, charts: [] } : whole;
   const handedOver = state.handover.done()?.stack;
   const no = refusalOf(gated, { ...request, ...(handedOver === undefined ? {} : { handedOver }) });
   if (no !== undefined) return no;
-  const problems = await lintNewPeers(host, before, document, request.isDryRun);
+  const problems = await lintNewPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
     return refused(
       400,
@@ -71,12 +70,12 @@ export async function serveApply(dependencies: ApplyDependencies, request: Servi
     );
   }
   const isCoordinated = request.isCoordinated === true;
-  const several = await lookAround(dependencies, { document, baseline, plan: gated, isCoordinated });
+  const several = await lookAround(dependencies, { proposal, baseline, plan: gated, isCoordinated });
   if (several.kind === "refused") return several;
   const { controlPlane } = several;
-  const plan = await withHandEdits(dependencies, gated, { baseline, text: request.document });
+  const plan = await withHandEdits(dependencies, gated, { baseline, text: request.text });
   const answer = {
-    ...answerOf(plan, document, findings),
+    ...answerOf(plan, proposal, findings),
     ...(controlPlane === undefined ? {} : { controlPlane }),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {
@@ -88,22 +87,22 @@ export async function serveApply(dependencies: ApplyDependencies, request: Servi
     if (open?.phase === "awaiting-confirmation") return busy(open);
     return { kind: "answer", answer: { ...answer, status: "unchanged" } };
   }
-  const newCa = await readNewCa(dependencies, document, plan);
+  const newCa = await readNewCa(dependencies, proposal, plan);
   if ("kind" in newCa) return newCa;
-  const work: Work = { request, baseline, document, plan, answer, ...newCa };
+  const planned: PlannedApply = { ...request, baseline, proposal, plan, answer, ...newCa };
   if (request.confirmWithinMs !== undefined) {
     const waiting = { ...answer, status: "awaiting-confirmation" } as const;
-    return untilItWaits(state, { answer: waiting, run: (holding) => runOperation(dependencies, work, holding) });
+    return untilItWaits(state, { answer: waiting, run: (holding) => runOperation(dependencies, planned, holding) });
   }
-  if (!isCoordinated) return runOperation(dependencies, work);
+  if (!isCoordinated) return runOperation(dependencies, planned);
   return untilItWaits(state, {
     answer: { ...answer, status: "written" },
-    run: async (holding) => withLeader(dependencies, await runOperation(dependencies, work, holding)),
+    run: async (holding) => withLeader(dependencies, await runOperation(dependencies, planned, holding)),
   });
 }
 
 /** Who leads may have changed since it was planned. */
-async function withLeader({ host, state }: ApplyDependencies, outcome: ServiceOutcome): Promise<ServiceOutcome> {
+async function withLeader({ host, state }: ApplyDependencies, outcome: ApplyOutcome): Promise<ApplyOutcome> {
   if (outcome.kind === "refused") return outcome;
   const { controlPlane: _old, ...answer } = outcome.answer;
   const baseline = state.baseline.get();
@@ -142,14 +141,14 @@ type Around = { readonly kind: "several"; readonly controlPlane?: ControlPlane }
 async function lookAround(
   { host, state }: Pick<ApplyDependencies, "host" | "state">,
   {
-    document,
+    proposal,
     baseline,
     plan,
     isCoordinated,
-  }: Pick<Work, "document" | "baseline" | "plan"> & { isCoordinated: boolean },
+  }: Pick<PlannedApply, "proposal" | "baseline" | "plan"> & { isCoordinated: boolean },
 ): Promise<Around> {
   const isContent = changesContent(plan.diff.fields, state.handover.done()?.stack);
-  if (!mayBeSeveral(document) || (!isCoordinated && !isContent)) return { kind: "several" };
+  if (!mayBeSeveral(proposal) || (!isCoordinated && !isContent)) return { kind: "several" };
   const found = await readControlPlane(host, ownOf(baseline));
   if (isCoordinated) return { kind: "several", ...(found.ok ? { controlPlane: found.value } : {}) };
   if (found.ok && found.value.members.length < 2) return { kind: "several" };
@@ -160,9 +159,9 @@ async function lookAround(
   return refused(409, "coordinated", error);
 }
 
-const answerOf = (plan: ApplyPlan, document: Document, findings: readonly Finding[]): ApplyAnswer => ({
+const answerOf = (plan: ApplyPlan, proposal: Document, findings: readonly Finding[]): ApplyAnswer => ({
   status: "reconciled",
-  ...(document.role === undefined ? {} : { role: document.role }),
+  ...(proposal.role === undefined ? {} : { role: proposal.role }),
   fields: plan.diff.fields,
   restarted: plan.restarts,
   files: plan.files.map(({ path, diff }) => ({ path, diff })),

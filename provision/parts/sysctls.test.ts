@@ -42,11 +42,11 @@ function inService() {
   const apply = async (sysctls: string, word: "confirm" | "take-back" = "confirm") => {
     const request = {
       requester: { kind: "local" },
-      acknowledge: false,
+      ownPatch: false,
       isDryRun: false,
       confirmWithinMs: 60_000,
     } as const;
-    const made = await serveApply(dependencies, { ...request, document: documentWith(sysctls) });
+    const made = await serveApply(dependencies, { ...request, text: documentWith(sysctls) });
     if (made.kind === "refused") return made;
     return resumeApply(dependencies, made.answer.operation ?? "", {
       word,

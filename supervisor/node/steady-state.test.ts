@@ -3,7 +3,7 @@ import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { resumeApply } from "../../apply/waiting.ts";
 import { serveApply } from "../../apply/service/serve.ts";
 import type { Operation } from "../../state/model.ts";
-import type { ServiceOutcome } from "../../apply/service/model.ts";
+import type { ApplyOutcome } from "../../apply/service/model.ts";
 import { memoryState, type State } from "../../state/open.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
@@ -80,8 +80,8 @@ function steadied(state: State): Clocked {
 interface Node extends Clocked {
   readonly one: GateService;
   readonly disk: Disk;
-  readonly post: (document: string, isWaiting?: boolean) => Promise<ServiceOutcome>;
-  readonly confirm: (operation: string) => Promise<ServiceOutcome>;
+  readonly post: (document: string, isWaiting?: boolean) => Promise<ApplyOutcome>;
+  readonly confirm: (operation: string) => Promise<ApplyOutcome>;
 }
 
 function node(): Node {
@@ -100,9 +100,9 @@ function node(): Node {
     disk,
     post: (document, isWaiting = false) =>
       serveApply(dependencies, {
-        document,
+        text: document,
         requester,
-        acknowledge: false,
+        ownPatch: false,
         isDryRun: false,
         ...(isWaiting ? { confirmWithinMs: 60_000 } : {}),
       }),
@@ -125,7 +125,7 @@ describe("the disk is full from one write on, at each write of an apply", () => 
           expect(begun).toMatchObject({ code: "SQLITE_FULL" });
           continue;
         }
-        let outcome = begun as ServiceOutcome;
+        let outcome = begun as ApplyOutcome;
         if (outcome.kind === "answer" && outcome.answer.status === "awaiting-confirmation") {
           outcome = await confirm(outcome.answer.operation ?? "");
         }

@@ -39,7 +39,7 @@ export const diffCommand: Command = async (argv, io) => {
   const after = await loadDocument(proposalFile, io, (text, { file, nowMs }) => {
     const check = (content: typeof text, atMs: number) => checkDocument(content, { file, nowMs: atMs });
     if (before.document === undefined) return check(text, nowMs);
-    return { omitted: 0, ...readProposal(check, text, { before: before.document, nowMs }) };
+    return { omitted: 0, ...readProposal(check, text, { running: before.document, nowMs }) };
   });
   for (const finding of [...before.findings, ...after.findings]) io.err(`${formatFinding(finding)}\n`);
   const [baseline, proposal] = [before.document, after.document];

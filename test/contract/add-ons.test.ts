@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
 import { serveApply } from "../../apply/service/serve.ts";
-import type { ServiceOutcome } from "../../apply/service/model.ts";
+import type { ApplyOutcome } from "../../apply/service/model.ts";
 import { readCharts } from "../../k0s/charts/ask.ts";
 import { readPending } from "../../k0s/charts/mend.ts";
 import type { ChartState } from "../../k0s/charts/parse.ts";
@@ -41,10 +41,10 @@ async function state(): Promise<ChartState | undefined> {
 }
 
 /** An apply by a clock that is ten times as fast: what keeps failing is waited for a minute. */
-function hurried(document: string): Promise<ServiceOutcome> {
+function hurried(document: string): Promise<ApplyOutcome> {
   const { clock } = node.host;
   const host = { ...node.host, clock: { ...clock, monotonicMs: () => clock.monotonicMs() * 10 } };
-  const request = { document, requester: { kind: "local" }, acknowledge: false, isDryRun: false } as const;
+  const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
   return serveApply({ ...node.dependencies, host }, request);
 }
 

@@ -92,7 +92,7 @@ describe("B111: an add-on leaves the document once it is uninstalled, and no soo
     );
     const charts = [{ name: "own", chartname: "oci://r.example.com/own", namespace: "default" }];
     const replaced = text({ addons: [addon("web"), addon("db")] }, { extensions: { helm: { charts } } });
-    const refused = await node.apply(replaced, { acknowledge: true });
+    const refused = await node.apply(replaced, { ownPatch: true });
     expect(refused).toMatchObject({
       status: 409,
       body: {
@@ -117,7 +117,7 @@ testNeeding(
     const patched = text({}, { storage: { type: "kine", kine: { dataSource: "sqlite:///elsewhere.db" } } });
     const before = await node.host.systemd.status("k0scontroller.service");
     expect(await node.apply(patched)).toMatchObject({ status: 409, body: { reason: "patch-overrides" } });
-    expect(await node.apply(patched, { acknowledge: true, isDryRun: true })).toMatchObject({
+    expect(await node.apply(patched, { ownPatch: true, isDryRun: true })).toMatchObject({
       answer: { status: "planned" },
     });
     expect(await node.host.systemd.status("k0scontroller.service")).toEqual(before);
@@ -170,7 +170,7 @@ testNeeding(
   async () => {
     await begin(text());
     const document = text({ manifests: [{ name: "site", files: [{ name: "a.yaml", content: configMap("c") }] }] });
-    const request = { document, requester: { kind: "local" }, acknowledge: false, isDryRun: false } as const;
+    const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
     const { host, state, dependencies } = node;
     const waiting = await serveApply(dependencies, { ...request, confirmWithinMs: 15_000 });
     expect(waiting).toMatchObject({ answer: { status: "awaiting-confirmation" } });

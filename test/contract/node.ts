@@ -4,7 +4,7 @@
  */
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { ApplyDependencies, ServiceOutcome } from "../../apply/service/model.ts";
+import type { ApplyDependencies, ApplyOutcome } from "../../apply/service/model.ts";
 import { serveApply } from "../../apply/service/serve.ts";
 import { parseDocument } from "../../config/load.ts";
 import { realClock } from "../../host/clock.ts";
@@ -21,10 +21,7 @@ export interface ContractNode {
   readonly host: Host;
   readonly state: State;
   readonly dependencies: ApplyDependencies;
-  apply(
-    document: string,
-    more?: { readonly acknowledge?: boolean; readonly isDryRun?: boolean },
-  ): Promise<ServiceOutcome>;
+  apply(document: string, more?: { readonly ownPatch?: boolean; readonly isDryRun?: boolean }): Promise<ApplyOutcome>;
   close(): Promise<void>;
 }
 
@@ -65,9 +62,9 @@ export async function openNode(k0s: Program, document: string, flags: readonly s
     dependencies,
     apply: (text, more = {}) =>
       serveApply(dependencies, {
-        document: text,
+        text,
         requester: { kind: "local" },
-        acknowledge: false,
+        ownPatch: false,
         isDryRun: false,
         ...more,
       }),

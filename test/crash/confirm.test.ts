@@ -55,7 +55,7 @@ class Rig {
 
   /** The operation, or why it could not be made. */
   async make(): Promise<string> {
-    const request = { document: NEW, requester, acknowledge: false, isDryRun: false, confirmWithinMs: 60_000 };
+    const request = { text: NEW, requester, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 };
     const made = await serveApply(this.dependencies, request);
     if (made.kind === "refused") throw new Error(made.body.error);
     return made.answer.operation ?? "";

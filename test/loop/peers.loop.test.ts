@@ -77,11 +77,11 @@ const exec: Exec = (request) => {
 let window = Promise.withResolvers<void>();
 const own = { host: { ...fake, exec }, holdFor: () => window.promise, lastConnection: () => 1 };
 let dependencies = { ...one.dependencies, ...own };
-const request = { requester: { kind: "local" }, acknowledge: false, isDryRun: false } as const;
+const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
 
 function post(...peers: readonly object[]) {
   window = Promise.withResolvers();
-  return serveApply(dependencies, { ...request, document: documentWith(...peers), confirmWithinMs: 60_000 });
+  return serveApply(dependencies, { ...request, text: documentWith(...peers), confirmWithinMs: 60_000 });
 }
 async function apply(...peers: readonly object[]): Promise<void> {
   expect(await post(...peers)).toMatchObject({ answer: { status: "awaiting-confirmation", restarted: [] } });
@@ -143,7 +143,7 @@ testNeeding(
   needs,
   "no window, a bad key, a range that holds an endpoint, an unknown name: the overlay stays",
   async () => {
-    const unguarded = await serveApply(dependencies, { ...request, document: documentWith(STEADY, GUEST) });
+    const unguarded = await serveApply(dependencies, { ...request, text: documentWith(STEADY, GUEST) });
     expect(unguarded).toMatchObject({ body: { reason: "needs-confirmation" } });
     fake.put("/run/guest.psk", "no key");
     expect(await post(STEADY, GUEST)).toMatchObject({ body: { reason: "secret-form" } });

@@ -96,7 +96,7 @@ describe.each(["founder", "joined", "worker", "alone"])("%s", (name) => {
     await start(node);
     await node.fake.systemd.start(unitOf(name));
     const document = node.fake.text("/etc/corium/config.yaml") ?? "";
-    const request = { document, requester: { kind: "local" }, acknowledge: false, isDryRun: false } as const;
+    const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
     expect(await serveApply(node.gate, request)).toMatchObject({ answer: { status: "unchanged" } });
   });
 });

@@ -233,8 +233,8 @@ async function heldBy(body: { readonly blocks: string; readonly coordinated: boo
     address: "192.0.2.1",
   } as const;
   const outcome = await services.apply.apply({
-    document,
-    acknowledge: false,
+    text: document,
+    ownPatch: false,
     isDryRun: false,
     isCoordinated: true,
     requester,

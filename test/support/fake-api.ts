@@ -6,7 +6,7 @@ import { createApi } from "../../api/app.ts";
 import type { Enrolment } from "../../api/enrolment.ts";
 import { openEnrolment } from "../../api/enrolment.ts";
 import type { ApiServices, OwnDocument } from "../../api/services.ts";
-import type { ServiceOutcome, ServiceRequest } from "../../apply/service/model.ts";
+import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import { parseDocument } from "../../config/load.ts";
 import { nodeVolumes } from "../../supervisor/node/volumes.ts";
 import { nodePaths } from "../../kit/paths.ts";
@@ -26,9 +26,9 @@ export interface FakeApi {
   /** What the node's own sources hold. */
   own: OwnDocument;
   bootstrap: "idle" | "waiting" | "running" | "failed" | "done";
-  applied: ServiceRequest[];
+  applied: ApplyRequest[];
   readonly resumed: (readonly [operation: string, word: string])[];
-  outcome: ServiceOutcome;
+  outcome: ApplyOutcome;
   readonly call: (method: string, path: string, more?: CallOptions) => Promise<FakeAnswer>;
 }
 
