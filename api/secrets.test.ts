@@ -4,6 +4,8 @@ import { realRandom } from "../host/random.ts";
 import { mintAuthority } from "../pki/issue.ts";
 import { type FakeApi, type FakeAnswer, fakeApi, fakeCode, operator } from "../test/support/fake-api.ts";
 import { recordBaseline } from "../test/support/in-service.ts";
+import { gateService } from "../test/support/gate-service.ts";
+import { serveApply } from "../apply/service/serve.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 let operatorCA = "";
@@ -108,4 +110,27 @@ test("a node in service has them while it applies, and its old ones back when th
     [true, "harbour1"],
     [false, "other"],
   ]);
+});
+
+test("a dry run in service asks for the key file of a new peer, and for no secret that the apply does not read", async () => {
+  const peer = (n: number): string =>
+    `{ publicKey: "${Buffer.alloc(32, n).toString("base64")}", allowedIPs: [10.9.${n}.2/32], presharedKeyFrom: { file: /etc/corium/secrets/peer${n} } }`;
+  const withPeers = (...peers: readonly number[]): string => `role: single
+wireguard:
+  - { name: wg0, address: 10.9.0.1/17, listenPort: 51820, privateKeyFrom: { file: /etc/corium/secrets/own }, peers: [${peers.map(peer).join()}] }
+  - { name: wg1, address: 10.9.200.1/24, listenPort: 51821, generateKey: true, peers: [${peer(200)}] }
+`;
+  const { dependencies } = gateService(withPeers(1), undefined, { isInMemory: true });
+  const { apply: gate } = (await fakeApi()).services;
+  const api = await fakeApi({ apply: { ...gate, apply: (request) => serveApply(dependencies, request) } });
+  recordBaseline(api.state, withPeers(1));
+  const asked = async (...peers: readonly number[]): Promise<unknown> => {
+    const { json } = await apply(api, { document: withPeers(...peers) }, "?dryRun=true");
+    return [json["status"], json["missingSecrets"]];
+  };
+  expect(await asked(1)).toEqual(["unchanged", undefined]);
+  expect(await asked(2)).toEqual(["planned", ["peer2"]]);
+  expect(await asked(2, 1)).toEqual(["planned", ["peer2"]]);
+  api.fake.put("/etc/corium/secrets/peer2", "a key");
+  expect(await asked(2)).toEqual(["planned", undefined]);
 });

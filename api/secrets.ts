@@ -10,6 +10,7 @@ import { missingSecrets, presentSecrets, storeSecrets } from "../provision/store
 import type { ApplyAnswer } from "../contract/wire.ts";
 import { problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
+import { keyFiles } from "../wireguard/render.ts";
 
 export const secretsSchema = z.record(z.string(), z.string()).meta({
   description: `by name, each becomes a file below ${SECRETS_FOLDER}, where the document names it; never given out again`,
@@ -75,16 +76,17 @@ export async function applyWithSecrets(
 
 /**
  * What `cctl` may find beside the document. Who gives one has claimed the node, so that the operator CA is wanted only where
- * an apply changes it. Beside it an apply reads only the preshared keys of peers that change.
+ * an apply changes it. Beside it an apply reads only the preshared keys whose files it writes.
  */
 export async function missingIn(
   { host }: Pick<ApiServices, "host">,
   document: Document,
-  changed?: ApplyAnswer["fields"],
+  plan?: Pick<ApplyAnswer, "fields" | "files">,
 ): Promise<Pick<ApplyAnswer, "missingSecrets">> {
-  const isNewCa = changed?.some(({ path }) => path.startsWith(OPERATOR_CA)) === true;
-  const wanted = secretFilesOf(document).filter(({ field }) =>
-    field.startsWith(OPERATOR_CA) ? isNewCa : (changed?.some(({ path }) => field.startsWith(`${path}[`)) ?? true),
+  const isNewCa = plan?.fields.some(({ path }) => path.startsWith(OPERATOR_CA)) === true;
+  const fileOf = new Map(document.wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
+  const wanted = secretFilesOf(document, (field) =>
+    field.startsWith(OPERATOR_CA) ? isNewCa : (plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true),
   );
   const missing = await missingSecrets(
     host,

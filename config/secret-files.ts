@@ -35,7 +35,7 @@ export interface SecretFile {
 }
 
 /** Those that a document names below the folder, each once. */
-export function secretFilesOf(document: Document): readonly SecretFile[] {
+export function secretFilesOf(document: Document, isWanted = (_field: string) => true): readonly SecretFile[] {
   const operatorCA = document.api?.operatorCAFrom;
   const sources: readonly { readonly path: string; readonly source?: SecretSource }[] = [
     ...secretFields(document),
@@ -44,7 +44,7 @@ export function secretFilesOf(document: Document): readonly SecretFile[] {
   const files = sources.flatMap(({ path, source }) =>
     [source?.file, source?.authFile].flatMap((file) => {
       const name = file === undefined ? undefined : nameAt(file);
-      return name === undefined ? [] : [{ name, field: path }];
+      return name === undefined || !isWanted(path) ? [] : [{ name, field: path }];
     }),
   );
   return files.filter(({ name }, at) => files.findIndex((other) => other.name === name) === at);

@@ -233,7 +233,7 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
   const now = services.state.baseline.get();
   const etag = now === undefined ? undefined : etagOf(now);
   const { document } = isDryRun ? services.config.parse(text.value, ANY_TIME) : {};
-  const missing = document === undefined ? {} : await missingIn(services, document, outcome.answer.fields);
+  const missing = document === undefined ? {} : await missingIn(services, document, outcome.answer);
   const answer = { ...outcome.answer, ...missing, ...(etag === undefined ? {} : { etag }) };
   return json(200, answer, etag === undefined ? {} : { etag });
 }
