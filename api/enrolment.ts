@@ -10,6 +10,7 @@ import type { AppError } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import { ok } from "../kit/result.ts";
+import { parseJson } from "../kit/json.ts";
 
 /** Wrong codes before it gets slow. */
 export const FREE_TRIES = 5;
@@ -98,12 +99,7 @@ export async function openEnrolment(
 }
 
 function parseStored(text: string): Stored | undefined {
-  try {
-    const parsed = schema.safeParse(JSON.parse(text));
-    return parsed.success ? parsed.data : undefined;
-  } catch {
-    return undefined;
-  }
+  return schema.safeParse(parseJson(text)).data;
 }
 
 /** `XXXX-XXXX`: 40 bits, without letters that look like digits. */

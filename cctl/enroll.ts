@@ -15,6 +15,7 @@ import { printAnswer } from "./answers.ts";
 import { isFingerprint, isYes, learnFingerprint } from "./fingerprint.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { newNodeSecrets, secretFlag, takesNoSecrets, tooOldForSecrets } from "./secrets.ts";
+import { parseJson } from "../kit/json.ts";
 
 export const enrollCommand: CctlCommand = {
   words: ["enroll"],
@@ -70,7 +71,7 @@ async function enroll(context: Context, given: Arguments): Promise<Result<number
   let answer = await send(context, address.value, fingerprint.value, isOwned ? { ...body, acknowledge: true } : body);
   if (!answer.ok) return answer;
   const where = formatAddress(address.value);
-  if (answer.value.status === 400 && takesNoSecrets(parse(answer.value) ?? {})) {
+  if (answer.value.status === 400 && takesNoSecrets(parseJson(answer.value.body) ?? {})) {
     const old = tooOldForSecrets(where);
     if (secrets.value.isAskedFor) return { ok: false, error: old };
     context.io.err(`cctl: warning: ${old.message}; it is claimed without ${names.join(", ")}\n`);
@@ -87,12 +88,12 @@ async function enroll(context: Context, given: Arguments): Promise<Result<number
   }
   if (answer.value.status !== 200) {
     if (context.output === "json") context.io.out(`${jsonPrintable(answer.value.body.trimEnd())}\n`);
-    return { ok: false, error: refusal(where, answer.value.status, parse(answer.value)) };
+    return { ok: false, error: refusal(where, answer.value.status, parseJson(answer.value.body)) };
   }
   const pin = { address: where, fingerprint: fingerprint.value, ...(name === undefined ? {} : { name }) };
   const pinned = await context.store.pin(pin, context.clock);
   if (!pinned.ok) return pinned;
-  const result: ApiAnswer = { ...answer.value, json: parse(answer.value) };
+  const result: ApiAnswer = { ...answer.value, json: parseJson(answer.value.body) };
   printAnswer<EnrollAnswer>(context, result, ({ operation }) => {
     const node = pinned.value ?? where;
     const next =
@@ -133,7 +134,7 @@ async function send(
 }
 
 async function confirmBootstrap(context: Context, answer: HttpAnswer): Promise<Result<void, AppError>> {
-  const { message } = refusal("it", answer.status, parse(answer));
+  const { message } = refusal("it", answer.status, parseJson(answer.body));
   if (context.isAgreed) return ok(undefined);
   if (context.io.ask === undefined) {
     return fail("would-bootstrap", printable(message), { hint: "--yes claims it all the same" });
@@ -155,15 +156,7 @@ async function confirmOwnLoss(context: Context, given: Arguments): Promise<Resul
   return answer?.trim() === "wipe-own" ? ok(undefined) : fail("declined", "nothing was sent");
 }
 
-function parse(answer: HttpAnswer): unknown {
-  try {
-    return JSON.parse(answer.body);
-  } catch {
-    return undefined;
-  }
-}
-
 function reasonOf(answer: HttpAnswer): unknown {
-  const body = parse(answer);
+  const body = parseJson(answer.body);
   return typeof body === "object" && body !== null && "reason" in body ? body.reason : undefined;
 }

@@ -6,6 +6,7 @@ import type { ApplyAnswer, OperationsAnswer } from "../contract/wire.ts";
 import type { ApiAnswer, Client } from "./client.ts";
 import type { Context } from "./context.ts";
 import { printable } from "./printable.ts";
+import { parseJson } from "../kit/json.ts";
 
 /** For how long a node that does not answer is waited for: a reboot with long firmware checks. */
 export const lostForMs = 900_000;
@@ -179,12 +180,8 @@ async function watch(context: Context, client: Client, kind: Operation["kind"], 
 }
 
 function parseOperation(line: string): Operation | undefined {
-  try {
-    const value: unknown = JSON.parse(line);
-    return typeof value === "object" && value !== null && "phase" in value ? (value as Operation) : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = parseJson(line);
+  return typeof value === "object" && value !== null && "phase" in value ? (value as Operation) : undefined;
 }
 
 export function judge(operation: Operation): Result<Operation, AppError> {

@@ -17,7 +17,6 @@ export interface WireguardSpec extends Omit<Filled["wireguard"][number], "addres
 export type WireguardPeer = WireguardSpec["peers"][number];
 export type SecretSource = NonNullable<WireguardSpec["privateKeyFrom"]>;
 export type Role = NonNullable<Document["role"]>;
-export type Cni = Document["network"]["cni"];
 export type Taint = Document["node"]["taints"][number];
 export type Addon = Document["addons"][number];
 export type ManifestStack = Document["manifests"][number];

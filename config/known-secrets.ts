@@ -1,5 +1,6 @@
 /** Secrets of the document itself, pasted into another field too: no message shows them, whatever it quotes. */
 import { redactPlain } from "./redact.ts";
+import { parseJson } from "../kit/json.ts";
 
 /** Shorter ones are in other words by chance. */
 const SHORTEST = 6;
@@ -26,12 +27,8 @@ export function withoutKnown(text: string, secrets: readonly string[]): string {
 }
 
 function unquote(text: string): string | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === "string" ? value : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = parseJson(text);
+  return typeof value === "string" ? value : undefined;
 }
 
 /** Each run that both have in common is left out. */

@@ -9,6 +9,7 @@ import type { ApiRequest } from "./request.ts";
 import { globalAddresses, parseLinks } from "../provision/facts.ts";
 import { readOtherBoard } from "../supervisor/node/board.ts";
 import { bootstrapStatusPath, parseBootstrapStatus } from "../supervisor/node/bootstrap-status.ts";
+import { parseJson } from "../kit/json.ts";
 
 /** GET on the root-only socket; the text of a 200, else what went wrong. */
 export type LocalGet = (path: string) => Promise<{ readonly text: string } | { readonly problem: string }>;
@@ -159,13 +160,9 @@ async function readJson<T>(host: Host, path: string, ...keys: readonly string[])
 
 /** Written by this very program; but it may be half there, and no console may die of that. */
 function parseOr<T>(text: string, ...keys: readonly string[]): T | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    const isRecord = typeof value === "object" && value !== null && keys.every((key) => key in value);
-    return isRecord ? (value as T) : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = parseJson(text);
+  const isRecord = typeof value === "object" && value !== null && keys.every((key) => key in value);
+  return isRecord ? (value as T) : undefined;
 }
 
 const parseEvents = (ndjson: string): readonly EventRecord[] =>

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { parseJson } from "../kit/json.ts";
 
 export interface MountedFilesystem {
   readonly point: string;
@@ -37,13 +38,7 @@ const found = z.looseObject({
 
 /** `findmnt --json -b --list`; a later mount on the same point hides the earlier one, so the last one counts. */
 export function parseFindmnt(stdout: string): readonly MountedFilesystem[] {
-  let json: unknown;
-  try {
-    json = JSON.parse(stdout);
-  } catch {
-    return [];
-  }
-  const parsed = found.safeParse(json);
+  const parsed = found.safeParse(parseJson(stdout));
   if (!parsed.success) return [];
   const mounts = parsed.data.filesystems.map((each): MountedFilesystem => {
     const size = toNumber(each.size);

@@ -5,6 +5,7 @@ import { fail } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import { ok } from "../kit/result.ts";
 import type { BlockNode, PartitionEntry, ProbedSignature } from "./model.ts";
+import { parseJson } from "../kit/json.ts";
 
 const text = z.union([z.string(), z.number()]).nullish();
 /** util-linux before 2.33 prints "1" and "512"; a later one true and 512. */
@@ -138,14 +139,6 @@ export function mergeSignatures(
   const extra = blkid.filter((each) => !wipefs.some((other) => other.type === each.type));
   // A protective MBR is part of a GPT and says nothing beside it.
   return [...wipefs.filter((each) => !(hasTable && each.type === "PMBR")), ...extra];
-}
-
-function parseJson(stdout: string): unknown {
-  try {
-    return JSON.parse(stdout);
-  } catch {
-    return undefined;
-  }
 }
 
 /** Firmware pads identity strings with blanks and NULs. */

@@ -3,6 +3,7 @@ import { ok, type Result } from "../kit/result.ts";
 import { EXEC_START, readCommandLine } from "./exec-start.ts";
 import { isMap } from "./merge.ts";
 import type { K0sStatus, UnitCommand } from "./model.ts";
+import { parseJson } from "../kit/json.ts";
 
 /** `v1.36.3+k0s.2`, also with the stand-in's `-sim`. */
 const VERSION = /^v\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?\+k0s\.\d+(?:-[0-9A-Za-z.]+)?$/;
@@ -16,12 +17,8 @@ export function parseVersion(stdout: string): Result<string, AppError> {
 
 /** `k0s status -o json`. */
 export function parseStatus(stdout: string): Result<K0sStatus, AppError> {
-  let json: unknown;
-  try {
-    json = JSON.parse(stdout);
-  } catch {
-    return fail("k0s-status", "k0s status printed no JSON");
-  }
+  const json = parseJson(stdout);
+  if (json === undefined) return fail("k0s-status", "k0s status printed no JSON");
   if (!isMap(json) || typeof json["Version"] !== "string" || typeof json["Pid"] !== "number") {
     return fail("k0s-status", "k0s status printed JSON without Version and Pid");
   }

@@ -4,6 +4,7 @@ import { fail } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import { ok } from "../kit/result.ts";
 import type { Header, KeySlot, SlotKind } from "./model.ts";
+import { parseJson } from "../kit/json.ts";
 
 const dump = z.looseObject({
   keyslots: z.record(z.string(), z.unknown()),
@@ -23,12 +24,8 @@ const kinds: Readonly<Record<string, SlotKind>> = { "systemd-tpm2": "tpm2", "sys
 
 /** `cryptsetup luksDump --dump-json-metadata`. A slot is of the kind of the token that names it. */
 export function parseHeader(stdout: string): Result<Header, AppError> {
-  let json: unknown;
-  try {
-    json = JSON.parse(stdout);
-  } catch {
-    return fail("not-json", "cryptsetup luksDump printed no JSON");
-  }
+  const json = parseJson(stdout);
+  if (json === undefined) return fail("not-json", "cryptsetup luksDump printed no JSON");
   const parsed = dump.safeParse(json);
   if (!parsed.success) {
     const where = parsed.error.issues[0]?.path.join(".") ?? "";

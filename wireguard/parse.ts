@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { InterfaceStatus, LinkStatus, PeerStatus } from "./model.ts";
+import { parseJson } from "../kit/json.ts";
 
 /**
  * `wg show all dump`. The second field of an interface is its private key, the third of a peer the key shared with it:
@@ -73,13 +74,7 @@ const link = z.looseObject({
 
 /** `networkctl --json=short status NAME`; undefined when there is no such link. */
 export function parseNetworkctl(stdout: string): LinkStatus | undefined {
-  let json: unknown;
-  try {
-    json = JSON.parse(stdout);
-  } catch {
-    return undefined;
-  }
-  const parsed = link.safeParse(json);
+  const parsed = link.safeParse(parseJson(stdout));
   if (!parsed.success) return undefined;
   const { AdministrativeState, FlagsString, MTU, Addresses } = parsed.data;
   return {

@@ -1,5 +1,6 @@
 /** Members of etcd, as `k0s etcd member-list` prints them, and which of them a node is. */
 import { isMap, valueAt } from "../merge.ts";
+import { parseJson } from "../../kit/json.ts";
 
 export interface Member {
   /** Empty while it has only begun to join. */
@@ -10,13 +11,7 @@ export interface Member {
 
 /** By name; undefined when it printed something else. */
 export function parseMembers(stdout: string): readonly Member[] | undefined {
-  let json: unknown;
-  try {
-    json = JSON.parse(stdout);
-  } catch {
-    return undefined;
-  }
-  const listed = valueAt(json, ["members"]);
+  const listed = valueAt(parseJson(stdout), ["members"]);
   // Who answers is one itself: none at all is no answer, and would let a change through that is meant for a lone controller.
   if (!isMap(listed) || Object.keys(listed).length === 0) return undefined;
   const members = Object.entries(listed).map(([name, url]) => ({ name, url: typeof url === "string" ? url : "" }));

@@ -1,6 +1,7 @@
 /** One object of the cluster, as `k0s kubectl get RESOURCE NAME -n NAMESPACE -o json` answers for it. */
 import type { ExecResult } from "../../kit/ports.ts";
 import { isMap, valueAt } from "../merge.ts";
+import { parseJson } from "../../kit/json.ts";
 
 export interface ObjectRef {
   /** With its group: `charts.helm.k0sproject.io`. */
@@ -41,12 +42,8 @@ export function parseObject(
 const WHY_CHARACTERS = 300;
 
 function parseFound(name: string, stdout: string): FoundObject {
-  let object: unknown;
-  try {
-    object = JSON.parse(stdout);
-  } catch {
-    return { is: "unknown", why: "kubectl printed something that is no JSON" };
-  }
+  const object = parseJson(stdout);
+  if (object === undefined) return { is: "unknown", why: "kubectl printed something that is no JSON" };
   // A proxy or a wrapper may have answered: what is said of another thing is not said of this one.
   if (!isMap(object) || valueAt(object, ["metadata", "name"]) !== name) {
     return { is: "unknown", why: "kubectl printed something else than the object it was asked for" };

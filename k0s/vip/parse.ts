@@ -1,6 +1,7 @@
 /** Packets and texts that say who holds, or announces, a virtual address. */
 import { Address4, Address6 } from "ip-address";
 import { z } from "zod";
+import { parseJson } from "../../kit/json.ts";
 
 /** One VRRP advertisement (RFC 3768 section 5.1, RFC 9568 section 5.1: the first four bytes are the same). */
 export interface Advertisement {
@@ -63,20 +64,13 @@ export function parseArping(stdout: string): readonly string[] {
 const heard = z.array(z.strictObject({ from: z.string(), virtualRouterId: z.number(), priority: z.number() }));
 const answered = z.array(z.string().regex(/^[0-9a-f:]{17}$/));
 
-const jsonOf = (stdout: string): unknown => {
-  try {
-    return JSON.parse(stdout);
-  } catch {
-    return undefined;
-  }
-};
-
 /** What `corium link vrrp` prints. */
 export const parseHeard = (stdout: string): readonly Advertisement[] | undefined =>
-  heard.safeParse(jsonOf(stdout)).data;
+  heard.safeParse(parseJson(stdout)).data;
 
 /** What `corium link ask` prints. */
-export const parseAnswered = (stdout: string): readonly string[] | undefined => answered.safeParse(jsonOf(stdout)).data;
+export const parseAnswered = (stdout: string): readonly string[] | undefined =>
+  answered.safeParse(parseJson(stdout)).data;
 
 /** Is the address one of this machine's? `text`: of /proc/net/if_inet6 for IPv6, else of /proc/net/fib_trie. */
 export function isLocal(address: string, text: string): boolean {

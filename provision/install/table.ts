@@ -2,6 +2,7 @@
 import { z } from "zod";
 import type { Layout } from "../../boot/layout.ts";
 import { PARTITIONS, sfdiskScript } from "../../boot/layout.ts";
+import { parseJson } from "../../kit/json.ts";
 
 /** The name of the state partition until the installation is complete. */
 export const INSTALLING = "corium-installing";
@@ -54,10 +55,5 @@ export function isTable(json: string, layout: Layout): boolean {
 export const stateName = (json: string): string | undefined => parse(json)?.partitions[STATE_NUMBER - 1]?.name;
 
 function parse(json: string): z.infer<typeof dump>["partitiontable"] | undefined {
-  try {
-    const parsed = dump.safeParse(JSON.parse(json));
-    return parsed.success ? parsed.data.partitiontable : undefined;
-  } catch {
-    return undefined;
-  }
+  return dump.safeParse(parseJson(json)).data?.partitiontable;
 }

@@ -4,6 +4,7 @@ import { fail } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
 import type { ResetIntent } from "./model.ts";
+import { parseJson } from "../../kit/json.ts";
 
 /** Keys of a later program are no reason to leave a node half erased. */
 const schema = z.looseObject({
@@ -22,13 +23,7 @@ const schema = z.looseObject({
 export const renderIntent = (intent: ResetIntent): string => `${JSON.stringify(intent, null, 2)}\n`;
 
 export function parseIntent(text: string, path: string): Result<ResetIntent, AppError> {
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch {
-    json = undefined;
-  }
-  const parsed = schema.safeParse(json);
+  const parsed = schema.safeParse(parseJson(text));
   if (!parsed.success)
     return fail("reset-intent", `${path} can't be read, so that nobody knows what is to be erased`, {
       hint: "ask for the reset again: over the API, or at the rescue menu",

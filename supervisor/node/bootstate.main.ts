@@ -7,6 +7,7 @@ import { formatError } from "../../kit/app-error.ts";
 import type { Command } from "../../kit/command.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import type { BootFacts } from "../../kit/paths.ts";
+import { parseJson } from "../../kit/json.ts";
 
 const USAGE = `usage: corium bootstate show | get-primary | get-current | mark-good
        corium bootstate get-state A|B | set-primary A|B | set-state A|B good|bad
@@ -24,13 +25,7 @@ const factsSchema = z.object({
 });
 
 export function readFacts(text: string): BootFacts | undefined {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-  const { success, data } = factsSchema.safeParse(value);
+  const { success, data } = factsSchema.safeParse(parseJson(text));
   if (!success) return undefined;
   const { mode, slot, installation, isMirrored, partUuids } = data;
   return {

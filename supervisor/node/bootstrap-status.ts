@@ -3,6 +3,7 @@
  * up yet. The record that lasts is the operation in the database.
  */
 import { z } from "zod";
+import { parseJson } from "../../kit/json.ts";
 
 export const bootstrapStatusPath = (runDir: string): string => `${runDir}/bootstrap.json`;
 
@@ -27,10 +28,5 @@ export const writeBootstrapStatus = (status: BootstrapStatus): string => `${JSON
 
 /** A torn or foreign file is no status; nobody may crash over it. */
 export function parseBootstrapStatus(text: string): BootstrapStatus | undefined {
-  try {
-    const parsed = schema.safeParse(JSON.parse(text));
-    return parsed.success ? parsed.data : undefined;
-  } catch {
-    return undefined;
-  }
+  return schema.safeParse(parseJson(text)).data;
 }

@@ -6,6 +6,7 @@ import { z } from "zod";
 import type { Disk, DiskIdentity } from "../../kit/disk.ts";
 import { sameDisk } from "../../kit/disk.ts";
 import type { State } from "../../state/open.ts";
+import { parseJson } from "../../kit/json.ts";
 
 type Kept = Pick<State, "meta" | "events">;
 
@@ -29,12 +30,7 @@ export function giveConsent({ meta, events }: Kept, consent: OwnConsent): void {
 export function consentOf({ meta }: Pick<State, "meta">): OwnConsent | undefined {
   const text = meta.get("wipe-own");
   if (text === undefined) return undefined;
-  try {
-    const parsed = schema.safeParse(JSON.parse(text));
-    return parsed.success ? parsed.data : undefined;
-  } catch {
-    return undefined;
-  }
+  return schema.safeParse(parseJson(text)).data;
 }
 
 /** For the planner of a first boot: since when all that is ours may be lost. */

@@ -7,6 +7,7 @@ import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { NewEvent } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
+import { parseJson } from "../../kit/json.ts";
 
 /** `Reads`: the repositories that a watch needs beside the events. */
 export interface WatchPorts<Reads extends keyof State = never> {
@@ -50,13 +51,9 @@ export function remembered<T>({ host, memoryPath }: Pick<WatchPorts, "host" | "m
 }
 
 function parseLike<T>(empty: T, text: string): T {
-  try {
-    const value: unknown = JSON.parse(text);
-    const isLike = empty === undefined || Array.isArray(value) === Array.isArray(empty);
-    return typeof value === "object" && value !== null && isLike ? (value as T) : empty;
-  } catch {
-    return empty;
-  }
+  const value = parseJson(text);
+  const isLike = empty === undefined || Array.isArray(value) === Array.isArray(empty);
+  return typeof value === "object" && value !== null && isLike ? (value as T) : empty;
 }
 
 interface Watch {
