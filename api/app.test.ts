@@ -255,7 +255,7 @@ describe("POST /v1/config", () => {
       const { status, json: body } = await api.call("POST", "/v1/config?dryRun=true", { json, headers });
       return [status, body["reason"]];
     };
-    // It comes to the gate, which refuses what this test gives it.
+    // The request comes to the gate, which refuses what this test gives it.
     for (const good of [etag, `"other", ${etag}`, `${etag},"other"`, "*", ` ${etag} `]) {
       expect([good, await answer(good)]).toEqual([good, [409, "immutable"]]);
     }

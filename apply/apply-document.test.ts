@@ -228,7 +228,7 @@ describe("k0s does not come back", () => {
     const timer = one.fake.unitTable.get("corium-upgrade.timer");
     if (timer === undefined) throw new Error("no timer");
     let starts = 0;
-    // It takes the new schedule, and not the one from before.
+    // The timer takes the new schedule, and not the one from before.
     timer.onStart = () => (++starts > 1 ? err(appError("systemd", "bad unit file setting")) : ok(undefined));
     const proposal = { ...after, upgrades: { automatic: "apply", schedule: "Sat 05:00" } as const };
     expect((await one.apply(proposal)).status).toBe("rolled-back");

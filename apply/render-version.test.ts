@@ -124,7 +124,7 @@ function valuesOf(render: Renderer, secrets: Secrets): ReadonlyMap<string, strin
   return values;
 }
 
-/** Of what two renderings under two different secrets agree on; the rest is named. */
+/** The fingerprint of what two renderings under two different secrets agree on; the rest is named. */
 function fingerprintOf(render: Renderer): { readonly fingerprint: string; readonly differing: readonly string[] } {
   const [one, two] = [valuesOf(render, secretsOf("one")), valuesOf(render, secretsOf("two"))];
   const paths = [...new Set([...one.keys(), ...two.keys()])].toSorted();

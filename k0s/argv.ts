@@ -39,7 +39,7 @@ export const joins = (document: Document): boolean =>
 export function installArgv(document: Document, addresses: RecordedAddresses): string[] | null {
   if (document.role === undefined) return null;
   const argv = [...roleArgv(document)];
-  // It asks its makers for newer versions, whatever `telemetry` says.
+  // The prober asks k0s's makers for newer versions, whatever `telemetry` says.
   if (document.role !== "worker") argv.push("--disable-components", "update-prober");
   if (joins(document)) argv.push("--token-file", K0S_JOIN_TOKEN);
   const ips = nodeIps(document, addresses);

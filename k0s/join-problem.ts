@@ -25,7 +25,7 @@ const NEW_TOKEN = "make a new one on a controller (`cctl join-token`) and give i
 const KNOWN: readonly Known[] = [
   {
     code: "join-refused",
-    // Of Kubernetes' client, of the join API, and of the API server that a kubelet asks for its certificate.
+    // The words of Kubernetes' client, of the join API, and of the API server that a kubelet asks for its certificate.
     says: /asked for the client to provide credentials|\b401 Unauthorized\b|\bstatus:? 401\b|: Unauthorized\b/,
     message: TOKEN_REFUSED,
     hint: TOKEN_REFUSED_HINT,

@@ -52,7 +52,7 @@ export function lintPorts(config: unknown, patch: unknown): readonly Finding[] {
         return [];
       }
       const first = taken.get(one.port);
-      // Of two the one that the patch moved is named.
+      // Where two ports collide, the one that the patch moved is named.
       const at = first !== undefined && getAt(patch, one.at) === undefined ? first.at : one.at;
       const owner = first?.what ?? "the API of the node";
       return [

@@ -271,7 +271,7 @@ export function guardOwn(disks: readonly Disk[], records: Records, path: string)
   const hint = OWN_HINT;
   return disks.flatMap((disk): Finding[] => {
     const refusal = { severity: "error", code: "own-data", path, hint } as const;
-    // Of another node, maybe, which was moved here: its state and its data are gone with one wrong serial.
+    // Maybe another node's disk, which was moved here: its state and its data are gone with one wrong serial.
     if (standingOf(disk) === "installed")
       return [{ ...refusal, message: `disk ${describeDisk(disk)} holds an installed Corium` }];
     const own = disk.signatures.filter((each) => each.uuid !== undefined && made.includes(mdUuid(each.uuid)));

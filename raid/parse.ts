@@ -63,7 +63,7 @@ function parseArray(head: string, body: string): MdstatArray | undefined {
   const doing = (action ?? pending)?.[1] as MdstatArray["action"];
   return {
     device,
-    // Of an array that has failed newer kernels say so in place of `active`.
+    // For an array that has failed, newer kernels say `broken` in place of `active`.
     isActive: state !== "inactive",
     isBroken: state === "broken",
     isReadOnly: flags.includes("read-only"),

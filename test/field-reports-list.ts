@@ -6,7 +6,7 @@ export interface FieldReport {
   readonly id: string;
   /** For somebody who has never read the report. */
   readonly symptom: string;
-  /** It can't happen here, or is not ours: the reason. */
+  /** Why it can't happen here, or is not ours. */
   readonly without?: string;
   /** The feature that it will be held off by. */
   readonly later?: string;

@@ -37,7 +37,7 @@ describe("a message recommended a command that does not exist", () => {
     expect([sources.length > 400, pages.length > 40]).toEqual([true, true]);
   });
 
-  /** Of each file what speaks to people, and of that what is marked as code. */
+  /** In each file what speaks to people, and of that what is marked as code. */
   test.each([
     ["messages", sources.map(([name, text]) => [name, stringsOf(text), stringsOf(text).flatMap(codeOf)] as const)],
     ["pages", pages.map(([name, text]) => [name, codeOf(today(text)), codeOf(text)] as const)],

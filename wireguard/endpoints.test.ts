@@ -30,7 +30,7 @@ function machine(options: { endpoint: string; ageSeconds: number; resolved: read
 }
 const refresh = async (host: ReturnType<typeof machine>, endpoint: string, memory: OverlayMemory = []) =>
   refreshEndpoints(host, [spec(endpoint)], await readInterfaces(host), memory);
-/** It was silent before, and more was sent since. */
+/** A peer that was silent before, and more was sent since. */
 const unanswered: OverlayMemory = [{ overlay: "wg0", publicKey: key, sentAtLoss: 0 }];
 const commands = (host: ReturnType<typeof machine>): string[] =>
   host.calls.filter((call) => /^exec (wg set|getent)/.test(call)).map((call) => call.slice(5));

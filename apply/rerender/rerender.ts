@@ -133,7 +133,7 @@ async function carryOut(rerendering: Rerendering): Promise<Result<readonly strin
   });
   if (!written.ok) return written;
   const recorded = await run.step(STEPS[2], async () => {
-    // It is rendered for the k0s that this release brings; one that can't be asked is the one that was there.
+    // The files are rendered for the k0s that this release brings; one that can't be asked is the one that was there.
     const version = await readVersion(host);
     const done = record(rerendering, planned.value, version.ok ? version.value : baseline.k0sVersion);
     return done.ok

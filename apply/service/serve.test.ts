@@ -111,7 +111,7 @@ test("what was changed by hand in the files that it replaces is said beforehand,
     [byHand, 0o600],
     [`${BEFORE}# mine too\n`, 0o600],
   ]);
-  // It is what was applied again: the next plan has nothing of the kind to say.
+  // The file is what was applied again: the next plan has nothing of the kind to say.
   const next = await post(one, `${ADDON}upgrades: {automatic: download}\n`, { isDryRun: true });
   expect(next.kind === "answer" && next.answer.consequences.join()).not.toContain("by hand");
 });

@@ -82,7 +82,7 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
     return { kind: "answer", answer: { ...answer, status: "planned" } };
   }
   if (plan.diff.result === "unchanged") {
-    // It is not what the node runs at this moment.
+    // While an apply awaits confirmation, the baseline is not what the node runs.
     const open = request.isDryRun ? undefined : state.operations.running();
     if (open?.phase === "awaiting-confirmation") return busy(open);
     return { kind: "answer", answer: { ...answer, status: "unchanged" } };

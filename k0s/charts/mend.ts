@@ -43,7 +43,7 @@ export async function letGo(host: Host, name: string, state: ChartState): Promis
   const told = await patch(host, name, { status: { releaseName, namespace } }, "--subresource=status");
   if (!told.ok) return told;
   const woken = await wake(host, name, state);
-  // It may have looked by itself in between, and let go.
+  // k0s may have looked by itself in between, and let go.
   return woken.ok || woken.error.message.includes("(NotFound)") ? ok(undefined) : woken;
 }
 

@@ -1,7 +1,7 @@
 /**
  * k0s as a running service: is it up, does it answer, and if not, why.
  *
- * It is driven through systemd only: `k0s start` and `k0s stop` refuse a failed unit and wait for nothing.
+ * k0s is driven through systemd only: `k0s start` and `k0s stop` refuse a failed unit and wait for nothing.
  */
 import { type AppError, fail } from "../../kit/app-error.ts";
 import type { ExecResult, Host, UnitStatus } from "../../kit/ports.ts";
@@ -123,7 +123,7 @@ export async function whatIsMissing(host: Host): Promise<string | undefined> {
   }
   const api = await callK0s(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: PROBE_TIMEOUT_MS });
   if (api.exitCode === 0) return undefined;
-  // It answers with all of its checks, some thirty, each of which is of the kind `[+]NAME ok` or `[-]NAME failed: …`.
+  // The server answers with all of its checks, some thirty, each of which is of the kind `[+]NAME ok` or `[-]NAME failed: …`.
   const failing = [...api.stderr.matchAll(/\[-\](?:poststarthook\/)?(\S+) failed/g)].map(([, name]) => name);
   return `the API server is not ready: ${failing.length === 0 ? failureOf(api) : `it waits for ${failing.join(", ")}`}`;
 }
@@ -165,7 +165,7 @@ export async function waitUntilReady(
       }
       const atMs = host.clock.monotonicMs();
       exits = countExits(exits, now.value, reason, atMs);
-      // It joins by itself as soon as the cluster lets it.
+      // k0s joins by itself as soon as the cluster lets it.
       const mayJoin = isJoining && reason !== undefined && joinProblem([reason])?.isPassing === true;
       if (isLoop(exits, atMs) && !mayJoin) {
         const how = "ends and is started again and again";

@@ -25,7 +25,7 @@ function offerDisk(disk: Disk, input: OfferInput): InstallOffer {
   const { model, serial, wwn } = disk.identity;
   const ref = refTo(disk, input.inventory);
   const said = ref === undefined ? [whyNameless(disk, input.inventory)] : errorsOf({ disk: ref }, input);
-  // It is named above.
+  // The offer names the disk already.
   const reasons = said.map((reason) => reason.replace(`${describeDisk(disk)}: `, ""));
   return {
     path: disk.path,

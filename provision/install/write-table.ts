@@ -78,7 +78,7 @@ async function checkBootable(step: BootStep, { host }: StepContext): Promise<Res
     const dump = await host.exec({ argv: ["sfdisk", "--json", device.path], timeoutMs: minuteMs });
     if (dump.exitCode !== 0 || !isComplete(dump)) return ok("todo");
     const seen = await whenMounted(host, partitionPath(espPartUuid), "vfat", async (mounted) => {
-      // It may be there and empty: of a file on FAT the name is durable before its size is.
+      // The file may be there and empty: of a file on FAT the name is durable before its size is.
       const bytes = await host.files.read(`${mounted}/${BOOT_ENV_PATH}`);
       const env = bytes.ok ? decodeBootEnv(bytes.value) : bytes;
       return env.ok && env.value.id === step.installation;

@@ -80,7 +80,7 @@ export function planSystemReplacement(input: SystemReplacement): SystemReplaceme
 }
 
 /**
- * Of its own UUIDs, for the disk that it replaces may come back; but the same ones when this is gone on with after a
+ * The seed of a new disk's own UUIDs, for the disk that it replaces may come back; the same ones when this is gone on with after a
  * power cut.
  */
 function nameOf(installation: string, { serial, wwn, byPath }: DiskIdentity): string {

@@ -228,7 +228,7 @@ join: {tokenFrom: {file: /var/lib/corium/token}}
     };
     expect(await said()).toContain("no room");
     expect(of.host.text("/etc/k0s/join-token")).toBe(`${token}\n`);
-    // It gave it once: the next attempt makes do with what is stored.
+    // The source gave it once: the next attempt makes do with what is stored.
     await of.host.files.remove("/var/lib/corium/first");
     expect(await said()).toContain("no room");
     of.host.put("/usr/share/corium/config.yaml", worker("/var/lib/corium/second"));

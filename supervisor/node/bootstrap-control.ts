@@ -50,7 +50,7 @@ export function bootstrapControl(host: Host, paths: Paths): BootstrapControl {
     return ok(undefined);
   };
   /**
-   * It polls for claims and documents while it waits, and is not stopped while it works. But it may have looked just
+   * Bootstrap polls for claims and documents while it waits, and is not stopped while it works. But it may have looked just
    * before there was anything to see, and be on its way out: idle, or with the failure of the document before.
    */
   const startUnlessSeen = async (): Promise<void> => {

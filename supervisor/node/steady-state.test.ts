@@ -121,7 +121,7 @@ describe("the disk is full from one write on, at each write of an apply", () => 
         disk.fullAt = fullAt;
         const begun = await post(ADDON, isWaiting).catch((thrown: unknown) => thrown);
         if (fullAt === 1) {
-          // It could not even be begun.
+          // The apply could not even be begun.
           expect(begun).toMatchObject({ code: "SQLITE_FULL" });
           continue;
         }

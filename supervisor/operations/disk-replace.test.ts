@@ -152,7 +152,7 @@ function rig(): Rig {
     atMs: 1,
   });
   state.owned.put(record);
-  // It lies on the array.
+  // The volume lies on the array.
   state.owned.put({ ...record, kind: "luks", name: "secret", uuid: "v" });
   const replacing: DiskReplacing = {
     host,

@@ -28,7 +28,7 @@ interface Node {
   readonly isCordoned?: true;
   readonly k0s?: (argv: string) => ReturnType<FakeProgram> | undefined;
   readonly umount?: FakeProgram;
-  /** Of its data disks: what can't be read. */
+  /** What can't be read of its data disks. */
   readonly unknown?: readonly string[];
 }
 

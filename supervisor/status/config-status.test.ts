@@ -235,7 +235,7 @@ describe("pending", () => {
     expect(reason?.message).toContain("/etc/hosts");
     made(K0S_YAML);
     expect(codes(await one.look())).toEqual(["renderer-changed restarts-k0s", "file-changed"]);
-    // Of /etc/hosts, which is of the old renderer on the disk alone now.
+    // The changed file is /etc/hosts, which is of the old renderer on the disk alone now.
     expect((await one.look())[1]?.path).toBe("/etc/hosts");
   });
 

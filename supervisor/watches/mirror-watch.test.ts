@@ -24,7 +24,7 @@ const generation = ({ esp }: FakeDisk): number => {
   const env = decodeBootEnv(new TextEncoder().encode(esp.get("corium/env") ?? ""));
   return env.ok ? env.value.generation - newBootEnv(INSTALLATION).generation : -1;
 };
-/** Of the disk that GRUB came from. */
+/** The facts of the disk that GRUB came from. */
 const facts = (installation: string): BootFacts => {
   const { esp, bootA: boot, rootA: root, state, data } = partUuidsOf(installation);
   return {

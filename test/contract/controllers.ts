@@ -32,7 +32,7 @@ export interface Controllers {
 
 export interface ControllerOptions {
   readonly charts?: readonly string[];
-  /** Of the configuration's sections, beside what each controller has for itself. */
+  /** Fields of the configuration's sections, beside what each controller has for itself. */
   readonly api?: object;
   readonly network?: object;
 }

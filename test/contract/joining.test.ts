@@ -105,7 +105,7 @@ describe("with a join token", () => {
     async () => {
       const gone = ["--ignore-not-found", "--wait=false"];
       const get = ["kubectl", "get", "etcdmembers.etcd.k0sproject.io", "c1"];
-      // It makes its object once, when it starts.
+      // k0s makes its object once, when it starts.
       expect((await k0s.run(get, { env })).exitCode).toBe(0);
       for (let time = 0; time < 2; time += 1) {
         const ran = await k0s.run(["kubectl", "delete", "etcdmembers.etcd.k0sproject.io", "c1", ...gone], { env });

@@ -42,7 +42,7 @@ export interface Program {
 
 export const isReal = process.env["K0S"] !== undefined;
 
-/** Of the machine, and of no other test, is what lies elsewhere. */
+/** The folders that each test has for itself; the rest is the machine's. */
 const OWN_FOLDERS = ["/etc", "/opt", "/run", "/usr/libexec", "/var/lib"];
 const isApart = isReal && process.getuid?.() === 0 && Bun.which("unshare") !== null;
 

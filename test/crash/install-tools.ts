@@ -128,7 +128,7 @@ function sfdisk(machine: BlockMachine): FakeProgram {
   };
 }
 
-/** Of a device, a file, or `-`. */
+/** The content of a device, a file, or `-`. */
 function contentOf(machine: BlockMachine, fake: FakeHost, request: ExecRequest, path: string): Uint8Array | undefined {
   if (path === "-") return request.stdin instanceof Uint8Array ? request.stdin : bytesOf(String(request.stdin ?? ""));
   const device = machine.find(path);

@@ -112,7 +112,7 @@ function subject(content: string, sabotage: Sabotage = {}, onCall?: () => void):
     };
   }
 
-  /** It would boot from the disk now, which puts right what the last act left. */
+  /** The machine would boot from the disk now, which puts right what the last act left. */
   async function firstBoot(): Promise<string | undefined> {
     const uuid = machine
       .devices()

@@ -63,7 +63,7 @@ async function craft(nowMs: number, crafted: Crafted): Promise<KeyPair> {
 
 export async function makeCast(nowMs: number): Promise<Cast> {
   const authority = await mintAuthority({ commonName: "operators", nowMs, random: realRandom });
-  // Of the same name: only its key tells it apart.
+  // A CA of the same name: only its key tells it apart.
   const other = await mintAuthority({ commonName: "operators", nowMs, random: realRandom });
   const issue = (signer: KeyPair, name: string, role: OperatorRole): Promise<KeyPair> =>
     issueClient({ authority: signer, name, role, nowMs, random: realRandom });

@@ -30,7 +30,7 @@ export interface PodOptions {
   /** Whose it is; without one nothing would start it again elsewhere. */
   readonly owner?: "ReplicaSet" | "DaemonSet";
   readonly hasScratch?: boolean;
-  /** It goes at once unless it is given time: there is no kubelet to end it. */
+  /** The pod goes at once unless it is given time: there is no kubelet to end it. */
   readonly graceSeconds?: number;
 }
 

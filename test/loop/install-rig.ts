@@ -294,7 +294,7 @@ function liveState(): State {
   return state;
 }
 
-/** Of the kernel: field 7 of its block statistics. */
+/** The kernel's count: field 7 of its block statistics. */
 export const sectorsWritten = (device: LoopDevice): number =>
   Number(
     readFileSync(device.path.replace("/dev/", "/sys/block/") + "/stat", "utf8")

@@ -176,7 +176,7 @@ describe("B043: real keepalived, on a link that lets multicast pass and on one t
       },
       files: {
         ...real.files,
-        // Of the namespace that one is in.
+        // The file of the namespace that one is in.
         readText: async (path) => ok((await real.exec({ argv: ["cat", path] })).stdout),
         write: async () => ok(undefined),
       },

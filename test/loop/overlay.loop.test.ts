@@ -158,7 +158,7 @@ describe("a peer on a real wire", () => {
   });
 
   testNeeding(needs, "B035, B036: that moves is found under its name's new address", async () => {
-    // It listens on one address only: packets to the first one are dropped from now on.
+    // The peer listens on one address only: packets to the first one are dropped from now on.
     run(["ip", "-n", there, "addr", "del", "10.0.0.2/24", "dev", "eth0"]);
     // The second address of a network goes with the first.
     run(["ip", "-n", there, "addr", "replace", "10.0.0.3/24", "dev", "eth0"]);

@@ -33,7 +33,7 @@ afterEach(() => {
 
 interface Faulty {
   readonly device: LoopDevice;
-  /** Of the medium itself, below the errors. */
+  /** The digest of the medium itself, below the errors. */
   readonly digest: () => string;
 }
 

@@ -60,7 +60,7 @@ function outcome(result: Outcome, told: Set<string>): string {
   const fresh = errors.filter(({ message }) => !told.has(message));
   for (const { message } of fresh) told.add(message);
   const codes = `refused: ${errors.map(({ code }) => code).join(", ")}${noted}`;
-  // Of the list of all disks the line of the one that was named: why it is not taken.
+  // From the list of all disks, the line of the one that was named: why it is not taken.
   const why = fresh.flatMap(({ message, details = [] }) => {
     const own = details.filter((line) => line.startsWith(`${message.replace("no disk matches ", "")} `));
     return [message, ...own.map((line) => `  ${line}`)];

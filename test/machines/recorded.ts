@@ -12,7 +12,7 @@ import { fakeHost } from "../support/fake-host.ts";
 /** Text output of a program, by lines, and its exit status where that is not 0. */
 export interface Printed {
   readonly exitCode?: number;
-  /** It died of it. */
+  /** The signal that ended the program. */
   readonly signal?: string;
   readonly lines?: readonly string[];
 }

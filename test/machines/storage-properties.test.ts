@@ -59,7 +59,7 @@ const sameAgain = (planner: Planner) =>
     const chosen = (plan: StoragePlan): Readonly<Record<string, unknown>> =>
       Object.fromEntries(
         plan.owned
-          // Of a raw disk the UUID is on no disk, and of no consequence.
+          // A raw disk's UUID is on no disk, and of no consequence.
           .filter((each) => each.kind !== "disk" || each.filesystemUuid !== undefined)
           .map((each) => [`${each.kind} ${each.name}`, [each.uuid, each.filesystemUuid]]),
       );

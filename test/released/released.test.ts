@@ -185,6 +185,6 @@ test("after a rollback the earlier release applied a change in its own words: th
 test("while controllers were upgraded one by one, status said that they differ in what they say of the cluster", async () => {
   const { document } = parseDocument(open("founder").fake.text("/etc/corium/config.yaml") ?? "", { nowMs: ANY_TIME });
   if (document === undefined) throw new Error("no document");
-  // Of the program of that release.
+  // The digest that the program of that release made.
   expect(clusterDigest(document, "k")).toBe("389122df677792b3c13471ac717f18ae6bccf93f3cb4081f182bc8ec00e6eba6");
 });

@@ -36,7 +36,7 @@ export const wantedOf = ({ result, fields, removed, restarts }: DiffCase): Verdi
   restarts,
 });
 
-/** Of the answer to `POST /v1/config?dryRun=true`. */
+/** The verdict in the answer to `POST /v1/config?dryRun=true`. */
 export function verdictOf({ status, body }: { readonly status: number; readonly body: unknown }): Verdict {
   if (status === 200) {
     const { status: word, fields, restarted } = body as ApplyAnswer;

@@ -19,7 +19,7 @@ interface Chart {
   spec: Spec;
   status: Record<string, unknown>;
   generation: number;
-  /** Of the spec that helm was last given. */
+  /** The generation of the spec that helm was last given. */
   seen: number;
   failures: number;
   nextMs: number;

@@ -5,12 +5,12 @@ import { err, ok } from "../../kit/result.ts";
 import type { KeyPair } from "../../pki/model.ts";
 
 export interface FakeCluster {
-  /** Of the Kubernetes API: Node objects by name, members of etcd as k0s lists them. */
+  /** What the Kubernetes API holds: Node objects by name, members of etcd as k0s lists them. */
   readonly nodes: Map<string, object>;
   members: readonly object[] | undefined;
   /** The token is none that the cluster knows. */
   isTokenRefused: boolean;
-  /** Of its API server. */
+  /** The version of its API server. */
   version: string;
   /** Names in kube-system. */
   readonly configMaps: Set<string>;

@@ -22,7 +22,7 @@ export interface FakeUnit {
   result: string;
   mainPid: number;
   journal: string[];
-  /** Of its last start, on the monotonic clock. */
+  /** The time of its last start, on the monotonic clock. */
   startedMs?: number;
   /** Runs at start and restart; what it returns is the unit's fate. */
   onStart?: (fake: FakeHost) => Result<void, AppError>;

@@ -22,7 +22,7 @@ export interface FakeK0s {
   badChart?: string;
   /** What helm is at, and has made. */
   readonly charts: FakeCharts;
-  /** Of etcd; by default the node is alone. Nodes of one cluster may share the object. */
+  /** The members of etcd; by default the node is alone. Nodes of one cluster may share the object. */
   controlPlane: { members: readonly string[]; leader?: string };
   /** Charts whose object was deleted with kubectl. */
   readonly uninstalled: Set<string>;

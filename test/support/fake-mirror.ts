@@ -8,16 +8,16 @@ import { fakeHost } from "./fake-host.ts";
 export const INSTALLATION = "0123456789abcdef0123456789abcdef";
 
 export interface FakeDisk {
-  /** Of this boot: `vda`. */
+  /** The kernel's name in this boot: `vda`. */
   name: string;
-  /** Of whose UUIDs its table is. */
+  /** The installation whose UUIDs its table has. */
   installation: string;
   isThere: boolean;
   /** Its partitions were never members. */
   isBlank: boolean;
-  /** Of all its members alike. */
+  /** The state of all its members alike. */
   state: "in_sync" | "spare" | "faulty" | "out";
-  /** It was started without the other one at some time. */
+  /** The disk was started without the other one at some time. */
   hasRunAlone: boolean;
   code: string;
   core: string;

@@ -17,7 +17,7 @@ export interface LiveProgram {
   /** The same database, opened beside the program. */
   readonly state: State;
   post(path: string, body: object, headers?: Readonly<Record<string, string>>): Promise<Answer>;
-  /** Of a route that answers lines. */
+  /** The answer of a route that answers lines. */
   lines(path: string): Promise<readonly Readonly<Record<string, unknown>>[]>;
   stop(): Promise<number>;
 }

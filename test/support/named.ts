@@ -53,7 +53,7 @@ export function wrongCommands(text: string): readonly string[] {
   });
 }
 
-/** Of the program on the node, as its usage lists them; `ca` begins what a new CA signs. */
+/** The entry points of the program on the node, as its usage lists them; `ca` begins what a new CA signs. */
 const entryPoints = [
   ...(await Bun.file(`${import.meta.dir}/../../main.ts`).text()).matchAll(/^ {2}"?([\w-]+)"?: async/gm),
 ]

@@ -11,10 +11,10 @@ export interface Enrolled {
   readonly node: ScriptedNode;
 }
 
-/** Of the certificate of whoever was enrolled last. */
+/** The fingerprint of the certificate of whoever was enrolled last. */
 let own = "";
 
-/** It is for the caller to close the node. */
+/** The caller closes the node. */
 export async function enrollScripted(
   answer: (request: Received) => Scripted,
   headers: () => Readonly<Record<string, string>> = () => ({}),
