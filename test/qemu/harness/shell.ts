@@ -29,10 +29,11 @@ export function attachShell(serial: Serial, name: string): Shell {
   async function exchange(line: string, timeoutMs: number): Promise<string> {
     const id = `t${process.pid}x${++counter}`;
     serial.skip();
+    const from = serial.text().length;
     // The sum keeps an echoed command line from passing for its answer.
     serial.send(`${line}\necho; echo "${id}:$((40+2)):$rc:"\n`);
-    const match = await serial.expect(new RegExp(`([\\s\\S]*?)\\n${id}:42:(\\d*):`), timeoutMs);
-    return `${match[2] ?? ""}\n${match[1] ?? ""}`;
+    const match = await serial.expect(new RegExp(`\\n${id}:42:(\\d*):`), timeoutMs);
+    return `${match[1] ?? ""}\n${serial.text().slice(from, match.index)}`;
   }
 
   async function runNow(script: string, timeoutMs: number): Promise<ShellResult> {
