@@ -305,7 +305,7 @@ export function carriedArguments(cmdline: string): string {
   const carried = /^(ip|nameserver|hostname|console|corium\.ntp|corium\.luks-pcr7|rd\.route|vlan|bond)=/;
   return cmdline
     .split(/\s+/)
-    .filter((argument) => carried.test(argument))
+    .filter((argument) => carried.test(argument) || argument === "norandmaps")
     .join(" ");
 }
 

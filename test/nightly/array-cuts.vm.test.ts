@@ -56,7 +56,6 @@ async function boot(name: string, without: readonly string[] = []): Promise<void
   vm = await startVm({
     name: `array-cuts-${name}`,
     memoryMiB: 1536,
-    cpus: 2,
     disks: [system, ...disks.filter(({ serial }) => !without.includes(serial))],
     forwards: [7443],
     hostPorts: { 7443: port },

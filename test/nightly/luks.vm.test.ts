@@ -72,7 +72,6 @@ async function boot(tpm: string): Promise<Vm> {
   started = await startVm({
     name: "luks",
     memoryMiB: 1536,
-    cpus: 2,
     disks,
     forwards: [7443],
     hostPorts: { 7443: port },

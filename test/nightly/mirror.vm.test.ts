@@ -46,7 +46,7 @@ describe("a disk of the mirrored system is replaced", () => {
         return ["disk", "replace", "node1", "system", "--old", old, "--new", "third", "--yes"];
       };
       try {
-        const both = { name: "mirror-replace", memoryMiB: 1536, cpus: 2, disks: [first, third], forwards: [7443] };
+        const both = { name: "mirror-replace", memoryMiB: 1536, disks: [first, third], forwards: [7443] };
         await withVm(both, async (vm) => {
           await operator.enroll(vm, "node1", BOOT_MS);
           // The line to claim with waits for an address, and may come after this one.

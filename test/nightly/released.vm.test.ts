@@ -28,7 +28,7 @@ afterAll(async () => {
 });
 
 async function switchOn(): Promise<Vm> {
-  vm = await startVm({ name: "released", memoryMiB: 1536, cpus: 2, disks });
+  vm = await startVm({ name: "released", memoryMiB: 1536, disks });
   // Nothing is typed on the shell's port before the console is up: GRUB would read it.
   await vm.console.expect(/phase: [a-z -]+\(slot A\)/, BOOT_MS);
   await vm.shell.waitReady(BOOT_MS);

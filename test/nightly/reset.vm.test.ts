@@ -50,7 +50,7 @@ afterAll(async () => {
 async function switchOn(name: string, given?: string): Promise<Vm> {
   await started?.stop();
   const disks = [system, ...data];
-  const vm = await startVm({ name: "reset", memoryMiB: 1536, cpus: 2, disks, forwards: [7443], isRebootExit: true });
+  const vm = await startVm({ name: "reset", memoryMiB: 1536, disks, forwards: [7443], isRebootExit: true });
   started = vm;
   // Nothing is typed on the shell's port before the console is up: GRUB would read it.
   await operator.enroll(vm, name, BOOT_MS, given);

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeDisk } from "../../iso/build/disk.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
-import { imageFacts, testImage } from "./harness/image.ts";
+import { FIXED_ADDRESSES, imageFacts, testImage } from "./harness/image.ts";
 import type { DiskOptions } from "./harness/options.ts";
 import { withVm, type Vm } from "./harness/vm.ts";
 
@@ -48,7 +48,7 @@ function installedDisk(
     rootHash: facts.rootHash,
     hashOffsetBytes: facts.hashOffsetBytes,
     version: facts.version,
-    args: "hostname=from-slot",
+    args: `hostname=from-slot ${FIXED_ADDRESSES}`,
     sizeBytes: 6 * 1024 ** 3,
     installation: INSTALLATION,
     work: join(directory, "work"),

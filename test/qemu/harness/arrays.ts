@@ -102,7 +102,6 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
       started = await startVm({
         name,
         memoryMiB: 1536,
-        cpus: 2,
         disks: [system.disk, ...disks],
         forwards: [7443],
         hostPorts: { 7443: system.port },

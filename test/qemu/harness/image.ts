@@ -59,6 +59,12 @@ export const imageFacts = ({ pxe }: TestImage): ImageFacts =>
   JSON.parse(readFileSync(join(dirname(pxe), "image.json"), "utf8")) as ImageFacts;
 
 /**
+ * A kernel argument. QEMU translates a library anew for each address it is mapped at, so that random addresses take two
+ * fifths of a first boot (docs/benchmarks.md). Machines that start through the ISO's or PXE's own loader keep them.
+ */
+export const FIXED_ADDRESSES = "norandmaps";
+
+/**
  * The live system straight from its kernel, with the ISO in the drive: no wait for firmware and boot menu, further
  * arguments of the command line, and a document as if it were baked into the medium.
  */
@@ -81,7 +87,11 @@ export function liveBoot(
     initrd = copy;
   }
   return {
-    kernel: { path: join(image.pxe, "vmlinuz"), initrd, append: `${line} ${more.append ?? ""}`.trim() },
+    kernel: {
+      path: join(image.pxe, "vmlinuz"),
+      initrd,
+      append: `${line} ${FIXED_ADDRESSES} ${more.append ?? ""}`.trim(),
+    },
     media: [{ path: image.iso }],
   };
 }

@@ -15,7 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { createQcow2, runTool } from "./disk.ts";
-import { liveBoot, type TestImage } from "./image.ts";
+import { FIXED_ADDRESSES, liveBoot, type TestImage } from "./image.ts";
 import type { DiskOptions } from "./options.ts";
 import { withVm } from "./vm.ts";
 
@@ -108,7 +108,7 @@ export async function installedPair(image: TestImage, directory: string): Promis
 }
 
 async function identityOf(image: TestImage, kind: Kind): Promise<string> {
-  const hash = createHash("sha256").update(JSON.stringify([kind.document, SIZE_MIB, "with its log"]));
+  const hash = createHash("sha256").update(JSON.stringify([kind.document, SIZE_MIB, FIXED_ADDRESSES]));
   for (const path of [image.iso, join(image.pxe, "boot.ipxe"), join(image.pxe, "initrd")]) {
     for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
   }

@@ -10,6 +10,7 @@ export const cctlPath = join(repository, "out/cctl");
 
 /** docs/cctl.md: the node could not be reached. */
 const EXIT_UNREACHABLE = 3;
+const LONGEST_REST_MS = 10_000;
 
 export interface Ran {
   readonly exitCode: number;
@@ -29,6 +30,7 @@ export interface Operator {
    * is known as `name`.
    */
   enroll(vm: Vm, name: string, timeoutMs: number, document?: string): Promise<void>;
+  /** The node rests between two: an emulated machine that is asked without pause does little else. */
   status(name: string): Promise<NodeAnswer | undefined>;
   /** Until the node says it is in service; fails as soon as the bootstrap has failed. */
   waitInService(name: string, timeoutMs: number): Promise<NodeAnswer>;
@@ -61,8 +63,12 @@ export async function openOperator(): Promise<Operator> {
     if (ran.exitCode !== 0) throw new Error(`cctl ${argv.join(" ")}: exit ${ran.exitCode}\n${ran.stdout}${ran.stderr}`);
     return ran.stdout;
   };
+  const restsUntilMs = new Map<string, number>();
   const status: Operator["status"] = async (name) => {
+    await Bun.sleep(Math.max(0, (restsUntilMs.get(name) ?? 0) - performance.now()));
+    const beganMs = performance.now();
     const ran = await cctl(["status", name, "--output", "json"], 20_000);
+    restsUntilMs.set(name, performance.now() + Math.min(3 * (performance.now() - beganMs), LONGEST_REST_MS));
     return ran.exitCode === 0 ? (JSON.parse(ran.stdout) as NodeAnswer) : undefined;
   };
   await must(["pki", "init", "--name", "tester"]);

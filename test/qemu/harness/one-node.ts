@@ -51,7 +51,6 @@ export async function openOneNode(
   const machine = {
     name,
     memoryMiB: 1536,
-    cpus: 2,
     disks: [await installedSystem(image, directory), ...disks],
     forwards: [7443],
     hostPorts: { 7443: await freePort() },
@@ -93,7 +92,7 @@ export async function openOneNode(
       if (ran.exitCode !== 0) return [];
       return (JSON.parse(ran.stdout) as { readonly operations: readonly Operation[] }).operations;
     },
-    until: (what, look) => until(what, look, { limitMs: SLOW_MS, everyMs: 500 }),
+    until: (what, look) => until(what, look, { limitMs: SLOW_MS, everyMs: 1500 }),
     close: async () => {
       await running?.stop();
       operator.dispose();
