@@ -1,4 +1,4 @@
-/** The confirmed start, with a stand-in for mdadm and made-up superblocks. test/nightly/array-cuts has the real ones. */
+/** The confirmed start, with a stand-in for mdadm and made-up superblocks. test/qemu/array-cuts has the real ones. */
 import { expect, test } from "bun:test";
 import { fail } from "../kit/app-error.ts";
 import { restoreRefusal } from "../raid/force-start.ts";

@@ -1,4 +1,4 @@
-/** The samples are made up, in the shape of smartctl 7. The real program runs in test/nightly/disk-care.vm.test.ts. */
+/** The samples are made up, in the shape of smartctl 7. The real program runs in test/qemu/disk-care.vm.test.ts. */
 import { expect, test } from "bun:test";
 import { parseSmart } from "./parse.ts";
 

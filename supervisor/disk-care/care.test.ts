@@ -1,4 +1,4 @@
-/** Against stand-ins for md's sysfs, fstrim and smartctl. The real ones run in test/nightly/disk-care.vm.test.ts. */
+/** Against stand-ins for md's sysfs, fstrim and smartctl. The real ones run in test/qemu/disk-care.vm.test.ts. */
 import { describe, expect, test } from "bun:test";
 import { metricsOf } from "../../api/metrics.ts";
 import { plain } from "../../cctl/printable.ts";

@@ -1,11 +1,11 @@
-/** What operators do with a whole cluster; test/nightly/cluster.vm.test.ts has one. */
+/** What operators do with a whole cluster; test/qemu/cluster.vm.test.ts has one. */
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { parseLeader } from "../../k0s/cluster/parse.ts";
-import type { Member } from "../qemu/harness/cluster.ts";
-import type { Operator } from "../qemu/harness/node.ts";
+import type { Member } from "./harness/cluster.ts";
+import type { Operator } from "./harness/node.ts";
 
 /** Emulated machines beside each other: a kubectl may take a minute. */
 export const SLOW_MS = 180_000;

@@ -4,11 +4,11 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createRaw } from "../qemu/harness/disk.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { installedPair } from "../qemu/harness/installed.ts";
-import { openOperator } from "../qemu/harness/node.ts";
-import { withVm } from "../qemu/harness/vm.ts";
+import { createRaw } from "./harness/disk.ts";
+import { testImage } from "./harness/image.ts";
+import { installedPair } from "./harness/installed.ts";
+import { openOperator } from "./harness/node.ts";
+import { withVm } from "./harness/vm.ts";
 
 const image = await testImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-mirror-"));

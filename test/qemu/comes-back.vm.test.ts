@@ -1,8 +1,8 @@
 // budget: 1500 s
 /** What ends or hangs comes back by itself: a live system without a driver for its hardware watchdog. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { liveBoot, testImage } from "../qemu/harness/image.ts";
-import { startVm, type Vm } from "../qemu/harness/vm.ts";
+import { liveBoot, testImage } from "./harness/image.ts";
+import { startVm, type Vm } from "./harness/vm.ts";
 
 const SLOW_MS = 400_000;
 const image = await testImage();

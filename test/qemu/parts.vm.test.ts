@@ -6,8 +6,8 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { openOneNode } from "../qemu/harness/one-node.ts";
+import { testImage } from "./harness/image.ts";
+import { openOneNode } from "./harness/one-node.ts";
 
 setDefaultTimeout(1_200_000);
 const SLOW_MS = 300_000;

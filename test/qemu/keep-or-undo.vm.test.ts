@@ -8,12 +8,12 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ConfigStatusAnswer } from "../../contract/wire.ts";
 import type { Operation } from "../../state/model.ts";
-import { HELLO_ADDON, K0S_UNIT } from "../qemu/harness/documents.ts";
-import { askGate } from "../qemu/harness/gate-cases.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { contentOfFiles, readDatabase, unitRun } from "../qemu/harness/inside.ts";
-import { openOperator } from "../qemu/harness/node.ts";
-import { openOneNode } from "../qemu/harness/one-node.ts";
+import { HELLO_ADDON, K0S_UNIT } from "./harness/documents.ts";
+import { askGate } from "./harness/gate-cases.ts";
+import { testImage } from "./harness/image.ts";
+import { contentOfFiles, readDatabase, unitRun } from "./harness/inside.ts";
+import { openOperator } from "./harness/node.ts";
+import { openOneNode } from "./harness/one-node.ts";
 import { readDiffCases, verdictOf, wantedOf } from "../support/diff-cases.ts";
 
 const base = `role: single

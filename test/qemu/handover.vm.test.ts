@@ -11,10 +11,10 @@ import {
   HELLO_ADDON,
   K0S_UNIT,
   STACK_FOLDER as FOLDER,
-} from "../qemu/harness/documents.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { setFault, unitRun } from "../qemu/harness/inside.ts";
-import { openOneNode } from "../qemu/harness/one-node.ts";
+} from "./harness/documents.ts";
+import { testImage } from "./harness/image.ts";
+import { setFault, unitRun } from "./harness/inside.ts";
+import { openOneNode } from "./harness/one-node.ts";
 import type { Operation } from "../../state/model.ts";
 import { APPLICATION_KIND, applicationObject } from "../support/argo-cd.ts";
 

@@ -7,14 +7,14 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createQcow2 } from "../qemu/harness/disk.ts";
-import { K0S_UNIT, MIRRORED_NODE } from "../qemu/harness/documents.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { keptFiles, readDatabase, setFault, synchronizeClock, unitRun } from "../qemu/harness/inside.ts";
-import { installedSystem } from "../qemu/harness/installed.ts";
-import { openOperator } from "../qemu/harness/node.ts";
-import type { DiskOptions } from "../qemu/harness/options.ts";
-import { startVm, type Vm } from "../qemu/harness/vm.ts";
+import { createQcow2 } from "./harness/disk.ts";
+import { K0S_UNIT, MIRRORED_NODE } from "./harness/documents.ts";
+import { testImage } from "./harness/image.ts";
+import { keptFiles, readDatabase, setFault, synchronizeClock, unitRun } from "./harness/inside.ts";
+import { installedSystem } from "./harness/installed.ts";
+import { openOperator } from "./harness/node.ts";
+import type { DiskOptions } from "./harness/options.ts";
+import { startVm, type Vm } from "./harness/vm.ts";
 
 /** `wipe: true` would take the kept array, were it not known as this node's. */
 const document = `${MIRRORED_NODE.replace("/var/lib/k0s", "/srv/data\n    wipe: true")}wireguard:

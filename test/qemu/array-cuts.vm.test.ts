@@ -7,13 +7,13 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createRaw, readAt, sha256 } from "../qemu/harness/disk.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { synchronizeClock } from "../qemu/harness/inside.ts";
-import { installedSystem } from "../qemu/harness/installed.ts";
-import { openOperator } from "../qemu/harness/node.ts";
-import type { DiskOptions } from "../qemu/harness/options.ts";
-import { freePort, startVm, type Vm } from "../qemu/harness/vm.ts";
+import { createRaw, readAt, sha256 } from "./harness/disk.ts";
+import { testImage } from "./harness/image.ts";
+import { synchronizeClock } from "./harness/inside.ts";
+import { installedSystem } from "./harness/installed.ts";
+import { openOperator } from "./harness/node.ts";
+import type { DiskOptions } from "./harness/options.ts";
+import { freePort, startVm, type Vm } from "./harness/vm.ts";
 
 /** A hang limit. */
 const LIMIT_MS = 700_000;

@@ -4,12 +4,12 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { K0S_UNIT } from "../qemu/harness/documents.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { synchronizeClock } from "../qemu/harness/inside.ts";
-import { installedSystem } from "../qemu/harness/installed.ts";
-import { openOperator } from "../qemu/harness/node.ts";
-import { startVm, type Vm } from "../qemu/harness/vm.ts";
+import { K0S_UNIT } from "./harness/documents.ts";
+import { testImage } from "./harness/image.ts";
+import { synchronizeClock } from "./harness/inside.ts";
+import { installedSystem } from "./harness/installed.ts";
+import { openOperator } from "./harness/node.ts";
+import { startVm, type Vm } from "./harness/vm.ts";
 
 /** The peer is an unused address of QEMU's own network: the node asks who has it as soon as the overlay sends. */
 const DOCUMENT = `role: single

@@ -9,12 +9,12 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { prepareMember, type Member, type Site } from "../qemu/harness/cluster.ts";
-import { createTestCa, startServer } from "../qemu/harness/http.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { openOperator } from "../qemu/harness/node.ts";
-import { openRouter } from "../qemu/harness/router.ts";
-import { freePort } from "../qemu/harness/vm.ts";
+import { prepareMember, type Member, type Site } from "./harness/cluster.ts";
+import { createTestCa, startServer } from "./harness/http.ts";
+import { testImage } from "./harness/image.ts";
+import { openOperator } from "./harness/node.ts";
+import { openRouter } from "./harness/router.ts";
+import { freePort } from "./harness/vm.ts";
 
 const LONG_MS = 1_800_000;
 const SLOW_MS = 180_000;

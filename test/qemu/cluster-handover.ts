@@ -1,6 +1,6 @@
-/** The CNI of a whole cluster goes over to GitOps; test/nightly/cluster.vm.test.ts has the cluster. */
+/** The CNI of a whole cluster goes over to GitOps; test/qemu/cluster.vm.test.ts has the cluster. */
 import { expect, test } from "bun:test";
-import { HANDED_OVER_FOLDER as KEPT, STACK_FOLDER as FOLDER } from "../qemu/harness/documents.ts";
+import { HANDED_OVER_FOLDER as KEPT, STACK_FOLDER as FOLDER } from "./harness/documents.ts";
 import { APPLICATION_KIND, applicationObject } from "../support/argo-cd.ts";
 import { eventually, KUBE_LEASES, LONG_MS, SLOW_MS, type WholeCluster } from "./cluster-verbs.ts";
 import { parseLeader } from "../../k0s/cluster/parse.ts";

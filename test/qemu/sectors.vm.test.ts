@@ -4,9 +4,9 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createRaw } from "../qemu/harness/disk.ts";
-import { liveBoot, testImage } from "../qemu/harness/image.ts";
-import { withVm } from "../qemu/harness/vm.ts";
+import { createRaw } from "./harness/disk.ts";
+import { liveBoot, testImage } from "./harness/image.ts";
+import { withVm } from "./harness/vm.ts";
 
 const BOOT_MS = 900_000;
 const image = await testImage();

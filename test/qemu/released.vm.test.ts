@@ -8,10 +8,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer, OperationsAnswer } from "../../contract/wire.ts";
-import { K0S_UNIT } from "../qemu/harness/documents.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { installedSystem } from "../qemu/harness/installed.ts";
-import { startVm, type Vm } from "../qemu/harness/vm.ts";
+import { K0S_UNIT } from "./harness/documents.ts";
+import { testImage } from "./harness/image.ts";
+import { installedSystem } from "./harness/installed.ts";
+import { startVm, type Vm } from "./harness/vm.ts";
 import { releasedDatabase, releasedFiles } from "../released/node.ts";
 import { until } from "../support/until.ts";
 

@@ -4,9 +4,9 @@
  * installation with its data. What happens while the node serves is in array-life.vm.test.ts.
  */
 import { afterAll, describe, expect, test } from "bun:test";
-import { ARRAYS, arrayMachine, isWhole } from "../qemu/harness/arrays.ts";
-import { testImage } from "../qemu/harness/image.ts";
-import { openOperator } from "../qemu/harness/node.ts";
+import { ARRAYS, arrayMachine, isWhole } from "./harness/arrays.ts";
+import { testImage } from "./harness/image.ts";
+import { openOperator } from "./harness/node.ts";
 
 const operator = await openOperator();
 const machine = await arrayMachine(await testImage(), operator);

@@ -25,13 +25,13 @@ import {
   ntfs,
   zfsLabels,
 } from "../loop/imprint.ts";
-import { diskDeviceId } from "../qemu/harness/argv.ts";
-import { createRaw, makeFilesystemInPartition, makeForeignArray, runTool, writeAt } from "../qemu/harness/disk.ts";
-import { liveBoot, testImage } from "../qemu/harness/image.ts";
-import { synchronizeClock } from "../qemu/harness/inside.ts";
-import { openOperator } from "../qemu/harness/node.ts";
-import type { DiskOptions } from "../qemu/harness/options.ts";
-import { type Vm, withVm } from "../qemu/harness/vm.ts";
+import { diskDeviceId } from "./harness/argv.ts";
+import { createRaw, makeFilesystemInPartition, makeForeignArray, runTool, writeAt } from "./harness/disk.ts";
+import { liveBoot, testImage } from "./harness/image.ts";
+import { synchronizeClock } from "./harness/inside.ts";
+import { openOperator } from "./harness/node.ts";
+import type { DiskOptions } from "./harness/options.ts";
+import { type Vm, withVm } from "./harness/vm.ts";
 
 const image = await testImage();
 const operator = await openOperator();
