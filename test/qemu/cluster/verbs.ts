@@ -1,48 +1,31 @@
-/** What operators do with a whole cluster; test/qemu/cluster.vm.test.ts has one. */
+/** What operators do with a whole cluster. */
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { parseLeader } from "../../k0s/cluster/parse.ts";
-import type { Member } from "./harness/cluster.ts";
-import type { Operator } from "./harness/node.ts";
+import { parseLeader } from "../../../k0s/cluster/parse.ts";
+import {
+  CONTROLLERS,
+  eventually,
+  KUBE_LEASES,
+  LONG_MS,
+  member,
+  on,
+  operator,
+  POLL_MS,
+  SLOW_MS,
+  VIP,
+  WORKER,
+} from "./fleet.ts";
 
-/** Emulated machines beside each other: a kubectl may take a minute. */
-export const SLOW_MS = 180_000;
-export const LONG_MS = 2_400_000;
-const POLL_MS = 3_000;
-
-export interface WholeCluster {
-  readonly operator: Operator;
-  /** By their numbers: three controllers, the founder first, and a worker. */
-  readonly controllers: readonly number[];
-  readonly worker: number;
-  readonly member: (number: number) => Member;
-  readonly vip: string;
-}
-
-export const KUBE_LEASES = "k0s kubectl get leases -n kube-node-lease -o json";
 const CHARTS = `k0s kubectl get charts -n kube-system -o 'jsonpath={.items[*].metadata.uid}'`;
 
-/** Asks again while it throws: a node whose k0s is down, an election. */
-export async function eventually<T>(what: string, look: () => Promise<T | undefined>): Promise<T> {
-  const deadline = performance.now() + LONG_MS / 2;
-  for (;;) {
-    const found = await look().catch(() => undefined);
-    if (found !== undefined) return found;
-    if (performance.now() > deadline) throw new Error(`never came: ${what}`);
-    await Bun.sleep(POLL_MS);
-  }
-}
-
-export function testClusterVerbs(cluster: WholeCluster): void {
-  const { operator, controllers, worker, member, vip } = cluster;
-  const [first = 0, second = 0, third = 0] = controllers;
-  const names = controllers.map((number) => `n${number}`);
-  const on = (number: number, script: string): Promise<string> => member(number).vm().shell.must(script, SLOW_MS);
+export function testClusterVerbs(): void {
+  const [first = 0, second = 0, third = 0] = CONTROLLERS;
+  const names = CONTROLLERS.map((number) => `n${number}`);
   const file = (name: string): string => join(operator.directory, name);
   const configs = (): Promise<readonly string[]> =>
-    Promise.all(controllers.map((number) => on(number, "sha256sum /etc/k0s/k0s.yaml /etc/corium/config.yaml")));
+    Promise.all(CONTROLLERS.map((number) => on(number, "sha256sum /etc/k0s/k0s.yaml /etc/corium/config.yaml")));
   const leader = (asked: number): Promise<string> =>
     eventually("a leader", async () => parseLeader(await on(asked, KUBE_LEASES)));
 
@@ -51,7 +34,7 @@ export function testClusterVerbs(cluster: WholeCluster): void {
     async () => {
       const kubeconfig = await operator.cctl(["kubeconfig", `n${second}`], SLOW_MS);
       expect([kubeconfig.exitCode, kubeconfig.stderr]).toEqual([0, ""]);
-      expect(kubeconfig.stdout).toContain(`server: https://${vip}:6443`);
+      expect(kubeconfig.stdout).toContain(`server: https://${VIP}:6443`);
       const elsewhere = await operator.cctl(["kubeconfig", `n${second}`, "--server", "203.0.113.1"], SLOW_MS);
       expect(elsewhere.stderr).toContain("does not name 203.0.113.1");
       await operator.must(["worker-config", `n${first}`, "--name", "n99", "--to", "n99.yaml"], SLOW_MS);
@@ -62,7 +45,7 @@ export function testClusterVerbs(cluster: WholeCluster): void {
       const audit = await operator.must(["audit", `n${first}`, "--output", "json"], SLOW_MS);
       expect(audit).toContain("for a worker, 1h");
       expect(audit).not.toContain(joins.token);
-      const refused = await operator.cctl(["join-token", `n${worker}`], SLOW_MS);
+      const refused = await operator.cctl(["join-token", `n${WORKER}`], SLOW_MS);
       expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringContaining("is a worker")]);
     },
     LONG_MS,
@@ -120,7 +103,7 @@ export function testClusterVerbs(cluster: WholeCluster): void {
       const start = (number: number): Promise<string> => on(number, "systemctl start k0scontroller");
       const numberOf = (name: string): number => Number(name.slice(1));
       const one = numberOf(await stays(first));
-      const others = controllers.filter((number) => number !== one);
+      const others = CONTROLLERS.filter((number) => number !== one);
       await stop(one);
       const two = numberOf(
         await eventually("another leader", async () => {
@@ -138,7 +121,7 @@ export function testClusterVerbs(cluster: WholeCluster): void {
       );
       await stays(last);
       await start(two);
-      for (const number of controllers)
+      for (const number of CONTROLLERS)
         await eventually(`n${number}'s API`, () => on(number, "k0s kubectl get nodes -o name"));
       expect([...leaders].toSorted()).toEqual(names.toSorted());
     },
@@ -148,7 +131,7 @@ export function testClusterVerbs(cluster: WholeCluster): void {
   test(
     "a worker is cordoned and drained through a controller; the budget that keeps a pod is named, and nothing is forced",
     async () => {
-      const node = `n${worker}`;
+      const node = `n${WORKER}`;
       await operator.must(["cordon", `n${first}`, "--node", node], SLOW_MS);
       expect(await on(first, `k0s kubectl get node ${node}`)).toContain("SchedulingDisabled");
       await operator.must(["uncordon", `n${second}`, "--node", node], SLOW_MS);

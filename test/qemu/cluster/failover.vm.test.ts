@@ -1,75 +1,37 @@
-// budget: 9000 s
-/**
- * Three controllers and a worker on one private segment, started at once: they join one after another, hold one address
- * together, and keep it when its holder goes. Each test goes on with what the one before left.
- */
-import { afterAll, describe, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+// budget: 3600 s
+/** A cluster holds one address together, keeps it when its holder goes, and lets nobody in under a member's name. */
+import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { addressesOf, prepareMember, type Member, type Site } from "./harness/cluster.ts";
-import { createTestCa, startServer } from "./harness/http.ts";
-import { testImage } from "./harness/image.ts";
-import { openOperator } from "./harness/node.ts";
-import { freePort } from "./harness/vm.ts";
-import { openWire, type Claim } from "./harness/wire.ts";
-import { HANDOVER_BLOCKS } from "./harness/documents.ts";
-import { testClusterHandover } from "./cluster-handover.ts";
-import { eventually, testClusterVerbs, type WholeCluster } from "./cluster-verbs.ts";
+import { addressesOf, type Member, prepareMember } from "../harness/cluster.ts";
+import type { Claim } from "../harness/wire.ts";
+import {
+  answers,
+  authority,
+  CONTROLLERS,
+  directory,
+  document,
+  etcdMembers,
+  eventually,
+  holderOnWire,
+  image,
+  joining,
+  LONG_MS,
+  member,
+  members,
+  nextClaim,
+  operator,
+  roles,
+  site,
+  testFounding,
+  VIP,
+  wire,
+} from "./fleet.ts";
 
-const VIP = "192.168.77.100";
-const CONTROLLERS = [11, 12, 13];
-const LONG_MS = 2_400_000;
 const FAILOVERS = 20;
 /** Of them, the last ones. */
 const KILLS = 2;
 /** Several intervals of VRRP. */
 const SETTLE_MS = 6000;
-
-const image = await testImage();
-const operator = await openOperator();
-const directory = mkdtempSync(join(tmpdir(), "corium-cluster-"));
-mkdirSync(join(directory, "tokens"));
-const authority = await createTestCa();
-const tokens = startServer({ directory: join(directory, "tokens"), tls: await authority.server() });
-const site: Site = { lanPort: await freePort(), network: "192.168.77" };
-const wire = await openWire(site.lanPort);
-const members: Member[] = [];
-afterAll(async () => {
-  await Promise.all(members.map((member) => member.stop()));
-  wire.close();
-  tokens.stop();
-  operator.dispose();
-  rmSync(directory, { recursive: true, force: true });
-});
-
-const joining = (name: string): string => `join: { tokenFrom: { url: "${tokens.url}/${name}", waitFor: 1h } }\n`;
-
-function document(role: string, number: number, join: string): string {
-  const others = CONTROLLERS.filter((each) => each !== number).map((each) => `192.168.77.${each}`);
-  const ha =
-    role === "worker"
-      ? ""
-      : `ha: { enabled: true, virtualIP: ${VIP}/24, authPass: s3gm3nt1, unicastPeers: [${others.join(", ")}] }\n${HANDOVER_BLOCKS}`;
-  return `role: ${role}
-cluster: { name: fleet, endpoint: ${VIP} }
-node: { name: n${number} }
-api: { enabled: true }
-${ha}${join}`;
-}
-
-const roles = [
-  [11, "controller+worker", ""],
-  [12, "controller+worker", joining("n12")],
-  [13, "controller", joining("n13")],
-  [14, "worker", joining("n14")],
-] as const;
-
-const member = (number: number): Member => {
-  const found = members.find(({ name }) => name === `n${number}`);
-  if (found === undefined) throw new Error(`n${number} was not made`);
-  return found;
-};
 
 /** What is the same on every controller: without this node's own addresses. */
 async function clusterWide(from: Member): Promise<string> {
@@ -83,11 +45,6 @@ async function clusterWide(from: Member): Promise<string> {
     .join("\n");
 }
 
-async function etcdMembers(number: number): Promise<Readonly<Record<string, string>>> {
-  const text = await member(number).vm().shell.must("k0s etcd member-list", 120_000);
-  return (JSON.parse(text) as { readonly members: Readonly<Record<string, string>> }).members;
-}
-
 /** A node says that it is in service as soon as its API is up; k0s answers once etcd has taken it back. */
 async function switchOnAgain(controller: Member): Promise<void> {
   await controller.start();
@@ -95,23 +52,6 @@ async function switchOnAgain(controller: Member): Promise<void> {
   await shell.waitReady(LONG_MS);
   await operator.waitInService(controller.name, LONG_MS);
   await shell.must("until k0s kubectl get --raw /readyz; do sleep 2; done", LONG_MS);
-}
-
-const answers = (): readonly Claim[] => wire.claims.filter(({ address }) => address === VIP);
-
-const lastHolder = (): string => answers().at(-1)?.mac ?? "nobody";
-
-async function nextClaim(isWanted: (claim: Claim) => boolean): Promise<Claim> {
-  for (;;) {
-    const found = answers().find(isWanted);
-    if (found !== undefined) return found;
-    await Bun.sleep(20);
-  }
-}
-
-async function holderOnWire(): Promise<string> {
-  const sinceMs = performance.now();
-  return (await nextClaim(({ atMs }) => atMs > sinceMs)).mac;
 }
 
 /** Who held it, one after the other. */
@@ -136,61 +76,7 @@ function overlapOf(claims: readonly Claim[]): number {
 }
 
 describe("a cluster", () => {
-  test(
-    "all four are started at once: the founder comes into service, the others wait for their tokens and say so",
-    async () => {
-      for (const [number, role, join] of roles)
-        members.push(
-          await prepareMember(image, directory, {
-            name: `n${number}`,
-            number,
-            site,
-            document: document(role, number, join),
-          }),
-        );
-      await Promise.all(
-        members.map(async (each) => {
-          await each.start();
-          await each.ready();
-          // As the installation from a medium with corium.config.ca= would have left it.
-          await each
-            .vm()
-            .shell.must(`mkdir -p /etc/corium; cat >/etc/corium/site-ca.pem <<'END'\n${authority.cert}END\n`);
-          // As the pod of a CNI that the document leaves to somebody else: Kubernetes calls no node ready before.
-          await each.lay("cni/net.d/10-site.conflist", '{ "cniVersion": "1.0.0", "name": "site", "plugins": [] }\n');
-          await operator.enroll(each.vm(), each.name, LONG_MS, each.document);
-        }),
-      );
-      await operator.waitInService("n11", LONG_MS);
-      for (const number of [12, 13, 14]) {
-        const node = await operator.status(`n${number}`);
-        expect(node?.phase).toBe("provisioning");
-        expect(node?.operation?.message).toMatch(/^waiting up to 1h for join\.tokenFrom: .*status 404/);
-      }
-    },
-    LONG_MS,
-  );
-
-  test(
-    "they join one after another",
-    async () => {
-      for (const [number, role] of roles.slice(1)) {
-        const kind = role === "worker" ? "worker" : "controller";
-        const token = await operator.must(["join-token", "n11", "--role", kind, "--expiry", "1h"], 120_000);
-        await Bun.write(join(directory, "tokens", `n${number}`), token);
-        await operator.waitInService(`n${number}`, LONG_MS);
-      }
-      const listed = await member(12).vm().shell.must("k0s kubectl get nodes -o name", 120_000);
-      // A controller without a kubelet is no Node.
-      expect(listed.split("\n").toSorted()).toEqual(["node/n11", "node/n12", "node/n14"]);
-      expect(await etcdMembers(13)).toEqual({
-        n11: "https://192.168.77.11:2380",
-        n12: "https://192.168.77.12:2380",
-        n13: "https://192.168.77.13:2380",
-      });
-    },
-    LONG_MS,
-  );
+  testFounding();
 
   test(
     "what is cluster-wide in k0s.yaml is the same to the byte on every controller; status is right on each",
@@ -344,39 +230,6 @@ describe("a machine that joins under a name that another one has", () => {
         await Promise.all(twins.map((twin) => twin.stop()));
       }
       expect(Object.keys(await etcdMembers(11)).toSorted()).toEqual(["n11", "n12", "n13"]);
-    },
-    LONG_MS,
-  );
-});
-
-const whole: WholeCluster = { operator, controllers: CONTROLLERS, worker: 14, member, vip: VIP };
-describe("what is done with the whole of it", () => {
-  testClusterVerbs(whole);
-});
-describe("its CNI", () => {
-  testClusterHandover(whole);
-});
-
-describe("a cluster that one leaves", () => {
-  test(
-    "a controller is reset: it leaves etcd and comes back held and unclaimed; the rest keeps its address",
-    async () => {
-      await operator.must(["reset", "n13", "--yes", "--confirm", "n13"], 900_000);
-      await member(13)
-        .vm()
-        .console.expect(/reboot: Restarting system/, 900_000);
-      await member(13)
-        .vm()
-        .console.expect(/waiting: a claim together with a document: this node was reset/, LONG_MS);
-      expect(await etcdMembers(11)).toEqual({
-        n11: "https://192.168.77.11:2380",
-        n12: "https://192.168.77.12:2380",
-      });
-      await member(13).ready();
-      expect(await member(13).vm().shell.must("ls -A /etc/k0s; ls -A /var/lib/k0s; hostname")).toBe("corium");
-      const holder = members.find(({ mac }) => mac !== member(13).mac && mac === lastHolder());
-      expect(["n11", "n12"]).toContain(holder?.name ?? "");
-      for (const name of ["n11", "n12", "n14"]) expect((await operator.status(name))?.phase).toBe("in-service");
     },
     LONG_MS,
   );
