@@ -309,12 +309,10 @@ describe("architecture", () => {
     expect(defaultExports(sources)).toEqual([]);
   });
 
-  test('no comment of the product begins "Of" or "It": each names what it speaks of', () => {
+  test('no comment begins "Of" or "It": each names what it speaks of', () => {
     const nameless = /(\/\/|\/\*\*[\s*]*) (Of|It) /;
     expect(["/**", "/**\n *", "//"].filter((opening) => !nameless.test(`${opening} Of the disk.`))).toEqual([]);
-    expect([...sources].filter(([file, text]) => !isTest(file) && nameless.test(text)).map(([file]) => file)).toEqual(
-      [],
-    );
+    expect([...sources].filter(([, text]) => nameless.test(text)).map(([file]) => file)).toEqual([]);
   });
 
   test("files over 500 lines are split; those over 300 are listed", () => {

@@ -45,7 +45,7 @@ async function said(vm: Vm, what: RegExp): Promise<void> {
 const DEGRADED = /array: system raid1 degraded 1\/2/;
 const HEALTHY = /array: system raid1 healthy 2\/2/;
 const MARK = "/var/lib/corium/mark";
-/** Of every array, in the order of /proc/mdstat. */
+/** The shape of every array, in the order of /proc/mdstat. */
 const SHAPES = "grep -o '\\[[U_]*\\]$' /proc/mdstat | sort | uniq -c | tr -s ' '";
 
 const [first, second] = await installedPair(image, directory);

@@ -24,7 +24,7 @@ const whole = new ReplayedImage(log);
 whole.finish();
 const finished = finishedDisk(whole.view(0, sizeBytes));
 
-// Of those beside the table, where a cut is worst, one in three; the others anywhere.
+// One in three of the cuts beside the table, where they are worst; the others anywhere.
 const beside = chooseCuts(log, { count: 0, seed: SEED, isCritical: isTableWrite(sizeBytes) });
 const anywhere = chooseCuts(log, { count: 10, seed: SEED + 1 });
 const chosen = [...beside.filter((_, index) => index % 3 === 1).slice(0, 4), ...anywhere].slice(0, 10);

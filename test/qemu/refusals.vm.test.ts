@@ -125,7 +125,7 @@ async function expectUnchanged(disks: readonly FixtureDisk[]): Promise<void> {
   }
 }
 
-/** Of each disk that got any: write requests since the machine started. By position, because two share a serial. */
+/** For each disk that got any: write requests since the machine started. By position, because two share a serial. */
 async function written(vm: Vm, all: readonly DiskOptions[], asked: readonly DiskOptions[]): Promise<string[]> {
   const rows = (await vm.qmp.execute("query-blockstats")) as readonly {
     readonly qdev?: string;

@@ -52,7 +52,7 @@ console.log(await answer.text());`;
   return JSON.parse(await shell.must(`cat >/run/.ask.js <<'END'\n${script}\nEND\n${run}`)) as T;
 }
 
-/** Of the cluster and of its add-on: others if either were made anew. */
+/** The UIDs of the cluster and of its add-on: others if either were made anew. */
 const identities = ({ shell }: Vm): Promise<string> =>
   shell.must(
     `k0s kubectl get namespace kube-system -o 'jsonpath={.metadata.uid}'; echo

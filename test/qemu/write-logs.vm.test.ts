@@ -72,7 +72,7 @@ describe("an installation", () => {
       const environment = environmentOf(replayed.view(0, sizeBytes), finished, join(directory, "cut"));
       return environment !== undefined && !isForGrub(environment);
     });
-    // Of another installation's log no cut may hit that moment: then one late in it.
+    // In another installation's log no cut may hit that moment: then one late in it.
     const chosen = cut ?? installCuts.find(({ at }) => at > installLog.entries.length * 0.6);
     if (chosen === undefined) throw new Error("no cut");
     process.stdout.write(

@@ -28,7 +28,7 @@ import {
 } from "./fleet.ts";
 
 const FAILOVERS = 20;
-/** Of them, the last ones. */
+/** How many of the last failovers are by a power cut. */
 const KILLS = 2;
 /** Several intervals of VRRP. */
 const SETTLE_MS = 6000;

@@ -16,7 +16,7 @@ export interface Wiring {
   readonly ports: ReadonlyMap<number, number>;
 }
 
-/** Of the private segments; each has a port of its own. */
+/** The multicast group of the private segments; each has a port of its own. */
 export const GROUP = "230.7.7.7";
 
 /** A comma ends an option's value unless doubled. */

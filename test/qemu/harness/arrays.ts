@@ -21,11 +21,11 @@ export const ARRAYS = ["stripe", "mirror", "parity", "double", "tens"] as const;
 const LIMIT_MS = 600_000;
 
 export interface ArrayMachine {
-  /** Of the running machine. */
+  /** The running machine. */
   readonly vm: Vm;
   readonly document: string;
   readonly data: readonly DiskOptions[];
-  /** Of nobody, until it takes the place of another. */
+  /** A disk of no array, until it takes the place of another. */
   readonly fresh: DiskOptions;
   /** As cctl calls the node. */
   readonly node: string;

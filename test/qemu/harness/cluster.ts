@@ -15,7 +15,7 @@ import { freePort, startVm, type Vm } from "./vm.ts";
 const READY_MS = 1_200_000;
 
 export interface Site {
-  /** Of the segment; machines with the same port are on it. */
+  /** The segment's port; machines with the same port are on it. */
   readonly lanPort: number;
   /** `192.168.77`: a /24, whose gateway .1 does not exist. */
   readonly network: string;
@@ -34,7 +34,7 @@ export interface Member {
   readonly name: string;
   /** On the segment. */
   readonly address: string;
-  /** Of the card on the segment. */
+  /** The MAC of the card on the segment. */
   readonly mac: string;
   readonly document: string;
   vm(): Vm;

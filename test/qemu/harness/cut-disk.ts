@@ -98,7 +98,7 @@ export async function inventoryOf(host: FakeHost): Promise<Inventory> {
   return read.value;
 }
 
-/** Of the superblock (kernel: Documentation/filesystems/ext4, "Super Block"). */
+/** A feature bit of the superblock (kernel: Documentation/filesystems/ext4, "Super Block"). */
 const METADATA_CSUM = 0x400;
 const CHECKSUM_AT = 0x3fc;
 const EXT4_MAGIC = 0xef53;

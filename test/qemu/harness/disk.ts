@@ -40,7 +40,7 @@ export async function createQcow2(
   return path;
 }
 
-/** Of the whole disk as the guest sees it (raw images only). */
+/** The hash of the whole disk as the guest sees it (raw images only). */
 export function sha256(path: string): string {
   const hash = createHash("sha256");
   const buffer = Buffer.alloc(4 * MIB);

@@ -31,6 +31,6 @@ manifests:
       - name: cni.yaml
         content: "{apiVersion: v1, kind: ConfigMap, metadata: {name: site-cni, namespace: default}, data: {owner: bootstrap}}"
 `;
-/** Of its stack: as bootstrap writes it, and where a hand-over keeps it. */
+/** The folder of its stack: as bootstrap writes it, and where a hand-over keeps it. */
 export const STACK_FOLDER = "/var/lib/k0s/manifests/site-cni";
 export const HANDED_OVER_FOLDER = "/var/lib/k0s/handed-over/site-cni";

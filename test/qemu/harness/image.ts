@@ -50,7 +50,7 @@ export interface ImageFacts {
   readonly version: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;
-  /** Of the root's file, which a network boot checks. */
+  /** The hash of the root's file, which a network boot checks. */
   readonly sha256: string;
   readonly bootFiles: string;
 }

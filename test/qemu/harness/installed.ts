@@ -20,11 +20,11 @@ import type { DiskOptions } from "./options.ts";
 import { withVm } from "./vm.ts";
 
 const awaiting = (install: string): string => `api: { enabled: true, awaitConfig: true }\ninstall: ${install}\n`;
-/** Of the disk that most tests start from; it wipes nothing. */
+/** The document of the disk that most tests start from; it wipes nothing. */
 export const INSTALL_DOCUMENT = awaiting("{ disk: { serial: system } }");
 
 interface Kind {
-  /** Of the cache's folder. */
+  /** The name of the cache's folder. */
   readonly name: string;
   /** What the system boots with until it is claimed: it waits for a document through the API. */
   readonly document: string;
@@ -44,9 +44,9 @@ const INSTALL_TIMEOUT_MS = 900_000;
 const KEPT = 3;
 
 export interface Installation {
-  /** Of the system disk, blank before. */
+  /** The log of the system disk, blank before. */
   readonly log: string;
-  /** Of a disk beside it that no document names. */
+  /** The log of a disk beside it that no document names. */
   readonly bystanderLog: string;
   readonly sizeBytes: number;
 }

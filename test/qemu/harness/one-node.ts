@@ -23,7 +23,7 @@ const SLOW_MS = 600_000;
 
 export interface OneNode {
   readonly operator: Operator;
-  /** Of its API, on this machine; the same at each start: cctl knows the node by it. */
+  /** The port of its API, on this machine; the same at each start: cctl knows the node by it. */
   readonly port: number;
   /** Throws while it is switched off. */
   readonly shell: Shell;
@@ -41,7 +41,7 @@ export interface OneNode {
   readonly close: () => Promise<void>;
 }
 
-/** It is not switched on yet. `disks`: beside the system's. */
+/** A node that is not switched on yet. `disks`: beside the system's. */
 export async function openOneNode(
   image: TestImage,
   { name, disks = [] }: { readonly name: string; readonly disks?: readonly DiskOptions[] },

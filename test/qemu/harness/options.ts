@@ -5,7 +5,7 @@ export interface DiskOptions {
   /** An existing image; without it a raw one of `sizeMiB` is made and dropped with the machine. */
   readonly path?: string;
   readonly sizeMiB?: number;
-  /** Of `path`; default raw. */
+  /** The format of `path`; default raw. */
   readonly format?: "raw" | "qcow2";
   readonly bus?: "virtio" | "nvme" | "scsi";
   readonly sectorBytes?: 512 | 4096;

@@ -21,7 +21,7 @@ export interface Launch {
   readonly hasShell?: boolean;
   /** Ends with it. */
   readonly tpm?: Tpm | undefined;
-  /** It goes on when this program ends; else the kernel ends it then. */
+  /** QEMU goes on when this program ends; else the kernel ends it then. */
   readonly isDetached?: boolean;
   /** Called before anything is waited for. */
   readonly onStarted?: (pid: number) => void;
@@ -104,7 +104,7 @@ export async function launchQemu(launch: Launch): Promise<Qemu> {
       launch.hasShell === true
         ? attachSerial(await connectUnix(join(directory, "tty1")), `${name} (ttyS1)`)
         : undefined;
-    // It was started with -S.
+    // QEMU was started with -S.
     await qmp.execute("cont");
     return {
       pid: child.pid,

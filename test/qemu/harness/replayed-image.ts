@@ -176,7 +176,7 @@ export function chooseCuts(
     .map((at) => ({ at, seed: Math.floor(random() * 2 ** 31) }));
 }
 
-/** Of the partition table of a disk that the log begins with: what a cut must be tried beside. */
+/** A write to the partition table of a disk that the log begins with: what a cut must be tried beside. */
 export const isTableWrite =
   (sizeBytes: number) =>
   ({ isDiscard, sector, sectors }: LogEntry): boolean =>

@@ -12,7 +12,7 @@ const FIRST_PORT = 40_000;
 
 export interface Segment {
   readonly lanPort: number;
-  /** Of the site: `192.168.77.1`. */
+  /** The site's gateway: `192.168.77.1`. */
   readonly gateway: string;
 }
 
@@ -51,7 +51,7 @@ export interface Ipv4 {
   readonly source: string;
   readonly target: string;
   readonly protocol: number;
-  /** Of its header. */
+  /** The length of its header. */
   readonly headerBytes: number;
   readonly bytes: number;
 }

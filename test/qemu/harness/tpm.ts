@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 
 export interface Tpm {
   readonly socket: string;
-  /** It ends by itself with QEMU; this is for a QEMU that never came up. */
+  /** swtpm ends by itself with QEMU; this is for a QEMU that never came up. */
   stop(): void;
 }
 
@@ -12,7 +12,7 @@ const STARTED_MS = 10_000;
 
 /** Before each start of QEMU: it ends when that does. */
 export async function startTpm(directory: string, run: string): Promise<Tpm> {
-  // It changes its working directory: relative paths would be taken as from there.
+  // swtpm changes its working directory: relative paths would be taken as from there.
   const state = resolve(directory);
   mkdirSync(state, { recursive: true });
   const socket = join(resolve(run), "swtpm.sock");
@@ -39,7 +39,7 @@ export async function startTpm(directory: string, run: string): Promise<Tpm> {
         // Only while it still is that program.
         if (readFileSync(`/proc/${pid}/comm`, "utf8").trim() === "swtpm") process.kill(pid, "SIGTERM");
       } catch {
-        // It is gone.
+        // The process is gone.
       }
     },
   };

@@ -5,7 +5,7 @@
 import { GROUP } from "./argv.ts";
 import { arpFrame, ETHERTYPE_ARP, ETHERTYPE_IPV4, ipOf, joinSegment, macOf } from "./frames.ts";
 
-/** Of the card that asks; no machine has it. */
+/** The MAC of the card that asks; no machine has it. */
 const OWN_MAC = "52:54:00:ff:ff:fe";
 const PROTOCOL_VRRP = 112;
 const ARP_REPLY = 2;
@@ -35,7 +35,7 @@ export interface Packet {
   readonly source: string;
   readonly target: string;
   readonly protocol: number;
-  /** Of UDP and TCP. */
+  /** Only UDP and TCP have one. */
   readonly targetPort?: number;
 }
 

@@ -68,7 +68,7 @@ export interface Cut {
 
 export interface Survivor {
   readonly entry: LogEntry;
-  /** Of its data; less than all when the write was torn. */
+  /** The sectors that reached the disk; less than all when the write was torn. */
   readonly keptSectors: number;
 }
 

@@ -3,7 +3,7 @@ import type { KubeObject } from "./resources.ts";
 import { isRecord } from "./schema.ts";
 
 const NAME = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/;
-/** Of a Chart's spec; anything else in there is text. */
+/** Keys of a Chart's spec; anything else in there is text. */
 const NO_TEXT = new Set(["forceUpgrade", "order", "repository", "insecure", "configFrom"]);
 
 const typeOf = (value: unknown): string =>

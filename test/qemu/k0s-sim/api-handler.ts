@@ -12,7 +12,7 @@ import { answerSigning } from "./signing.ts";
 import type { Store } from "./store.ts";
 import type { Answer, Call } from "./tls-server.ts";
 
-/** Of a call that another controller has passed on: `balanced` for this one to answer, `written` with its webhooks asked. */
+/** The header of a call that another controller has passed on: `balanced` for this one to answer, `written` with its webhooks asked. */
 const HOP = "k0s-sim-hop";
 
 export function createApiHandler(options: {

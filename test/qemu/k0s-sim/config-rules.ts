@@ -37,7 +37,7 @@ function api(spec: unknown): Problems {
   if (["0.0.0.0", "::"].includes(address)) found.push(invalid("address", address, "invalid INADDR_ANY"));
   if (external !== "" && !isHost(hostIn(external)))
     found.push(invalid("externalAddress", external, "invalid IP address / DNS name"));
-  // It names the other address.
+  // The message names the other address.
   if (["0.0.0.0", "::"].includes(external)) found.push(invalid("externalAddress", address, "invalid INADDR_ANY"));
   found.push(...port("k0sApiPort", numberAt(spec, 9443, "k0sApiPort")), ...port("port", numberAt(spec, 6443, "port")));
   listAt(spec, "sans").forEach((san, index) => {

@@ -31,6 +31,6 @@ export function defaultRouteCard(): string | undefined {
 export const cardByMac = (mac: string): string | undefined =>
   Object.entries(networkInterfaces()).find(([, rows]) => rows?.some((row) => row.mac === mac.toLowerCase()))?.[0];
 
-/** Of `HOST` or `HOST:PORT`; an IPv6 address alone has no port. */
+/** The host of `HOST` or `HOST:PORT`; an IPv6 address alone has no port. */
 export const hostIn = (address: string): string =>
   isIP(address) === 0 ? address.replace(/:\d+$/, "").replaceAll(/[[\]]/g, "") : address;

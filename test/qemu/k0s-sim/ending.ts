@@ -1,10 +1,10 @@
 /** How long a controller takes from SIGTERM to its end, by the longest that was seen of a real one. */
 export function endingMs(standing: {
-  /** Of etcd: whether it answers. */
+  /** Whether etcd answers. */
   readonly hasLeader: boolean;
   /** `k0s etcd leave` was here before. */
   readonly hasLeft: boolean;
-  /** It has a virtual address to give away, or may get one. */
+  /** This controller has a virtual address to give away, or may get one. */
   readonly isShared: boolean;
   /** An upgrade of an add-on is put back first. */
   readonly isUpgrading: boolean;

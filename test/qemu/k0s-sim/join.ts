@@ -42,7 +42,7 @@ export async function serveJoinApi(options: {
   return await listenTls(
     { port: options.port, ...host, pair: options.pki.joinApi, ca: options.pki.ca.cert },
     async (call) => {
-      // It asks the API server about the token, which without a majority does not answer.
+      // k0s asks the API server about the token, which without a majority does not answer.
       while (!hasLeader()) await Bun.sleep(500);
       if (call.bearer === undefined || bootstrapToken(store, call.bearer) !== "controller")
         return { status: 401, json: { message: "Unauthorized" } };

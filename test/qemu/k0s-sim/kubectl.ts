@@ -41,7 +41,7 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
   if (slowMs !== "" && (word === undefined || argv.includes(word))) await Bun.sleep(Number(slowMs));
   const parsed = parseFlags(FLAGS, argv);
   const [verb = "", ...words] = parsed.positional;
-  // Of `k0s kubeconfig admin`, whose short form `k0s kc` is not.
+  // The verb of `k0s kubeconfig admin`, whose short form `k0s kc` is not.
   if (verb === "admin") throw new SimError('unknown command "admin" for "k0s kubectl"');
   const admin = adminConfig(readRuntime().dataDir);
   const config = { ...admin, server: parsed.text("server") || admin.server };
@@ -79,7 +79,7 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
   } catch (error) {
     if (error instanceof SimError) throw error;
     const address = config.server.replace("https://", "");
-    // It looks for the kinds first, and logs each try.
+    // kubectl looks for the kinds first, and logs each try.
     const tried = `E1224 19:36:07.081023   24109 memcache.go:265] "Unhandled Error" err="couldn't get current server API group list: Get \\"${config.server}/api?timeout=32s\\": dial tcp ${address}: connect: connection refused"\n`;
     const log = parsed.text("raw") === "" ? tried.repeat(5) : "";
     return failed(

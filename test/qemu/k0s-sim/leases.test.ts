@@ -32,7 +32,7 @@ describe("who applies add-ons and manifests", () => {
     expect(untilLeads(first)).toBe(0);
     nowMs += 5000;
     expect(untilLeads(run())).toBe(60);
-    // It comes back to find that another one leads.
+    // The first comes back to find that another one leads.
     expect(first.look()).toBe(false);
   });
   test("after one that was stopped is the next one at once", () => {

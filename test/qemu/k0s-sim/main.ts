@@ -9,7 +9,7 @@ import { BANNER, recordCall, rooted, SIM_VERSION, SimError } from "./stand-in.ts
 import { statusCommand } from "./status.ts";
 import { existsSync } from "node:fs";
 
-// It was for the runtime, not for what this starts.
+// The variable was for the runtime, not for what this starts.
 delete process.env["BUN_BE_BUN"];
 
 const HELP = `${BANNER}
@@ -118,7 +118,7 @@ async function main(argv: readonly string[]): Promise<number> {
       await validate(rest.slice(1));
       return 0;
     case "status":
-      // It waits for the socket and for nothing else: the first SIGTERM does not end it.
+      // k0s waits for the socket and for nothing else: the first SIGTERM does not end it.
       process.once("SIGTERM", () => undefined);
       out(await statusCommand(rest));
       return 0;

@@ -31,7 +31,7 @@ export async function resetCommand(argv: readonly string[]): Promise<void> {
   const folders = [dataDir, ...(kubeletDir === "" ? [] : [rooted(resolve(kubeletDir))])];
   for (const folder of folders) {
     const [busy] = mountsBelow(folder);
-    // It goes down into mounts and deletes what is on them; only the mount point itself it can't.
+    // k0s goes down into mounts and deletes what is on them; only the mount point itself it can't.
     for (const point of busy === undefined ? [] : [...mountsBelow(folder)].toReversed()) deleteWithin(point);
     if (busy === undefined) rmSync(folder, { recursive: true, force: true });
     else problems.push(`failed to delete ${folder}: unlinkat ${busy}: device or resource busy`);

@@ -75,7 +75,7 @@ export function openStore(path: string): Store {
     put: (object) => {
       const resource = find(object);
       const old = get(resource, object.metadata.namespace, object.metadata.name);
-      // Of what is wanted, not of what became of it.
+      // A generation counts what is wanted, not what became of it.
       const generation = old?.metadata.generation ?? 1;
       const isChanged = old !== undefined && !Bun.deepEquals(old["spec"], object["spec"]);
       const metadata = {

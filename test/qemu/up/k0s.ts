@@ -15,7 +15,7 @@ export interface ChosenK0s {
 }
 
 export interface Choosing {
-  /** Of `--k0s`: `sim`, or a file. Without it the release is tried. */
+  /** The value of `--k0s`: `sim`, or a file. Without it the release is tried. */
   readonly given: string | undefined;
   /** Free on this host. */
   readonly memoryMiB: number;
@@ -28,7 +28,7 @@ export interface Choosing {
 const repository = join(import.meta.dir, "../../..");
 const LIMIT_SECONDS = 60;
 const VERSION_MS = 20_000;
-/** Of a machine with all of Kubernetes. */
+/** The memory of a machine with all of Kubernetes. */
 export const REAL_MEMORY_MIB = 6144;
 
 const STAND_IN: ChosenK0s = {

@@ -12,7 +12,7 @@ export interface Release {
   readonly namespace: string;
   readonly revision: number;
   readonly status: ReleaseStatus;
-  /** Of the chart. */
+  /** The chart's version. */
   readonly version: string;
 }
 

@@ -16,7 +16,7 @@ const RESERVED = new Set(["helm", "api-config", "autopilot", "etcd-member", "boo
 const SETTLE_MS = 1000;
 
 interface Stack {
-  /** Of the files as they were last seen. */
+  /** The files as they were last seen. */
   seen: string;
   /** When the last change will have settled; undefined: none since it was taken up. */
   settledMs: number | undefined;
