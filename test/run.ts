@@ -1,19 +1,19 @@
 /**
- * Runs every test file, each in a process of its own: fast ones side by side, then those on loop devices one by one,
- * then the virtual machines, two at a time. The last line is `N passed, N failed`; its numbers come from the reports
- * of the files it expected, not from what they print.
+ * Runs test files, each in a process of its own: fast ones side by side, then those on loop devices one by one, then the
+ * virtual machines whose turn it is. The last line is `N passed, N failed`; its numbers come from the reports of the
+ * files it expected, not from what they print.
  */
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, renameSync, rmSync } from "node:fs";
-import { availableParallelism } from "node:os";
 import { dirname, join } from "node:path";
-import { parseArgs } from "node:util";
 import { buildTestImage } from "./qemu/harness/image.ts";
 import { installedDisk } from "./qemu/harness/installed.ts";
 import { onAnotherMachine } from "./qemu/harness/qemu.ts";
 import { EMULATOR_FLAW_SAID } from "./qemu/harness/serial.ts";
-import { findTestFiles, isNightly, type TestClass, type TestFile } from "./runner/files.ts";
+import { type Choice, choose, USAGE } from "./runner/choose.ts";
+import type { TestClass, TestFile } from "./runner/files.ts";
 import { isMet } from "./runner/needs.ts";
 import { judge, type Verdict } from "./runner/report.ts";
+import { dueLines, MACHINES_AT_ONCE, orderOf, plannedSeconds, shortName, TURNS } from "./runner/turns.ts";
 
 const repository = join(import.meta.dir, "..");
 const reports = join(repository, "out/test");
@@ -72,8 +72,7 @@ interface Total {
   passed: number;
   failed: number;
   skipped: number;
-  files: number;
-  readonly leftOut: string[];
+  readonly ran: TestFile[];
 }
 
 async function runOne(file: TestFile, total: Total, of: number): Promise<void> {
@@ -89,12 +88,12 @@ async function runOne(file: TestFile, total: Total, of: number): Promise<void> {
     },
   });
   const seconds = ((performance.now() - started) / 1000).toFixed(1).padStart(6);
-  total.files += 1;
+  total.ran.push(file);
   total.passed += verdict.passed;
   total.failed += verdict.failed;
   total.skipped += verdict.skipped;
   const word = verdict.failed > 0 ? "FAIL" : "ok";
-  say(`${seconds}s ${word.padEnd(4)} ${String(total.files).padStart(3)}/${of}  ${file.path} (${verdict.passed})`);
+  say(`${seconds}s ${word.padEnd(4)} ${String(total.ran.length).padStart(3)}/${of}  ${file.path} (${verdict.passed})`);
   for (const reason of verdict.reasons) say(`          skipped: ${reason}`);
   if (verdict.failed === 0) return;
   say(
@@ -106,31 +105,13 @@ async function runOne(file: TestFile, total: Total, of: number): Promise<void> {
   for (const problem of verdict.problems) say(`        ${problem}`);
 }
 
-/** From when on files that go last are not begun, so that a slow machine ends in time and says what it left out. */
-let lateAfterMinutes = Number.POSITIVE_INFINITY;
-
-const isLate = (): boolean => performance.now() > lateAfterMinutes * 60_000;
-
-function leaveOut(file: TestFile, total: Total): void {
-  total.files += 1;
-  total.skipped += 1;
-  total.leftOut.push(file.path);
-  say(`        skipped: ${file.path}: after ${lateAfterMinutes} minutes on this machine it is not begun any more`);
-}
-
 async function runAll(files: readonly TestFile[], jobs: number, total: Total, of: number): Promise<void> {
   const queue = [...files];
   const worker = async (): Promise<void> => {
-    for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
-      if (file.isLast && isLate()) leaveOut(file, total);
-      else await runOne(file, total, of);
-    }
+    for (let file = queue.shift(); file !== undefined; file = queue.shift()) await runOne(file, total, of);
   };
   await Promise.all(Array.from({ length: jobs }, worker));
 }
-
-/** Two machines at once: each waits for its disks and for itself half of the time. */
-const MACHINES_AT_ONCE = 2;
 
 type Build = { readonly directory: string } | { readonly problem: string };
 
@@ -165,69 +146,62 @@ async function runMachines(
     total.failed += 1;
     wanted = files.filter((file) => !file.needsImage);
   }
-  await runAll(wanted, Math.min(jobs, MACHINES_AT_ONCE), total, of);
+  const { together, alone } = orderOf(wanted);
+  await runAll(together, Math.min(jobs, MACHINES_AT_ONCE), total, of);
+  await runAll(alone, 1, total, of);
 }
 
-const USAGE = `usage: bun test/run.ts [--only fast|loop|vm]… [--all] [--jobs N] [--late-after MINUTES] [--list] [PART-OF-A-PATH]…
-`;
+function close({ asked, turn }: Choice, total: Total): void {
+  say(`${total.ran.length} of ${asked.length} test files ran, in ${Math.round(performance.now() / 60_000)} min`);
+  if (turn !== undefined) {
+    const machines = total.ran.filter(({ kind }) => kind === "vm").map(({ path }) => shortName(path));
+    say(`virtual machines of turn ${turn.number}: ${machines.join(", ") || "none ran"}`);
+    const paths = asked.map(({ path }) => path);
+    for (const line of dueLines(paths, turn.number)) say(`  ${line}`);
+    say("`./dev test --turn N` runs another turn, `./dev test qemu/NAME` one file, `./dev test --all` everything");
+  }
+  const skipped = total.skipped === 0 ? "" : `, ${total.skipped} skipped`;
+  say(`${total.passed} passed, ${total.failed} failed${skipped}`);
+}
 
-async function main(argv: readonly string[]): Promise<number> {
-  const { values, positionals } = parseArgs({
-    args: [...argv],
-    allowPositionals: true,
-    options: {
-      only: { type: "string", multiple: true },
-      jobs: { type: "string" },
-      "late-after": { type: "string" },
-      list: { type: "boolean" },
-      all: { type: "boolean" },
-      nightly: { type: "boolean" },
-      help: { type: "boolean", short: "h" },
-    },
-  });
-  if (values.help === true) {
-    process.stdout.write(USAGE);
-    return 0;
-  }
-  const only = (values.only ?? []).flatMap((word) => word.split(","));
-  const unknown = only.find((word) => !["fast", "loop", "vm"].includes(word));
-  if (unknown !== undefined) {
-    process.stderr.write(`--only takes fast, loop or vm, not "${unknown}"\n${USAGE}`);
-    return 2;
-  }
-  const asked = findTestFiles(repository)
-    .filter((file) => only.length === 0 || only.includes(file.kind))
-    .filter((file) => positionals.length === 0 || positionals.some((part) => file.path.includes(part)));
-  const isAll = values.all === true || values.nightly === true;
-  const files = asked.filter(({ path }) => isAll || !isNightly(path) || positionals.includes(path));
-  if (values.list === true) {
-    for (const file of files) say(`${file.kind.padEnd(4)} ${String(file.budgetSeconds).padStart(4)} s  ${file.path}`);
-    return 0;
-  }
-  if (values["late-after"] !== undefined && !isAll) lateAfterMinutes = Number(values["late-after"]);
-  if (Number.isNaN(lateAfterMinutes)) {
-    process.stderr.write(`--late-after takes minutes\n${USAGE}`);
-    return 2;
-  }
+async function run(choice: Choice): Promise<number> {
+  const { files, turn, jobs } = choice;
   mkdirSync(reports, { recursive: true });
-  const leftOut = asked.filter((file) => !files.includes(file)).map(({ path }) => path);
-  const total: Total = { passed: 0, failed: 0, skipped: 0, files: 0, leftOut };
+  // For a file that shares its own cases out among the turns.
+  process.env["CORIUM_TURN"] = String(turn?.number ?? "");
+  const total: Total = { passed: 0, failed: 0, skipped: 0, ran: [] };
   const of = (kind: TestClass): readonly TestFile[] => files.filter((file) => file.kind === kind);
-  const jobs = Math.max(1, Number(values.jobs ?? availableParallelism()));
   const image = of("vm").some((file) => file.needsImage) ? buildImage() : undefined;
   await runAll(of("fast"), jobs, total, files.length);
   await runAll(of("loop"), 1, total, files.length);
   await runMachines(of("vm"), image, jobs, total, files.length);
-  if (total.files !== files.length || files.length === 0) {
-    say(`${files.length} test files were expected, ${total.files} ran`);
+  if (total.ran.length !== files.length || files.length === 0) {
+    say(`${files.length} test files were expected, ${total.ran.length} ran`);
     total.failed += 1;
   }
-  say(`${asked.length - leftOut.length} of ${asked.length} test files ran`);
-  if (leftOut.length > 0)
-    say(["not run; `./dev test FILE` runs one, `./dev test --all` all:", ...leftOut].join("\n  "));
-  const skipped = total.skipped === 0 ? "" : `, ${total.skipped} skipped`;
-  say(`${total.passed} passed, ${total.failed} failed${skipped}`);
+  close(choice, total);
   return total.failed === 0 ? 0 : 1;
+}
+
+async function main(argv: readonly string[]): Promise<number> {
+  if (argv.includes("--help") || argv.includes("-h")) {
+    say(USAGE);
+    return 0;
+  }
+  let choice: Choice;
+  try {
+    choice = choose(repository, argv);
+  } catch (error) {
+    process.stderr.write(`${(error as Error).message}\n${USAGE}\n`);
+    return 2;
+  }
+  const { files, turn } = choice;
+  const minutes = Math.round(plannedSeconds(files) / 60);
+  if (turn !== undefined)
+    say(`turn ${turn.number} of ${TURNS} (${turn.reason}): about ${minutes} min of virtual machines`);
+  if (!choice.isList) return await run(choice);
+  for (const file of files) say(`${file.kind.padEnd(4)} ${String(file.budgetSeconds).padStart(4)} s  ${file.path}`);
+  return 0;
 }
 
 for (const signal of ["SIGINT", "SIGTERM"] as const)

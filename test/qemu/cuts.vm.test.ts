@@ -1,4 +1,4 @@
-// budget: 2400 s, last
+// budget: 2400 s
 /**
  * Power goes at the worst moments, and the machine ends as it would have without. One set of disks goes through all
  * cuts in sequence; each test goes on with what the one before left. QEMU is killed: what the guest had not yet sent to

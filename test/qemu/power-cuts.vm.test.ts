@@ -1,9 +1,10 @@
-// budget: 2400 s, last
-/** Ten cuts of one installation, each booted from the medium again: write-logs.vm.test.ts boots one. */
+// budget: 2400 s
+/** Ten cuts of one installation, each booted from the medium again; a turn boots one of them. */
 import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { TURNS } from "../runner/turns.ts";
 import { bootInstallCut } from "./harness/boot-cut.ts";
 import { finishedDisk } from "./harness/cut-install.ts";
 import { testImage } from "./harness/image.ts";
@@ -26,8 +27,10 @@ const finished = finishedDisk(whole.view(0, sizeBytes));
 
 // One in three of the cuts beside the table, where they are worst; the others anywhere.
 const beside = chooseCuts(log, { count: 0, seed: SEED, isCritical: isTableWrite(sizeBytes) });
-const anywhere = chooseCuts(log, { count: 10, seed: SEED + 1 });
-const chosen = [...beside.filter((_, index) => index % 3 === 1).slice(0, 4), ...anywhere].slice(0, 10);
+const anywhere = chooseCuts(log, { count: TURNS, seed: SEED + 1 });
+const cuts = [...beside.filter((_, index) => index % 3 === 1).slice(0, 4), ...anywhere].slice(0, TURNS);
+const turn = Number(process.env["CORIUM_TURN"] ?? "");
+const chosen = turn === 0 ? cuts : cuts.slice(turn - 1, turn);
 
 test.each(chosen.map((cut) => [cut.at, cut] as const))(
   `cut after entry %i of ${log.entries.length}: installed without a second consent, as what it was begun as`,

@@ -9,10 +9,8 @@ export interface TestFile {
   readonly path: string;
   readonly kind: TestClass;
   readonly budgetSeconds: number;
-  /** Boots the image, so it must be built before. */
+  /** Boots the image, so it must be built before; the harness tests itself on a small guest. */
   readonly needsImage: boolean;
-  /** Goes after the others, and is left out where these took so long that the run would not end in time. */
-  readonly isLast: boolean;
 }
 
 const DEFAULT_BUDGET: Readonly<Record<TestClass, number>> = { fast: 240, loop: 300, vm: 300 };
@@ -29,13 +27,7 @@ export function budgetOf(text: string, kind: TestClass): number {
   return declared === undefined ? DEFAULT_BUDGET[kind] : Number(declared);
 }
 
-/** `// budget: 900 s, last`. */
-export const isLast = (text: string): boolean => /^\/\/ budget: \d+ s, last$/m.test(text);
-
 const ORDER: readonly TestClass[] = ["fast", "loop", "vm"];
-
-/** Long ones, which run with `--all` or when they are named. */
-export const isNightly = (path: string): boolean => path.startsWith("test/nightly/");
 
 export function findTestFiles(repository: string): readonly TestFile[] {
   const paths = [...new Bun.Glob("**/*.test.ts").scanSync({ cwd: repository, onlyFiles: true })]
@@ -44,9 +36,8 @@ export function findTestFiles(repository: string): readonly TestFile[] {
   const files = paths.map((path): TestFile => {
     const kind = classOf(path);
     const text = readFileSync(join(repository, path), "utf8");
-    const needsImage = text.includes("harness/image.ts");
-    return { path, kind, budgetSeconds: budgetOf(text, kind), needsImage, isLast: isLast(text) };
+    const needsImage = kind === "vm" && !path.startsWith("test/qemu/harness/");
+    return { path, kind, budgetSeconds: budgetOf(text, kind), needsImage };
   });
-  const place = (file: TestFile): number => ORDER.indexOf(file.kind) + (file.isLast ? 0.5 : 0);
-  return files.toSorted((a, b) => place(a) - place(b));
+  return files.toSorted((a, b) => ORDER.indexOf(a.kind) - ORDER.indexOf(b.kind));
 }

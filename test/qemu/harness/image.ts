@@ -59,8 +59,8 @@ export const imageFacts = ({ pxe }: TestImage): ImageFacts =>
   JSON.parse(readFileSync(join(dirname(pxe), "image.json"), "utf8")) as ImageFacts;
 
 /**
- * A kernel argument. QEMU translates a library anew for each address it is mapped at, so that random addresses take two
- * fifths of a first boot (docs/benchmarks.md). Machines that start through the ISO's or PXE's own loader keep them.
+ * A kernel argument. QEMU translates a library anew for each address it is mapped at, so that random addresses take much
+ * of a first boot (docs/benchmarks.md). Machines that start through the ISO's or PXE's own loader keep them.
  */
 export const FIXED_ADDRESSES = "norandmaps";
 

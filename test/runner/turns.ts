@@ -1,0 +1,90 @@
+/** Which virtual machines a run starts. All of them take hours, so they take turns, and the commit says whose it is. */
+
+export const TURNS = 10;
+
+/** Each has one processor. */
+export const MACHINES_AT_ONCE = 2;
+
+/** What the machines of one turn may be planned to take: the rest of a run takes 20 minutes, and all of it less than 60. */
+export const TURN_SECONDS = 30 * 60;
+
+interface Row {
+  /** As measured (docs/testing.md); for planning only, no test fails by it. */
+  readonly seconds: number;
+  readonly turns: readonly number[];
+  /** A cluster needs the whole host: starved members lose their elections. */
+  readonly isAlone?: true;
+}
+
+const EACH = Array.from({ length: TURNS }, (_, at) => at + 1);
+
+/** By the name of the file below test/qemu. */
+const ROWS: Readonly<Record<string, Row>> = {
+  "day-two": { seconds: 450, turns: EACH },
+  // Another of its ten cuts in each.
+  "power-cuts": { seconds: 110, turns: EACH },
+  boot: { seconds: 480, turns: [1, 7] },
+  cuts: { seconds: 800, turns: [1, 7] },
+  "disk-boot": { seconds: 600, turns: [1] },
+  released: { seconds: 250, turns: [1, 5, 8] },
+  "harness/vm": { seconds: 100, turns: [1] },
+  "array-cuts": { seconds: 900, turns: [2] },
+  luks: { seconds: 800, turns: [2] },
+  console: { seconds: 600, turns: [2] },
+  "cluster/day-two": { seconds: 1300, turns: [3], isAlone: true },
+  "disk-care": { seconds: 1300, turns: [4] },
+  refusals: { seconds: 1000, turns: [4] },
+  "comes-back": { seconds: 140, turns: [4] },
+  "write-logs": { seconds: 900, turns: [5] },
+  "keep-or-undo": { seconds: 800, turns: [5] },
+  clone: { seconds: 500, turns: [5] },
+  "two-sites": { seconds: 1300, turns: [6], isAlone: true },
+  "mirror-alone": { seconds: 1000, turns: [7] },
+  raid: { seconds: 900, turns: [8] },
+  sources: { seconds: 800, turns: [8] },
+  reset: { seconds: 500, turns: [8] },
+  "cluster/failover": { seconds: 1300, turns: [9], isAlone: true },
+  "array-life": { seconds: 700, turns: [10] },
+  sectors: { seconds: 700, turns: [10] },
+  mirror: { seconds: 500, turns: [10] },
+  handover: { seconds: 350, turns: [10] },
+  parts: { seconds: 300, turns: [10] },
+};
+
+export const MACHINE_FILES: ReadonlyMap<string, Row> = new Map(
+  Object.entries(ROWS).map(([name, row]) => [`test/qemu/${name}.vm.test.ts`, row]),
+);
+
+/** In how many commits after one of that turn the file runs: 0 for now. A file without a row always runs. */
+export const commitsUntil = (path: string, turn: number): number =>
+  Math.min(...(MACHINE_FILES.get(path)?.turns ?? EACH).map((own) => (own - turn + TURNS) % TURNS));
+
+const secondsOf = ({ path }: { readonly path: string }): number => MACHINE_FILES.get(path)?.seconds ?? 0;
+
+/** Those that run side by side, the longest first so that none is left over at the end; then those that run alone. */
+export function orderOf<File extends { readonly path: string }>(files: readonly File[]) {
+  const { together = [], alone = [] } = Object.groupBy(
+    files.toSorted((a, b) => secondsOf(b) - secondsOf(a)),
+    ({ path }) => (MACHINE_FILES.get(path)?.isAlone === true ? "alone" : "together"),
+  );
+  return { together, alone };
+}
+
+export function plannedSeconds(files: readonly { readonly path: string }[]): number {
+  const { together, alone } = orderOf(files);
+  const lanes = Array.from({ length: MACHINES_AT_ONCE }, () => 0);
+  for (const file of together) {
+    const soonest = Math.min(...lanes);
+    lanes[lanes.indexOf(soonest)] = soonest + secondsOf(file);
+  }
+  return alone.reduce((sum, file) => sum + secondsOf(file), Math.max(...lanes));
+}
+
+/** The closing lines about the files that a turn leaves to others, the soonest first. */
+export const dueLines = (paths: readonly string[], turn: number): readonly string[] =>
+  [...Map.groupBy(paths, (path) => commitsUntil(path, turn))]
+    .filter(([commits]) => commits > 0)
+    .toSorted(([a], [b]) => a - b)
+    .map(([commits, due]) => `due in turn ${((turn + commits - 1) % TURNS) + 1}: ${due.map(shortName).join(", ")}`);
+
+export const shortName = (path: string): string => path.replaceAll(/^test\/qemu\/|\.vm\.test\.ts$/g, "");
