@@ -81,8 +81,8 @@ export function parseDocument(text: string | Uint8Array, options: ParseOptions):
 const valuelessKeys = (root: unknown, { nowMs }: ParseOptions): readonly PlacedProblem[] =>
   Number.isNaN(nowMs)
     ? []
-    : findValueless(documentSchema, root).map(({ path, is }) => ({
-        ...decodeSays.valueless(String(path.at(-1)), is),
+    : findValueless(documentSchema, root).map(({ path, name, is }) => ({
+        ...decodeSays.valueless(name, is),
         path,
       }));
 

@@ -124,7 +124,12 @@ function wrongKind(context: Context, path: Path, value: unknown): Problem {
     const hint = isNumber ? numberHint(value, place) : textHint(undefined, value, place, isSecret);
     return decodeSays.wrongType(wanted, got, hint);
   }
-  return decodeSays.wrongType(kindName[shape.kind], got, hintFor(shape, value, place, isSecret));
+  return decodeSays.wrongType(wantedKind(shape), got, hintFor(shape, value, place, isSecret));
+}
+
+function wantedKind(shape: Shape): string {
+  if (shape.kind === "choice") return shape.options.map(shapeOf).map(wantedKind).join(" or ");
+  return shape.kind === "enum" ? shape.values.join(" or ") : kindName[shape.kind];
 }
 
 /** A key or a passphrase is easily written into the field that says where it comes from. */

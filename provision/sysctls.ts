@@ -14,12 +14,3 @@ export const parseSysctls = (text = ""): ReadonlyMap<string, string> =>
 /** Dots and slashes change places: sysctl.d(5). */
 export const sysctlPath = (name: string): string =>
   `/proc/sys/${name.replace(/[./]/g, (mark) => (mark === "." ? "/" : "."))}`;
-
-const TWINS = [
-  ["vm.dirty_bytes", "vm.dirty_ratio"],
-  ["vm.dirty_background_bytes", "vm.dirty_background_ratio"],
-  ["vm.overcommit_kbytes", "vm.overcommit_ratio"],
-];
-
-/** Setting one of a pair makes the other 0, and only setting that other one takes it back. */
-export const withTwin = (name: string): readonly string[] => TWINS.find((pair) => pair.includes(name)) ?? [name];

@@ -5,7 +5,6 @@ export const kindName = {
   map: "a map",
   list: "a list",
   record: "a map",
-  choice: "text or a map",
   text: "text",
   number: "a whole number",
   boolean: "true or false",

@@ -196,12 +196,19 @@ export const valueSays = {
     ),
   sysctlTaken: (name: string): Problem =>
     problem("value", `${quote(name)} is set by the node or by Kubernetes at each start`, "leave it out"),
-  sysctlOneWay: (name: string): Problem => problem("value", `${quote(name)} could not be taken back`, "leave it out"),
+  sysctlOneWay: (name: string): Problem =>
+    problem(
+      "value",
+      `${quote(name)} could not be taken back`,
+      "leave it out; ptrace_scope and unprivileged_bpf_disabled may be 2",
+    ),
+  sysctlTwin: (other: string): Problem =>
+    problem("conflict", `setting it makes the kernel forget ${quote(other)}`, "keep one of the two"),
   sysctlValue: (): Problem =>
     problem(
       "value",
       "this is no value of a kernel parameter",
-      "a whole number, or one line of at most 1024 ASCII characters without spaces around it",
+      "a whole number, or one line of at most 1024 ASCII characters without tabs, or spaces around it",
     ),
   labelValue: (text: string): Problem =>
     problem(

@@ -7,21 +7,32 @@ const NAME = /^(?:abi|debug|dev|fs|kernel|net|sunrpc|user|vm)\.[\w-]+(?:[./][\w-
 /** The kubelet, k0s or the hostname part set these at each start, over whatever a document says. */
 const TAKEN =
   /^(?:kernel\.(?:hostname|panic|panic_on_oops|keys\.root_max(?:keys|bytes))|vm\.(?:overcommit_memory|panic_on_oom)|net\.ipv4\.ip_forward|net\.ipv[46]\.conf\.(?:all|default)\.forwarding|net\.bridge\.bridge-nf-call-ip6?tables)$/;
-/** The kernel does not let these be set back. */
-const ONE_WAY = /^kernel\.(?:modules|kexec_load)_disabled$/;
+/** The kernel does not let these be set back; matched against `NAME=VALUE`. */
+const ONE_WAY = /^kernel\.(?:(?:modules|kexec_load)_disabled=|unprivileged_bpf_disabled=1$|yama\.ptrace_scope=3$)/;
 
-function problemOf(name: string, value: string): Problem | undefined {
+const TWINS = [
+  ["vm.dirty_bytes", "vm.dirty_ratio"],
+  ["vm.dirty_background_bytes", "vm.dirty_background_ratio"],
+  ["vm.overcommit_kbytes", "vm.overcommit_ratio"],
+];
+
+/** Setting one of a pair makes the other 0, and only setting that other one takes it back. */
+export const withTwin = (name: string): readonly string[] => TWINS.find((pair) => pair.includes(name)) ?? [name];
+
+function problemOf(name: string, value: string, all: object): Problem | undefined {
   if (name.length > 200 || !NAME.test(name)) return valueSays.sysctlName();
   if (TAKEN.test(name)) return valueSays.sysctlTaken(name);
-  if (ONE_WAY.test(name)) return valueSays.sysctlOneWay(name);
+  if (ONE_WAY.test(`${name}=${value}`)) return valueSays.sysctlOneWay(name);
+  const [first = name] = withTwin(name);
+  if (first !== name && Object.hasOwn(all, first)) return valueSays.sysctlTwin(first);
   return /^[ -~]{1,1024}$/.test(value) && value.trim() === value ? undefined : valueSays.sysctlValue();
 }
 
 export const sysctls = z
-  .record(z.string(), z.union([z.string(), z.int()]))
+  .record(z.string(), z.union([z.string(), z.int()]).meta({ valueless: "told" }))
   .superRefine((map, context) => {
     for (const [name, value] of Object.entries(map)) {
-      const problem = problemOf(name, String(value));
+      const problem = problemOf(name, String(value), map);
       if (problem === undefined) continue;
       context.addIssue({ code: "custom", path: [name], message: problem.message, params: { problem } });
     }

@@ -2,10 +2,12 @@
 import type * as z from "zod";
 import type { Path } from "../path.ts";
 import { metaOf, type Valueless } from "./meta.ts";
-import { pick, shapeOf } from "./walk.ts";
+import { child, pick, shapeOf } from "./walk.ts";
 
 export interface ValuelessKey {
   readonly path: Path;
+  /** What a message calls it. A key that the author chose may hold anything, so only its path shows it. */
+  readonly name: string;
   readonly is: Valueless;
 }
 
@@ -14,12 +16,12 @@ export function findValueless(schema: z.core.$ZodType, value: unknown, path: Pat
   const shape = pick(shapeOf(schema), value);
   if (Array.isArray(value))
     return shape.kind === "list" ? value.flatMap((item, at) => findValueless(shape.item, item, [...path, at])) : [];
-  if (shape.kind !== "map") return [];
+  if (shape.kind !== "map" && shape.kind !== "record") return [];
   return Object.entries(value).flatMap(([key, item]): readonly ValuelessKey[] => {
-    const field = Object.hasOwn(shape.fields, key) ? shape.fields[key] : undefined;
+    const field = child(shape, key);
     if (field === undefined) return [];
     if (item !== null) return findValueless(field, item, [...path, key]);
     const is = metaOf(field).valueless;
-    return is === undefined ? [] : [{ path: [...path, key], is }];
+    return is === undefined ? [] : [{ path: [...path, key], name: shape.kind === "map" ? key : "it", is }];
   });
 }

@@ -54,7 +54,7 @@ export function shapeAt(root: z.core.$ZodType, value: unknown, path: Path): Shap
   return pick(shape, at);
 }
 
-function child(shape: Shape, part: string | number): z.core.$ZodType | undefined {
+export function child(shape: Shape, part: string | number): z.core.$ZodType | undefined {
   switch (shape.kind) {
     case "map":
       return Object.hasOwn(shape.fields, part) ? shape.fields[part] : undefined;

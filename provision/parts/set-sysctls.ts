@@ -1,9 +1,10 @@
 /** Kernel parameters on a running node. The kernel knows no defaults, so what each one was is noted before it is first set. */
+import { withTwin } from "../../config/schema/sysctls.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Notice, NoticeContext } from "../../kit/notice.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import { parseSysctls, sysctlPath, withTwin } from "../sysctls.ts";
+import { parseSysctls, sysctlPath } from "../sysctls.ts";
 import { writeKernelValue } from "../../files/write.ts";
 
 /** Kept: after a reboot the document's values are set before anybody could look. */

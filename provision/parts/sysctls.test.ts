@@ -76,6 +76,31 @@ test.each([
   ]);
 });
 
+test.each([
+  [documentWith("vm: {swappiness: 1}"), "text or a whole number"],
+  ["role: single\nwireguard: [{name: wg0, generateKey: true, address: {ip: 10.9.0.1/24}}]", "text or a list"],
+])("a map was refused with 'wanted text or a map': %j", (text, wanted) => {
+  expect(parse(text).findings.map(({ message }) => message)).toContain(`wanted ${wanted}, got a map`);
+});
+
+test("a parameter without a value was dropped in silence", () => {
+  expect(parseDocument(documentWith("vm.swappiness: "), { nowMs: 0 }).findings).toMatchObject([
+    { severity: "warning", code: "no-value", path: 'node.sysctls["vm.swappiness"]' },
+  ]);
+});
+
+test("of two parameters that clear each other one was lost in silence", () => {
+  expect(parse(documentWith("vm.dirty_ratio: 5, vm.dirty_bytes: 9000")).findings).toMatchObject([{ code: "conflict" }]);
+});
+
+test.each([
+  ["kernel.yama.ptrace_scope", 3],
+  ["kernel.unprivileged_bpf_disabled", 1],
+])("%s: %d was accepted although no undo takes it back", (name, value) => {
+  expect(parse(documentWith(`${name}: ${value}`)).document).toBeUndefined();
+  expect(parse(documentWith(`${name}: 2`)).findings).toEqual([]);
+});
+
 test("no sysctls hash as an absent field, and a number as its text", () => {
   const hashOf = (text: string): string => {
     const { document } = parse(text);

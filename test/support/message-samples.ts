@@ -121,6 +121,7 @@ const valueSamples: Samples<typeof valueSays> = {
   sysctlName: [[]],
   sysctlTaken: [["net.ipv4.ip_forward"]],
   sysctlOneWay: [["kernel.modules_disabled"]],
+  sysctlTwin: [["vm.dirty_bytes"]],
   sysctlValue: [[]],
   kubeletLabel: [["node-role.kubernetes.io/worker"]],
   ambiguous: [["no"]],
