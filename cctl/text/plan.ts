@@ -31,7 +31,8 @@ function fieldLine({ path, class: kind, old, new: wanted }: FieldChange, paint: 
   const shown = printable(path);
   if (old === undefined) return paint(`  + ${shown}`, "green") + ` (${printable(kind)})${value(wanted)}`;
   if (wanted === undefined) return paint(`  - ${shown}`, "red") + ` (${printable(kind)})${value(old)}`;
-  return paint(`  ~ ${shown}`, "yellow") + ` (${printable(kind)})${value(old)} →${value(wanted)}`;
+  const values = value(old) + value(wanted) === "" ? "" : `${value(old)} →${value(wanted)}`;
+  return paint(`  ~ ${shown}`, "yellow") + ` (${printable(kind)})${values}`;
 }
 
 /** Large values are in the files' diffs, and certificates nobody reads; here a scalar says enough. */
