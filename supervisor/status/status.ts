@@ -10,6 +10,7 @@ import type { OtherBoard } from "../node/board-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { certificateOf, readCertificateEnds, tellEnds } from "../node/certificates.ts";
+import { awaitedReader } from "./awaited-document.ts";
 import { readClusterDigest } from "./cluster-digest.ts";
 import { type ConfigFacts, type ConfigStatus, configReader } from "./config-status.ts";
 import { failingDisks } from "../disk-care/report.ts";
@@ -75,6 +76,7 @@ type Phase = NodeAnswer["phase"];
 export function createStatus(input: StatusInput): Status {
   const { host, paths, state, collectors } = input;
   const readKnown = documentReader(state);
+  const readAwaited = awaitedReader(host, paths.stateDir, state);
   const readK0sVersion = k0sVersionReader(host);
   const isInService = (): boolean =>
     state.baseline.get() !== undefined && state.meta.get("in-service-at-ms") !== undefined;
@@ -119,6 +121,7 @@ export function createStatus(input: StatusInput): Status {
       if (found === undefined) unread.push(name);
       return found ?? [];
     };
+    const overlays = readAwaited().then((awaited) => collectors.overlay(awaited ?? document));
     const caring = part(collectors.care(), null);
     const [digest, bootstrap, kubernetes, arrays, mounts, volumes, overlay, ha, addresses, hardware, ends] =
       await Promise.all([
@@ -132,7 +135,7 @@ export function createStatus(input: StatusInput): Status {
         listed("arrays", collectors.arrays(document)),
         listed("mounts", collectors.mounts(document)),
         listed("volumes", collectors.volumes(document)),
-        listed("overlay", collectors.overlay(document)),
+        listed("overlay", overlays),
         part(collectors.ha(document), undefined),
         part(collectors.addresses(), undefined),
         part(collectors.hardware(), undefined),
