@@ -87,6 +87,16 @@ describe("held after a reset", () => {
     expect([names(), (await collectors.arrays(undefined)).map(({ name }) => name)]).toEqual([["data"], ["data"]]);
   });
 
+  test("a cut as a node that was reset enters service does not leave its arrays unwatched for good", async () => {
+    const of = held(wiping);
+    claim(of);
+    of.host.put(paths.config, wiping);
+    expect(await bootstrap(services(of))).toBe(0);
+    // The last write of that first boot is lost.
+    of.state.meta.set("held", "1");
+    expect(storageInUse(of.state).map(({ name }) => name)).toEqual(["data"]);
+  });
+
   test("no source of its own claims it or closes its port", async () => {
     const look = async (text: string, isClaimed: boolean) => {
       const of = held(text);
