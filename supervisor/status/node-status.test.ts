@@ -59,6 +59,18 @@ describe("status", () => {
     expect(node.kubernetes).not.toHaveProperty("standIn");
   });
 
+  test("a first boot that ends during the look is not told as in service without its role and arrays", async () => {
+    const state = memoryState();
+    const array = { name: "data", level: "raid1", state: "healthy", active: 2, expected: 2 };
+    const arrays = async () => {
+      if (state.baseline.get() !== undefined) return [array];
+      inService(state);
+      return [];
+    };
+    const node = await status(state, { collectors: { ...nothing, arrays } }).node();
+    expect([node.phase, node.role, node.storage.arrays]).toEqual(["in-service", "single", [array]]);
+  });
+
   test("the stand-in for Kubernetes never passes for the real one", async () => {
     const state = memoryState();
     inService(state);

@@ -208,12 +208,19 @@ export function createStatus(input: StatusInput): Status {
       ...(operation === undefined ? {} : { operation: shortOf(operation) }),
     };
   };
+  /** A look during which a first boot or an apply was recorded is half of each node: it is taken once more. */
+  const collectWhole = async (): Promise<NodeAnswer> => {
+    const recorded = (): string => `${isInService()} ${state.baseline.get()?.document.sha256 ?? ""}`;
+    const before = recorded();
+    const answer = await collect();
+    return recorded() === before ? answer : collectWhole();
+  };
   let last: { readonly answer: NodeAnswer; readonly atMs: number } | undefined;
   let looking: Promise<NodeAnswer> | undefined;
   /** Begins when the one that is under way ends. */
   let next: Promise<NodeAnswer> | undefined;
   const look = (): Promise<NodeAnswer> => {
-    const begun = collect()
+    const begun = collectWhole()
       .then((answer) => {
         last = { answer, atMs: host.clock.monotonicMs() };
         return answer;
