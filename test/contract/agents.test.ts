@@ -55,11 +55,14 @@ async function site(spec: (shared: string) => { readonly api?: object; readonly 
   worker.k0s.write("/etc/k0s/token", await first.token("worker"));
   const kubelet = "--kubelet-extra-args=--hostname-override=w1";
   worker.k0s.start(["worker", "--ignore-pre-flight-checks", "--token-file", "/etc/k0s/token", kubelet]);
-  first.k0s.write("/objects.yaml", [POD, WEBHOOK].map((object) => stringify(object)).join("---\n"));
+  first.k0s.write("/objects.yaml", [WEBHOOK, POD].map((object) => stringify(object)).join("---\n"));
   await until("the pod", async () => {
     const ran = await first.kubectl("apply", "-f", first.k0s.host("/objects.yaml"));
     return ran.exitCode === 0;
   });
+  // A follower of the stand-in answers for logs from its own copy, which comes a moment later.
+  for (const each of all)
+    await until("its copy of the pod", async () => !(await each.kubectl("logs", "web")).stderr.includes("NotFound"));
   return {
     all,
     shared,

@@ -146,6 +146,22 @@ describe("controllers", () => {
 
   testNeeding(
     ["the stand-in"],
+    "hold no election because one stands still for some seconds, as emulated machines do",
+    async () => {
+      const [a, b] = [await controller(1), await controller(2)];
+      const leader = await a.start();
+      const { pid } = await b.start(await a.token());
+      const before = (await leader.log()).length;
+      process.kill(pid, "SIGSTOP");
+      await Bun.sleep(4000);
+      process.kill(pid, "SIGCONT");
+      expect((await leader.log()).slice(before)).not.toContain("no leader");
+    },
+    60_000,
+  );
+
+  testNeeding(
+    ["the stand-in"],
     "without a majority are not ready and write nothing",
     async () => {
       const [a, b] = [await controller(1), await controller(2)];

@@ -95,6 +95,7 @@ export function startLeases(options: {
   const lease = `k0s-ctrl-${name}`;
   let renewedMs = Number.NEGATIVE_INFINITY;
   let isLeading = false;
+  let writing: Promise<unknown> | undefined;
 
   /** The first one leads to the others: where another controller is etcd's leader it is written there. */
   async function write(object: KubeObject): Promise<void> {
@@ -104,7 +105,7 @@ export function startLeases(options: {
     if (leader.api === undefined) store.put(object);
     else {
       const path = pathOf(resource, NAMESPACE, object.metadata.name);
-      const { status } = await callApi({ ...admin, server: leader.api }, "PUT", path, object, 1500);
+      const { status } = await callApi({ ...admin, server: leader.api }, "PUT", path, object);
       if (status !== 200) return;
     }
     renewedMs = nowMs();
@@ -120,7 +121,10 @@ export function startLeases(options: {
   const repeated = repeat(
     LOOK_MS,
     () => {
-      if (!isKept()) write(leaseObject(lease, election.run)).catch(told);
+      if (!isKept())
+        writing ??= write(leaseObject(lease, election.run))
+          .catch(told)
+          .finally(() => (writing = undefined));
       isLeading = election.look();
     },
     told,

@@ -43,9 +43,12 @@ export function announceMember(options: {
     clearInterval(timer);
   };
   const isTaken = async (config: KubeConfig): Promise<boolean> =>
-    (await callApi(config, "PUT", pathOf(MEMBERS, undefined, name), object, 1500)).status === 200;
+    (await callApi(config, "PUT", pathOf(MEMBERS, undefined, name), object)).status === 200;
+  let announcing: Promise<unknown> | undefined;
   const timer = setInterval(() => {
-    announce().catch((error: unknown) => log("warning", String(error), "etcdMemberReconciler"));
+    announcing ??= announce()
+      .catch((error: unknown) => log("warning", String(error), "etcdMemberReconciler"))
+      .finally(() => (announcing = undefined));
   }, 1000);
   return {
     stop: () => {

@@ -107,13 +107,13 @@ export async function startCluster(options: {
     return undefined;
   });
 
-  /** What those of the other members say that answer. */
+  /** What those of the other members say that answer. A slow one is waited for: an emulated machine stands for seconds. */
   async function ask(members: Members): Promise<readonly Answering[]> {
     const answers = await Promise.all(
       members
         .filter(({ url }) => url !== ownUrl)
         .map(({ url }) =>
-          callApi(peerConfig(dataDir, url), "GET", "/state", undefined, 1500).then(
+          callApi(peerConfig(dataDir, url), "GET", "/state").then(
             (reply) => (reply.status === 200 ? { ...(reply.body as PeerState), url } : undefined),
             () => undefined,
           ),
@@ -155,7 +155,7 @@ export async function startCluster(options: {
     if (own === undefined) return leave();
     if (!Bun.deepEquals(claiming.members, members)) writeMembers(dataDir, claiming.members);
     if (claiming.revision !== store.revision()) {
-      const dump = await callApi(peerConfig(dataDir, claiming.url), "GET", "/dump", undefined, 5000);
+      const dump = await callApi(peerConfig(dataDir, claiming.url), "GET", "/dump");
       const { objects, revision } = dump.body as {
         readonly objects: readonly KubeObject[];
         readonly revision: number;
