@@ -1,5 +1,5 @@
 // budget: 3600 s
-/** A whole cluster in service: an add-on for all, a drain, the hand-over of its CNI, and a controller that leaves. */
+/** A whole cluster in service: its kubeconfig, a drain, the hand-over of its CNI, and a controller that leaves. */
 import { describe, expect, test } from "bun:test";
 import { etcdMembers, holderOnWire, LONG_MS, member, members, operator, testFounding, VIP, wire } from "./fleet.ts";
 import { testClusterHandover } from "./handover.ts";

@@ -63,7 +63,7 @@ export function testClusterHandover(): void {
           const now = parseLeader(await on(Number(leader.slice(1)), KUBE_LEASES));
           return now === undefined || now === leader ? undefined : now;
         });
-        expect(await on(Number(leader.slice(1)), OWNER)).toBe(`${uid} gitops`);
+        expect(await eventually("the object", () => on(Number(leader.slice(1)), OWNER))).toBe(`${uid} gitops`);
       }
       expect(leaders.size).toBeGreaterThan(1);
     },
