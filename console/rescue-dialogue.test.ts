@@ -40,6 +40,13 @@ function script(inputs: readonly (string | Input)[], seen = sight()) {
   return { turn, requests, changes: requests.filter(({ do: what }) => what !== "look" && what !== "volumes") };
 }
 
+test.each(["s", "r", "o"])("left by %s, the menu probed every disk again until systemd killed it", (key) => {
+  const left = [key, "n1", answer(undefined)];
+  expect(script(left).turn.lines).toEqual(["asked for"]);
+  expect(script([...left, "", "q"]).requests.map((request) => request.do)).toEqual(["leave"]);
+  expect(script([...left, { kind: "timeout" }]).turn.request).toEqual({ do: "look" });
+});
+
 describe("the rescue menu", () => {
   test("says what is there and what can be done, on one screen, with no shell among it", () => {
     const { lines } = script([], sight({ problems: ["e2fsck could not repair the data partition"] })).turn;

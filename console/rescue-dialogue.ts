@@ -25,6 +25,8 @@ export type RescueState =
     }
   | { readonly at: "disks"; readonly sight: RescueSight; readonly system: InstalledSystem }
   | { readonly at: "seeking" }
+  /** systemd ends the menu; it comes back only if that does not happen. */
+  | { readonly at: "leaving"; readonly done: string }
   | { readonly at: "volumes"; readonly names: readonly string[] }
   | { readonly at: "key"; readonly name: string }
   | { readonly at: "filesystems"; readonly sight: RescueSight; readonly filesystems: readonly FilesystemSeen[] }
@@ -49,6 +51,7 @@ export const beginRescue = (before: readonly string[] = []): RescueTurn => ({
 export function stepRescue(state: RescueState, input: Input): RescueTurn {
   if (input.kind === "answer") return answered(state, input.answer);
   if (state.at === "menu") return menu(state.sight, input);
+  if (state.at === "leaving") return input.kind === "timeout" ? beginRescue() : { state, lines: [] };
   if (isCancel(input)) return beginRescue([NOTHING_CHANGED]);
   const number = input.kind === "text" && /^[1-9]\d?$/.test(input.text) ? Number(input.text) : 0;
   switch (state.at) {
@@ -81,7 +84,11 @@ export function stepRescue(state: RescueState, input: Input): RescueTurn {
     }
     case "confirm":
       if (!isTyped(input, state.words)) return beginRescue([`that is not ${state.words}`, NOTHING_CHANGED]);
-      return { state: { at: "sent", done: state.done }, lines: ["working"], request: state.request };
+      return {
+        state: { at: state.request.do === "leave" ? "leaving" : "sent", done: state.done },
+        lines: ["working"],
+        request: state.request,
+      };
   }
 }
 
@@ -92,6 +99,7 @@ function answered(state: RescueState, answer: Answer): RescueTurn {
     return showMenu({ ...blind, problems: answer.lines }, state.before);
   }
   if (!answer.ok) return beginRescue(shown(answer.lines));
+  if (state.at === "leaving") return { state, lines: [state.done] };
   if (state.at === "seeking") return chooseVolume(answer.json as readonly string[]);
   const told = Array.isArray(answer.json) ? answer.json.filter((line) => typeof line === "string") : [];
   return beginRescue(shown([...told, state.at === "sent" ? state.done : ""].filter((line) => line !== "")));

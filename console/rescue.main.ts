@@ -35,11 +35,15 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const host = realHost();
   const paths = nodePaths();
   const boot = (await readBootFacts(host, paths)) ?? { mode: "disk" as const };
+  const stopped = new Promise<Result<never, AppError>>((resolve) => {
+    io.signal.addEventListener("abort", () => resolve(fail("stopped", "the rescue menu is ending")), { once: true });
+  });
   const rescue = createRescue({
     host,
     paths,
     boot,
-    readInventory: () => readInventory(host, boot),
+    // Probing only reads, and beside a node that starts it can outlast systemd's patience: a stop does not wait for it.
+    readInventory: () => Promise.race([readInventory(host, boot), stopped]),
     openState,
     reKey,
     volumesOf: (state) => nodeVolumes(host, state),
