@@ -94,7 +94,8 @@ test(
           fromStart: true,
         });
         await shell.waitReady(BOOT_MS);
-        expect(await shell.must("systemctl is-active corium-rescue@ttyS0 || true")).toBe("inactive");
+        const journal = await shell.must("journalctl -b -o short-monotonic -u corium-rescue@ttyS0");
+        expect(await shell.must("systemctl is-active corium-rescue@ttyS0 || true"), journal).toBe("inactive");
         expect(await second.must(["audit", "claimed"])).toContain("rescue re-key");
         expect((await first.cctl(["status", "claimed"])).exitCode).toBe(EXIT_UNAUTHORISED);
         expect(await shell.must("cat /etc/corium/config.yaml")).toBe("install:\n  disk:\n    serial: chosen");
