@@ -44,7 +44,9 @@ testNeeding(["git"], "no test file is started by nothing: any ten commits in a r
 });
 
 test.each(turns)("turn %i brings a node into service, cuts the power, and is not planned too full", (turn) => {
-  expect(filesOf(turn).map(({ path }) => shortName(path))).toEqual(expect.arrayContaining(["day-two", "power-cuts"]));
+  const names = filesOf(turn).map(({ path }) => shortName(path));
+  expect(names).toContain("power-cuts");
+  expect(names).toContainEqual(expect.stringMatching(/^(day-two|two-sites|cluster\/.+)$/));
   expect(plannedSeconds(filesOf(turn))).toBeLessThanOrEqual(TURN_SECONDS);
 });
 
@@ -74,7 +76,7 @@ test.each(turns)("after turn %i each file that did not run is named once, with a
 test("--turn runs that turn, --all everything, and a file that is named runs whose turn it may be", () => {
   expect(list("--turn", "4").listed).toEqual(filesOf(4).map(({ path }) => path));
   expect(list("--all").listed).toEqual(paths);
-  expect(list("qemu/cluster/").listed).toHaveLength(2);
+  expect(list("qemu/cluster/").listed).toHaveLength(3);
 });
 
 test.each(["--turn 0", "--turn 11", "--turn x", "--turn 2 --all", "--jobs x", "--al", "no-such-file"])(

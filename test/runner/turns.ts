@@ -6,10 +6,10 @@ export const TURNS = 10;
 export const MACHINES_AT_ONCE = 2;
 
 /** What the machines of one turn may be planned to take: the rest of a run takes 20 minutes, and all of it less than 60. */
-export const TURN_SECONDS = 30 * 60;
+export const TURN_SECONDS = 35 * 60;
 
 interface Row {
-  /** As measured (docs/testing.md); for planning only, no test fails by it. */
+  /** An estimate, for planning only: the runner prints what a file really took. */
   readonly seconds: number;
   readonly turns: readonly number[];
   /** A cluster needs the whole host: starved members lose their elections. */
@@ -20,35 +20,37 @@ const EACH = Array.from({ length: TURNS }, (_, at) => at + 1);
 
 /** By the name of the file below test/qemu. */
 const ROWS: Readonly<Record<string, Row>> = {
-  "day-two": { seconds: 450, turns: EACH },
+  // In the other turns a cluster is claimed and brought into service.
+  "day-two": { seconds: 550, turns: [1, 2, 4, 6, 8, 10] },
   // Another of its ten cuts in each.
-  "power-cuts": { seconds: 110, turns: EACH },
-  boot: { seconds: 480, turns: [1, 7] },
-  cuts: { seconds: 800, turns: [1, 7] },
-  "disk-boot": { seconds: 600, turns: [1] },
-  released: { seconds: 250, turns: [1, 5, 8] },
+  "power-cuts": { seconds: 130, turns: EACH },
+  "comes-back": { seconds: 140, turns: [1] },
+  console: { seconds: 500, turns: [1] },
+  handover: { seconds: 350, turns: [1] },
   "harness/vm": { seconds: 100, turns: [1] },
-  "array-cuts": { seconds: 900, turns: [2] },
-  luks: { seconds: 800, turns: [2] },
-  console: { seconds: 600, turns: [2] },
-  "cluster/day-two": { seconds: 1300, turns: [3], isAlone: true },
-  "disk-care": { seconds: 1300, turns: [4] },
-  refusals: { seconds: 1000, turns: [4] },
-  "comes-back": { seconds: 140, turns: [4] },
-  "write-logs": { seconds: 900, turns: [5] },
-  "keep-or-undo": { seconds: 800, turns: [5] },
-  clone: { seconds: 500, turns: [5] },
-  "two-sites": { seconds: 1300, turns: [6], isAlone: true },
-  "mirror-alone": { seconds: 1000, turns: [7] },
-  raid: { seconds: 900, turns: [8] },
-  sources: { seconds: 800, turns: [8] },
-  reset: { seconds: 500, turns: [8] },
-  "cluster/failover": { seconds: 1300, turns: [9], isAlone: true },
-  "array-life": { seconds: 700, turns: [10] },
-  sectors: { seconds: 700, turns: [10] },
-  mirror: { seconds: 500, turns: [10] },
-  handover: { seconds: 350, turns: [10] },
-  parts: { seconds: 300, turns: [10] },
+  parts: { seconds: 300, turns: [1] },
+  released: { seconds: 250, turns: [1] },
+  "array-life": { seconds: 750, turns: [2] },
+  "disk-boot": { seconds: 700, turns: [2] },
+  luks: { seconds: 1000, turns: [2] },
+  mirror: { seconds: 650, turns: [2] },
+  "cluster/day-two": { seconds: 1900, turns: [3], isAlone: true },
+  boot: { seconds: 480, turns: [4] },
+  clone: { seconds: 500, turns: [4] },
+  "disk-care": { seconds: 1500, turns: [4] },
+  "keep-or-undo": { seconds: 800, turns: [4] },
+  "two-sites": { seconds: 1800, turns: [5], isAlone: true },
+  "mirror-alone": { seconds: 1400, turns: [6] },
+  refusals: { seconds: 1100, turns: [6] },
+  reset: { seconds: 700, turns: [6] },
+  "cluster/add-ons": { seconds: 1700, turns: [7], isAlone: true },
+  "array-cuts": { seconds: 1000, turns: [8] },
+  cuts: { seconds: 950, turns: [8] },
+  sources: { seconds: 1000, turns: [8] },
+  "cluster/failover": { seconds: 1900, turns: [9], isAlone: true },
+  raid: { seconds: 1000, turns: [10] },
+  sectors: { seconds: 1000, turns: [10] },
+  "write-logs": { seconds: 900, turns: [10] },
 };
 
 export const MACHINE_FILES: ReadonlyMap<string, Row> = new Map(
