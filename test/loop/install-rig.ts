@@ -34,6 +34,21 @@ export const medium = join(folder, "medium");
 const bootFiles = join(folder, "boot");
 const stateDir = join(folder, "state");
 
+/** The rig has a `/run/corium` of its own: test files run side by side, and an ESP is always mounted at the same place. */
+const inOwnRun = (word: string): string => word.replace(/(?<=^|=)\/run\/corium(?=\/)/, () => join(folder, "run"));
+
+function withOwnRun(host: Host): Host {
+  const files = Object.entries(host.files).map(([name, call]: [string, (...given: unknown[]) => unknown]) => [
+    name,
+    (...given: unknown[]) => call(...given.map((each) => (typeof each === "string" ? inOwnRun(each) : each))),
+  ]);
+  return {
+    ...host,
+    files: Object.fromEntries(files) as Host["files"],
+    exec: (request) => host.exec({ ...request, argv: request.argv.map(inOwnRun) }),
+  };
+}
+
 /** Thrown in place of a program: the power went. */
 export class Killed extends Error {}
 
@@ -178,7 +193,7 @@ export function hostOn(
     }
     return real.exec({ ...request, argv });
   };
-  return { host: { ...real, exec }, calls: () => calls };
+  return { host: withOwnRun({ ...real, exec }), calls: () => calls };
 }
 
 /** lsblk has names and UUIDs of partitions from udev. */
@@ -268,10 +283,12 @@ export async function install(devices: readonly LoopDevice[], dieAt?: number): P
     documentText: text,
     operation,
   });
+  // SQLite opens its file itself, not through the host.
+  const copy: typeof carryOver.copy = (root, step) => carryOver.copy(inOwnRun(root), step);
   const stepEnds: number[] = [];
   const result = await execute(
     plan.steps,
-    { ...installExecutors(carryOver, bootFiles), ...diskExecutors },
+    { ...installExecutors({ ...carryOver, copy }, bootFiles), ...diskExecutors },
     {
       host,
       secrets: new Map(),

@@ -2,9 +2,9 @@
 // budget: 900 s
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { decodeBootEnv } from "../../boot/bootenv.ts";
-import { readEnv, writeEnv } from "../../boot/esp.ts";
+import { readEnv, withEsp, writeEnv } from "../../boot/esp.ts";
 import { copyLoader, isBootEqual } from "../../boot/mirror/loader.ts";
 import type { MirrorDisk } from "../../boot/mirror/model.ts";
 import { twinOf } from "../../boot/uuids.ts";
@@ -163,6 +163,14 @@ describe.skipIf(reason !== undefined)("installing to two disks [needs root, loop
     sh("cmp", nodesOf(first)[0] ?? "", nodesOf(second)[0] ?? "");
     // Only its half of the firmware's part was written beside the arrays, whose stand-in writes to the first disk.
     expect(sh("cmp", "-n", String(MIB), nodesOf(second)[4] ?? "", "/dev/zero")).toBe("");
+  }, 120_000);
+
+  test("two test files that installed at once took each other's ESP files: nothing lies in this machine's /run", async () => {
+    const device = blank();
+    expect(errorOf(await install([device]))).toBe("");
+    const { host } = hostOn([device]);
+    const place = await withEsp(host, nodesOf(device)[1] ?? "", "ro", (at) => host.files.realpath(`${at}/corium/env`));
+    expect(place.ok && place.value).toStartWith(dirname(medium));
   }, 120_000);
 
   test("the boot loader of one is copied to the other by the real tools: file by file, and only what differs", async () => {
