@@ -1,6 +1,6 @@
 /** The image of the tests: built from this tree, with the stand-in for k0s and a root shell on ttyS1. */
 import { createHash } from "node:crypto";
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { bakedSegment } from "../../../iso/baked.ts";
 import type { VmOptions } from "./options.ts";
@@ -80,10 +80,13 @@ export function liveBoot(
   if (more.document !== undefined) {
     const key = createHash("sha256").update(more.document).digest("hex").slice(0, 12);
     const copy = join(image.pxe, `../initrd-${key}`);
-    copyFileSync(initrd, copy);
+    // Another test file may be booting from that copy: it is replaced as a whole.
+    const draft = `${copy}.${process.pid}`;
+    copyFileSync(initrd, draft);
     // A further archive begins at a multiple of four, as boot loaders see to it.
     const padding = (4 - (statSync(initrd).size % 4)) % 4;
-    writeFileSync(copy, Buffer.concat([Buffer.alloc(padding), bakedSegment(more.document)]), { flag: "a" });
+    writeFileSync(draft, Buffer.concat([Buffer.alloc(padding), bakedSegment(more.document)]), { flag: "a" });
+    renameSync(draft, copy);
     initrd = copy;
   }
   return {
