@@ -1,4 +1,5 @@
 /** `corium rescue TTY`: the menu that is left when a node can't be started, or is not to be. */
+import { aborted } from "../supervisor/watches/aborted.ts";
 import type { AppError } from "../kit/app-error.ts";
 import { fail, formatError } from "../kit/app-error.ts";
 import type { Command, CommandIo } from "../kit/command.ts";
@@ -35,9 +36,7 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const host = realHost();
   const paths = nodePaths();
   const boot = (await readBootFacts(host, paths)) ?? { mode: "disk" as const };
-  const stopped = new Promise<Result<never, AppError>>((resolve) => {
-    io.signal.addEventListener("abort", () => resolve(fail("stopped", "the rescue menu is ending")), { once: true });
-  });
+  const stopped = aborted(io.signal).then(() => fail("stopped", "the rescue menu is ending"));
   const rescue = createRescue({
     host,
     paths,

@@ -8,6 +8,7 @@ import { ok, type Result } from "../../kit/result.ts";
 import type { NewEvent } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import { parseJson } from "../../kit/json.ts";
+import { aborted } from "./aborted.ts";
 
 /** `Reads`: the repositories that a watch needs beside the events. */
 export interface WatchPorts<Reads extends keyof State = never> {
@@ -115,6 +116,3 @@ export function watcher(
 
   return { round, wake, watch };
 }
-
-const aborted = (signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve())));
