@@ -10,7 +10,7 @@ import { missingSecrets, presentSecrets, storeSecrets } from "../provision/store
 import type { ApplyAnswer } from "../contract/wire.ts";
 import { problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
-import { keyFiles } from "../wireguard/render.ts";
+import { keyPathsOf } from "../wireguard/render.ts";
 
 export const secretsSchema = z.record(z.string(), z.string()).meta({
   description: `by name, each becomes a file below ${SECRETS_FOLDER}, where the document names it; never given out again`,
@@ -84,7 +84,7 @@ export async function missingIn(
   plan?: Pick<ApplyAnswer, "fields" | "files">,
 ): Promise<Pick<ApplyAnswer, "missingSecrets">> {
   const isNewCa = plan?.fields.some(({ path }) => path.startsWith(OPERATOR_CA)) === true;
-  const fileOf = new Map(document.wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
+  const fileOf = keyPathsOf(document);
   const wanted = secretFilesOf(document, (field) =>
     field.startsWith(OPERATOR_CA) ? isNewCa : (plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true),
   );

@@ -32,6 +32,7 @@ import type { NodeFacts } from "./plan.ts";
 import { type ApplyDependencies, busy, type Refused, refused } from "./service/model.ts";
 import { recordTogether } from "./transaction.ts";
 import { sha256Of } from "../kit/sha256.ts";
+import { secretFieldOf } from "../kit/rendered.ts";
 
 export interface AdoptRequest {
   readonly text: string;
@@ -169,7 +170,7 @@ async function compareWith(
       continue;
     }
     rendered[path] = sha256Of(found.value);
-    const field = /^<secret:([^>]+)>\n?$/.exec(file.content)?.[1];
+    const field = secretFieldOf(file);
     // The whole file is a secret that may only be known to its source: as far as the document has it, it must be that.
     const known = field === undefined ? undefined : stored.get(field)?.reveal().trim();
     if (field !== undefined) secrets.set(field, new Secret(field, found.value.trim()));

@@ -23,6 +23,7 @@ const SECRET_LINE =
 /** Undefined where nothing of it can be shown: the whole file is a secret, or it is broken so that none can be told. */
 export function handEditDiff({ expected, found, secretFingerprints, fingerprintKey }: HandEdit): string | undefined {
   const { path, content } = expected;
+  // Also where a user's manifest only says so: what was typed in that place is likely a secret.
   if (path !== K0S_CONFIG && SECRET.test(content)) return undefined;
   if (isBroken(path, found)) return undefined;
   const known = new Map(Object.entries(secretFingerprints).map(([field, print]) => [print, field]));

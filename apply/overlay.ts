@@ -9,7 +9,7 @@ import { Secret } from "../kit/secret.ts";
 import { readNetwork, resolveSecrets } from "../provision/gather.ts";
 import { lintOverlay } from "../provision/lint.ts";
 import { probeNetwork } from "../provision/probe-network.ts";
-import { keyFiles } from "../wireguard/render.ts";
+import { keyPathsOf } from "../wireguard/render.ts";
 import { isSame } from "./canonical.ts";
 import type { FileChange } from "./plan.ts";
 
@@ -40,7 +40,7 @@ export async function withSharedKeys(
   known: ReadonlyMap<string, Secret>,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const secrets = new Map(known);
-  const files = new Map(proposal.wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
+  const files = keyPathsOf(proposal);
   for (const { path, source } of secretFields(proposal)) {
     const file = files.get(path);
     if (file === undefined || source === undefined || !path.endsWith(".presharedKeyFrom")) continue;

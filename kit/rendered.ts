@@ -9,3 +9,6 @@ export interface RenderedFile {
   readonly owner?: { readonly user: string; readonly group: string };
   readonly content: string;
 }
+
+/** The field of a file that is nothing but its secret. The same words inside a user's manifest are only text. */
+export const secretFieldOf = ({ content }: RenderedFile): string | undefined => /^<secret:(.+)>\n$/.exec(content)?.[1];

@@ -1,6 +1,6 @@
 import type { Document, Role, WireguardPeer, WireguardSpec } from "../config/document.ts";
 import { maskCidr } from "../config/ip.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
+import { type RenderedFile, secretFieldOf } from "../kit/rendered.ts";
 import type { KeyFile } from "./model.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
@@ -51,12 +51,16 @@ function sharedKeyPath(name: string, peer: WireguardPeer): string {
   return `${keyFolder.path}/${name}-${digest}.psk`;
 }
 
+/** Where each key of the document is written, by its field. */
+export const keyPathsOf = ({ wireguard }: Pick<Document, "wireguard">): ReadonlyMap<string | undefined, string> =>
+  new Map(wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
+
 /** The overlay of a preshared key's file; undefined: it is another file. */
 export const overlayOfSharedKey = (path: string): string | undefined => /\/([^/]+)-[\da-f]{12}\.psk$/.exec(path)?.[1];
 
 /** The field whose secret a rendered key file stands for; undefined: it is another file. */
-export const keyFieldOf = ({ path, content }: RenderedFile): string | undefined =>
-  path.startsWith(`${keyFolder.path}/`) ? /^<secret:(.+)>\n$/.exec(content)?.[1] : undefined;
+export const keyFieldOf = (file: RenderedFile): string | undefined =>
+  file.path.startsWith(`${keyFolder.path}/`) ? secretFieldOf(file) : undefined;
 
 /** A key file with its key; any other file as it is. */
 export function fillKey(file: RenderedFile, secrets: ReadonlyMap<string, Secret>): Result<RenderedFile, AppError> {

@@ -99,6 +99,12 @@ test("what k0s reads and timers are written anew, once, as an operation of the n
   expect(one.fake.calls.filter((call) => /start k0s/.test(call))).toEqual([]);
 });
 
+test("a manifest that held the words of a secret's place holder was never rendered again", async () => {
+  const one = upgraded([SITE], DOCUMENT.replace("kind: Namespace", "kind: Namespace # <secret:token>"));
+  expect(await one.run()).toBe("succeeded");
+  expect(one.fake.text(SITE)).toContain("kind: Namespace # <secret:token>");
+});
+
 test("k0s is started with the arguments of this release; all else of its unit stays", async () => {
   const one = upgraded([CONFIG]);
   expect(newCommand(one)).toBe(false);

@@ -41,6 +41,7 @@ import {
 import { sha256Of } from "../../kit/sha256.ts";
 import type { NoticeContext, Reason } from "../../kit/notice.ts";
 import { changeParts, fillFiles } from "../../provision/parts/change.ts";
+import { secretFieldOf } from "../../kit/rendered.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
   /** The render version of this release; another one for tests. */
@@ -155,7 +156,7 @@ async function prepare({
   const handedOver = state.handover.done()?.stack;
   const expected = expectedNode({ document, node: baseline, owned: state.owned.list(), handedOver });
   const files = [...expected.files.values()];
-  const keyFiles = files.filter(({ path, content }) => path !== K0S_CONFIG && content.includes("<secret:"));
+  const keyFiles = files.filter((file) => secretFieldOf(file) !== undefined);
   const untouched = new Set(keyFiles.map(({ path }) => path));
   const others = files.filter(({ path }) => !untouched.has(path));
   const filled = fillFiles(others, secrets.value);

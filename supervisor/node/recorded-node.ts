@@ -11,6 +11,7 @@ import type { Finding } from "../../kit/finding.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Baseline } from "../../state/model.ts";
 import { sha256Of } from "../../kit/sha256.ts";
+import { type RenderedFile, secretFieldOf } from "../../kit/rendered.ts";
 
 export interface Recorded {
   /** The record's identity: what is found out about it holds while this stays the same. */
@@ -57,6 +58,9 @@ export function fileReader(
   };
 }
 
+const holdsSecret = (file: RenderedFile): boolean =>
+  file.path === K0S_CONFIG ? file.content.includes("<secret:") : secretFieldOf(file) !== undefined;
+
 /** Undefined where what is rendered now is not what was recorded, or nothing of it can be shown. */
 function diffOf(
   { baseline, expected, fingerprintKey }: Recorded,
@@ -66,7 +70,7 @@ function diffOf(
 ): string | undefined {
   const file = expected?.files.get(path);
   if (file === undefined || found.length > MAX_DIFFED_BYTES) return undefined;
-  const isRecorded = file.content.includes("<secret:")
+  const isRecorded = holdsSecret(file)
     ? baseline.renderVersion === renderVersion
     : sha256Of(file.content) === baseline.rendered[path];
   if (!isRecorded) return undefined;
@@ -84,8 +88,9 @@ export async function differingFiles(host: Host, recorded: Recorded): Promise<re
   if (expected === undefined) return [];
   const { secretFingerprints } = baseline;
   const differing = ownPaths(recorded).filter((path) => !expected.files.has(path));
-  for (const [path, { content }] of expected.files) {
-    if (!content.includes("<secret:")) {
+  for (const file of expected.files.values()) {
+    const { path, content } = file;
+    if (!holdsSecret(file)) {
       if (sha256Of(content) !== baseline.rendered[path]) differing.push(path);
       continue;
     }

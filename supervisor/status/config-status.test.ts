@@ -123,6 +123,18 @@ test("a recorded document that this release does not take is told, and not in-sy
   expect(reason?.message).toContain("flavour");
 });
 
+test("a manifest that held the words of a secret's place holder was not told as rendered otherwise", async () => {
+  const path = "/var/lib/k0s/manifests/site/ns.yaml";
+  const content = JSON.stringify("{apiVersion: v1, kind: Namespace, metadata: {name: a}} # <secret:a>\n");
+  const text = `${PLAIN}manifests: [{name: site, files: [{name: ns.yaml, content: ${content}}]}]\n`;
+  const { state, host, look } = node(text, { renderVersion: RENDER_VERSION + 1 });
+  const recorded = state.baseline.get();
+  if (recorded === undefined) throw new Error("no baseline");
+  host.put(path, "old\n");
+  state.baseline.set({ ...recorded, rendered: { ...recorded.rendered, [path]: sha256Of("old\n") } });
+  expect(await look()).toMatchObject([{ code: "renderer-changed", message: expect.stringContaining(path) }]);
+});
+
 test("a node without a baseline has nothing to be compared with", async () => {
   const state = memoryState();
   const read = configReader({ host: fakeHost(), paths, state });
