@@ -2,10 +2,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { Inventory } from "../kit/disk.ts";
+import type { DiskUse } from "../kit/disk.ts";
 import type { ExecRequest } from "../kit/ports.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { readInventory } from "./read-inventory.ts";
+import { readDiskUse, readInventory } from "./read-inventory.ts";
 import { describeContent, holdsData } from "./describe.ts";
 import { parseDataStart, parseExamineExport } from "./examine.ts";
 import type { MemberFacts } from "./inventory.ts";
@@ -38,7 +38,7 @@ function unwrap<T>(result: { readonly ok: true; readonly value: T } | { readonly
 }
 
 /** The captured machine, answering as its tools did. */
-async function captured(lsblk: string, boot = {}): Promise<{ inventory: Inventory; calls: readonly string[] }> {
+async function captured(lsblk: string, boot = {}) {
   const answer = (prefix: string) => (request: ExecRequest) => {
     const path = request.argv.at(-1) ?? "";
     const part = /^\/dev\/sdj(\d)$/.exec(path)?.[1];
@@ -67,7 +67,7 @@ async function captured(lsblk: string, boot = {}): Promise<{ inventory: Inventor
       host.drop(`/sys/class/block/${name}`);
   }
   const read = await readInventory(host, { mode: "live", ...boot });
-  return { inventory: unwrap(read), calls: host.calls };
+  return { inventory: unwrap(read), calls: host.calls, host };
 }
 
 const withName = (request: ExecRequest): ExecRequest => ({
@@ -144,6 +144,18 @@ describe("readInventory on a machine with a running array", () => {
     expect(users["/dev/sdg"]).toEqual([{ kind: "md", name: "md9", isBusy: false }]);
     expect(inventory.arrays.find((array) => array.name === "foreign12")?.path).toBe("/dev/md127");
   });
+});
+
+test("every disk was probed again before each step that destroys, only to learn who uses it", async () => {
+  const boot = { mode: "live", medium: { device: "/dev/sdj1", mountPoint: "/run/medium" } } as const;
+  const { inventory, host } = await captured("lsblk-json-b-O-one-array.txt", boot);
+  const useOf = ({ disks }: DiskUse) =>
+    disks.map(({ path, identity, users, isBootMedium }) => ({ path, identity, users, isBootMedium }));
+  const probes = (): number => host.calls.filter((call) => /\b(blkid|wipefs|mdadm|dd) /.test(call)).length;
+  const before = probes();
+  expect(before).toBeGreaterThan(0);
+  expect(useOf(unwrap(await readDiskUse(host, boot)))).toEqual(useOf(inventory));
+  expect(probes()).toBe(before);
 });
 
 /** A machine made of lsblk nodes only; every probe finds nothing. */

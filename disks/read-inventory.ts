@@ -1,7 +1,7 @@
 /** Reads what disks there are. Never writes: no probe opens a device for writing, no event is triggered. */
 import type { AppError } from "../kit/app-error.ts";
 import { appError } from "../kit/app-error.ts";
-import type { Inventory } from "../kit/disk.ts";
+import type { DiskUse, Inventory } from "../kit/disk.ts";
 import type { BootFacts } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
@@ -30,10 +30,24 @@ export interface InventoryOptions {
   readonly diskTypes?: readonly string[];
 }
 
-export async function readInventory(
+export const readInventory = (
   host: Host,
   boot: BootFacts,
   options: InventoryOptions = {},
+): Promise<Result<Inventory, AppError>> => readDisks(host, boot, options, contentNodes);
+
+/** Opens no disk, which spares five programs for each disk and partition. */
+export const readDiskUse = (
+  host: Host,
+  boot: BootFacts,
+  options: InventoryOptions = {},
+): Promise<Result<DiskUse, AppError>> => readDisks(host, boot, options, () => []);
+
+async function readDisks(
+  host: Host,
+  boot: BootFacts,
+  options: InventoryOptions,
+  nodesToProbe: (top: BlockNode) => readonly BlockNode[],
 ): Promise<Result<Inventory, AppError>> {
   const diskTypes = options.diskTypes ?? ["disk"];
   // Disks that are still being discovered would be missing; without udev there is nothing to wait for.
@@ -45,7 +59,7 @@ export async function readInventory(
   const openers = await readOpeners(host);
   const unknown: string[] = [];
   const tops = physicalDisks({ tree: tree.value, diskTypes });
-  const probed = tops.flatMap(({ top }) => contentNodes(top));
+  const probed = tops.flatMap(({ top }) => nodesToProbe(top));
   const known = [...new Set([...tops.flatMap(({ top, paths }) => [top, ...paths]), ...probed])];
   const [probes, udev, holders, mappings, medium] = await Promise.all([
     mapNodes(probed, (node) => probe(host, node, unknown)),

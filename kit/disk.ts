@@ -118,3 +118,8 @@ export interface OwnedStorage {
   readonly filesystemUuid?: string;
   readonly disks: readonly DiskIdentity[];
 }
+
+/** Which disks are there and who uses them, without a word about what is on them. */
+export interface DiskUse {
+  readonly disks: readonly Pick<Disk, "path" | "identity" | "users" | "isBootMedium">[];
+}

@@ -6,7 +6,7 @@
  * same disks, a closed one never. The machine decides what is done, the journal decides what may be destroyed.
  */
 import type { AppError } from "../kit/app-error.ts";
-import type { DiskIdentity, Inventory } from "../kit/disk.ts";
+import type { DiskIdentity, DiskUse } from "../kit/disk.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
@@ -29,7 +29,7 @@ export interface Execution {
   readonly secrets: ReadonlyMap<string, Secret>;
   readonly journal: Journal;
   /** Read anew before each destructive run: a disk is found by its identity or not touched. */
-  readonly inventory: () => Promise<Result<Inventory, AppError>>;
+  readonly inventory: () => Promise<Result<DiskUse, AppError>>;
   readonly onStep?: (step: StepBase, state: OperationStep["state"]) => void;
   /** What is being done or waited for; `undefined` clears it. */
   readonly onMessage?: (message: string | undefined) => void;

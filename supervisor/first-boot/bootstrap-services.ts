@@ -1,7 +1,7 @@
 /** What a first boot needs of the world; the composition root fills it with the real things, tests with others. */
 import type { FoundSource, Source } from "../../config/source.ts";
 import type { AppError } from "../../kit/app-error.ts";
-import type { Inventory } from "../../kit/disk.ts";
+import type { DiskUse, Inventory } from "../../kit/disk.ts";
 import type { BootFacts, Paths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
@@ -26,6 +26,8 @@ export interface BootstrapServices {
   readonly reporter: Reporter;
   readonly findDocument: () => Promise<Source>;
   readonly readInventory: () => Promise<Result<Inventory, AppError>>;
+  /** The look before each step that destroys. Default: the whole inventory, which says the same at more cost. */
+  readonly readDiskUse?: () => Promise<Result<DiskUse, AppError>>;
   readonly executors: (ports: NodePorts) => Executors<ProvisionStep>;
   readonly installExecutors: (carryOver: CarryOver) => Executors<InstallStep>;
   readonly signal?: AbortSignal;

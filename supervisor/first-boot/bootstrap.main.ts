@@ -10,7 +10,7 @@ import type { Host } from "../../kit/ports.ts";
 import type { State } from "../../state/open.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { findDocument } from "../../config/find-document.ts";
-import { readInventory } from "../../disks/read-inventory.ts";
+import { readDiskUse, readInventory } from "../../disks/read-inventory.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../host/real.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
@@ -54,6 +54,7 @@ export const bootstrapCommand: Command = async (argv, io) => {
     cmdline: await readCmdline(host),
     findDocument: find,
     readInventory: () => readInventory(host, boot),
+    readDiskUse: () => readDiskUse(host, boot),
     executors: (ports) => ({
       ...nodeExecutors(ports),
       ...storageExecutors,

@@ -76,7 +76,7 @@ export async function runSteps<S extends StepBase>(
     host,
     secrets,
     journal: state.journal,
-    inventory: services.readInventory,
+    inventory: services.readDiskUse ?? services.readInventory,
     isSuperseded,
     ...(signal === undefined ? {} : { signal }),
     onStep: (step, stepState) => {
