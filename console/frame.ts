@@ -7,6 +7,7 @@ import { SYSTEM_ARRAY } from "../boot/mirror/report.ts";
 import { CLOCK_IS_WRONG } from "../provision/clock.ts";
 import { describeHold, WAYS_ON } from "../supervisor/node/board-hold.ts";
 import type { ConsoleView } from "./model.ts";
+import { warningLine } from "../supervisor/node/bootstrap-status.ts";
 
 /** Width and height that every terminal has. */
 export const COLUMNS = 80;
@@ -114,7 +115,7 @@ function renderWork({ bootstrap, node }: ConsoleView): string[] {
 
 /** Below the claim code: nobody can go on without that. */
 const renderWarnings = ({ bootstrap }: ConsoleView): string[] => [
-  ...(bootstrap?.warnings ?? []).flatMap((text) => `warning: ${text.replace(/^warning: /, "")}`.split("\n")),
+  ...(bootstrap?.warnings ?? []).flatMap((text) => warningLine(text).split("\n")),
   ...(bootstrap?.looked ?? []).map((line) => `no document: ${line}`),
 ];
 

@@ -15,6 +15,7 @@ import { describePlan } from "../../provision/plan.ts";
 import { inspectAndPlan } from "./bootstrap.ts";
 import { inspectAndPlanInstall } from "./install.ts";
 import { obstacleOf, readDocument } from "./obtain-document.ts";
+import { warningLine } from "../node/bootstrap-status.ts";
 
 export async function dryRun(services: BootstrapServices, io: CommandIo): Promise<number> {
   const source = await services.findDocument();
@@ -27,7 +28,7 @@ export async function dryRun(services: BootstrapServices, io: CommandIo): Promis
   }
   const quiet = {
     ...services,
-    reporter: { ...services.reporter, warn: (text: string) => io.err(`warning: ${text}\n`) },
+    reporter: { ...services.reporter, warn: (text: string) => io.err(`${warningLine(text)}\n`) },
   };
   const obtained = readDocument(quiet, source);
   if (!obtained.ok) return complain(io, obtained.error);

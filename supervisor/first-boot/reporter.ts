@@ -4,7 +4,7 @@
  */
 import type { Files } from "../../kit/ports.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
-import { bootstrapStatusPath, writeBootstrapStatus } from "../node/bootstrap-status.ts";
+import { bootstrapStatusPath, writeBootstrapStatus, warningLine } from "../node/bootstrap-status.ts";
 
 export interface Reporter {
   /** Replaces what was said before, warnings aside. */
@@ -43,7 +43,7 @@ export function createReporter(
     },
     warn(message) {
       if (warnings.includes(message)) return;
-      log(`warning: ${message}`);
+      log(warningLine(message));
       warnings.push(message);
       status = { ...status, warnings: [...warnings] };
       publish();

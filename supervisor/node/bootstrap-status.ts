@@ -30,3 +30,6 @@ export const writeBootstrapStatus = (status: BootstrapStatus): string => `${JSON
 export function parseBootstrapStatus(text: string): BootstrapStatus | undefined {
   return schema.safeParse(parseJson(text)).data;
 }
+
+/** One of `warnings` as it is shown. Those that were findings say already what they are. */
+export const warningLine = (text: string): string => `warning: ${text.replace(/^warning: /, "")}`;

@@ -1,0 +1,12 @@
+import { expect, test } from "bun:test";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { createReporter } from "./reporter.ts";
+
+test("the journal said 'warning: warning:' of a finding", async () => {
+  const lines: string[] = [];
+  const reporter = createReporter(fakeHost().files, "/run/corium", "bootstrap", (line) => lines.push(line));
+  reporter.warn("warning: role: little memory");
+  reporter.warn("a note");
+  await reporter.flush();
+  expect(lines).toEqual(["warning: role: little memory", "warning: a note"]);
+});
