@@ -4,9 +4,11 @@ import { API_PORT } from "../contract/wire.ts";
 
 /** Each of them changes what TLS, the runtime or the loader do, behind the back of all that is checked here. */
 const FORBIDDEN_ENVIRONMENT = /^(NODE_TLS_REJECT_UNAUTHORIZED|NODE_OPTIONS|NODE_EXTRA_CA_CERTS|SSLKEYLOGFILE|BUN_.*)$/;
+/** Changes only whether the program is compiled or interpreted; images for tests set it (iso/build/test-files.ts). */
+const HARMLESS = "BUN_JSC_useBaselineJIT";
 
 export const forbiddenIn = (environment: Readonly<Record<string, string | undefined>>): readonly string[] =>
-  Object.keys(environment).filter((name) => FORBIDDEN_ENVIRONMENT.test(name));
+  Object.keys(environment).filter((name) => name !== HARMLESS && FORBIDDEN_ENVIRONMENT.test(name));
 
 export interface ServeOptions {
   readonly paths: Paths;

@@ -14,6 +14,7 @@ import { join } from "node:path";
 import type { K0s } from "./k0s.ts";
 import { cached, hashTrees, keyOf, run, sha256File } from "./run.ts";
 import type { Rootfs } from "./rootfs.ts";
+import { TEST_FILES } from "./test-files.ts";
 
 export interface RootImage {
   readonly key: string;
@@ -38,21 +39,6 @@ export interface ImageOptions {
   readonly hasDevShell: boolean;
   readonly zstdLevel: number;
 }
-
-/** As test/qemu/harness/shell.ts speaks: one line in, evaluated, its output back; no prompt, no echo, no limit. */
-const DEV_SHELL_UNIT = `[Unit]
-Description=Root shell on the second serial port (development image)
-ConditionPathExists=/dev/ttyS1
-DefaultDependencies=no
-IgnoreOnIsolate=yes
-
-[Service]
-ExecStart=/bin/sh -c 'stty raw -echo </dev/ttyS1; while IFS= read -r line; do eval "$$line"; done </dev/ttyS1 >/dev/ttyS1 2>/dev/null'
-Environment=HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
-WorkingDirectory=/
-Restart=always
-RestartSec=1
-`;
 
 const K0S_VARIANT = { release: "", none: "", unlocked: "k0s-unlocked", sim: "k0s-stand-in" } as const;
 
@@ -85,7 +71,7 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
     k0sName: options.k0sName,
     version: options.version,
     epoch: options.epoch,
-    shell: options.hasDevShell && DEV_SHELL_UNIT,
+    shell: options.hasDevShell && TEST_FILES,
     level: options.zstdLevel,
     recipe: hashTrees([import.meta.path]),
   });
@@ -107,7 +93,7 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
       // systemd never starts with a clock before this file's time.
       put(root, "usr/lib/clock-epoch", "");
       if (options.hasDevShell) {
-        put(root, "usr/lib/systemd/system/corium-dev-shell.service", DEV_SHELL_UNIT);
+        for (const [path, text] of Object.entries(TEST_FILES)) put(root, `usr/lib/systemd/${path}`, text);
         mkdirSync(join(root, "usr/lib/systemd/system/sysinit.target.wants"), { recursive: true });
         symlinkSync(
           "../corium-dev-shell.service",

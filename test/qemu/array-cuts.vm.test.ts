@@ -61,8 +61,6 @@ async function boot(name: string, without: readonly string[] = []): Promise<void
     hostPorts: { 7443: port },
   });
   await vm.shell.waitReady(LIMIT_MS);
-  // Nobody looks at the screen, and an emulated machine has no time to spare.
-  await vm.shell.run("systemctl stop --no-block corium-console@tty1", LIMIT_MS);
 }
 
 const sh = (script: string): Promise<string> => vm.shell.must(script, LIMIT_MS);

@@ -78,6 +78,7 @@ describe("the medium", () => {
         ).toMatch(/\n0$/);
         expect((await shell.run("touch /usr/x || touch /x")).exitCode).not.toBe(0);
         expect(await shell.must("cat /etc/machine-id")).toMatch(/^[0-9a-f]{32}$/);
+        expect(await shell.must("systemctl is-active corium-console@tty1")).toBe("active");
         await isFitForPods(vm);
         await shell.run("timeout 60 systemctl is-system-running --wait");
         expect(await shell.must("systemctl --failed --no-legend --plain")).toBe("");

@@ -43,6 +43,16 @@ export interface Operator {
 const isReadWhole = ({ health }: NodeAnswer): boolean =>
   health.checks.every(({ message }) => message !== "could not be read");
 
+/** Reading its console costs a machine nothing. Not for long: that console may be of an earlier start. */
+async function whileProvisioning(vm: Vm | undefined): Promise<void> {
+  const phase = (): string | undefined =>
+    vm?.console
+      .text()
+      .match(/(?<=^phase: )[a-z-]+/gm)
+      ?.at(-1);
+  for (let second = 0; second < 45 && phase() === "provisioning"; second += 1) await Bun.sleep(1000);
+}
+
 export async function openOperator(): Promise<Operator> {
   if (!existsSync(cctlPath)) throw new Error("out/cctl is not there: bun iso/compile.ts");
   const directory = mkdtempSync(join(tmpdir(), "corium-operator-"));
@@ -63,6 +73,7 @@ export async function openOperator(): Promise<Operator> {
     if (ran.exitCode !== 0) throw new Error(`cctl ${argv.join(" ")}: exit ${ran.exitCode}\n${ran.stdout}${ran.stderr}`);
     return ran.stdout;
   };
+  const enrolled = new Map<string, Vm>();
   const restsUntilMs = new Map<string, number>();
   const status: Operator["status"] = async (name) => {
     await Bun.sleep(Math.max(0, (restsUntilMs.get(name) ?? 0) - performance.now()));
@@ -79,6 +90,7 @@ export async function openOperator(): Promise<Operator> {
     status,
     enroll: async (vm, name, timeoutMs, document) => {
       const deadline = performance.now() + timeoutMs;
+      enrolled.set(name, vm);
       // Code and fingerprint are shown earlier; this line comes once the machine has an address.
       const line =
         /claim with: cctl enroll \S+ --code ([0-9A-Z]{4}-[0-9A-Z]{4}) --fingerprint (SHA256:[A-Za-z0-9+/]{43})/;
@@ -107,6 +119,7 @@ export async function openOperator(): Promise<Operator> {
         last = node ?? last;
         if (performance.now() > deadline)
           throw new Error(`${name} is not in service after ${timeoutMs / 1000} s: ${JSON.stringify(last)}`);
+        if (node?.phase === "provisioning") await whileProvisioning(enrolled.get(name));
         await Bun.sleep(1000);
       }
     },

@@ -13,6 +13,8 @@ K0S_SIM_EXE=$(readlink -f "$0")
 export K0S_SIM_EXE
 script=$(dirname "$K0S_SIM_EXE")/../lib/k0s-sim/k0s.js
 if [ -x /usr/bin/corium ] && [ -z "$K0S_SIM_BUN" ]; then
+  # Interpreted, which is quicker in an emulator.
+  export BUN_JSC_useBaselineJIT=0
   BUN_BE_BUN=1 exec /usr/bin/corium --config=/dev/null run --no-install --no-env-file "$script" "$@"
 fi
 exec "\${K0S_SIM_BUN:-bun}" --config=/dev/null run --no-install --no-env-file "$script" "$@"

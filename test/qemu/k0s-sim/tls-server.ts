@@ -1,6 +1,6 @@
 /** A TLS listener that knows the client's certificate. */
 import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from "node:http";
-import { createServer as createTlsServer, type TLSSocket } from "node:tls";
+import { type Certificate, createServer as createTlsServer, type TLSSocket } from "node:tls";
 import type { Pair } from "./certificates.ts";
 
 export interface Call {
@@ -36,11 +36,12 @@ export async function listenTls(
   where: { readonly port: number; readonly host?: string; readonly pair: Pair; readonly ca: string },
   handle: (call: Call) => Promise<Answer>,
 ): Promise<TlsListener> {
+  /** With the subject of each client, which is costly to read. */
+  const sockets = new Map<TLSSocket, Certificate | undefined>();
   async function serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const url = new URL(request.url ?? "/", "https://node");
     const socket = request.socket as TLSSocket;
-    // The chain first: a foreign certificate has a subject too.
-    const subject = socket.authorized ? socket.getPeerCertificate().subject : undefined;
+    const subject = sockets.get(socket);
     const bearer = /^Bearer (.+)$/.exec(request.headers.authorization ?? "")?.[1];
     const answer = await handle({
       method: request.method ?? "GET",
@@ -62,11 +63,11 @@ export async function listenTls(
       response.end(JSON.stringify({ kind: "Status", status: "Failure", code: 500, message: String(error) }));
     });
   });
-  const sockets = new Set<TLSSocket>();
   const tls = createTlsServer(
     { ...where.pair, ca: where.ca, requestCert: true, rejectUnauthorized: false, minVersion: "TLSv1.2" },
     (socket) => {
-      sockets.add(socket);
+      // The chain first: a foreign certificate has a subject too.
+      sockets.set(socket, socket.authorized ? socket.getPeerCertificate().subject : undefined);
       socket.on("close", () => sockets.delete(socket));
       socket.on("error", () => socket.destroy());
       http.emit("connection", socket);
@@ -84,7 +85,7 @@ export async function listenTls(
   return {
     stop: () => {
       tls.close();
-      for (const socket of sockets) socket.destroy();
+      for (const socket of sockets.keys()) socket.destroy();
     },
   };
 }
