@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
+import { findSources } from "./runner/files.ts";
 
 const root = join(import.meta.dir, "..");
 
@@ -186,8 +187,7 @@ const lineCounts = (sources: Sources): (readonly [string, number])[] =>
 
 async function readSources(): Promise<Sources> {
   const sources = new Map<string, string>();
-  for await (const file of new Bun.Glob("**/*.ts").scan({ cwd: root })) {
-    if (file.startsWith("node_modules/") || file.startsWith("out/")) continue;
+  for (const file of findSources(root, ".ts")) {
     sources.set(file, await Bun.file(join(root, file)).text());
   }
   return new Map([...sources].sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -5,6 +5,7 @@
 import { join } from "node:path";
 import jsTokens from "js-tokens";
 import { AREAS, type FieldReport, type ReportArea } from "./field-reports-list.ts";
+import { findSources } from "./runner/files.ts";
 
 const root = join(import.meta.dir, "..");
 const page = join(root, "docs/field-reports.md");
@@ -108,8 +109,7 @@ ${sections.join("\n")}`;
 
 async function collect(): Promise<readonly Holding[]> {
   const holdings: Holding[] = [];
-  for await (const file of new Bun.Glob("**/*.test.ts").scan({ cwd: root })) {
-    if (file.startsWith("node_modules/") || file.startsWith("out/")) continue;
+  for (const file of findSources(root, ".test.ts")) {
     holdings.push(...holdingsOf(file, await Bun.file(join(root, file)).text()));
   }
   return holdings;

@@ -1,5 +1,5 @@
 /** Which test files there are, of which class, and how long each may take. */
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 export type TestClass = "fast" | "loop" | "vm";
@@ -29,10 +29,20 @@ export function budgetOf(text: string, kind: TestClass): number {
 
 const ORDER: readonly TestClass[] = ["fast", "loop", "vm"];
 
-export function findTestFiles(repository: string): readonly TestFile[] {
-  const paths = [...new Bun.Glob("**/*.test.ts").scanSync({ cwd: repository, onlyFiles: true })]
-    .filter((path) => !/(?:^|\/)(?:node_modules|out)\//.test(path))
+/** The repository's files whose names end so. out/ is never entered: a build beside the tests removes folders there. */
+export function findSources(repository: string, ending: string, folder = ""): readonly string[] {
+  return readdirSync(join(repository, folder), { withFileTypes: true })
+    .filter(({ name }) => !name.startsWith(".") && name !== "node_modules" && name !== "out")
+    .flatMap((entry) => {
+      const path = join(folder, entry.name);
+      if (entry.isDirectory()) return findSources(repository, ending, path);
+      return path.endsWith(ending) ? [path] : [];
+    })
     .toSorted();
+}
+
+export function findTestFiles(repository: string): readonly TestFile[] {
+  const paths = findSources(repository, ".test.ts");
   const files = paths.map((path): TestFile => {
     const kind = classOf(path);
     const text = readFileSync(join(repository, path), "utf8");
