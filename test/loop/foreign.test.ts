@@ -6,7 +6,6 @@
 import { spawnSync } from "node:child_process";
 import { closeSync, constants, openSync } from "node:fs";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { readInventory } from "../../disks/read-inventory.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../host/real.ts";
@@ -22,6 +21,7 @@ import { countedUuids, plainDisk, storageDocument } from "../machines/machines.t
 import { contents } from "./contents.ts";
 import type { LoopDevice } from "./loop-device.ts";
 import { attach, sh, whyNoLoop } from "./loop-device.ts";
+import { readOwnInventory } from "./own-inventory.ts";
 
 const reason = whyNoLoop("sfdisk", "partx", "mkfs.ext4", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
@@ -46,11 +46,9 @@ function value<T>(result: Result<T, AppError>): T {
 
 /** Loop devices have no serial: their path stands in for it. */
 async function inventory(): Promise<Inventory> {
-  const read = value(await readInventory(host, { mode: "disk" }, { diskTypes: ["loop"] }));
   const paths = attached.map((device) => device.path);
-  const disks = read.disks
-    .filter((each) => paths.includes(each.path))
-    .map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
+  const read = value(await readOwnInventory(host, { mode: "disk" }, paths));
+  const disks = read.disks.map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
   return { ...read, disks };
 }
 

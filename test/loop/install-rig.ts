@@ -6,7 +6,6 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readInventory } from "../../disks/read-inventory.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../host/real.ts";
 import type { AppError } from "../../kit/app-error.ts";
@@ -24,7 +23,8 @@ import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";
 import { createCarryOver } from "../../supervisor/first-boot/carry-over.ts";
 import type { LoopDevice } from "./loop-device.ts";
-import { attach, sh } from "./loop-device.ts";
+import { attach, mountedNodes, sh } from "./loop-device.ts";
+import { readOwnInventory } from "./own-inventory.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 
 export const MIB = 1024 ** 2;
@@ -82,10 +82,7 @@ export function blank(sectorBytes?: 512 | 4096): LoopDevice {
 }
 
 function unmountAll(device: LoopDevice): void {
-  for (const line of sh("mount")
-    .split("\n")
-    .filter((each) => each.startsWith(device.path)))
-    sh("umount", line.split(" ")[0] ?? "");
+  for (const node of mountedNodes(device)) sh("umount", node);
 }
 
 export function detachAll(): void {
@@ -206,7 +203,8 @@ function named(device: LoopDevice): (partition: Partition) => Partition {
 }
 
 export async function inventoryOf(devices: readonly LoopDevice[]): Promise<Result<Inventory, AppError>> {
-  const read = await readInventory(realHost(), { mode: "live" }, { diskTypes: ["loop"] });
+  const paths = devices.map(({ path }) => path);
+  const read = await readOwnInventory(realHost(), { mode: "live" }, paths);
   if (!read.ok) return read;
   const disks = read.value.disks.flatMap((disk): Disk[] => {
     const at = devices.findIndex(({ path }) => path === disk.path);

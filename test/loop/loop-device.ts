@@ -57,6 +57,10 @@ export function attachFile(file: string, sectorBytes = 512): LoopDevice {
   };
 }
 
+/** What is mounted of the device and its partitions; /dev/loop10 is no part of /dev/loop1. */
+export const mountedNodes = ({ path }: LoopDevice): readonly string[] =>
+  sh("mount").match(new RegExp(`^${path}(p\\d+)?(?= )`, "gm")) ?? [];
+
 function digest(path: string): string {
   // Through the device, so that what is still in its page cache counts as written.
   const hash = createHash("sha256");

@@ -15,7 +15,7 @@ import { openState } from "../../state/open.ts";
 import { isReKeyed, reKey } from "../../supervisor/node/re-key.ts";
 import { createRescue } from "../../supervisor/operations/rescue.ts";
 import { nodeVolumes } from "../../supervisor/node/volumes.ts";
-import { attach, type LoopDevice, sh, whyNoLoop } from "./loop-device.ts";
+import { attach, type LoopDevice, mountedNodes, sh, whyNoLoop } from "./loop-device.ts";
 
 const reason = whyNoLoop("mkfs.ext4", "sfdisk", "partx", "mount", "debugfs", "e2fsck");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
@@ -126,7 +126,7 @@ describe.skipIf(reason !== undefined)("from the medium", () => {
     expect(sight.ok && sight.value.systems).toMatchObject([{ name: "n7", device: state }]);
     expect(device.digest()).toBe(before);
     expect(await rescue.reKey(state)).toEqual({ ok: true, value: "SHA256:old" });
-    expect(sh("mount")).not.toContain(device.path);
+    expect(mountedNodes(device)).toEqual([]);
     mounted(state, (folder) =>
       withState(folder, (open) => {
         expect([open.claim.get(), isReKeyed(open)]).toEqual([undefined, true]);

@@ -98,7 +98,7 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
     const point = mkdtempSync(join(scratch, "dirty-"));
     sh("mount", device.path, point);
     writeFileSync(join(point, "config.yaml"), "role: single\n");
-    sh("sync");
+    sh("sync", "--file-system", point);
     // As it would be found after the plug was pulled: a copy of the disk while it was mounted.
     const pulled = attach(32);
     devices.push(pulled);

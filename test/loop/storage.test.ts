@@ -2,7 +2,6 @@
 import { spawn, spawnSync } from "node:child_process";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { filesystemArgv, labelArgv, mkfsArgv } from "../../disks/argv.ts";
-import { readInventory } from "../../disks/read-inventory.ts";
 import { filesystemLabel } from "../../disks/label.ts";
 import type { DiskFilesystemStep, DiskWipeStep } from "../../disks/model.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
@@ -16,6 +15,7 @@ import { planStorage } from "../../provision/storage.ts";
 import { countedUuids, plainDisk, storageDocument } from "../machines/machines.ts";
 import type { LoopDevice } from "./loop-device.ts";
 import { attach, sh, whyNoLoop } from "./loop-device.ts";
+import { readOwnInventory } from "./own-inventory.ts";
 
 const reason = whyNoLoop("mkfs.ext4", "tune2fs", "e2fsck", "mkfs.xfs", "xfs_admin", "xfs_repair", "sfdisk", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
@@ -49,11 +49,9 @@ const bound = <S extends StepBase>(executor: StepExecutor<S>, step: S) => ({
 
 /** Loop devices have neither serial nor links: what stands in for one is the size, and the path that must match. */
 async function inventory(devices: readonly LoopDevice[]): Promise<Inventory> {
-  const read = value(await readInventory(host, { mode: "disk" }, { diskTypes: ["loop"] }));
   const paths = devices.map((device) => device.path);
-  const disks = read.disks
-    .filter((each) => paths.includes(each.path))
-    .map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
+  const read = value(await readOwnInventory(host, { mode: "disk" }, paths));
+  const disks = read.disks.map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
   return { ...read, disks };
 }
 
@@ -252,6 +250,12 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
     } finally {
       sh("umount", point);
     }
+  });
+
+  test("the inventory of one test file probed the disks of another: it has only those it was given", async () => {
+    const own = disk();
+    disk();
+    expect((await inventory([own])).disks.map(({ path }) => path)).toEqual([own.path]);
   });
 
   test("another disk behind the path of a step: nothing is written", async () => {

@@ -1,8 +1,7 @@
 /** A disk that can't be read whole is never taken for a blank one: real tools, real read errors, each byte compared. */
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { readInventory } from "../../disks/read-inventory.ts";
 import { parseDataStart } from "../../disks/examine.ts";
 import { probeSignatures } from "../../disks/probe.ts";
 import { judgeDisk } from "../../disks/select.ts";
@@ -16,6 +15,7 @@ import { contents } from "./contents.ts";
 import { attachFaulty, whyNoFaults } from "./faulty-device.ts";
 import type { LoopDevice } from "./loop-device.ts";
 import { attach, sh } from "./loop-device.ts";
+import { readOwnInventory } from "./own-inventory.ts";
 
 const reason = whyNoFaults("mkfs.ext4", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop/unreadable: ${reason}\n`);
@@ -43,6 +43,8 @@ async function faulty(fill: (path: string) => void, sectors: readonly number[]):
   fill(medium.path);
   sh("sync", medium.path);
   sh("losetup", "-d", medium.path);
+  // Only the file is left to remove: the device's number may be another test's by then.
+  attached.splice(-1, 1, { ...medium, detach: () => rmSync(medium.file) });
   const device = await attachFaulty(medium.file, sectors);
   attached.push(device);
   return { device, digest: () => createHash("sha256").update(readFileSync(medium.file)).digest("hex") };
@@ -50,11 +52,9 @@ async function faulty(fill: (path: string) => void, sectors: readonly number[]):
 
 /** Loop devices have no serial: their path stands in for it. */
 async function inventory(path: string): Promise<{ readonly machine: Inventory; readonly disk: Disk }> {
-  const read = await readInventory(host, { mode: "disk" }, { diskTypes: ["loop"] });
+  const read = await readOwnInventory(host, { mode: "disk" }, [path]);
   if (!read.ok) throw new Error(formatError(read.error));
-  const disks = read.value.disks
-    .filter((each) => each.path === path)
-    .map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
+  const disks = read.value.disks.map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
   const [disk] = disks;
   if (disk === undefined) throw new Error(`${path} is not in the inventory`);
   return { machine: { ...read.value, disks }, disk };

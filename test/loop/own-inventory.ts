@@ -1,0 +1,20 @@
+import { readInventory } from "../../disks/read-inventory.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { Inventory } from "../../kit/disk.ts";
+import type { BootFacts } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { Result } from "../../kit/result.ts";
+
+/**
+ * The inventory of these loop devices alone. Test files run side by side, and while a probe has another file's partition
+ * open, the kernel refuses to read that disk's table anew.
+ */
+export function readOwnInventory(
+  host: Host,
+  boot: BootFacts,
+  paths: readonly string[],
+): Promise<Result<Inventory, AppError>> {
+  const exec: Host["exec"] = (request) =>
+    host.exec(request.argv[0] === "lsblk" ? { ...request, argv: [...request.argv, ...paths] } : request);
+  return readInventory({ ...host, exec }, boot, { diskTypes: ["loop"] });
+}
