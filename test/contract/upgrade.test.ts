@@ -12,7 +12,7 @@ import { until } from "../support/until.ts";
 import { type Config, type Controller, openControllers } from "./controllers.ts";
 import type { Running } from "./program.ts";
 
-const controllers = openControllers(9);
+const controllers = openControllers(11);
 afterEach(() => controllers.dispose());
 
 /** As the founder had it, and as it has it now. */
