@@ -146,11 +146,12 @@ describe("readInventory on a machine with a running array", () => {
   });
 });
 
+const useOf = ({ disks }: DiskUse) =>
+  disks.map(({ path, identity, users, isBootMedium }) => ({ path, identity, users, isBootMedium }));
+
 test("every disk was probed again before each step that destroys, only to learn who uses it", async () => {
   const boot = { mode: "live", medium: { device: "/dev/sdj1", mountPoint: "/run/medium" } } as const;
   const { inventory, host } = await captured("lsblk-json-b-O-one-array.txt", boot);
-  const useOf = ({ disks }: DiskUse) =>
-    disks.map(({ path, identity, users, isBootMedium }) => ({ path, identity, users, isBootMedium }));
   const probes = (): number => host.calls.filter((call) => /\b(blkid|wipefs|mdadm|dd) /.test(call)).length;
   const before = probes();
   expect(before).toBeGreaterThan(0);
@@ -158,7 +159,7 @@ test("every disk was probed again before each step that destroys, only to learn 
   expect(probes()).toBe(before);
 });
 
-/** A machine made of lsblk nodes only; every probe finds nothing. */
+/** A machine made of lsblk nodes only; every probe finds nothing. The look without probes must agree on each. */
 async function machineOf(
   blockdevices: readonly object[],
   files: Record<string, string> = {},
@@ -173,7 +174,11 @@ async function machineOf(
   host.programs.set("wipefs", () => "");
   host.programs.set("blkid", () => ({ exitCode: 2 }));
   for (const [path, target] of Object.entries(links)) host.put(path, "", { kind: "symlink", target });
-  return unwrap(await readInventory(host, { mode: "disk" }));
+  const use = unwrap(await readDiskUse(host, { mode: "disk" }));
+  expect(host.calls[0]).toContain("udevadm settle");
+  const inventory = unwrap(await readInventory(host, { mode: "disk" }));
+  expect(useOf(use)).toEqual(useOf(inventory));
+  return inventory;
 }
 
 const block = (path: string, more: object = {}): object => ({
