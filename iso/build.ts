@@ -23,7 +23,7 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --unlocked-k0s                take the file of --k0s PATH whatever it is; development images only
   --config FILE                 bake a document in
   --args ARGUMENTS              more kernel arguments of the live system: "corium.ntp=10.0.0.1 hostname=n1"
-  --dev-shell                   a root shell on ttyS1, for tests; development images only
+  --dev-shell                   a root shell on ttyS1 and tuning for an emulator; development images only
   --release                     refuse everything that must not be shipped, and compress well
   --update-lock                 write iso/packages.lock from what Debian has today (with --k0s sim: of all packages)
   --binary FILE                 use this program instead of compiling main.ts

@@ -80,6 +80,12 @@ describe("the medium", () => {
         expect(await shell.must("cat /etc/machine-id")).toMatch(/^[0-9a-f]{32}$/);
         expect(await shell.must("systemctl is-active corium-console@tty1")).toBe("active");
         await isFitForPods(vm);
+        // As in a release: the daemon's unit must leave Bun its JIT compiler. The restart ends when it says it is ready.
+        await shell.must(
+          "systemctl set-environment BUN_JSC_useBaselineJIT=1 && systemctl restart corium-apid",
+          BOOT_MS,
+        );
+        await shell.must("grep -qz useBaselineJIT=1 /proc/$(systemctl show -P MainPID corium-apid)/environ");
         await shell.run("timeout 60 systemctl is-system-running --wait");
         expect(await shell.must("systemctl --failed --no-legend --plain")).toBe("");
       });
