@@ -76,7 +76,7 @@ test.each(turns)("after turn %i each file that did not run is named once, with a
 test("--turn runs that turn, --all everything, and a file that is named runs whose turn it may be", () => {
   expect(list("--turn", "4").listed).toEqual(filesOf(4).map(({ path }) => path));
   expect(list("--all").listed).toEqual(paths);
-  expect(list("qemu/cluster/").listed).toHaveLength(3);
+  expect(list("qemu/cluster/").listed).toHaveLength(4);
 });
 
 test.each(["--turn 0", "--turn 11", "--turn x", "--turn 2 --all", "--jobs x", "--al", "no-such-file"])(

@@ -21,7 +21,7 @@ const EACH = Array.from({ length: TURNS }, (_, at) => at + 1);
 /** By the name of the file below test/qemu. */
 const ROWS: Readonly<Record<string, Row>> = {
   // In the other turns a cluster is claimed and brought into service.
-  "day-two": { seconds: 550, turns: [1, 2, 4, 6, 8, 10] },
+  "day-two": { seconds: 550, turns: [1, 2, 4, 6, 8] },
   // Another of its ten cuts in each.
   "power-cuts": { seconds: 130, turns: EACH },
   "comes-back": { seconds: 140, turns: [1] },
@@ -30,27 +30,28 @@ const ROWS: Readonly<Record<string, Row>> = {
   "harness/vm": { seconds: 100, turns: [1] },
   parts: { seconds: 300, turns: [1] },
   released: { seconds: 250, turns: [1] },
-  "array-life": { seconds: 750, turns: [2] },
+  sources: { seconds: 850, turns: [1] },
+  "write-logs": { seconds: 450, turns: [1] },
+  "array-life": { seconds: 650, turns: [2] },
   "disk-boot": { seconds: 700, turns: [2] },
   luks: { seconds: 1000, turns: [2] },
   mirror: { seconds: 650, turns: [2] },
   "cluster/day-two": { seconds: 1900, turns: [3], isAlone: true },
-  boot: { seconds: 480, turns: [4] },
   clone: { seconds: 500, turns: [4] },
   "disk-care": { seconds: 1500, turns: [4] },
   "keep-or-undo": { seconds: 800, turns: [4] },
-  "two-sites": { seconds: 1800, turns: [5], isAlone: true },
-  "mirror-alone": { seconds: 1400, turns: [6] },
+  sectors: { seconds: 550, turns: [4] },
+  boot: { seconds: 420, turns: [5] },
+  "two-sites": { seconds: 1550, turns: [5], isAlone: true },
+  "mirror-alone": { seconds: 900, turns: [6] },
   refusals: { seconds: 1100, turns: [6] },
   reset: { seconds: 700, turns: [6] },
   "cluster/add-ons": { seconds: 1700, turns: [7], isAlone: true },
   "array-cuts": { seconds: 1000, turns: [8] },
   cuts: { seconds: 950, turns: [8] },
-  sources: { seconds: 1000, turns: [8] },
-  "cluster/failover": { seconds: 1900, turns: [9], isAlone: true },
-  raid: { seconds: 1000, turns: [10] },
-  sectors: { seconds: 1000, turns: [10] },
-  "write-logs": { seconds: 900, turns: [10] },
+  raid: { seconds: 1100, turns: [8] },
+  "cluster/failover": { seconds: 1550, turns: [9], isAlone: true },
+  "cluster/namesakes": { seconds: 1900, turns: [10], isAlone: true },
 };
 
 export const MACHINE_FILES: ReadonlyMap<string, Row> = new Map(

@@ -82,6 +82,15 @@ export async function eventually<T>(what: string, look: () => Promise<T | undefi
   }
 }
 
+/** A node says that it is in service as soon as its API is up; k0s answers once etcd has taken it back. */
+export async function switchOnAgain(controller: Member): Promise<void> {
+  await controller.start();
+  const { shell } = controller.vm();
+  await shell.waitReady(LONG_MS);
+  await operator.waitInService(controller.name, LONG_MS);
+  await shell.must("until k0s kubectl get --raw /readyz; do sleep 2; done", LONG_MS);
+}
+
 export async function etcdMembers(number: number): Promise<Readonly<Record<string, string>>> {
   const text = await member(number).vm().shell.must("k0s etcd member-list", 120_000);
   return (JSON.parse(text) as { readonly members: Readonly<Record<string, string>> }).members;

@@ -1,6 +1,6 @@
 /**
  * A disk that the test image installed itself to and that never booted: installing takes a minute or two, so it is done
- * once per image. Tests boot overlays of it; each makes its machine-id, keys and claim code itself.
+ * once per image. Tests boot overlays of it; each makes its own claim code, and all share the API's key.
  */
 import { createHash } from "node:crypto";
 import {
