@@ -19,8 +19,13 @@ const repository = join(import.meta.dir, "..");
 const reports = join(repository, "out/test");
 const alive = new Set<number>();
 
+/** Settles once the last line is out: an exit before that would cut off what a pipe has not taken yet. */
+let written: Promise<unknown> = Promise.resolve();
+
 const say = (text: string): void => {
-  process.stdout.write(`${text}\n`);
+  written = new Promise((resolve) => {
+    process.stdout.write(`${text}\n`, resolve);
+  });
 };
 
 /** The file and all it started: they are one process group. */
@@ -209,4 +214,6 @@ for (const signal of ["SIGINT", "SIGTERM"] as const)
     for (const pid of alive) killGroup(pid);
     process.exit(130);
   });
-process.exit(await main(process.argv.slice(2)));
+const status = await main(process.argv.slice(2));
+await written;
+process.exit(status);

@@ -79,6 +79,13 @@ test("--turn runs that turn, --all everything, and a file that is named runs who
   expect(list("qemu/cluster/").listed).toHaveLength(4);
 });
 
+test("a slow reader lost the runner's last lines", () => {
+  // The pipe is nearly full before the runner begins, and is not read for a while.
+  const line = '{ head -c 60000 /dev/zero; "$0" test/run.ts --list --all; } | { sleep 3; tail -n 1; }';
+  const last = execFileSync("sh", ["-c", line, process.execPath], { cwd: repository, encoding: "utf8" });
+  expect(last).toEndWith(` ${paths.at(-1) ?? ""}\n`);
+});
+
 test.each(["--turn 0", "--turn 11", "--turn x", "--turn 2 --all", "--jobs x", "--al", "no-such-file"])(
   "%s is refused",
   (line) =>
