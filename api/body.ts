@@ -3,7 +3,7 @@ import type { ZodType } from "zod";
 import type { Finding } from "../kit/finding.ts";
 import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
-import type { Wire } from "./http-server.ts";
+import type { BodyProblem, Wire } from "./http-server.ts";
 import { problem } from "./problem.ts";
 
 /** Reads and checks a JSON body; the error is the answer. */
@@ -17,20 +17,22 @@ export async function readJsonBody(
     return err(problem(415, "send the body as application/json", { reason: "content-type" }));
   }
   const text = await wire.readBody(limitBytes);
-  if (!text.ok) {
-    switch (text.error) {
-      case "too-large":
-        return err(problem(413, `the body is larger than the ${limitBytes} bytes that this route takes`));
-      case "timeout":
-        return err(problem(408, "the body did not arrive in time; send it again"));
-      case "broken":
-        return err(problem(400, "the body broke off"));
-    }
-  }
+  if (!text.ok) return err(bodyRefusal(text.error, limitBytes));
   try {
     return ok(JSON.parse(text.value));
   } catch {
     return err(problem(400, "the body is not JSON", { reason: "not-json" }));
+  }
+}
+
+export function bodyRefusal(what: BodyProblem, limitBytes: number): Response {
+  switch (what) {
+    case "too-large":
+      return problem(413, `the body is larger than the ${limitBytes} bytes that this route takes`);
+    case "timeout":
+      return problem(408, "the body did not arrive in time; send it again");
+    case "broken":
+      return problem(400, "the body broke off");
   }
 }
 

@@ -11,6 +11,9 @@ import { problem } from "./problem.ts";
 
 export type BodyProblem = "too-large" | "timeout" | "broken";
 
+/** False: no more is wanted. */
+export type TakeBytes = (bytes: Uint8Array) => Promise<boolean>;
+
 /** What a route knows beside the request itself. */
 export interface Wire {
   readonly caller: Caller;
@@ -20,6 +23,8 @@ export interface Wire {
   /** The number of this connection: the higher, the later it was opened. */
   readonly connection: number;
   readonly readBody: (limitBytes: number) => Promise<Result<string, BodyProblem>>;
+  /** A body of any size, piece by piece: the next is read when `take` is through. Only a pause of the sender is a timeout. */
+  readonly readBytes: (limitBytes: number, take: TakeBytes) => Promise<Result<void, BodyProblem>>;
   /** The client went away, or the server stops. */
   readonly signal: AbortSignal;
 }
@@ -73,6 +78,10 @@ async function answer(
         readBody: (limit) => {
           isBodyRead = true;
           return readBody(incoming, limit, limits.bodyTimeoutMs);
+        },
+        readBytes: (limit, take) => {
+          isBodyRead = true;
+          return readBytes(incoming, limit, limits.bodyTimeoutMs, take);
         },
       });
     }
@@ -129,6 +138,28 @@ async function readBody(
     incoming.on("error", () => settle(err("broken")));
     incoming.on("close", () => settle(err("broken")));
   });
+}
+
+async function readBytes(
+  incoming: IncomingMessage,
+  limitBytes: number,
+  pauseMs: number,
+  take: TakeBytes,
+): Promise<Result<void, BodyProblem>> {
+  if (Number(incoming.headers["content-length"] ?? 0) > limitBytes) return err("too-large");
+  // Leaving early must not destroy the socket: the refusal still has to go over it.
+  const chunks: AsyncIterator<Buffer> = incoming.iterator({ destroyOnReturn: false });
+  for (let size = 0; ;) {
+    const late = Promise.withResolvers<BodyProblem>();
+    const timer = setTimeout(() => late.resolve("timeout"), pauseMs);
+    const next = await Promise.race([chunks.next().catch((): BodyProblem => "broken"), late.promise]);
+    clearTimeout(timer);
+    if (typeof next === "string") return err(next);
+    if (next.done === true) return incoming.complete ? ok(undefined) : err("broken");
+    size += next.value.length;
+    if (size > limitBytes) return err("too-large");
+    if (!(await take(next.value))) return ok(undefined);
+  }
 }
 
 async function send(

@@ -92,6 +92,9 @@ function operationOf(route: Route): object {
     "x-corium-role": route.role,
     ...(parameters.length === 0 ? {} : { parameters }),
     ...(route.body === undefined ? {} : { requestBody: bodyOf(route.body.schema, route.body.limitBytes) }),
+    ...(route.bytes === undefined
+      ? {}
+      : { requestBody: { required: true, description: route.bytes, ...content({}, "application/octet-stream") } }),
     responses: { "2XX": { description: "done", ...content({}, type) }, default: refusal },
   };
 }

@@ -32,6 +32,8 @@ export interface Route {
   /** Answers with newline-delimited JSON. */
   readonly isStream?: true;
   readonly body?: { readonly schema: ZodType; readonly limitBytes: number };
+  /** The body is no JSON, and `run` reads it with `wire.readBytes`: what it is, for the reference. */
+  readonly bytes?: string;
   /** The route answers without the state database, however broken that is. */
   readonly needsNoState?: true;
   readonly run: (context: RouteContext) => Response | Promise<Response>;

@@ -38,6 +38,8 @@ export interface Client {
     body: unknown,
     headers?: Readonly<Record<string, string>>,
   ) => Promise<Result<ApiAnswer, AppError>>;
+  /** Bytes, not JSON; a few MiB at a time, since sending does not count as a sign of the node's life. */
+  readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiAnswer, AppError>>;
   /** GET of NDJSON, line by line. */
   readonly stream: (path: string, onLine: (line: string) => void) => Promise<Result<ApiAnswer, AppError>>;
 }
@@ -72,6 +74,14 @@ export async function clientFor(context: Context, node: string): Promise<Result<
     label: labelOf(target.value),
     own: fingerprintOfPem(credentials.value.certificate),
     get,
+    put: (path, body) =>
+      call({
+        method: "PUT",
+        path,
+        headers: { "Content-Type": "application/octet-stream" },
+        body,
+        idleTimeoutMs: answerTimeoutMs,
+      }),
     stream: (path, onLine) => call({ method: "GET", path, onLine, idleTimeoutMs: answerTimeoutMs }),
     async post(path, body, headers = {}) {
       // What a node of another time makes of a write is anybody's guess; reading its version harms nothing.

@@ -22,10 +22,10 @@ export interface ConnectOptions {
 }
 
 export interface HttpCall {
-  readonly method: "GET" | "POST";
+  readonly method: "GET" | "POST" | "PUT";
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string;
+  readonly body?: string | Uint8Array;
   /** Each whole line of the body as it arrives; the body is then not collected. */
   readonly onLine?: (line: string) => void;
   /** Without an answer, or in the middle of one, for this long. */

@@ -272,7 +272,7 @@ function kindOf(stat: Stats): FileStat["kind"] {
   return stat.isCharacterDevice() ? "char" : "other";
 }
 
-async function attempt<T>(path: string, work: () => Promise<T>): Promise<Result<T, AppError>> {
+export async function attempt<T>(path: string, work: () => Promise<T>): Promise<Result<T, AppError>> {
   try {
     return ok(await work());
   } catch (thrown) {

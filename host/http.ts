@@ -53,6 +53,8 @@ async function fetchOnce(
 ): Promise<Result<Answer, AppError>> {
   const headers = new Headers(isSameOrigin ? request.headers : {});
   headers.set("accept-encoding", "identity");
+  const { range } = request;
+  if (range !== undefined) headers.set("range", `bytes=${range.offset}-${range.offset + range.length - 1}`);
   if (request.bearer !== undefined && isSameOrigin) headers.set("authorization", `Bearer ${request.bearer.reveal()}`);
   if (request.post !== undefined) headers.set("content-type", "application/json");
   try {

@@ -40,6 +40,9 @@ export const IMAGE_PACKAGES = [
   // US/Eastern, CET, Europe/Kiev and other old names that schedules are written with.
   "tzdata-legacy",
   "zstd",
+  // Checks the signature of an upgrade bundle, and writes it into the other slot.
+  "rauc",
+  "rauc-service",
   // Its parser: without it containerd confines no pod, and refuses those that ask for it.
   "apparmor",
   "libstdc++6",

@@ -75,6 +75,18 @@ export interface Files {
   keep(path: string): Promise<Result<void, AppError>>;
 }
 
+/** Files and devices that do not fit into memory. Writing is in place: neither atomic nor durable. */
+export interface LargeFiles {
+  /** Fewer bytes only at its end. */
+  readAt(path: string, offset: number, length: number): Promise<Result<Uint8Array, AppError>>;
+  /** A file that is not there is made, for its owner alone. */
+  writeAt(path: string, offset: number, bytes: Uint8Array): Promise<Result<void, AppError>>;
+  /** Cuts it off there, or lengthens it by a hole. */
+  resize(path: string, sizeBytes: number): Promise<Result<void, AppError>>;
+  /** What may still be written to the filesystem that holds this path. */
+  freeBytes(path: string): Promise<Result<number, AppError>>;
+}
+
 export interface Clock {
   /** Wall clock, milliseconds since 1970. */
   nowMs(): number;
@@ -120,6 +132,8 @@ export interface Systemd {
 export interface HttpRequest {
   readonly url: string;
   readonly headers?: Readonly<Record<string, string>>;
+  /** Only these bytes are asked for, also of a host that it is redirected to. A server may send all: status 200. */
+  readonly range?: { readonly offset: number; readonly length: number };
   /** Only here may a secret be: sent as `Authorization: Bearer …`, dropped when redirected to another host. */
   readonly bearer?: Secret;
   readonly timeoutMs: number;

@@ -32,6 +32,9 @@ export type MetaKey =
   | "scrubs"
   | "trims"
   | "smart"
+  /** What the slots hold and which releases failed; the trial that is under way (supervisor/upgrade/records.ts). */
+  | "releases"
+  | "trial"
   /** Which ends of certificates were told, and how long before (supervisor/watches/certificate-watch.ts). */
   | "told-certificates";
 

@@ -28,7 +28,9 @@ export type OperationKind =
   | "disk-replace"
   | "reset"
   | "drain"
-  | "handover";
+  | "handover"
+  | "stage"
+  | "upgrade";
 
 export type OperationPhase =
   "pending" | "running" | "awaiting-confirmation" | "succeeded" | "failed" | "rolled-back" | "cancelled";

@@ -36,6 +36,7 @@ export interface CallOptions {
   readonly as?: Caller;
   readonly json?: unknown;
   readonly text?: string;
+  readonly bytes?: Uint8Array;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
 }
@@ -127,6 +128,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     async call(method, path, more = {}) {
       const caller = more.as ?? localCaller("local");
       const text = more.text ?? (more.json === undefined ? "" : JSON.stringify(more.json));
+      const bytes = more.bytes ?? new TextEncoder().encode(text);
       const response = await app.handle(
         new Request(`http://node${path}`, {
           method,
@@ -139,6 +141,11 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
           connection: 1,
           signal: more.signal ?? new AbortController().signal,
           readBody: async (limit) => (text.length > limit ? err("too-large") : ok(text)),
+          readBytes: async (limit, take) => {
+            if (bytes.length > limit) return err("too-large");
+            await take(bytes);
+            return ok(undefined);
+          },
         },
       );
       const body = await response.text();

@@ -1,0 +1,68 @@
+/** Upgrades, as they go over the wire. */
+
+/** A release, or one build of it: `digest` tells development builds of one version apart. */
+export interface ReleaseAnswer {
+  readonly version: string;
+  /** The dm-verity root hash; `os.booted.digest` of GET /v1/node while it runs. */
+  readonly digest: string;
+  readonly k0sVersion: string;
+}
+
+/** GET /v1/upgrade, and `upgrade` of GET /v1/node. */
+export interface UpgradeAnswer {
+  /** The release that the node keeps to. During a trial that is still the old one. */
+  readonly running: ReleaseAnswer;
+  /** Written to the other slot; on `trial` from the moment that it is armed until it is good or the node is back. */
+  readonly target?: ReleaseAnswer & { readonly state: "staged" | "trial" };
+  /** In the other slot, where a rollback goes. */
+  readonly previous?: ReleaseAnswer;
+  /** Releases that failed their trial or were rolled back from, the newest first; staged again only with `retryFailed`. */
+  readonly failed: readonly (ReleaseAnswer & { readonly at: string; readonly reason: string })[];
+  /** What the node was before its last upgrades, the newest first. */
+  readonly snapshots: readonly { readonly path: string; readonly at: string; readonly version: string }[];
+  /** The operation that stages or upgrades right now; `message` is what it waits for. */
+  readonly operation?: { readonly id: string; readonly kind: string; readonly message?: string };
+}
+
+/** What staging and starting a release does to this node. */
+export interface UpgradePlan {
+  readonly from: ReleaseAnswer;
+  readonly to: ReleaseAnswer;
+  readonly k0s: "same" | "patch" | "minor";
+  /** In words: what restarts, and what is rendered anew. */
+  readonly effects: readonly string[];
+  /** In words: what can't be taken back. */
+  readonly oneWay: readonly string[];
+}
+
+/** A stretch of a file: offset and length in bytes. */
+export type Range = readonly [number, number];
+
+/** POST /v1/upgrade/offer: what the node neither has from an earlier try nor finds in its running release. */
+export interface OfferAnswer {
+  readonly missing: readonly Range[];
+}
+
+/** POST /v1/upgrade/stage. Without `url` it is about the bundle that was uploaded or downloaded last. */
+export interface StageBody {
+  readonly url?: string;
+  /** Consent to a k0s of the next minor version. */
+  readonly kubernetes?: boolean;
+  readonly retryFailed?: boolean;
+  readonly allowDowngrade?: boolean;
+}
+
+/** POST /v1/upgrade/apply and /v1/upgrade/rollback. */
+export interface TrialBody {
+  /** How long the release may take to pass both gates, from its boot. Default 900. */
+  readonly settleSeconds?: number;
+}
+
+/**
+ * The answer of stage, apply and rollback. A dry run has no operation, and a bundle that is staged already needs none. With a
+ * `url` there is no plan yet, and always an operation: that of a dry run downloads and checks, and writes no slot.
+ */
+export interface UpgradeBegun {
+  readonly plan?: UpgradePlan;
+  readonly operation?: string;
+}

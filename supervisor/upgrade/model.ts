@@ -1,0 +1,31 @@
+/** What may be asked of a node's upgrades: by the API, and by the timer of `upgrades.automatic`. */
+import type { Piece } from "../../bundle/pieces.ts";
+import type { Range, StageBody, TrialBody, UpgradeAnswer, UpgradeBegun } from "../../contract/upgrade.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { Result } from "../../kit/result.ts";
+import type { Requester } from "../../state/model.ts";
+
+export interface Asking {
+  readonly requester: Requester;
+  readonly isDryRun: boolean;
+}
+
+/** `code` is `busy` when an operation is in the way. */
+export type Refusal = AppError & { readonly operation?: string };
+
+/** `ended`: this process is through with the operation. That of a trial goes on after the reboot. */
+export type Started = Result<UpgradeBegun & { readonly ended: Promise<void> }, Refusal>;
+
+export interface UpgradeService {
+  readonly status: () => Promise<Result<UpgradeAnswer, AppError>>;
+  /** Makes room for a bundle of these pieces, and fills in those that the node has. Returns the rest. */
+  readonly offer: (pieces: readonly Piece[]) => Promise<Result<readonly Range[], Refusal>>;
+  /** Bytes of the bundle that was offered. Offset 0 with `isFirst` begins one that was not. */
+  readonly receive: (offset: number, bytes: Uint8Array, isFirst?: boolean) => Promise<Result<void, Refusal>>;
+  /** Checks the bundle whole, then writes it to the slot that does not run. */
+  readonly stage: (request: StageBody & Asking) => Promise<Started>;
+  /** Boots the staged release once; it stays if it passes both gates. */
+  readonly apply: (request: TrialBody & Asking) => Promise<Started>;
+  /** The same with the previous release. */
+  readonly rollback: (request: TrialBody & Asking) => Promise<Started>;
+}
