@@ -1,6 +1,6 @@
 /**
- * What the operator's machine keeps: the CA and its key, one client certificate, and the fingerprint of each
- * enrolled node. One folder, 0700; keys 0600.
+ * What the operator's machine keeps: the CA and its key, one client certificate, the key to backups, and the
+ * fingerprint of each enrolled node. One folder, 0700; keys 0600.
  */
 import { parseDocument, stringify } from "yaml";
 import { type AppError, appError, fail } from "../kit/app-error.ts";
@@ -27,6 +27,7 @@ export const storeFiles = {
   caKey: "operator-ca.key",
   certificate: "client.crt",
   key: "client.key",
+  backupKey: "backup.key",
   config: "config.yaml",
 } as const;
 
@@ -36,7 +37,7 @@ export interface Store {
   /** Absent files are `undefined`. */
   readonly readText: (file: keyof typeof storeFiles) => Promise<Result<string | undefined, AppError>>;
   /** Refuses a key that other users of the machine may read. */
-  readonly readKey: (file: "caKey" | "key") => Promise<Result<Secret | undefined, AppError>>;
+  readonly readKey: (file: "caKey" | "key" | "backupKey") => Promise<Result<Secret | undefined, AppError>>;
   readonly write: (
     file: keyof typeof storeFiles,
     content: string,
@@ -64,7 +65,7 @@ export function openStore(files: Files, dir: string): Store {
   const write: Store["write"] = async (file, content, options) => {
     const made = await files.mkdir(dir, { mode: 0o700 });
     if (!made.ok) return made;
-    const isSecret = file === "caKey" || file === "key";
+    const isSecret = storeFiles[file].endsWith(".key");
     return files.write(path(file), content, { mode: isSecret ? 0o600 : 0o644, ...options });
   };
   const nodes: Store["nodes"] = async () => {
