@@ -27,7 +27,7 @@ export const storeFiles = {
   caKey: "operator-ca.key",
   certificate: "client.crt",
   key: "client.key",
-  backupKey: "backup.key",
+  backupKey: "backups.key",
   config: "config.yaml",
 } as const;
 
