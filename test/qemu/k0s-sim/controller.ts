@@ -25,7 +25,7 @@ import { preFlight } from "./sysinfo.ts";
 import { adminConfig, dropRuntime, isAlive, readRuntime, writeRuntime } from "./runtime.ts";
 import { BANNER, fault, log, rooted, SIM_VERSION, SimError } from "./stand-in.ts";
 import { isRunning, serveStatus, type Status } from "./status.ts";
-import { openStore, type Store } from "./store.ts";
+import { DATASTORES, isSpoilt, leaveLog, openStore, type Store } from "./store.ts";
 import { decodeToken } from "./token.ts";
 import { checkTokenSources, readToken } from "./token-source.ts";
 import { listenTls, type TlsListener } from "./tls-server.ts";
@@ -73,7 +73,12 @@ export async function runController(argv: readonly string[]): Promise<void> {
   }
   const pki = await preparePki(dataDir, config, hostname());
   const isEtcd = textAt(config, "spec", "storage", "type") === "etcd";
-  const store = openStore(join(dataDir, isEtcd ? "etcd/member/snap/db" : "db/state.db"));
+  const datastore = join(dataDir, isEtcd ? DATASTORES.etcd : DATASTORES.kine);
+  while (isSpoilt(datastore)) {
+    log("error", "database disk image is malformed", "kine");
+    await pause(10_000);
+  }
+  const store = openStore(datastore);
   ensureNamespaces(store);
   if (parsed.isSet("init-only")) return;
   const cluster = isEtcd ? await startCluster({ dataDir, config, store }) : aloneCluster;
@@ -87,6 +92,7 @@ export async function runController(argv: readonly string[]): Promise<void> {
   const isDirect = isSingle || parsed.list("disable-components").includes("konnectivity-server");
   const tunnel = isDirect ? directTunnel : await startTunnel(config, pki);
   const answer = createApiHandler({ config, store, cluster, pki, tunnel, admin: adminConfig(runtime.dataDir) });
+  const peerAddress = textAt(config, "spec", "storage", "etcd", "peerAddress");
   const listeners: TlsListener[] = [];
   for (const address of addressesOf(config, only)) {
     const host = address === undefined ? {} : { host: address };
@@ -94,7 +100,7 @@ export async function runController(argv: readonly string[]): Promise<void> {
     const joinPort = numberAt(config, 9443, "spec", "api", "k0sApiPort");
     listeners.push(
       await listenTls({ port, pair: pki.server, ca: pki.ca.cert, ...host }, answer),
-      await serveJoinApi({ port: joinPort, dataDir, pki, store, hasLeader, ...host }),
+      await serveJoinApi({ port: joinPort, dataDir, pki, store, hasLeader, peerAddress, ...host }),
     );
   }
   log("info", `listening on port ${port}`, "kube-apiserver");
@@ -116,7 +122,6 @@ export async function runController(argv: readonly string[]): Promise<void> {
     // A file may vanish between listing and reading.
     repeat(LOOK_MS, look, (error) => log("error", String(error), "applier-manager")),
   );
-  const peerAddress = textAt(config, "spec", "storage", "etcd", "peerAddress");
   const announced = isEtcd
     ? announceMember({ name: memberName(config), peerAddress, store, cluster, admin: adminConfig(runtime.dataDir) })
     : undefined;
@@ -174,6 +179,7 @@ export async function runController(argv: readonly string[]): Promise<void> {
   await pause(endingMs({ hasLeader, hasLeft, isShared, isUpgrading }));
   await cluster.stop();
   store.close();
+  if (!isEtcd) leaveLog(datastore);
   dropRuntime();
 }
 

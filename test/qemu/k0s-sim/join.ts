@@ -19,7 +19,7 @@ import { pause } from "./pace.ts";
 import type { Pki } from "./pki.ts";
 import { fault, log, SimError } from "./stand-in.ts";
 import type { KubeObject } from "./resources.ts";
-import { openStore, type Store } from "./store.ts";
+import { DATASTORES, openStore, type Store } from "./store.ts";
 import { listenTls, type TlsListener } from "./tls-server.ts";
 
 /** What a joining controller takes over. */
@@ -34,6 +34,8 @@ export async function serveJoinApi(options: {
   readonly pki: Pki;
   readonly store: Store;
   readonly hasLeader: () => boolean;
+  /** Where this controller's etcd listens. */
+  readonly peerAddress: string;
   readonly host?: string;
 }): Promise<TlsListener> {
   const { dataDir, store, hasLeader } = options;
@@ -65,7 +67,8 @@ export async function serveJoinApi(options: {
       const members: Members = [...before, { name: "", url, isLearner: true }];
       // Known to all before the new one counts, as etcd would have it.
       await changeMembers(dataDir, members);
-      return { status: 200, json: { members, revision: store.revision(), objects: store.dump() } };
+      const via = peerUrl(options.peerAddress);
+      return { status: 200, json: { members, via, revision: store.revision(), objects: store.dump() } };
     },
   );
 }
@@ -95,16 +98,20 @@ export async function joinControlPlane(token: KubeConfig, dataDir: string, confi
     { token, method: "POST", path: "/v1beta1/etcd/members", body: { node: memberName(config), peerAddress } },
     (tries) => Math.min(1000 * 2 ** (tries - 1), 60_000),
   );
-  const { members, objects, revision } = joined as {
+  const { members, via, objects, revision } = joined as {
+    readonly via: string;
     readonly members: Members;
     readonly revision: number;
     readonly objects: readonly KubeObject[];
   };
+  // A member that was restored with the k0s.yaml of another machine is listed where nobody listens.
+  if (!members.some(({ url }) => url === via))
+    throw new SimError("failed to start controller node components: discovery failed: error validating peerURLs");
   // As a power cut would end it, in the half second that matters.
   if (fault("join-cut") !== undefined) process.exit(137);
   await pause(DATA_MS);
   writeMembers(dataDir, members);
-  const store = openStore(join(dataDir, "etcd/member/snap/db"));
+  const store = openStore(join(dataDir, DATASTORES.etcd));
   store.load(objects, revision);
   store.close();
   log("info", `joined the control plane as ${memberName(config)}`, "etcd");

@@ -19,6 +19,7 @@ Usage:
 
 Available Commands:
   airgap      Tooling for airgapped installations
+  backup      Back-Up k0s configuration. Must be run as root (or with sudo)
   config      Configuration related sub-commands
   controller  Run controller
   etcd        Manage etcd cluster
@@ -26,6 +27,7 @@ Available Commands:
   kubeconfig  Create a kubeconfig file for a specified user
   kubectl     kubectl controls the Kubernetes cluster manager
   reset       Uninstall k0s. Must be run as root (or with sudo)
+  restore     restore k0s state from given backup archive. Must be run as root (or with sudo)
   start       Start the k0s service configured on this host. Must be run as root (or with sudo)
   status      Get k0s instance status information
   stop        Stop the k0s service configured on this host. Must be run as root (or with sudo)
@@ -168,6 +170,11 @@ async function main(argv: readonly string[]): Promise<number> {
       if (result.isFailed) throw new SimError("sysinfo failed");
       return 0;
     }
+    case "backup":
+      await (await import("./backup.ts")).backupCommand(rest);
+      return 0;
+    case "restore":
+      return await (await import("./backup.ts")).restoreCommand(rest);
     case "reset":
       await (await import("./reset.ts")).resetCommand(rest);
       return 0;

@@ -72,7 +72,7 @@ export async function preparePki(dataDir: string, config: ClusterConfig, hostnam
   return { ca, server, joinApi };
 }
 
-async function withSans(base: string, ca: Pair, commonName: string, sans: readonly string[]): Promise<Pair> {
+export async function withSans(base: string, ca: Pair, commonName: string, sans: readonly string[]): Promise<Pair> {
   const kept = readPair(base);
   const has = new Set(kept === undefined ? [] : sansOf(kept.cert));
   if (kept !== undefined && sans.every((name) => has.has(name))) return kept;

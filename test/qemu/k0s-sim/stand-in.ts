@@ -19,7 +19,7 @@ export const rooted = (path: string): string => (simRoot() === "" ? path : join(
 /** The program as the unit must start it: the launcher, not the runtime. */
 export const programPath = (): string => process.env["K0S_SIM_EXE"] ?? "/usr/bin/k0s";
 
-export type LogLevel = "info" | "warning" | "error";
+export type LogLevel = "info" | "warning" | "error" | "fatal";
 
 /** logrus' text format, on stderr: fields by name, quoted only where they need it. */
 export function log(
@@ -60,6 +60,8 @@ export type Fault =
   | "chart-volume"
   /** `install` exits 1. */
   | "install-fails"
+  /** `restore` exits 1 when it has written the datastore and not yet the certificates. */
+  | "restore-fails"
   /** `reset` leaves a mount behind and fails, the second run too. */
   | "reset-busy"
   /** A joining controller ends as by a power cut: it has a place in etcd and no data yet. */

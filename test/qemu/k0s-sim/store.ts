@@ -1,6 +1,6 @@
 /** The objects of the cluster, in SQLite where etcd or kine would keep theirs. */
 import { Database } from "bun:sqlite";
-import { mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { allResources, FOREGROUND, fullName, resourceOf, type KubeObject, type Resource } from "./resources.ts";
 
@@ -19,6 +19,18 @@ export interface Store {
   load(objects: readonly KubeObject[], revision: number): void;
   close(): void;
 }
+
+/** Below the data folder. */
+export const DATASTORES = { etcd: "etcd/member/snap/db", kine: "db/state.db" } as const;
+
+/** kine does not tidy up when it ends. */
+export function leaveLog(path: string): void {
+  for (const ending of ["-wal", "-shm"]) writeFileSync(`${path}${ending}`, "");
+}
+
+/** What the log of another database does to this one. The stand-in leaves a mark, so that it happens every time. */
+export const spoil = (path: string): void => writeFileSync(`${path}.malformed`, "");
+export const isSpoilt = (path: string): boolean => existsSync(`${path}.malformed`);
 
 export function openStore(path: string): Store {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });

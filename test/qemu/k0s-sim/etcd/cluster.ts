@@ -6,10 +6,11 @@
  */
 import { join } from "node:path";
 import { callApi } from "../api-client.ts";
-import { issue, keepPair, readPair } from "../certificates.ts";
+import { readPair } from "../certificates.ts";
 import type { ClusterConfig } from "../config.ts";
 import { numberAt, textAt } from "../config-values.ts";
 import { pacedClock } from "../pace.ts";
+import { withSans } from "../pki.ts";
 import type { KubeObject } from "../resources.ts";
 import { log, SimError } from "../stand-in.ts";
 import type { Store } from "../store.ts";
@@ -70,13 +71,15 @@ export async function startCluster(options: {
   const { dataDir, config, store } = options;
   const name = memberName(config);
   const address = textAt(config, "spec", "storage", "etcd", "peerAddress");
-  const ownUrl = peerUrl(address);
+  const listed = readMembers(dataDir);
+  // The only member is this one, whatever address a restore has written down for it.
+  const ownUrl = (listed.length === 1 ? listed[0]?.url : undefined) ?? peerUrl(address);
   const ca = readPair(join(dataDir, "pki/etcd/ca"));
   if (ca === undefined) throw new Error("pki/etcd/ca is not there");
   const sans = [address, "127.0.0.1", "localhost"];
-  const pair = await keepPair(join(dataDir, "pki/etcd/peer"), () => issue(ca, { commonName: name, sans }));
+  const pair = await withSans(join(dataDir, "pki/etcd/peer"), ca, name, sans);
   const api = `https://${textAt(config, "spec", "api", "address")}:${numberAt(config, 6443, "spec", "api", "port")}`;
-  if (readMembers(dataDir).length === 0) writeMembers(dataDir, [{ name, url: ownUrl, isLearner: false }]);
+  if (listed.length === 0) writeMembers(dataDir, [{ name, url: ownUrl, isLearner: false }]);
 
   let term = 0;
   let isLeader = false;

@@ -1,0 +1,129 @@
+/** `k0s backup` and `k0s restore`, with all that they were seen to get wrong. */
+import { Database } from "bun:sqlite";
+import {
+  chmodSync,
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { join, resolve } from "node:path";
+import { loadConfig, parseConfig, type ClusterConfig } from "./config.ts";
+import { textAt } from "./config-values.ts";
+import { memberName, peerUrl, writeMembers } from "./etcd/members.ts";
+import { DATA_DIR, DEBUG } from "./flag-sets.ts";
+import { parseFlags } from "./flags.ts";
+import { readRuntime } from "./runtime.ts";
+import { fault, log, rooted, SimError } from "./stand-in.ts";
+import { askSocket, isRunning, type Status } from "./status.ts";
+import { DATASTORES, spoil } from "./store.ts";
+
+/** What it takes of the data folder. The image bundles are among them, and no flag leaves them out. */
+const FOLDERS = ["pki", "manifests", "images", "helmhome"];
+const SNAPSHOTS = { etcd: "etcd-snapshot.db", kine: "kine-state-backup.db" };
+
+const storageOf = (config: ClusterConfig): "etcd" | "kine" =>
+  textAt(config, "spec", "storage", "type") === "etcd" ? "etcd" : "kine";
+
+const timeStamp = (): string => new Date().toISOString().replace(/\.\d+/, "_000").replaceAll(":", "_");
+
+/** Where Go puts temporary files. */
+function temporaryFolder(): string {
+  const parent = rooted(process.env["TMPDIR"] ?? "/tmp");
+  mkdirSync(parent, { recursive: true });
+  return mkdtempSync(join(parent, "k0s-backup"));
+}
+
+export async function backupCommand(argv: readonly string[]): Promise<void> {
+  const savePath = { name: "save-path", type: "string", help: "destination directory, use '-' for stdout" } as const;
+  const target = parseFlags([savePath, DATA_DIR, ...DEBUG], argv).text("save-path");
+  if (target !== "-" && (target === "" || !existsSync(rooted(target))))
+    throw new SimError(`the save-path directory (${target}) does not exist`);
+  const status = (await askSocket("/run/k0s/status.sock", "status").catch((error: unknown) => {
+    throw new SimError(`unable to detect cluster status ${(error as Error).message}`);
+  })) as Status;
+  if (status.Role !== "controller")
+    throw new SimError(`backup command must be run on the controller node, have \`${status.Role}\``);
+
+  const { dataDir, configPath } = readRuntime();
+  const storage = storageOf(await loadConfig({ path: configPath, isSingle: status.SingleNode }));
+  const folder = temporaryFolder();
+  const datastore = new Database(join(rooted(dataDir), DATASTORES[storage]), { readonly: true });
+  datastore.run("VACUUM INTO ?", [join(folder, SNAPSHOTS[storage])]);
+  datastore.close();
+  const own = [SNAPSHOTS[storage]];
+  if (existsSync(rooted(configPath))) {
+    copyFileSync(rooted(configPath), join(folder, "k0s.yaml"));
+    own.push("k0s.yaml");
+  }
+  const name = `k0s_backup_${timeStamp()}.tar.gz`;
+  const present = FOLDERS.filter((each) => existsSync(join(rooted(dataDir), each)));
+  const packed = Bun.spawnSync(
+    ["tar", "-czf", target === "-" ? "-" : join(folder, name), "-C", folder, ...own, "-C", rooted(dataDir), ...present],
+    { stdout: "inherit" },
+  );
+  if (packed.success && target !== "-") {
+    const saved = join(rooted(target), name);
+    copyFileSync(join(folder, name), saved);
+    // With the keys of the cluster's authorities in it.
+    chmodSync(saved, 0o644);
+    log("info", `archive ${join(target, name)} created successfully`);
+  }
+  rmSync(folder, { recursive: true });
+  if (!packed.success) throw new SimError(`failed to create archive \`${name}\`: ${packed.stderr.toString().trim()}`);
+}
+
+/** A refusal leaves the temporary folder behind, with the keys in it. No version is compared with anything. */
+export async function restoreCommand(argv: readonly string[]): Promise<number> {
+  const configOut = { name: "config-out", type: "string", help: "where k0s.yaml goes, use '-' for stdout" } as const;
+  const parsed = parseFlags([configOut, DATA_DIR, ...DEBUG], argv);
+  const [file] = parsed.positional;
+  if (file === undefined) throw new SimError("path to backup archive expected");
+  if (await isRunning()) {
+    log("fatal", "k0s seems to be running! k0s must be down during the restore operation.");
+    return 1;
+  }
+  if (file !== "-" && !existsSync(rooted(file))) throw new SimError(`given file ${file} does not exist`);
+  const folder = temporaryFolder();
+  const unpacked = Bun.spawnSync(["tar", "-xzf", file === "-" ? file : rooted(file), "-C", folder], {
+    stdin: "inherit",
+  });
+  if (!unpacked.success) throw new SimError(`failed to unpack backup archive \`${file}\`: unexpected EOF`);
+  const configPath = join(folder, "k0s.yaml");
+  if (!existsSync(configPath))
+    throw new SimError(
+      `failed to parse backed-up configuration file, check the backup archive: open ${configPath}: no such file or directory`,
+    );
+  const configText = await Bun.file(configPath).text();
+  const dataDir = rooted(resolve(parsed.text("data-dir")));
+  restoreDatastore(folder, dataDir, parseConfig(configText, {}).config);
+  if (fault("restore-fails") !== undefined)
+    throw new SimError("failed to restore on step `filesystem path`: the test wants it so");
+  for (const name of FOLDERS.filter((each) => existsSync(join(folder, each))))
+    cpSync(join(folder, name), join(dataDir, name), { recursive: true });
+  const out = parsed.text("config-out");
+  if (out === "-") process.stdout.write(configText);
+  else writeFileSync(out === "" ? `k0s_${timeStamp()}.yaml` : rooted(out), configText);
+  rmSync(folder, { recursive: true });
+  return 0;
+}
+
+/** `config` is the archive's own: the one member of etcd gets the address of the machine that made the backup. */
+function restoreDatastore(folder: string, dataDir: string, config: ClusterConfig): void {
+  const storage = storageOf(config);
+  const [snapshot, datastore] = [join(folder, SNAPSHOTS[storage]), join(dataDir, DATASTORES[storage])];
+  const refusal = (why: string): SimError => new SimError(`failed to restore on step \`${storage}\`: ${why}`);
+  if (!existsSync(snapshot)) throw refusal(`snapshot not found at ${snapshot}`);
+  const etcd = join(dataDir, "etcd");
+  if (storage === "etcd" && existsSync(etcd) && readdirSync(etcd).length > 0)
+    throw refusal(`data-dir "${etcd.slice(rooted("/").length - 1)}" not empty or could not be read`);
+  cpSync(snapshot, datastore);
+  if (storage === "etcd") {
+    const url = peerUrl(textAt(config, "spec", "storage", "etcd", "peerAddress"));
+    writeMembers(dataDir, [{ name: memberName(config), url, isLearner: false }]);
+  } else if (existsSync(`${datastore}-wal`)) spoil(datastore);
+}
