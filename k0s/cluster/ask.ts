@@ -42,6 +42,13 @@ async function listMembers(host: Host): Promise<Result<readonly Member[], AppErr
   return members === undefined ? fail("etcd", "k0s etcd member-list printed something else") : ok(members);
 }
 
+/** Those of the controllers, of their leader and of the kubelets, as kubectl prints them. */
+export async function readLeases(host: Host): Promise<Result<string, AppError>> {
+  const args = ["kubectl", "get", "leases", "-n", "kube-node-lease", "-o", "json"];
+  const ran = await callK0s(host, args, { timeoutMs: ASK_TIMEOUT_MS });
+  return ran.exitCode === 0 ? ok(ran.stdout) : fail("kubernetes", `k0s kubectl get leases: ${failureOf(ran)}`);
+}
+
 /** An error says why there is no answer, which may only mean that k0s is down. */
 export async function readControlPlane(
   host: Host,
@@ -49,10 +56,8 @@ export async function readControlPlane(
 ): Promise<Result<ControlPlane, AppError>> {
   const members = await readMembers(host);
   if (!members.ok) return members;
-  const leases = await callK0s(host, ["kubectl", "get", "leases", "-n", "kube-node-lease", "-o", "json"], {
-    timeoutMs: ASK_TIMEOUT_MS,
-  });
-  const leader = leases.exitCode === 0 ? parseLeader(leases.stdout) : undefined;
+  const leases = await readLeases(host);
+  const leader = leases.ok ? parseLeader(leases.value) : undefined;
   const self = ownMember(members.value, own)?.name;
   return ok({
     members: members.value.map(({ name }) => name),

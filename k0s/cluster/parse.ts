@@ -1,4 +1,4 @@
-/** Who leads, as the leases of the controllers say it. */
+/** Who leads and who is at work, as the leases of the controllers say it. */
 import { parseJson } from "../../kit/json.ts";
 import { valueAt } from "../merge.ts";
 
@@ -12,13 +12,28 @@ const LEADER_LEASE = "k0s-endpoint-reconciler";
  * leader is the controller whose own lease has the same holder.
  */
 export function parseLeader(stdout: string): string | undefined {
-  const items = valueAt(parseJson(stdout), ["items"]);
-  const leases = (Array.isArray(items) ? items : []).map((item: unknown) => ({
-    name: String(valueAt(item, ["metadata", "name"])),
-    holder: valueAt(item, ["spec", "holderIdentity"]),
-  }));
+  const leases = leasesOf(stdout);
   const leading = leases.find(({ name }) => name === LEADER_LEASE)?.holder;
-  if (typeof leading !== "string" || leading === "") return undefined;
+  if (leading === undefined) return undefined;
   const own = leases.find(({ name, holder }) => name.startsWith(CONTROLLER_LEASE) && holder === leading);
   return own?.name.slice(CONTROLLER_LEASE.length);
+}
+
+/** By host name, what changes whenever a controller renews its lease. One that stops gives it back, and is left out. */
+export function parseHeartbeats(stdout: string): ReadonlyMap<string, string> {
+  const held = leasesOf(stdout).filter(({ name }) => name.startsWith(CONTROLLER_LEASE));
+  return new Map(held.map(({ name, version }) => [name.slice(CONTROLLER_LEASE.length), version]));
+}
+
+/** Those that have a holder. */
+function leasesOf(
+  stdout: string,
+): readonly { readonly name: string; readonly holder: string; readonly version: string }[] {
+  const items = valueAt(parseJson(stdout), ["items"]);
+  return (Array.isArray(items) ? items : []).flatMap((item: unknown) => {
+    const holder = valueAt(item, ["spec", "holderIdentity"]);
+    const metadata = (key: string): string => String(valueAt(item, ["metadata", key]));
+    if (typeof holder !== "string" || holder === "") return [];
+    return [{ name: metadata("name"), holder, version: metadata("resourceVersion") }];
+  });
 }

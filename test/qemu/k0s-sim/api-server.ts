@@ -152,6 +152,10 @@ export function answerApi(store: Store, call: Call, identity: Identity | undefin
       return keep(withNamespace(JSON.parse(call.body) as KubeObject, namespace));
     case "PATCH": {
       const patched = mergePatch(found, JSON.parse(call.body)) as KubeObject;
+      if (patched.metadata.resourceVersion !== found?.metadata.resourceVersion) {
+        const why = "the object has been modified; please apply your changes to the latest version and try again";
+        return failure(409, "Conflict", `Operation cannot be fulfilled on ${fullName(resource)} "${name}": ${why}`);
+      }
       if (found === undefined || (!isStatus && resource.kind !== "Chart")) return keep(patched);
       // The status has a path of its own, which changes nothing else.
       const [rest, { status }] = isStatus ? [found, patched] : [patched, found];

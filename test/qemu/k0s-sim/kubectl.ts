@@ -61,7 +61,7 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
         return await remove(context, words);
       case "apply":
       case "create":
-        return await apply(context);
+        return await apply(context, verb === "create");
       case "patch":
         return await patch(context, words);
       case "label":
@@ -211,7 +211,7 @@ async function remove(context: Context, words: readonly string[]): Promise<Kubec
   return { out, err: "", exitCode: 0 };
 }
 
-async function apply(context: Context): Promise<KubectlResult> {
+async function apply(context: Context, isCreating: boolean): Promise<KubectlResult> {
   const text = await readNamed(context.parsed.text("filename"));
   let out = "";
   for (const document of parseAllDocuments(text)) {
@@ -231,8 +231,7 @@ async function apply(context: Context): Promise<KubectlResult> {
       ? (object.metadata.namespace ?? context.parsed.text("namespace"))
       : undefined;
     const path = pathOf(resource, namespace, object.metadata.name);
-    const old = await callApi(context.config, "GET", path);
-    const isThere = old.status === 200;
+    const isThere = !isCreating && (await callApi(context.config, "GET", path)).status === 200;
     const reply = isThere
       ? await callApi(context.config, "PATCH", path, object)
       : await callApi(context.config, "POST", pathOf(resource, namespace), object);
