@@ -6,10 +6,12 @@ import type { Position } from "./yaml.ts";
 /** Blanks that are no space, and what shows nothing at all. */
 const INVISIBLE = /(?! )[\p{Z}\p{Cf}]/u;
 
+export const hasTemplate = (text: string): boolean => /\{\{.*\}\}|\{%.*%\}/.test(text);
+
 function causeOn(line: string): string | undefined {
   const text = line.replace(/(?:^| )#.*$/, "");
   if (/^\s*(?:```|~~~)/.test(text)) return kindHint.fence(text.trim().slice(0, 3));
-  if (/\{\{.*\}\}|\{%.*%\}/.test(text)) return kindHint.template;
+  if (hasTemplate(text)) return kindHint.template;
   const at = text.search(INVISIBLE);
   return at < 0 ? undefined : kindHint.invisible(text.codePointAt(at) ?? 0, at + 1);
 }

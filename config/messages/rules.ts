@@ -1,4 +1,5 @@
 import { problem, quote, type Problem } from "./codes.ts";
+import { kindHint } from "./kinds.ts";
 
 /** How ranges are called in messages. */
 export const rangeName = {
@@ -169,6 +170,8 @@ export const ruleSays = {
       `${path} may be another disk at the next boot`,
       "use /dev/disk/by-id/… or a selector such as {serial: …}",
     ),
+  diskTemplate: (value: string): Problem =>
+    problem("node-refuses", `${quote(value)} will match no disk`, kindHint.template),
   secondNodeAddress: (other: string | undefined): Problem =>
     problem(
       "conflict",

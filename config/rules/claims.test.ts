@@ -26,6 +26,11 @@ describe("claims of disks", () =>
       "value install.mirror.model",
     ],
     [
+      "a template in quotes passed for a serial number without a word",
+      'role: single\ninstall: {disk: {serial: "{{ s }}"}, mirror: {model: "{A,B}*"}}\n',
+      "node-refuses install.disk.serial",
+    ],
+    [
       "twice in one array",
       `role: single\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("x")}]}]\n`,
       "conflict raid[0].devices[1]",

@@ -1,6 +1,7 @@
 import { deviceKey, describeDevice, isUnstableDevice, parseSize } from "../device.ts";
 import type { DeviceRef } from "../document.ts";
 import { ruleSays } from "../messages/rules.ts";
+import { hasTemplate } from "../pasted.ts";
 import { formatPath, type Path } from "../path.ts";
 import { entries, type RuleContext } from "./rule.ts";
 
@@ -19,6 +20,7 @@ export function checkClaims(context: RuleContext): void {
     } else {
       checkSizes(context, claim);
       checkKind(context, claim);
+      checkTemplates(context, claim);
     }
     const key = deviceKey(claim.device);
     const first = seen.get(key);
@@ -41,6 +43,13 @@ function checkKind(context: RuleContext, { path, device }: Claim): void {
   if ((device.bus === "nvme") === (device.type === "nvme")) return;
   const at = context.later([...path, "bus"], [...path, "type"]);
   context.report(at, ruleSays.kindOnBus(device.type, device.bus));
+}
+
+/** In quotes a template is text like any other to YAML. */
+function checkTemplates(context: RuleContext, { path, device }: Claim): void {
+  for (const [key, value] of Object.entries(device)) {
+    if (typeof value === "string" && hasTemplate(value)) context.report([...path, key], ruleSays.diskTemplate(value));
+  }
 }
 
 function collectClaims(context: RuleContext): readonly Claim[] {

@@ -181,6 +181,7 @@ const ruleSamples: Samples<typeof ruleSays> = {
   sizesCross: [["2TB", "1TB"]],
   kindOnBus: [["nvme", "mmc"]],
   unstableDevice: [["/dev/sda"]],
+  diskTemplate: [["{{ serial }}"]],
   secondNodeAddress: [["wg0"]],
   nodeAddressLinkLocal: [["fe80::1/64"]],
   portTwice: [[51820, "wg0"]],
