@@ -1,18 +1,26 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
+import type { Document } from "../../config/document.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { patternsWhere } from "../../config/schema/table.ts";
+import { isMap } from "../../k0s/merge.ts";
 import { renderK0s } from "../../k0s/render.ts";
 import { isKept } from "../../kit/paths.ts";
+import { renderNode } from "../render.ts";
 import { KEPT_ETC, partOf, PARTS } from "./table.ts";
 
 const docs = join(import.meta.dir, "../../docs");
+const addresses = { apiAddress: "192.0.2.2" };
+const examples = await Array.fromAsync(new Bun.Glob("examples/*.yaml").scan(docs), async (name) => {
+  const { document } = parseDocument(await Bun.file(join(docs, name)).text(), { nowMs: ANY_TIME });
+  if (document === undefined) throw new Error(`${name} is not valid`);
+  return document;
+});
 
-test("each file of the examples is found again as its part's, and survives a reboot", async () => {
+test("each file of the examples is found again as its part's, and survives a reboot", () => {
   const seen = new Set<string>();
-  for (const name of new Bun.Glob("examples/*.yaml").scanSync(docs)) {
-    const { document } = parseDocument(await Bun.file(join(docs, name)).text(), { nowMs: ANY_TIME });
-    if (document === undefined) throw new Error(`${name} is not valid`);
-    const k0s = renderK0s({ document, addresses: { apiAddress: "192.0.2.2" } });
+  for (const document of examples) {
+    const k0s = renderK0s({ document, addresses });
     for (const part of PARTS) {
       for (const { path } of part.render({ document, hostname: "n1", k0s })) {
         const survives = path.startsWith("/var/") || isKept(KEPT_ETC, path);
@@ -22,6 +30,34 @@ test("each file of the examples is found again as its part's, and survives a reb
     }
   }
   expect(PARTS.map(({ name }) => name).filter((name) => !seen.has(name))).toEqual([]);
+});
+
+/** A copy without the field at this pattern, in every entry of the lists on its way. */
+function without(value: unknown, [key, ...below]: readonly string[]): unknown {
+  if (key === undefined) return undefined;
+  if (Array.isArray(value)) return value.map((entry) => without(entry, [key, ...below]));
+  return isMap(value) && key in value ? { ...value, [key]: without(value[key], below) } : value;
+}
+
+test("a field that may change in service was rendered by no part, and no test said so", () => {
+  const rendered = (document: unknown): unknown => {
+    try {
+      return renderNode({ document: document as Document, hostname: "n1", machineId: "0".repeat(32), addresses });
+    } catch {
+      return "can't be rendered without it";
+    }
+  };
+  const changing = patternsWhere(({ class: its, notYet }) => (its === "safe" || its === "guarded") && !notYet);
+  const unrendered = changing
+    .filter((pattern) => !changing.some((whole) => /^[.[]/.test(pattern.replace(whole, ""))))
+    // The daemon reads these from the document itself.
+    .filter((pattern) => !pattern.startsWith("api."))
+    .filter((pattern) => {
+      const path = pattern.replaceAll("[]", "").split(".");
+      return examples.every((document) => Bun.deepEquals(rendered(document), rendered(without(document, path))));
+    });
+  expect(changing).toContain("node.sysctls");
+  expect(unrendered).toEqual([]);
 });
 
 test("all that the first release kept is still kept, and not the whole of /etc", () => {
