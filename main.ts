@@ -22,6 +22,7 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   reset: async () => (await import("./supervisor/operations/reset.main.ts")).resetCommand,
   schema: async () => (await import("./supervisor/offline/offline.main.ts")).schemaCommand,
   serve: async () => (await import("./api/serve.main.ts")).serveCommand,
+  trial: async () => (await import("./supervisor/upgrade/trial.main.ts")).trialCommand,
   validate: async () => (await import("./supervisor/offline/offline.main.ts")).validateCommand,
   version: async () => printVersion,
 };

@@ -12,6 +12,8 @@ import { rerender } from "../apply/rerender/rerender.ts";
 import { readInventory } from "../disks/read-inventory.ts";
 import { judgeDisk } from "../disks/select.ts";
 import { hardwareReader } from "../host/hardware.ts";
+import { realLargeFiles } from "../host/large-files.ts";
+import { createUpgradeService } from "../supervisor/upgrade/service.ts";
 import { realNotify } from "../host/notify.ts";
 import { realHost } from "../host/real.ts";
 import { watchPaths } from "../host/watch.ts";
@@ -116,7 +118,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   if (otherBoard !== undefined) await postponeCutApplies(gate);
   else if (stateProblem === undefined) {
     // The unit is ordered before k0s: what an apply left half written is put back before anything reads it.
-    recovering = (await recoverCutApplies({ ...gate, say }, over)).waiting;
+    recovering = (await recoverCutApplies({ ...gate, boot, say }, over)).waiting;
     // Elsewhere than on a node its files are somebody else's.
     if (options.isNode && boot?.mode === "disk" && recovering === undefined) await rerender(gate);
   }
@@ -171,7 +173,12 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     },
   });
   wakeWatches = watches.wake;
+  const upgrades =
+    options.isNode && boot?.mode === "disk"
+      ? createUpgradeService({ ...gate, boot, large: realLargeFiles })
+      : undefined;
   const status = createStatus({
+    upgrades,
     host,
     paths,
     state,
@@ -222,6 +229,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
       ? { install: createInstaller({ host, state, version, boot, readInventory: inventoryOf }) }
       : {}),
     otherBoard,
+    upgrades,
     caChallenge: caChallenge(host),
     volumes,
     disks: watches.arrays.disks,

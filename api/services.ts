@@ -17,6 +17,7 @@ import type { OtherBoard } from "../supervisor/node/board-hold.ts";
 import type { HalfMembers } from "../supervisor/watches/half-members.ts";
 import type { ResetService } from "../supervisor/operations/reset-service.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../contract/wire.ts";
+import type { UpgradeService } from "../supervisor/upgrade/model.ts";
 import type { CaChallenge } from "./ca-challenge.ts";
 import type { Enrolment } from "./enrolment.ts";
 
@@ -38,6 +39,8 @@ export interface ApiServices {
   readonly apply: ApplyService;
   /** On a live system only. */
   readonly install?: Installer;
+  /** On a system that was booted from its disk. */
+  readonly upgrades?: UpgradeService | undefined;
   readonly caChallenge: CaChallenge;
   readonly volumes: VolumeService;
   /** One disk in the place of another. */

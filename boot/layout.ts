@@ -15,6 +15,12 @@ export const ALIGNMENT_BYTES = MIB;
 /** Below this a node has no room for container images: the disk is refused. */
 export const MINIMUM_DATA_BYTES = 2048 * MIB;
 
+/**
+ * Options of mkfs.ext4 for a boot partition. GRUB's ext2 driver reads neither a journal nor the features that mke2fs added
+ * lately, and looks each block up by itself: large ones, where mke2fs would choose small ones for a filesystem of this size.
+ */
+export const GRUB_EXT4 = ["-b", "4096", "-O", "^has_journal,^metadata_csum_seed,^orphan_file,^64bit"] as const;
+
 const BIOS_BOOT = "21686148-6449-6e6f-744e-656564454649";
 const EFI_SYSTEM = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b";
 /** Plain Linux data on purpose: systemd-gpt-auto-generator mounts root, /usr and /var types by itself. */

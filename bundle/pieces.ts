@@ -5,6 +5,7 @@
  * or so, and looking for them is the runtime's own search: no loop of ours runs over each byte.
  */
 import { createHash } from "node:crypto";
+import { z } from "zod";
 
 /** Its length in bytes, and the first 128 bits of its SHA-256 in hex. */
 export type Piece = readonly [number, string];
@@ -12,6 +13,12 @@ export type Piece = readonly [number, string];
 const MARKER = Buffer.from([0xc0, 0x71]);
 const LEAST_PIECE_BYTES = 16 * 1024;
 export const LONGEST_PIECE_BYTES = 256 * 1024;
+
+export const piecesSchema = z
+  .array(z.tuple([z.int().min(1).max(LONGEST_PIECE_BYTES), z.string().regex(/^[0-9a-f]{32}$/)]))
+  .min(1);
+/** As JSON; those of a bundle of 4 GiB take 2.3 MiB. */
+export const MOST_PIECES_BYTES = 4 * 1024 * 1024;
 
 export const nameOfPiece = (bytes: Uint8Array): string => createHash("sha256").update(bytes).digest("hex").slice(0, 32);
 

@@ -30,6 +30,17 @@ export function documentJsonSchema(): Readonly<Record<string, unknown>> {
   };
 }
 
+/** The standalone document's, without what only people read: an upgrade bundle carries it. */
+export function bareDocumentSchema(): Readonly<Record<string, unknown>> {
+  return z.toJSONSchema(documentSchema, {
+    target: "draft-2020-12",
+    io: "input",
+    override: ({ jsonSchema }) => {
+      for (const keyword of [...OWN_KEYWORDS, "description", "examples", "default"]) delete jsonSchema[keyword];
+    },
+  });
+}
+
 /** A validator in strict mode refuses keywords that it does not know. */
 const OWN_KEYWORDS = Object.keys({
   class: 0,

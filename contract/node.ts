@@ -10,6 +10,7 @@ import type { ArrayMember, ArrayReport } from "../raid/report.ts";
 import type { HandoverCondition } from "../state/model.ts";
 import type { OverlayReport, PeerReport } from "../wireguard/report.ts";
 import type { CareAnswer } from "./care.ts";
+import type { UpgradeAnswer } from "./upgrade.ts";
 
 export interface HealthAnswer {
   readonly status: "ok" | "degraded" | "maintenance";
@@ -35,6 +36,8 @@ export interface NodeAnswer {
     readonly kernel: string;
     readonly booted: { readonly slot?: string; readonly version: string; readonly digest?: string };
   };
+  /** Absent on a live system, and in what an older node says. */
+  readonly upgrade?: UpgradeAnswer;
   readonly machine?: Hardware;
   readonly kubernetes?: K0sStanding;
   readonly health: {

@@ -10,7 +10,21 @@ const MAX_REDIRECTS = 5;
 
 /** Verification is never switched off globally: `isPinned` does so for one request whose hash the caller checks. */
 export const realHttp: Http = async (request) => {
-  const signal = AbortSignal.timeout(request.timeoutMs);
+  const late = new AbortController();
+  const timer = setTimeout(() => late.abort(), request.timeoutMs);
+  const { take } = request;
+  const heard: HttpRequest["take"] = async (...given) => {
+    timer.refresh();
+    return (await take?.(...given)) === true;
+  };
+  try {
+    return await follow(take === undefined ? request : { ...request, take: heard }, late.signal);
+  } finally {
+    clearTimeout(timer);
+  }
+};
+
+async function follow(request: HttpRequest, signal: AbortSignal): ReturnType<Http> {
   let url: URL;
   try {
     url = new URL(request.url);
@@ -37,7 +51,7 @@ export const realHttp: Http = async (request) => {
     }
   }
   return err(appError("redirect", `${shown(url)} redirects more than ${MAX_REDIRECTS} times`));
-};
+}
 
 interface Answer {
   readonly status: number;
@@ -82,7 +96,7 @@ async function fetchOnce(
       await response.body?.cancel();
       return ok({ status: response.status, body: new Uint8Array(), location });
     }
-    const body = await readCapped(response, request.maxBytes);
+    const body = await readCapped(response, request);
     if (body === undefined) {
       return err(appError("too-large", `${shown(url)} is larger than ${request.maxBytes} bytes`));
     }
@@ -92,13 +106,14 @@ async function fetchOnce(
   }
 }
 
-async function readCapped(response: Response, maxBytes: number): Promise<Uint8Array | undefined> {
+async function readCapped(response: Response, { maxBytes, take }: HttpRequest): Promise<Uint8Array | undefined> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const chunk of response.body ?? []) {
     size += chunk.length;
     if (size > maxBytes) return undefined;
-    chunks.push(chunk);
+    if (take === undefined || !response.ok) chunks.push(chunk);
+    else if (!(await take(chunk, { status: response.status, before: size - chunk.length }))) break;
   }
   return new Uint8Array(Buffer.concat(chunks));
 }

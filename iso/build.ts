@@ -1,15 +1,21 @@
 /**
- * `bun iso/build.ts`: Debian packages, our tree, `corium` and k0s → ISO and PXE files in out/.
+ * `bun iso/build.ts`: Debian packages, our tree, `corium` and k0s → ISO, PXE files and upgrade bundle in out/.
  * Every stage is cached by the hash of what goes into it, so that a change of the program alone remakes only the
  * squashfs and what lies around it.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { valid } from "semver";
+import { RENDER_VERSION } from "../apply/render-version.ts";
+import { compatibleOf, type OwnRelease } from "../bundle/model.ts";
+import { MIGRATIONS } from "../state/migrations/list.ts";
+import { makeBundle, releaseFiles } from "./build/bundle.ts";
+import { getSigning } from "./build/signing.ts";
 import { makeBase } from "./build/base.ts";
 import { makeRootImage } from "./build/image.ts";
 import { makeBootFiles } from "./build/initrd.ts";
-import { getK0s, standInBanner } from "./build/k0s.ts";
+import { getK0s, k0sVersionOf, standInBanner } from "./build/k0s.ts";
 import { linkBootFiles, makeIso, makePxe } from "./build/media.ts";
 import { makeRootfs } from "./build/rootfs.ts";
 import { BuildError, run, say } from "./build/run.ts";
@@ -25,10 +31,18 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --args ARGUMENTS              more kernel arguments of the live system: "corium.ntp=10.0.0.1 hostname=n1"
   --dev-shell                   a root shell on ttyS1 and tuning for an emulator; development images only
   --release                     refuse everything that must not be shipped, and compress well
+  --version VERSION             default: that of package.json, with -dev unless --release
+  --signing-key FILE            with --signing-cert FILE: signs the upgrade bundle, and the image trusts it; default:
+                                a key made in out/signing, and for a release none, and so no bundle
+  --keyring FILE                more certificates whose bundles the image takes
+  --add FOLDER                  lay this tree over the root; development images only
   --update-lock                 write iso/packages.lock from what Debian has today (with --k0s sim: of all packages)
   --binary FILE                 use this program instead of compiling main.ts
   --out FOLDER                  default: out
 `;
+
+/** The oldest release that may be upgraded to this one. Raised by a release that can't open all that an older one left. */
+const MIN_FROM = "0.1.0-dev";
 
 const repository = join(import.meta.dir, "..");
 
@@ -81,6 +95,11 @@ async function build(): Promise<void> {
       "dev-shell": { type: "boolean", default: false },
       release: { type: "boolean", default: false },
       "update-lock": { type: "boolean", default: false },
+      version: { type: "string" },
+      "signing-key": { type: "string" },
+      "signing-cert": { type: "string" },
+      keyring: { type: "string" },
+      add: { type: "string" },
       binary: { type: "string" },
       out: { type: "string", default: join(repository, "out") },
       help: { type: "boolean", default: false },
@@ -95,6 +114,9 @@ async function build(): Promise<void> {
       "a release holds k0s as k0s/k0s.lock.json has it, and no shell: not with --k0s sim, --k0s none, --unlocked-k0s or --dev-shell",
     );
   }
+  if (isRelease && values.add !== undefined) throw new BuildError("a release holds only its own files: not with --add");
+  if (values.version !== undefined && valid(values.version) !== values.version)
+    throw new BuildError(`--version ${values.version}: wanted a version such as 1.2.0 or 1.2.0-rc.1`);
   if (process.getuid?.() !== 0) {
     throw new BuildError("the image is built by root (owners and modes of its files); no mounts are made");
   }
@@ -110,7 +132,14 @@ async function build(): Promise<void> {
   const cache = join(repository, "out/cache");
   const work = ownFolder(join(repository, "out/work"));
   const epoch = buildTime();
-  const version = await versionOf(isRelease);
+  const version = values.version ?? (await versionOf(isRelease));
+  const { signer, keyring } = getSigning({
+    key: values["signing-key"],
+    certificate: values["signing-cert"],
+    keyring: values.keyring,
+    isRelease,
+    folder: join(repository, "out/signing"),
+  });
   mkdirSync(out, { recursive: true });
 
   const k0s = getK0s({
@@ -131,6 +160,15 @@ async function build(): Promise<void> {
   const boot = makeBootFiles(base, { repository, cache, work, epoch });
   checkLock(join(boot.folder, "packages"), { isRelease, isUpdate: values["update-lock"] });
   const rootfs = makeRootfs(base, boot, { repository, cache });
+  const release: OwnRelease = {
+    version,
+    minFrom: MIN_FROM,
+    architecture: "amd64",
+    compatible: compatibleOf("amd64", isRelease),
+    k0sVersion: k0sVersionOf(k0s, values["k0s-version"]),
+    renderVersion: RENDER_VERSION,
+    stateSchema: MIGRATIONS.length,
+  };
   const image = makeRootImage(rootfs, {
     cache,
     work,
@@ -139,6 +177,8 @@ async function build(): Promise<void> {
     binary,
     k0s: k0s.tree,
     k0sName: k0s.name,
+    releaseFiles: releaseFiles(release, keyring),
+    ...(values.add !== undefined && { added: resolve(values.add) }),
     hasDevShell: values["dev-shell"],
     zstdLevel: isRelease ? 19 : 3,
   });
@@ -154,6 +194,8 @@ async function build(): Promise<void> {
   const iso = join(out, `corium-${version}-amd64.iso`);
   makeIso(boot, image, iso, media);
   makePxe(boot, image, join(out, "pxe"), media);
+  const bundle = iso.replace(/iso$/, "raucb");
+  if (signer !== undefined) makeBundle(boot, image, bundle, { cache, work, epoch, release, signer });
   const { file, rootHash, hashOffsetBytes, sha256 } = image;
   const facts = {
     version,
@@ -170,6 +212,8 @@ async function build(): Promise<void> {
     `root image ${mebibytes(image.file)}, initramfs ${mebibytes(join(boot.folder, "initrd"))}, ISO ${mebibytes(iso)}`,
   );
   say(`${iso}, ${join(out, "pxe")}/`);
+  say(signer === undefined ? "no upgrade bundle: that needs --signing-key" : bundle);
+  if (keyring === "") say("this image trusts no key: its nodes take no upgrade, and are renewed from an ISO");
   if (k0s.name === "sim") process.stdout.write(`${standInBanner()}\n`);
   if (k0s.name === "unlocked") say(`this image holds a k0s that k0s/k0s.lock.json does NOT know: ${values.k0s}`);
   if (k0s.name === "none") say("this image holds no k0s at all");

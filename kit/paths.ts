@@ -104,6 +104,9 @@ export interface BootFacts {
   readonly problems?: readonly string[];
 }
 
+/** On the data partition: the upgrade bundle that is on its way. */
+export const UPGRADE_FOLDER = "/var/corium/upgrade";
+
 /** Certificates of the site, PEM: trusted beside the system's when a secret is fetched. Kept over boots. */
 export const SITE_AUTHORITY = "/etc/corium/site-ca.pem";
 

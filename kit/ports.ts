@@ -134,6 +134,11 @@ export interface HttpRequest {
   readonly headers?: Readonly<Record<string, string>>;
   /** Only these bytes are asked for, also of a host that it is redirected to. A server may send all: status 200. */
   readonly range?: { readonly offset: number; readonly length: number };
+  /**
+   * Is given the body of a success piece by piece, which is then not collected; `before` bytes came earlier. False: no more
+   * is wanted. `timeoutMs` is then how long the server may be silent.
+   */
+  readonly take?: (bytes: Uint8Array, of: { readonly status: number; readonly before: number }) => Promise<boolean>;
   /** Only here may a secret be: sent as `Authorization: Bearer …`, dropped when redirected to another host. */
   readonly bearer?: Secret;
   readonly timeoutMs: number;

@@ -69,7 +69,7 @@ const textOf = async (host: Host, path: string): Promise<string> => {
 };
 
 /** Behind systemd-resolved's stub the servers are in its own file. */
-async function readNameservers(host: Host): Promise<readonly string[]> {
+export async function readNameservers(host: Host): Promise<readonly string[]> {
   const upstream = parseNameservers(await textOf(host, "/run/systemd/resolve/resolv.conf"));
   return upstream.length > 0 ? upstream : parseNameservers(await textOf(host, "/etc/resolv.conf"));
 }

@@ -41,7 +41,7 @@ const AFTER_A_CUT: Readonly<Record<OperationKind, AfterACut>> = {
   // The slot that was being written is marked bad already.
   stage: { fate: () => "failed" },
   // From the moment that the other slot is armed, whichever slot boots ends it (supervisor/upgrade/trial.ts).
-  upgrade: { fate: ({ meta }) => (meta.get("trial") === undefined ? "failed" : "goes-on") },
+  upgrade: { mayWait: true, fate: ({ meta }) => (meta.get("trial") === undefined ? "failed" : "goes-on") },
   drain: { fate: () => "failed" },
   enroll: { fate: () => "failed" },
 };

@@ -20,6 +20,7 @@ import { RESET_ROUTES } from "./reset.ts";
 import { SERVICE_ROUTES } from "./services.ts";
 import { STATUS_ROUTES } from "./status.ts";
 import { TIME_ROUTES } from "./time.ts";
+import { UPGRADE_ROUTES } from "./upgrade.ts";
 import { VOLUME_ROUTES } from "./volumes.ts";
 
 /** All but enrolment, which is for strangers. */
@@ -33,6 +34,7 @@ export const ROUTES: readonly Route[] = [
   ...SERVICE_ROUTES,
   ...LOG_ROUTES,
   ...LIFECYCLE_ROUTES,
+  ...UPGRADE_ROUTES,
   ...TIME_ROUTES,
   ...CORDON_ROUTES,
   ...MEMBER_ROUTES,

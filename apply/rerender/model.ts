@@ -6,6 +6,12 @@ import type { RenderedFile } from "../../kit/rendered.ts";
 import type { Operation, RenderedDigests } from "../../state/model.ts";
 import { partOf } from "../../provision/parts/table.ts";
 
+export const RENDER_STEPS = [
+  { id: "render:check", title: "render anew, and check it" },
+  { id: "render:write", title: "write what changed" },
+  { id: "render:record", title: "record what the node runs" },
+] as const;
+
 /** A render that was recorded: which one, and by which renderer. Kept beside the baseline. */
 export interface RenderRecord {
   readonly operation: string;

@@ -15,7 +15,7 @@ import { isUp, readVersion, service } from "../../k0s/service/control.ts";
 import { type AppError, formatError } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { Baseline, NewEvent } from "../../state/model.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import { findHandEdits, keepHandEdits } from "../keep-hand-edits.ts";
 import { withStoredSecrets } from "../apply-document.ts";
@@ -32,6 +32,7 @@ import {
   parseRenderRecord,
   planRerender,
   planUnit,
+  RENDER_STEPS,
   renderMark,
   type RenderRecord,
   type RerenderPlan,
@@ -51,12 +52,6 @@ export interface RerenderDependencies extends ApplyDependencies {
 /** Data disks that k0s waits for are there in a moment, or k0s does not start either. */
 const MOUNT_WAIT_MS = 30_000;
 const LOOK_MS = 1_000;
-
-const STEPS = [
-  { id: "render:check", title: "render anew, and check it" },
-  { id: "render:write", title: "write what changed" },
-  { id: "render:record", title: "record what the node runs" },
-] as const;
 
 /** Undefined: there was nothing to do. Never on a node whose k0s runs already: that is the next boot's. */
 export async function rerender(dependencies: RerenderDependencies): Promise<"succeeded" | "failed" | undefined> {
@@ -79,19 +74,48 @@ export async function rerender(dependencies: RerenderDependencies): Promise<"suc
     const planned = await prepare({ dependencies, baseline, document });
     if (!planned.ok || planned.value.write.length === 0) return undefined;
   }
-  const begun = beginRun(dependencies, "render", { kind: "document" }, STEPS);
+  const begun = beginRun(dependencies, "render", { kind: "document" }, RENDER_STEPS);
   if (!begun.ok) return undefined;
   const run = begun.value;
   const done = await carryOut({ dependencies, run, baseline, document, renderVersion, isDone });
   if (done.ok) {
-    const left = done.value.length === 0 ? "" : `; left for a later change: ${done.value.join(", ")}`;
-    const message = `the configuration was rendered anew for this release${left}`;
-    run.succeed({ kind: "rendered", severity: "info", message });
+    run.succeed(renderedEvent(done.value));
     return "succeeded";
   }
   const message = `this release renders otherwise, and that could not be made true: ${done.error.message}`;
   run.fail(formatError(done.error), { kind: "render-failed", severity: "error", message });
   return "failed";
+}
+
+/**
+ * The same within the trial of a release, whatever its renderer: the k0s that it brings has to take k0s.yaml, and is recorded.
+ * An error fails the trial.
+ */
+export async function renderOnTrial(
+  dependencies: RerenderDependencies,
+  run: Run,
+  { baseline, document }: Pick<Rerendering, "baseline" | "document">,
+): Promise<Result<void, AppError>> {
+  const { host, state } = dependencies;
+  const renderVersion = dependencies.renderVersion ?? RENDER_VERSION;
+  const done = await carryOut({ dependencies, run, baseline, document, renderVersion, isDone: false });
+  if (!done.ok) return done;
+  if (renderVersion !== baseline.renderVersion)
+    state.events.add({ atMs: host.clock.nowMs(), ...renderedEvent(done.value) });
+  if (document.role === "worker") return ok(undefined);
+  const config = await host.files.readText(K0S_CONFIG);
+  if (!config.ok) return config;
+  const secrets = await withStoredSecrets(host, inlineSecrets(document));
+  return secrets.ok ? validateConfig(host, config.value, secrets.value) : secrets;
+}
+
+function renderedEvent(left: readonly string[]): NewEvent {
+  const later = left.length === 0 ? "" : `; left for a later change: ${left.join(", ")}`;
+  return {
+    kind: "rendered",
+    severity: "info",
+    message: `the configuration was rendered anew for this release${later}`,
+  };
 }
 
 interface Rerendering {
@@ -108,13 +132,13 @@ interface Rerendering {
 async function carryOut(rerendering: Rerendering): Promise<Result<readonly string[], AppError>> {
   const { dependencies, run, baseline } = rerendering;
   const { host, paths } = dependencies;
-  const planned = await run.step(STEPS[0], () => prepare(rerendering));
+  const planned = await run.step(RENDER_STEPS[0], () => prepare(rerendering));
   if (!planned.ok) return planned;
   const { left } = planned.value;
   // No apply changes the unit of k0s: what is other in it by then is somebody's own.
   const unit = rerendering.isDone ? undefined : planned.value.unit;
   const write = [...planned.value.write, ...(unit === undefined ? [] : [unit.file])];
-  const written = await run.step(STEPS[1], async () => {
+  const written = await run.step(RENDER_STEPS[1], async () => {
     const digests = { ...baseline.rendered, ...(unit === undefined ? {} : { [unit.file.path]: unit.recorded }) };
     const replaced = write.map(({ path, content }) => ({ path, recorded: digests[path], content }));
     const kept = await keepHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
@@ -133,7 +157,7 @@ async function carryOut(rerendering: Rerendering): Promise<Result<readonly strin
     return all.ok ? record : takeBack(rerendering, record.value, all.error);
   });
   if (!written.ok) return written;
-  const recorded = await run.step(STEPS[2], async () => {
+  const recorded = await run.step(RENDER_STEPS[2], async () => {
     // The files are rendered for the k0s that this release brings; one that can't be asked is the one that was there.
     const version = await readVersion(host);
     const done = record(rerendering, planned.value, version.ok ? version.value : baseline.k0sVersion);

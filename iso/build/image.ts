@@ -10,7 +10,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { K0s } from "./k0s.ts";
 import { cached, hashTrees, keyOf, run, sha256File } from "./run.ts";
 import type { Rootfs } from "./rootfs.ts";
@@ -36,6 +36,10 @@ export interface ImageOptions {
   /** A tree laid over the root: `usr/bin/k0s` and what belongs to it. */
   readonly k0s: string;
   readonly k0sName: K0s["name"];
+  /** What says which release it is and whom it trusts, by path. */
+  readonly releaseFiles: Readonly<Record<string, string>>;
+  /** A tree laid over all else. */
+  readonly added?: string;
   readonly hasDevShell: boolean;
   readonly zstdLevel: number;
 }
@@ -59,6 +63,7 @@ function osRelease(options: ImageOptions): string {
 function put(root: string, path: string, content: string): void {
   // The tree is hard links into the cache: never write into a file that is there.
   rmSync(join(root, path), { recursive: true, force: true });
+  mkdirSync(dirname(join(root, path)), { recursive: true });
   writeFileSync(join(root, path), content);
   chmodSync(join(root, path), 0o644);
 }
@@ -70,6 +75,8 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
     k0s: hashTrees([options.k0s]),
     k0sName: options.k0sName,
     version: options.version,
+    releaseFiles: options.releaseFiles,
+    added: options.added && hashTrees([options.added]),
     epoch: options.epoch,
     shell: options.hasDevShell && TEST_FILES,
     level: options.zstdLevel,
@@ -85,11 +92,14 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
       rmSync(root, { recursive: true, force: true });
       mkdirSync(options.work, { recursive: true });
       run(["cp", "-al", rootfs.folder, root]);
-      run(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${options.k0s}/.`, root]);
+      const layOver = (tree: string) =>
+        run(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
+      layOver(options.k0s);
       copyFileSync(options.binary, join(root, "usr/bin/corium"));
       chmodSync(join(root, "usr/bin/corium"), 0o755);
       symlinkSync("corium", join(root, "usr/bin/cctl"));
-      put(root, "usr/lib/os-release", osRelease(options));
+      const ofRelease = { "/usr/lib/os-release": osRelease(options), ...options.releaseFiles };
+      for (const [path, text] of Object.entries(ofRelease)) put(root, path, text);
       // systemd never starts with a clock before this file's time.
       put(root, "usr/lib/clock-epoch", "");
       if (options.hasDevShell) {
@@ -100,10 +110,12 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
           join(root, "usr/lib/systemd/system/sysinit.target.wants/corium-dev-shell.service"),
         );
       }
+      if (options.added !== undefined) layOver(options.added);
       const image = join(target, "root.img");
       const last = join(options.work, "sort");
-      // Lower priority is written later: a new program moves nothing else.
-      writeFileSync(last, "usr/bin/corium -32000\n");
+      // Lower priority is written later: what each release changes moves nothing else.
+      const changing = ["/usr/bin/corium", ...Object.keys(ofRelease)];
+      writeFileSync(last, changing.map((path) => `${path.slice(1)} -32000\n`).join(""));
       run([
         "mksquashfs",
         root,

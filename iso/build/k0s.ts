@@ -57,6 +57,12 @@ function download(file: string, version: string, { releases = RELEASES, limitSec
   );
 }
 
+/** As `k0s version` prints it. */
+export function k0sVersionOf({ name, tree }: K0s, version = k0sLock.default): string {
+  if (name === "unlocked") return run([join(tree, "usr/bin/k0s"), "version"]).trim();
+  return { release: version, sim: `${k0sLock.default}-sim`, none: "none" }[name];
+}
+
 export function standInBanner(): string {
   const line = "*".repeat(78);
   return [

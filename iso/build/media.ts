@@ -20,7 +20,7 @@ export interface MediaOptions {
   readonly args?: string;
 }
 
-function link(from: string, to: string): void {
+export function link(from: string, to: string): void {
   rmSync(to, { force: true });
   try {
     linkSync(from, to);

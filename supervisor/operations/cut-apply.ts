@@ -1,5 +1,5 @@
 /**
- * What a power cut left of an apply or a hand-over, at the daemon's start. k0s is held until it is put back: it would release a new
+ * What a power cut left of an apply, a hand-over or a trial, at the daemon's start. k0s is held until it is put back: it would release a new
  * add-on from the half of it, and uninstall it again with its data once the files are as before.
  */
 import { recoverHandover } from "../../apply/handover/hand-over.ts";
@@ -8,7 +8,8 @@ import { recoverApplies } from "../../apply/recover.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { NOT_MOUNTED } from "../../apply/undo/undo.ts";
 import { type AppError, formatError } from "../../kit/app-error.ts";
-import type { Paths } from "../../kit/paths.ts";
+import { recoverTrial } from "../upgrade/way-back.ts";
+import type { BootFacts, Paths } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { isResetting } from "../node/reset-files.ts";
 import { reconcileDocument } from "../node/reconcile-document.ts";
@@ -19,6 +20,8 @@ const K0S_UNITS = ["k0scontroller.service", "k0sworker.service"] as const;
 
 export interface CutApply extends ApplyDependencies {
   readonly paths: ApplyDependencies["paths"] & Pick<Paths, "runDir" | "config" | "resetIntent" | "resetErasing">;
+  /** Absent elsewhere than on a node. */
+  readonly boot?: BootFacts | undefined;
   readonly say: (line: string) => void;
 }
 
@@ -70,7 +73,8 @@ async function wait(cut: CutApply, signal: AbortSignal): Promise<void> {
 
 async function recover(cut: CutApply): Promise<Result<void, AppError>> {
   const applies = await recoverApplies(cut);
-  return applies.ok ? recoverHandover(cut) : applies;
+  const handover = applies.ok ? await recoverHandover(cut) : applies;
+  return handover.ok && cut.boot !== undefined ? recoverTrial({ ...cut, boot: cut.boot }) : handover;
 }
 
 /** Operations stay open while it waits: nothing else is begun on a node that is neither the old one nor the new. */

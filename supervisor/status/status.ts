@@ -23,6 +23,7 @@ import { type Lost, tellLost } from "../watches/membership-watch.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
 import { readKubernetes } from "./kubernetes-status.ts";
 import { k0sVersionReader, readMachine } from "../node/machine.ts";
+import type { UpgradeService } from "../upgrade/model.ts";
 import { part } from "./part.ts";
 import { isErasing } from "../node/reset-files.ts";
 import { fullDisk } from "../node/state-disk.ts";
@@ -55,6 +56,7 @@ export interface StatusInput {
   readonly version: string;
   readonly bootstrap: BootstrapControl;
   readonly collectors: Collectors;
+  readonly upgrades?: Pick<UpgradeService, "status"> | undefined;
   /** That the cluster does not know this node any more, as it was watched. */
   readonly lost?: () => Lost;
   /** How it stands with the cluster's add-ons, as it was watched. */
@@ -179,6 +181,7 @@ export function createStatus(input: StatusInput): Status {
     });
     const claim = state.claim.get();
     const operation = state.operations.running();
+    const upgrade = await input.upgrades?.status();
     const handover = handoverOf(state, document);
     return {
       hostname: machine.hostname,
@@ -187,6 +190,7 @@ export function createStatus(input: StatusInput): Status {
       phase,
       ...identityOf(known, state.baseline.get()),
       os: { name: machine.osName, kernel: machine.kernel, booted: bootedOf(input) },
+      ...(upgrade?.ok === true && { upgrade: upgrade.value }),
       ...(hardware === undefined ? {} : { machine: hardware }),
       ...(kubernetes === undefined ? {} : { kubernetes }),
       health: { verdict: verdictOf(checks), uptimeSeconds: machine.uptimeSeconds, checks },

@@ -1,9 +1,24 @@
 /** What may be asked of a node's upgrades: by the API, and by the timer of `upgrades.automatic`. */
+import type { ApplyDependencies } from "../../apply/service/model.ts";
+import type { BootFacts, Paths } from "../../kit/paths.ts";
+import type { LargeFiles } from "../../kit/ports.ts";
 import type { Piece } from "../../bundle/pieces.ts";
 import type { Range, StageBody, TrialBody, UpgradeAnswer, UpgradeBegun } from "../../contract/upgrade.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import type { Requester } from "../../state/model.ts";
+
+export interface NodePorts extends ApplyDependencies {
+  readonly boot: BootFacts;
+}
+
+export interface UpgradePorts extends NodePorts {
+  readonly paths: NodePorts["paths"] & Pick<Paths, "database">;
+  readonly large: LargeFiles;
+}
+
+/** The time from its boot in which a release has to be as good as the one before. */
+export const SETTLE_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;
 
 export interface Asking {
   readonly requester: Requester;
@@ -20,8 +35,8 @@ export interface UpgradeService {
   readonly status: () => Promise<Result<UpgradeAnswer, AppError>>;
   /** Makes room for a bundle of these pieces, and fills in those that the node has. Returns the rest. */
   readonly offer: (pieces: readonly Piece[]) => Promise<Result<readonly Range[], Refusal>>;
-  /** Bytes of the bundle that was offered. Offset 0 with `isFirst` begins one that was not. */
-  readonly receive: (offset: number, bytes: Uint8Array, isFirst?: boolean) => Promise<Result<void, Refusal>>;
+  /** Bytes of the bundle that was offered. With `isStream`, of one that was not: in their order, from offset 0. */
+  readonly receive: (offset: number, bytes: Uint8Array, isStream?: boolean) => Promise<Result<void, Refusal>>;
   /** Checks the bundle whole, then writes it to the slot that does not run. */
   readonly stage: (request: StageBody & Asking) => Promise<Started>;
   /** Boots the staged release once; it stays if it passes both gates. */

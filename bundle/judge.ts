@@ -1,0 +1,78 @@
+/** Which release may follow which. */
+import { lt } from "semver";
+import { type AppError, fail } from "../kit/app-error.ts";
+import { ok, type Result } from "../kit/result.ts";
+import { type Installed, k0sMinorOf, k0sStep } from "./model.ts";
+
+export interface Consent {
+  readonly kubernetes?: boolean | undefined;
+  readonly retryFailed?: boolean | undefined;
+  readonly allowDowngrade?: boolean | undefined;
+}
+
+export interface Succession {
+  readonly running: Installed;
+  readonly offered: Installed;
+  /** The newest k0s that has written this node's datastore; absent on a worker. */
+  readonly datastoreK0s?: string | undefined;
+  readonly failed: readonly { readonly digest: string; readonly reason: string }[];
+  readonly consent: Consent;
+}
+
+/** What no consent changes comes first, so that nobody is asked for one in vain. */
+export function judgeRelease(succession: Succession): Result<void, AppError> {
+  const { running, offered, failed, consent } = succession;
+  const fits = judgeFit(succession);
+  if (!fits.ok) return fits;
+  if (lt(offered.version, running.version) && consent.allowDowngrade !== true) {
+    return fail("older", `release ${offered.version} is older than ${running.version}, which runs`, {
+      hint: "`cctl rollback` goes to the previous release; --allow-downgrade takes this one",
+    });
+  }
+  const before = failed.find(({ digest }) => digest === offered.digest);
+  if (before !== undefined && consent.retryFailed !== true) {
+    return fail("failed-before", `release ${offered.version} was tried on this node before: ${before.reason}`, {
+      hint: "--retry-failed tries it again",
+    });
+  }
+  if (k0sStep(running, offered) !== 0 && consent.kubernetes !== true) {
+    return fail(
+      "k0s-minor",
+      `release ${offered.version} takes Kubernetes from ${running.k0sVersion} to ${offered.k0sVersion}`,
+      { hint: "read what Kubernetes removes in that version, make a backup, and agree with --kubernetes" },
+    );
+  }
+  return ok(undefined);
+}
+
+function judgeFit({ running, offered, datastoreK0s }: Succession): Result<void, AppError> {
+  const { version, k0sVersion } = offered;
+  if (offered.architecture !== running.architecture) {
+    return fail("architecture", `the bundle is for ${offered.architecture}, and this node is ${running.architecture}`, {
+      hint: `take corium-${version}-${running.architecture}.raucb`,
+    });
+  }
+  if (offered.compatible !== running.compatible) {
+    return fail("compatible", `the bundle is for ${offered.compatible}, and this node is ${running.compatible}`, {
+      hint: "releases and development builds do not follow each other; renew the node from the ISO",
+    });
+  }
+  if (offered.digest === running.digest) return fail("already-running", `this node runs that ${version} already`);
+  if (lt(running.version, offered.minFrom)) {
+    return fail("too-old", `release ${version} upgrades from ${offered.minFrom} on, and ${running.version} runs`, {
+      hint: `upgrade to ${offered.minFrom} first`,
+    });
+  }
+  if (k0sStep(running, offered) > 1) {
+    const next = (k0sMinorOf(running.k0sVersion) ?? 0) + 1;
+    return fail("k0s-leap", `k0s ${k0sVersion} is more than one minor version ahead of ${running.k0sVersion}`, {
+      hint: `upgrade to a release with k0s v1.${next} first`,
+    });
+  }
+  if (datastoreK0s !== undefined && k0sStep({ k0sVersion: datastoreK0s }, offered) < 0) {
+    return fail("k0s-older", `k0s ${k0sVersion} can't be trusted with a datastore that ${datastoreK0s} has written`, {
+      hint: "the way back over a minor version is a new installation, and a backup from before the upgrade",
+    });
+  }
+  return ok(undefined);
+}

@@ -1,0 +1,125 @@
+/** The upgrade bundle, and what an image needs in order to take one. */
+import { mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { slotLink } from "../../boot/slot-links.ts";
+import { KEYRING_FILE, type OwnRelease, type Release, RELEASE_FILE } from "../../bundle/model.ts";
+import { encodeManifest } from "../../bundle/parse.ts";
+import { cutPieces } from "../../bundle/pieces.ts";
+import { bareDocumentSchema } from "../../config/json-schema.ts";
+import { GRUB_EXT4 } from "../../boot/layout.ts";
+import type { RootImage } from "./image.ts";
+import type { BootFiles } from "./initrd.ts";
+import { link } from "./media.ts";
+import { cached, hashTrees, keyOf, run } from "./run.ts";
+import type { Signer } from "./signing.ts";
+
+const MIB = 1024 * 1024;
+
+const slotSections = (slot: "A" | "B", number: number): string => `[slot.rootfs.${number}]
+device=${slotLink("root", slot)}
+type=raw
+bootname=${slot}
+
+[slot.boot.${number}]
+device=${slotLink("boot", slot)}
+type=raw
+parent=rootfs.${number}
+`;
+
+/** RAUC arms nothing: a slot has no kernel arguments until Corium wrote them, and starting it is a request of its own. */
+const systemConf = ({ compatible }: OwnRelease): string => `[system]
+compatible=${compatible}
+bootloader=custom
+bundle-formats=verity
+activate-installed=false
+data-directory=/run/rauc/data
+
+[keyring]
+path=${KEYRING_FILE}
+# A node's clock may be years off.
+use-bundle-signing-time=true
+
+[handlers]
+bootloader-custom-backend=/usr/lib/corium/bootstate
+
+${slotSections("A", 0)}
+${slotSections("B", 1)}`;
+
+/** By their path in the image. */
+export const releaseFiles = (release: OwnRelease, keyring: string): Readonly<Record<string, string>> => ({
+  [RELEASE_FILE]: `${JSON.stringify(release, null, 2)}\n`,
+  [KEYRING_FILE]: keyring,
+  "/etc/rauc/system.conf": systemConf(release),
+});
+
+interface BundleOptions {
+  readonly cache: string;
+  readonly work: string;
+  readonly epoch: number;
+  readonly release: OwnRelease;
+  readonly signer: Signer;
+}
+
+/** Kernel and initramfs in a filesystem just large enough for them and `slot.env`. */
+function makeBootImage(boot: BootFiles, path: string, { work, epoch }: BundleOptions): void {
+  const tree = join(work, "boot-tree");
+  mkdirSync(tree);
+  const names = ["vmlinuz", "initrd"];
+  for (const name of names) link(join(boot.folder, name), join(tree, name));
+  const bytes = names.reduce((sum, name) => sum + statSync(join(tree, name)).size, 0);
+  writeFileSync(path, "");
+  truncateSync(path, (Math.ceil(bytes / MIB) + 2) * MIB);
+  run(["mkfs.ext4", "-q", "-F", ...GRUB_EXT4, "-N", "32", "-m", "0", "-L", "corium-boot", "-d", tree, path], {
+    env: { E2FSPROGS_FAKE_TIME: String(epoch) },
+  });
+}
+
+const raucManifest = (release: Release): string => `[update]
+compatible=${release.compatible}
+version=${release.version}
+description=Corium ${release.version} with k0s ${release.k0sVersion}
+build=${encodeManifest({ release, documentSchema: bareDocumentSchema() })}
+
+[bundle]
+format=verity
+
+[image.rootfs]
+filename=root.img
+
+[image.boot]
+filename=boot.img
+`;
+
+/** `path`, and beside it `path.pieces` for nodes that download only what they lack, and `path.json` for an index of releases. */
+export function makeBundle(boot: BootFiles, image: RootImage, path: string, options: BundleOptions): void {
+  const { signer } = options;
+  const key = keyOf({
+    image: image.key,
+    boot: boot.key,
+    schema: bareDocumentSchema(),
+    recipe: hashTrees([signer.certificate, import.meta.path, join(import.meta.dir, "../../bundle")]),
+  });
+  const folder = cached(options.cache, "bundle", key, (target) => {
+    mkdirSync(target);
+    const content = join(options.work, "bundle");
+    mkdirSync(content);
+    link(image.file, join(content, "root.img"));
+    makeBootImage(boot, join(content, "boot.img"), options);
+    const release: Release = {
+      ...options.release,
+      digest: image.rootHash,
+      hashOffsetBytes: image.hashOffsetBytes,
+      rootBytes: statSync(image.file).size,
+      bootBytes: statSync(join(content, "boot.img")).size,
+    };
+    writeFileSync(join(content, "manifest.raucm"), raucManifest(release));
+    const file = join(target, "bundle");
+    // Both images are compressed already. Stored as they are, a node finds their pieces in its own slot.
+    const asItIs = "--mksquashfs-args=-noD -no-fragments -no-sparse";
+    run(["rauc", "bundle", `--cert=${signer.certificate}`, `--key=${signer.key}`, asItIs, content, file]);
+    rmSync(content, { recursive: true });
+    writeFileSync(`${file}.pieces`, JSON.stringify(cutPieces(readFileSync(file), true)));
+    writeFileSync(`${file}.json`, `${JSON.stringify(release, null, 2)}\n`);
+  });
+  for (const suffix of ["", ".pieces", ".json"]) link(join(folder, `bundle${suffix}`), `${path}${suffix}`);
+}

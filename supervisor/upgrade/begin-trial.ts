@@ -1,0 +1,120 @@
+/** The old release's share of an upgrade or a rollback: snapshot, record, one boot of the other slot. */
+import { bootState } from "../../boot/run-bootstate.ts";
+import { judgeRelease } from "../../bundle/judge.ts";
+import type { TrialBody } from "../../contract/upgrade.ts";
+import { type AppError, fail, formatError } from "../../kit/app-error.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { tool } from "../../provision/install/block-tools.ts";
+import { beginRun, type Run } from "../../state/runner.ts";
+import { readCluster, readGround } from "./look.ts";
+import { type Asking, SETTLE_SECONDS, type Started, type UpgradePorts } from "./model.ts";
+import { convertedBy, planUpgrade } from "./plan.ts";
+import { type Side, type Trial, trialFlag, writeReleases, writeTrial } from "./records.ts";
+import { checkSlotHolds } from "./slots.ts";
+import { takeSnapshot } from "./snapshot.ts";
+import { busy, datastoreK0sOf, type NodeSlots, readNodeSlots } from "./standing.ts";
+import { ALL_STEPS, STEPS } from "./steps.ts";
+import { comeBack } from "./way-back.ts";
+
+/** The answer leaves first. */
+const ANSWER_FIRST_MS = 1_000;
+
+type Course = Pick<Trial, "isRollback" | "from" | "to" | "settleMs">;
+
+export async function beginTrial(
+  ports: UpgradePorts,
+  request: TrialBody & Asking,
+  isRollback: boolean,
+): Promise<Started> {
+  const node = await readNodeSlots(ports);
+  if (!node.ok) return node;
+  const sides = sidesOf(node.value, isRollback);
+  if (!sides.ok) return sides;
+  const { from, to } = sides.value;
+  const holds = await checkSlotHolds(ports, to.slot, to.release);
+  if (!holds.ok) return holds;
+  const plan = planUpgrade({ document: node.value.document, from: from.release, to: to.release });
+  if (request.isDryRun) return ok({ plan, ended: Promise.resolve() });
+  const run = beginRun(ports, "upgrade", request.requester, ALL_STEPS);
+  if (!run.ok) return busy(run.error);
+  const settleMs = (request.settleSeconds ?? SETTLE_SECONDS.usual) * 1000;
+  const ended = leave(ports, node.value, { isRollback, from, to, settleMs }, run.value);
+  return ok({ plan, operation: run.value.id, ended });
+}
+
+function sidesOf(node: NodeSlots, isRollback: boolean): Result<{ readonly from: Side; readonly to: Side }, AppError> {
+  const { releases, other } = node;
+  const running = releases.slots[releases.good];
+  if (running === undefined || other.release === undefined || releases.isStaged === isRollback) {
+    return isRollback
+      ? fail("no-previous", "the other slot holds no previous release to go back to", {
+          hint: "an older bundle is taken with `cctl upgrade NODE FILE --allow-downgrade`",
+        })
+      : fail("not-staged", "no release is staged", { hint: "cctl upgrade NODE FILE" });
+  }
+  // Consent was given when it was staged, or is the rollback itself; what no consent changes is asked again.
+  const consent = { kubernetes: true, allowDowngrade: true };
+  const fits = judgeRelease({
+    running,
+    offered: other.release,
+    datastoreK0s: datastoreK0sOf(node),
+    failed: [],
+    consent,
+  });
+  if (!fits.ok) return fits;
+  return ok({ from: { slot: releases.good, release: running }, to: { slot: other.slot, release: other.release } });
+}
+
+async function leave(ports: UpgradePorts, node: NodeSlots, course: Course, run: Run): Promise<void> {
+  const { host, state, boot } = ports;
+  const recorded = await run.step(STEPS.snapshot, () => record(ports, node, course, run.id));
+  if (!recorded.ok) {
+    const { error } = recorded;
+    return run.fail(formatError(error), { kind: "upgrade-failed", severity: "error", message: error.message });
+  }
+  const { slot, release } = course.to;
+  const armed = await run.step(STEPS.arm, () => bootState(host, boot, { kind: "set-primary", slot }));
+  if (armed.ok) {
+    const message = `restarting into release ${release.version}, on trial`;
+    run.onStep(STEPS.reboot, "running");
+    run.report(message);
+    state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-trial", severity: "info", message });
+    await host.clock.sleep(ANSWER_FIRST_MS);
+  }
+  const left = armed.ok ? await tool(host, ["systemctl", "--no-block", "reboot"]) : armed;
+  if (left.ok) return;
+  const trial = { ...recorded.value, verdict: { reason: left.error.message, isBlameless: true } };
+  writeTrial(state, trial);
+  await comeBack(ports, trial);
+}
+
+/** The flag before the record, and both before the slot is armed: a slot that boots on trial is always watched. */
+async function record(
+  ports: UpgradePorts,
+  node: NodeSlots,
+  course: Course,
+  operation: string,
+): Promise<Result<Trial, AppError>> {
+  const { host, paths, state } = ports;
+  const { document } = node;
+  const ground = await readGround(ports, document);
+  if (!ground.ok) return ground;
+  const before = { ground: ground.value, cluster: await readCluster(ports, document) };
+  const snapshots = await takeSnapshot(ports, node);
+  if (!snapshots.ok) return snapshots;
+  const flagged = await host.files.write(trialFlag(paths.stateDir, course.to.slot), "", { mode: 0o600 });
+  if (!flagged.ok) return flagged;
+  const converts = convertedBy(document, course.from.release, course.to.release);
+  const trial: Trial = {
+    ...course,
+    operation,
+    before,
+    snapshot: snapshots.value[0].path,
+    ...(converts && { converts }),
+  };
+  state.transaction(() => {
+    writeReleases(state, { ...node.releases, snapshots: snapshots.value });
+    writeTrial(state, trial);
+  });
+  return ok(trial);
+}

@@ -1,0 +1,44 @@
+/** A SQLite datastore, copied while k0s is down, before a k0s of the next minor version opens it. */
+import { K0S_DATA } from "../../k0s/paths.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { minuteMs, tool } from "../../provision/install/block-tools.ts";
+
+const DATASTORE = `${K0S_DATA}/db`;
+/** Beside it, so that going back is two renames. Named by the operation: no later trial takes it for its own. */
+const copyOf = (operation: string): string => `${DATASTORE}.before-${operation}`;
+export const SET_ASIDE = `${DATASTORE}.failed-trial`;
+
+export async function makeColdCopy(host: Host, operation: string): Promise<Result<void, AppError>> {
+  const draft = `${DATASTORE}.copying`;
+  const emptied = await host.files.remove(draft, { recursive: true });
+  if (!emptied.ok) return emptied;
+  for (const argv of [
+    ["cp", "-a", DATASTORE, draft],
+    ["sync", "--file-system", draft],
+  ]) {
+    const done = await tool(host, argv, { timeoutMs: 30 * minuteMs });
+    if (done.ok) continue;
+    await host.files.remove(draft, { recursive: true });
+    return done;
+  }
+  return host.files.rename(draft, copyOf(operation));
+}
+
+export const dropColdCopy = (host: Host, operation: string): Promise<Result<void, AppError>> =>
+  host.files.remove(copyOf(operation), { recursive: true });
+
+/** What the newer k0s made of it is set aside, not removed. May be run again after a cut at any point. */
+export async function returnToColdCopy({ files }: Host, operation: string): Promise<Result<void, AppError>> {
+  const [copy, datastore] = [await files.stat(copyOf(operation)), await files.stat(DATASTORE)];
+  if (!copy.ok) return copy;
+  if (!datastore.ok) return datastore;
+  if (copy.value === null) return ok(undefined);
+  if (datastore.value !== null) {
+    const emptied = await files.remove(SET_ASIDE, { recursive: true });
+    const aside = emptied.ok ? await files.rename(DATASTORE, SET_ASIDE) : emptied;
+    if (!aside.ok) return aside;
+  }
+  return files.rename(copyOf(operation), DATASTORE);
+}

@@ -1,0 +1,73 @@
+/** Looks at the node for the gates of a trial: once before, and again and again afterwards. */
+import type { Document } from "../../config/document.ts";
+import { mountPointsOf } from "../../config/mount-points.ts";
+import { API_PORT } from "../../contract/wire.ts";
+import { readMounts } from "../../disks/read-inventory.ts";
+import { askReadiness, askWaitingPods } from "../../k0s/membership/ask.ts";
+import { whatIsMissing } from "../../k0s/service/control.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { goneAddresses } from "../../provision/addresses.ts";
+import { defaultRoute, globalAddresses, isNic, type Link } from "../../provision/facts.ts";
+import { readNameservers, readNetwork } from "../../provision/gather.ts";
+import { carriedArguments } from "../../provision/install/plan.ts";
+import { kubeletOf } from "../node/first-start.ts";
+import { readMachine } from "../node/machine.ts";
+import type { Cluster, Ground } from "./judge.ts";
+import type { UpgradePorts } from "./model.ts";
+
+type Looking = Pick<UpgradePorts, "host" | "state" | "boot">;
+
+const ANSWER_MS = 20_000;
+
+/** Any answer will do: that to a stranger is a refusal. */
+async function hasDaemon({ host }: Looking): Promise<boolean> {
+  const url = `https://127.0.0.1:${API_PORT}/v1/health`;
+  return (await host.http({ url, isPinned: true, timeoutMs: ANSWER_MS, maxBytes: 65_536 })).ok;
+}
+
+export async function readCarriedArguments({ host }: Pick<Looking, "host">): Promise<Result<string, AppError>> {
+  const cmdline = await host.files.readText("/proc/cmdline");
+  return cmdline.ok ? ok(carriedArguments(cmdline.value)) : cmdline;
+}
+
+export async function readGround(ports: Looking, document: Document): Promise<Result<Ground, AppError>> {
+  const { host, state, boot } = ports;
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  const carried = await readCarriedArguments(ports);
+  if (!carried.ok) return carried;
+  const isOurs = (link: Link): boolean =>
+    isNic(link) ||
+    link.kind === "bond" ||
+    link.kind === "vlan" ||
+    document.wireguard.some(({ name }) => name === link.name);
+  const links = network.value.links.filter((link) => isOurs(link) && link.isUp && globalAddresses(link).length > 0);
+  const present = links.flatMap((link) => globalAddresses(link).map(({ address }) => address));
+  const recorded = state.baseline.get()?.addresses ?? {};
+  const missing = goneAddresses(recorded, present);
+  const mounts = await readMounts(host, mountPointsOf(document));
+  return ok({
+    hasDaemon: await hasDaemon(ports),
+    hostname: (await readMachine(host)).hostname,
+    links: links.map(({ name }) => name),
+    addresses: goneAddresses(recorded, []).filter((address) => !missing.includes(address)),
+    hasDefaultRoute: defaultRoute(network.value.routes) !== undefined,
+    hasNameServer: (await readNameservers(host)).length > 0,
+    mounts: mounts.filter(({ mounted }) => mounted).map(({ path }) => path),
+    arguments: carried.value.split(" ").filter((argument) => argument !== ""),
+    problems: boot.problems ?? [],
+  });
+}
+
+export async function readCluster({ host, state }: Looking, { role }: Document): Promise<Cluster> {
+  const silence = await whatIsMissing(host);
+  if (silence !== undefined) return { silence, waitingPods: [] };
+  const node = kubeletOf(state, role)?.name;
+  if (node === undefined) return { waitingPods: [] };
+  const readiness = await askReadiness(host, node);
+  const waitingPods = await askWaitingPods(host, node);
+  return readiness?.isReady === true
+    ? { waitingPods }
+    : { notReady: readiness?.why ?? "its kubelet has not joined", waitingPods };
+}

@@ -1,0 +1,50 @@
+/** What starting another release does to a node, in the words that its operator is shown beforehand. */
+import { type Installed, k0sStep } from "../../bundle/model.ts";
+import type { Document } from "../../config/document.ts";
+import type { ReleaseAnswer, UpgradePlan } from "../../contract/upgrade.ts";
+import type { Trial } from "./records.ts";
+
+export const answerOf = ({ version, digest, k0sVersion }: Installed): ReleaseAnswer => ({
+  version,
+  digest,
+  k0sVersion,
+});
+
+/** The datastore that a k0s of another minor version opens. */
+export const convertedBy = (document: Document, from: Installed, to: Installed): Trial["converts"] =>
+  k0sStep(from, to) === 0 || document.role === "worker" ? undefined : (document.storage.type ?? "etcd");
+
+const ONE_WAY = {
+  sqlite: "once the release is marked good, Kubernetes can't go back to its older minor version",
+  etcd: "once the newer k0s has started, this controller can't go back, by itself or by a rollback: make a backup first",
+} as const;
+
+interface PlanInput {
+  readonly document: Document;
+  readonly from: Installed;
+  readonly to: Installed;
+  /** The previous release, which staging writes over. */
+  readonly overwritten?: Installed | undefined;
+}
+
+export function planUpgrade({ document, from, to, overwritten }: PlanInput): UpgradePlan {
+  const converts = convertedBy(document, from, to);
+  const pods = document.role === "controller" ? "" : " and its pods";
+  const effects = [
+    `the machine restarts; k0s${pods} stop until it is up again`,
+    to.renderVersion !== from.renderVersion && "the configuration is rendered anew, before k0s starts",
+    to.stateSchema > from.stateSchema && "the state database is added to; the older release still opens it",
+    converts === "sqlite" && "the datastore is copied first; should the node go back, what was written since is lost",
+  ];
+  const oneWay = [
+    overwritten !== undefined && `the previous release, ${overwritten.version}, is written over`,
+    converts !== undefined && ONE_WAY[converts],
+  ];
+  return {
+    from: answerOf(from),
+    to: answerOf(to),
+    k0s: k0sStep(from, to) !== 0 ? "minor" : from.k0sVersion === to.k0sVersion ? "same" : "patch",
+    effects: effects.filter((line) => line !== false),
+    oneWay: oneWay.filter((line) => line !== false),
+  };
+}

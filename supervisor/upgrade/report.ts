@@ -1,0 +1,27 @@
+/** What a node says of its releases. */
+import { otherSlot } from "../../boot/bootenv.ts";
+import type { UpgradeAnswer } from "../../contract/upgrade.ts";
+import type { State } from "../../state/open.ts";
+import { answerOf } from "./plan.ts";
+import { readReleases, readTrial, type Side } from "./records.ts";
+
+const isoOf = (ms: number): string => new Date(ms).toISOString();
+
+export function reportUpgrade(state: State, booted: Side): UpgradeAnswer {
+  const { good, slots, isStaged, failed, snapshots } = readReleases(state, booted);
+  const trial = readTrial(state);
+  const other = slots[otherSlot(good)];
+  const open = state.operations.running();
+  return {
+    running: answerOf(slots[good] ?? booted.release),
+    ...(trial !== undefined && { target: { ...answerOf(trial.to.release), state: "trial" } }),
+    ...(trial === undefined &&
+      other !== undefined &&
+      (isStaged ? { target: { ...answerOf(other), state: "staged" } } : { previous: answerOf(other) })),
+    failed: failed.map(({ release, atMs, reason }) => ({ ...answerOf(release), at: isoOf(atMs), reason })),
+    snapshots: snapshots.map(({ path, atMs, version }) => ({ path, at: isoOf(atMs), version })),
+    ...((open?.kind === "stage" || open?.kind === "upgrade") && {
+      operation: { id: open.id, kind: open.kind, ...(open.message !== undefined && { message: open.message }) },
+    }),
+  };
+}

@@ -1,0 +1,134 @@
+/**
+ * Staging: a bundle is checked whole, and only then written to the slot that the node does not keep to. RAUC marks that slot
+ * bad before its first byte, and it is recorded as staged after its last: a cut in between leaves a slot that nothing starts.
+ */
+import { judgeRelease } from "../../bundle/judge.ts";
+import type { Release } from "../../bundle/model.ts";
+import { checkBundle, installBundle, readRootBack } from "../../bundle/rauc.ts";
+import type { Slot } from "../../boot/bootenv.ts";
+import type { StageBody, UpgradePlan } from "../../contract/upgrade.ts";
+import { formatSize } from "../../disks/describe.ts";
+import { type AppError, fail, formatError } from "../../kit/app-error.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { beginRun, type Run } from "../../state/runner.ts";
+import { documentRefusals } from "./document-lint.ts";
+import { download } from "./download.ts";
+import { INBOX, sizeOfInbox } from "./inbox.ts";
+import type { Asking, Started, UpgradePorts } from "./model.ts";
+import { planUpgrade } from "./plan.ts";
+import { withSlot, writeReleases } from "./records.ts";
+import { findSlots, linkSlots, type SlotDevices, writeSlotEnv } from "./slots.ts";
+import { busy, datastoreK0sOf, type NodeSlots, readNodeSlots } from "./standing.ts";
+
+const STEPS = {
+  download: { id: "stage:download", title: "download the bundle" },
+  check: { id: "stage:check", title: "check the bundle, and that it fits this node" },
+  write: { id: "stage:write", title: "write it to the other slot" },
+  verify: { id: "stage:verify", title: "read it back" },
+} as const;
+
+interface Checked {
+  readonly release: Release;
+  readonly slots: Record<Slot, SlotDevices>;
+  readonly plan: UpgradePlan;
+  readonly isStaged: boolean;
+}
+
+export async function stage(ports: UpgradePorts, request: StageBody & Asking): Promise<Started> {
+  const node = await readNodeSlots(ports);
+  if (!node.ok) return node;
+  const { booted, other } = node.value;
+  if (booted.slot === other.slot) {
+    return fail("not-good-slot", `slot ${booted.slot} was chosen in the boot menu, for this one boot`, {
+      hint: "`cctl rollback` makes it stay, `cctl reboot` goes to the other one",
+    });
+  }
+  const { url, isDryRun, requester } = request;
+  if (url !== undefined) {
+    const steps = isDryRun ? [STEPS.download, STEPS.check] : Object.values(STEPS);
+    const run = beginRun(ports, "stage", requester, steps);
+    if (!run.ok) return busy(run.error);
+    return ok({ operation: run.value.id, ended: fetchAndStage(ports, node.value, { ...request, url }, run.value) });
+  }
+  const checked = await check(ports, node.value, request);
+  if (!checked.ok) return checked;
+  const { plan, isStaged } = checked.value;
+  if (isDryRun || isStaged) return ok({ plan, ended: Promise.resolve() });
+  const run = beginRun(ports, "stage", requester, [STEPS.write, STEPS.verify]);
+  if (!run.ok) return busy(run.error);
+  return ok({ plan, operation: run.value.id, ended: write(ports, node.value, checked.value, run.value) });
+}
+
+async function fetchAndStage(
+  ports: UpgradePorts,
+  node: NodeSlots,
+  request: StageBody & Asking & { readonly url: string },
+  run: Run,
+): Promise<void> {
+  const fetched = await run.step(STEPS.download, () => download(ports, request.url, run.report));
+  run.report(undefined);
+  const checked = fetched.ok ? await run.step(STEPS.check, () => check(ports, node, request)) : fetched;
+  if (!checked.ok) return failed(run, checked.error);
+  return request.isDryRun || checked.value.isStaged ? run.succeed() : write(ports, node, checked.value, run);
+}
+
+const failed = (run: Run, error: AppError): void =>
+  run.fail(formatError(error), { kind: "stage-failed", severity: "error", message: error.message });
+
+/** Writes nothing. */
+async function check(ports: UpgradePorts, node: NodeSlots, consent: StageBody): Promise<Result<Checked, AppError>> {
+  const { booted, other, releases, baseline, document } = node;
+  const sizeBytes = await sizeOfInbox(ports);
+  if (sizeBytes === 0) return fail("no-bundle", "no bundle was sent to this node", { hint: "cctl upgrade NODE FILE" });
+  const bundle = await checkBundle(ports.host, ports.large, { path: INBOX, sizeBytes });
+  if (!bundle.ok) return bundle;
+  const { release, documentSchema } = bundle.value;
+  const fits = judgeRelease({
+    running: booted.release,
+    offered: release,
+    datastoreK0s: datastoreK0sOf(node),
+    failed: releases.failed.map(({ release: { digest }, reason }) => ({ digest, reason })),
+    consent,
+  });
+  if (!fits.ok) return fits;
+  const details = documentRefusals(baseline.document.text, documentSchema);
+  if (details.length > 0) {
+    const hint = "change these with `cctl apply` first";
+    return fail("document", `release ${release.version} would refuse this node's document`, { details, hint });
+  }
+  const slots = await findSlots(ports);
+  if (!slots.ok) return slots;
+  for (const [kind, bytes] of [
+    ["root", release.rootBytes],
+    ["boot", release.bootBytes],
+  ] as const) {
+    const has = slots.value[other.slot][kind].sizeBytes;
+    if (has >= bytes) continue;
+    const message = `release ${release.version} needs ${formatSize(bytes)} of a ${kind} partition, and this disk's has ${formatSize(has)}`;
+    return fail("no-room", message, { hint: "make a backup, install the newer ISO, and restore" });
+  }
+  const overwritten = releases.isStaged ? undefined : other.release;
+  const plan = planUpgrade({ document, from: booted.release, to: release, overwritten });
+  const isStaged = releases.isStaged && other.release?.digest === release.digest;
+  return ok({ release, slots: slots.value, plan, isStaged });
+}
+
+async function write(ports: UpgradePorts, node: NodeSlots, { release, slots }: Checked, run: Run): Promise<void> {
+  const { host, state } = ports;
+  const { slot } = node.other;
+  const written = await run.step(STEPS.write, async () => {
+    writeReleases(state, withSlot(node.releases, slot, undefined));
+    run.report(`writing ${formatSize(release.rootBytes + release.bootBytes)} into slot ${slot}`);
+    const linked = await linkSlots(ports, slots);
+    return linked.ok ? installBundle(host, INBOX) : linked;
+  });
+  if (!written.ok) return failed(run, written.error);
+  const verified = await run.step(STEPS.verify, async () => {
+    run.report(undefined);
+    const read = await readRootBack(host, slots[slot].root.path, release);
+    return read.ok ? writeSlotEnv(ports, slots[slot], release) : read;
+  });
+  if (!verified.ok) return failed(run, verified.error);
+  writeReleases(state, withSlot(node.releases, slot, release));
+  run.succeed({ kind: "staged", severity: "info", message: `release ${release.version} is staged in slot ${slot}` });
+}

@@ -1,0 +1,64 @@
+/** Where a node stands when it is asked to stage or start a release, and whether it may now. */
+import { otherSlot, type Slot } from "../../boot/bootenv.ts";
+import type { Installed } from "../../bundle/model.ts";
+import type { Document } from "../../config/document.ts";
+import { ANY_TIME } from "../../config/load.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { err, ok, type Result } from "../../kit/result.ts";
+import { type Baseline, inTheWay, type Operation } from "../../state/model.ts";
+import type { NodePorts, Refusal, UpgradePorts } from "./model.ts";
+import { readReleases, type Releases, type Side } from "./records.ts";
+import { readBooted, readBootEnv } from "./slots.ts";
+
+export interface InService {
+  readonly baseline: Baseline;
+  readonly document: Document;
+}
+
+export interface NodeSlots extends InService {
+  readonly booted: Side;
+  readonly releases: Releases;
+  /** The slot that the node does not keep to, and what it holds. */
+  readonly other: { readonly slot: Slot; readonly release: Installed | undefined };
+}
+
+export const busy = (running: Operation): Result<never, Refusal> =>
+  err({ code: "busy", message: inTheWay(running), operation: running.id });
+
+export function refuseWhileBusy({ state }: Pick<UpgradePorts, "state">): Result<void, Refusal> {
+  const running = state.operations.running();
+  return running === undefined ? ok(undefined) : busy(running);
+}
+
+export function readInService({ state, parse }: NodePorts): Result<InService, AppError> {
+  const baseline = state.baseline.get();
+  if (baseline === undefined) {
+    return fail("not-in-service", "this node is not in service", {
+      hint: "give it its document first, or install it from the newer ISO",
+    });
+  }
+  const { document, findings } = parse(baseline.document.text, ANY_TIME);
+  if (document !== undefined) return ok({ baseline, document });
+  const details = findings
+    .filter(({ severity }) => severity === "error")
+    .map(({ path, message }) => `${path}: ${message}`);
+  return fail("document", "this release can't read the document that the node runs", { details });
+}
+
+export async function readNodeSlots(ports: UpgradePorts): Promise<Result<NodeSlots, Refusal>> {
+  const booted = await readBooted(ports);
+  if (!booted.ok) return booted;
+  const free = refuseWhileBusy(ports);
+  const node = free.ok ? readInService(ports) : free;
+  if (!node.ok) return node;
+  const env = await readBootEnv(ports);
+  if (!env.ok) return env;
+  const releases = { ...readReleases(ports.state, booted.value), good: env.value.good };
+  const slot = otherSlot(releases.good);
+  const release = env.value.state[slot] === "good" || releases.isStaged ? releases.slots[slot] : undefined;
+  return ok({ ...node.value, booted: booted.value, releases, other: { slot, release } });
+}
+
+/** A controller's datastore was last written by the k0s that it is recorded with, or by the one that it keeps to. */
+export const datastoreK0sOf = ({ document, baseline, releases }: NodeSlots): string | undefined =>
+  document.role === "worker" ? undefined : (releases.slots[releases.good]?.k0sVersion ?? baseline.k0sVersion);
