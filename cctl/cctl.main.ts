@@ -1,11 +1,12 @@
 /** The operator's client. Runs on the operator's machine, never on a node: it holds the CA key. */
 import { type AppError, appError, fail, formatError } from "../kit/app-error.ts";
 import type { Command, CommandIo } from "../kit/command.ts";
-import type { Clock, Files, Random } from "../kit/ports.ts";
+import type { Clock, Files, LargeFiles, Random } from "../kit/ports.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { version } from "../kit/version.ts";
 import { realClock } from "../host/clock.ts";
 import { realFiles } from "../host/files.ts";
+import { realLargeFiles } from "../host/large-files.ts";
 import { realRandom } from "../host/random.ts";
 import { accessCommands } from "./access.ts";
 import { actingCommands } from "./acting.ts";
@@ -31,6 +32,7 @@ import { skewOf } from "./skew.ts";
 import { openStore } from "./store.ts";
 import { timeCommands } from "./time.ts";
 import { trustCommand } from "./trust.ts";
+import { upgradeCommands } from "./upgrade/commands.ts";
 
 /** The node's own code, under the same names; offline. */
 const offline: Readonly<Record<string, () => Promise<Command>>> = {
@@ -93,6 +95,7 @@ export const commands: readonly CctlCommand[] = [
   ...readingCommands,
   ...confirmCommands,
   ...actingCommands,
+  ...upgradeCommands,
   ...timeCommands,
   handoverCommand,
   ...accessCommands,
@@ -110,12 +113,18 @@ const allFlags = [...globalFlags, ...commands.flatMap(({ flags }) => flags)].fil
 
 export interface Machine {
   readonly files: Files;
+  readonly largeFiles: LargeFiles;
   readonly clock: Clock;
   readonly random: Random;
 }
 
 export const cctl: Command = (argv, io) =>
-  run(argv, io, { files: realFiles({ takesPipes: true }), clock: realClock, random: realRandom });
+  run(argv, io, {
+    files: realFiles({ takesPipes: true }),
+    largeFiles: realLargeFiles,
+    clock: realClock,
+    random: realRandom,
+  });
 
 /** The whole client on the given machine; stories run it on a machine in memory. */
 export async function run(argv: readonly string[], io: CommandIo, machine: Machine): Promise<number> {

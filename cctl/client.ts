@@ -44,8 +44,15 @@ export interface Client {
   readonly stream: (path: string, onLine: (line: string) => void) => Promise<Result<ApiAnswer, AppError>>;
 }
 
-/** Resolves the address or name, reads and checks the certificate. Nothing is sent yet. */
-export async function clientFor(context: Context, node: string): Promise<Result<Client, AppError>> {
+/**
+ * Resolves the address or name, reads and checks the certificate. Nothing is sent yet. `isUpgrading`: the node may be of any
+ * version, since that is what is to change, and one that answers a GET with 503 is booting, which counts as unreachable.
+ */
+export async function clientFor(
+  context: Context,
+  node: string,
+  { isUpgrading = false } = {},
+): Promise<Result<Client, AppError>> {
   const target = await context.store.resolve(node);
   if (!target.ok) return target;
   const { pinned } = target.value;
@@ -67,7 +74,10 @@ export async function clientFor(context: Context, node: string): Promise<Result<
     });
     if (!opened.ok) return { ok: false, error: withNewAddress(opened.error) };
     const answer = await opened.value.call(request);
-    return answer.ok ? judge(context, where, answer.value) : answer;
+    if (!answer.ok) return answer;
+    const judged = judge(context, where, answer.value);
+    const isBooting = isUpgrading && request.method === "GET" && answer.value.status === 503;
+    return !judged.ok && isBooting ? { ok: false, error: { ...judged.error, code: "unreachable" } } : judged;
   };
   const get: Client["get"] = (path) => call({ method: "GET", path, idleTimeoutMs: 60_000 });
   return ok({
@@ -84,11 +94,13 @@ export async function clientFor(context: Context, node: string): Promise<Result<
       }),
     stream: (path, onLine) => call({ method: "GET", path, onLine, idleTimeoutMs: answerTimeoutMs }),
     async post(path, body, headers = {}) {
-      // What a node of another time makes of a write is anybody's guess; reading its version harms nothing.
-      const health = await get("/v1/health");
-      if (!health.ok) return health;
-      const skew = skewOf(version, health.value.headers.get("corium-version"));
-      if (skew !== undefined) return { ok: false, error: skew };
+      if (!isUpgrading) {
+        // What a node of another time makes of a write is anybody's guess; reading its version harms nothing.
+        const health = await get("/v1/health");
+        if (!health.ok) return health;
+        const skew = skewOf(version, health.value.headers.get("corium-version"));
+        if (skew !== undefined) return { ok: false, error: skew };
+      }
       return call({ method: "POST", path, headers, body: JSON.stringify(body), idleTimeoutMs: answerTimeoutMs });
     },
   });

@@ -194,7 +194,7 @@ export function judge(operation: Operation): Result<Operation, AppError> {
   return { ok: false, error };
 }
 
-function describe(operation: Operation | undefined): string {
+export function describe(operation: Operation | undefined): string {
   if (operation === undefined) return "waiting for the operation";
   const done = operation.steps.filter(({ state }) => state === "done" || state === "skipped").length;
   const running = operation.steps.find(({ state }) => state === "running");
@@ -206,7 +206,7 @@ function describe(operation: Operation | undefined): string {
 const isWatched = (context: Context): boolean => context.io.ask !== undefined && context.output === "text";
 
 /** One line that replaces itself, on a terminal only; `undefined` clears it. */
-function progress(context: Context): (text: string | undefined) => void {
+export function progress(context: Context): (text: string | undefined) => void {
   if (!isWatched(context)) return () => undefined;
   const beganMs = context.clock.monotonicMs();
   return (text) => {

@@ -12,6 +12,6 @@ export function skewOf(own: string, node: string | undefined): AppError | undefi
   if (mine.prerelease.length > 0 || theirs.prerelease.length > 0) return undefined;
   if (mine.major === theirs.major && Math.abs(mine.minor - theirs.minor) <= 1) return undefined;
   return appError("skew", `this cctl is ${own}, the node runs ${theirs.version}: too far apart to change it`, {
-    hint: `use a cctl of ${theirs.major}.${theirs.minor}; reading works with this one`,
+    hint: `use a cctl of ${theirs.major}.${theirs.minor}; reading, upgrade and rollback work with this one`,
   });
 }

@@ -1,5 +1,6 @@
-/** The whole client in this process: real TLS, a store and documents in memory. */
+/** The whole client in this process: real TLS, a store and documents in memory. Large files are real ones. */
 import { run } from "../../cctl/cctl.main.ts";
+import { realLargeFiles } from "../../host/large-files.ts";
 import { realRandom } from "../../host/random.ts";
 import type { CommandIo } from "../../kit/command.ts";
 import type { FakeHost } from "./fake-host.ts";
@@ -57,6 +58,11 @@ export async function runCctl(host: FakeHost, argv: readonly string[], options: 
     columns: 80,
     signal: options.signal ?? new AbortController().signal,
   };
-  const status = await run(argv, io, { files: host.files, clock: host.clock, random: realRandom });
+  const status = await run(argv, io, {
+    files: host.files,
+    largeFiles: realLargeFiles,
+    clock: host.clock,
+    random: realRandom,
+  });
   return { status, out, err, all };
 }

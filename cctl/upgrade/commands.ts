@@ -1,0 +1,108 @@
+/** `cctl upgrade` and `cctl rollback`: what their command lines mean. */
+import { parseDuration } from "../../config/duration.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { type Result, ok } from "../../kit/result.ts";
+import { printValue } from "../answers.ts";
+import type { Arguments, FlagSpec } from "../arguments.ts";
+import { clientFor } from "../client.ts";
+import { type CctlCommand, type Context, exitStatus, globalFlags } from "../context.ts";
+import { upgradeStatusText } from "../text/upgrade.ts";
+import { readUpgrade } from "./check.ts";
+import type { Wish } from "./model.ts";
+import { rollOut } from "./rollout.ts";
+
+const STAGE_FLAGS: readonly FlagSpec[] = [
+  { name: "stage-only", help: "write it to the other slot and start nothing" },
+  { name: "kubernetes", help: "consent to the next minor version of Kubernetes" },
+  { name: "retry-failed", help: "take a release that has failed on the node before" },
+  { name: "allow-downgrade", help: "take a release that is older than the running one" },
+];
+const TRIAL_FLAGS: readonly FlagSpec[] = [
+  { name: "dry-run", help: "check and show the plan; no slot is written" },
+  { name: "settle", value: "DURATION", help: "how long the release may take to prove itself; default 15m" },
+];
+
+export const upgradeCommands: readonly CctlCommand[] = [
+  {
+    words: ["upgrade"],
+    operands: "ADDR… [FILE|URL]",
+    summary: "move nodes to the release in a .raucb bundle; without one, to the release that is staged",
+    flags: [
+      ...TRIAL_FLAGS,
+      ...STAGE_FLAGS,
+      { name: "status", help: "show the running, staged, previous and failed releases" },
+    ],
+    run: (context, given) => (given.flags.has("status") ? status(context, given) : move(context, given, "apply")),
+  },
+  {
+    words: ["rollback"],
+    operands: "ADDR",
+    summary: "go back to the release that the node ran before",
+    flags: TRIAL_FLAGS,
+    run: (context, given) => move(context, given, "rollback"),
+  },
+];
+
+/** No address and no name of a node looks like this. */
+const isBundle = (operand: string): boolean => operand.includes("/") || operand.endsWith(".raucb");
+
+async function move(context: Context, given: Arguments, way: Wish["way"]): Promise<Result<number, AppError>> {
+  const wish = wishOf(given, way);
+  const done = wish.ok ? await rollOut(context, wish.value) : wish;
+  return done.ok ? ok(exitStatus.done) : done;
+}
+
+function wishOf({ positionals, flags }: Arguments, way: Wish["way"]): Result<Wish, AppError> {
+  const last = positionals.at(-1) ?? "";
+  const bundle = way === "apply" && isBundle(last) ? last : undefined;
+  const addresses = bundle === undefined ? positionals : positionals.slice(0, -1);
+  const hint = "cctl upgrade ADDR… FILE|URL; a FILE ends in .raucb or has a slash in it";
+  if (way === "apply" && (addresses.length === 0 || addresses.some(isBundle))) {
+    return fail("usage", "upgrade takes the nodes first, and then one bundle", { hint });
+  }
+  if (addresses.length > 1) return fail("usage", "upgrade takes one node", { hint });
+  const idle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));
+  if (idle !== undefined) return fail("usage", `--${idle.name} needs a bundle`, { hint });
+  const settle = flags.get("settle");
+  const settleMs = settle === undefined ? undefined : parseDuration(settle);
+  if (settle !== undefined && !settleMs) {
+    return fail("usage", `--settle '${settle}' is no duration: wanted one like 90s, 15m or 1h30m`);
+  }
+  return ok({
+    way,
+    addresses,
+    ...(bundle === undefined ? {} : { bundle }),
+    consent: {
+      ...(flags.has("kubernetes") ? { kubernetes: true } : {}),
+      ...(flags.has("retry-failed") ? { retryFailed: true } : {}),
+      ...(flags.has("allow-downgrade") ? { allowDowngrade: true } : {}),
+    },
+    trial: settleMs === undefined ? {} : { settleSeconds: settleMs / 1000 },
+    isDryRun: flags.has("dry-run"),
+    isStageOnly: flags.has("stage-only"),
+  });
+}
+
+/** A node that does not answer, as one does that reboots, keeps none of the others from being shown. */
+async function status(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+  const isOwn = (flag: string): boolean => flag === "status" || globalFlags.some(({ name }) => name === flag);
+  if (positionals.some(isBundle) || ![...flags.keys()].every(isOwn)) {
+    return fail("usage", "upgrade --status takes nodes, and neither a bundle nor other flags");
+  }
+  const errors: AppError[] = [];
+  for (const address of positionals) {
+    const client = await clientFor(context, address);
+    if (!client.ok) return client;
+    const { label } = client.value;
+    const answer = await readUpgrade(client.value);
+    if (!answer.ok) errors.push(answer.error);
+    else if (context.output === "text") context.io.out(upgradeStatusText(answer.value, label));
+    else printValue(context, answer.value);
+  }
+  const [first, ...others] = errors;
+  if (first === undefined) return ok(exitStatus.done);
+  return {
+    ok: false,
+    error: { ...first, details: [...(first.details ?? []), ...others.map(({ message }) => message)] },
+  };
+}

@@ -1,0 +1,31 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { GAP_BYTES, SLICE_BYTES, slicesOf } from "./plan.ts";
+
+test("close neighbours go in one request, and a long stretch in several", () => {
+  const far = 30 + 2 * GAP_BYTES + 1;
+  expect(
+    slicesOf([
+      [far, SLICE_BYTES + 1],
+      [0, 10],
+      [10 + GAP_BYTES, 20],
+    ]),
+  ).toEqual([
+    [0, 30 + GAP_BYTES],
+    [far, SLICE_BYTES],
+    [far + SLICE_BYTES, 1],
+  ]);
+});
+
+test("every missing byte is sent once, in no request that is too large", () => {
+  const range = fc.tuple(fc.nat(8 * SLICE_BYTES), fc.integer({ min: 1, max: 2 * SLICE_BYTES }));
+  const property = fc.property(fc.array(range), (missing) => {
+    const slices = slicesOf(missing);
+    expect(slices.filter(([, length]) => length < 1 || length > SLICE_BYTES)).toEqual([]);
+    for (const [start, length] of missing) {
+      const shares = slices.map(([at, size]) => Math.max(0, Math.min(at + size, start + length) - Math.max(at, start)));
+      expect(shares.reduce((sum, share) => sum + share, 0)).toBe(length);
+    }
+  });
+  fc.assert(property, { seed: 1 });
+});

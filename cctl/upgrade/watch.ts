@@ -1,0 +1,68 @@
+/** An operation of an upgrade, begun and watched to its end. */
+import type { UpgradeBegun } from "../../contract/upgrade.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { type Result, ok } from "../../kit/result.ts";
+import { type Operation, isOver } from "../../state/model.ts";
+import type { Client } from "../client.ts";
+import type { Context } from "../context.ts";
+import { describe, judge, lostForMs, progress, runWrite } from "../follow.ts";
+import type { Wish } from "./model.ts";
+
+const ASK_EVERY_MS = 1_000;
+/** The node's default. */
+const SETTLE_SECONDS = 900;
+
+/** How long a node may be silent: it boots, its trial runs out without an API, and it boots again. */
+export const patienceMs = ({ trial }: Wish): number => (trial.settleSeconds ?? SETTLE_SECONDS) * 1000 + 2 * lostForMs;
+
+/** Asks again and again and follows no stream: a machine that hangs or loses power does not close its connections. */
+export async function watchOperation(
+  context: Context,
+  client: Client,
+  id: string,
+  silentForMs: number,
+): Promise<Result<Operation, AppError>> {
+  const { clock, io } = context;
+  const show = progress(context);
+  const hint = "cctl upgrade --status ADDR says how it stands, and the same command goes on watching";
+  let heardAtMs = clock.monotonicMs();
+  try {
+    for (;;) {
+      const answer = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
+      if (answer.ok) {
+        const operation = answer.value.json as Operation;
+        if (isOver(operation.phase)) return judge(operation);
+        heardAtMs = clock.monotonicMs();
+        show(`${client.label}: ${describe(operation)}`);
+      } else if (io.signal.aborted) {
+        return fail("interrupted", `no longer watching; ${client.label} goes on by itself`, { hint });
+      } else if (answer.error.code !== "unreachable") {
+        return answer;
+      } else if (clock.monotonicMs() - heardAtMs > silentForMs) {
+        const message = `${client.label} has not answered for ${Math.round(silentForMs / 60_000)} min`;
+        return fail("unreachable", message, { cause: answer.error, hint: `look at its console; ${hint}` });
+      } else show(`waiting for ${client.label} to answer again`);
+      await clock.sleep(ASK_EVERY_MS, io.signal);
+    }
+  } finally {
+    show(undefined);
+  }
+}
+
+/** Posts, and watches what the node begins for it, also when the answer is lost. */
+export async function runOperation(
+  context: Context,
+  client: Client,
+  request: { readonly kind: Operation["kind"]; readonly path: string; readonly body: object },
+  silentForMs = lostForMs,
+): Promise<Result<unknown, AppError>> {
+  const watch = (id: string) => watchOperation(context, client, id, silentForMs);
+  const written = await runWrite(context, client, {
+    kind: request.kind,
+    write: () => client.post(request.path, request.body),
+    follow: (_context, _client, id) => watch(id),
+  });
+  if (!written.ok || written.value.kind === "operation") return written;
+  const { operation } = written.value.answer.json as UpgradeBegun;
+  return operation === undefined ? ok(undefined) : watch(operation);
+}

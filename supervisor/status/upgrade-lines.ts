@@ -1,0 +1,18 @@
+/** The releases of a node in words, the same for cctl and the console. */
+import type { ReleaseAnswer, UpgradeAnswer } from "../../contract/upgrade.ts";
+
+/** With the beginning of its digest, which tells two builds of one version apart. */
+export const describeRelease = ({ version, digest }: ReleaseAnswer): string => `${version} (${digest.slice(0, 8)})`;
+
+export type ReleaseLine = readonly [label: "running" | "target" | "previous" | "failed", text: string];
+
+export function releaseLines({ running, target, previous, failed }: UpgradeAnswer): readonly ReleaseLine[] {
+  const withK0s = (release: ReleaseAnswer): string => `${describeRelease(release)}, k0s ${release.k0sVersion}`;
+  const lines: ReleaseLine[] = [["running", withK0s(running)]];
+  if (target !== undefined) {
+    lines.push(["target", `${withK0s(target)}, ${target.state === "trial" ? "on trial" : "staged"}`]);
+  }
+  if (previous !== undefined) lines.push(["previous", withK0s(previous)]);
+  for (const release of failed) lines.push(["failed", `${describeRelease(release)}, ${release.at}: ${release.reason}`]);
+  return lines;
+}
