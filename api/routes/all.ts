@@ -21,6 +21,7 @@ import { SERVICE_ROUTES } from "./services.ts";
 import { STATUS_ROUTES } from "./status.ts";
 import { TIME_ROUTES } from "./time.ts";
 import { UPGRADE_ROUTES } from "./upgrade.ts";
+import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
 import { VOLUME_ROUTES } from "./volumes.ts";
 
 /** All but enrolment, which is for strangers. */
@@ -38,6 +39,7 @@ export const ROUTES: readonly Route[] = [
   ...TIME_ROUTES,
   ...CORDON_ROUTES,
   ...MEMBER_ROUTES,
+  ...UPGRADE_CLUSTER_ROUTES,
   ...HANDOVER_ROUTES,
   ...ACCESS_ROUTES,
   ...RESET_ROUTES,

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { readNodes, setCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
+import { FOR_UPGRADE } from "../../k0s/nodes/parse.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import { nameOf } from "../../state/requester.ts";
 import { beginDrain } from "../../supervisor/operations/drain.ts";
@@ -27,7 +28,10 @@ export const CORDON_ROUTES: readonly Route[] = [
     path: "/v1/lifecycle/cordon",
     role: "operator",
     summary: "on a controller: let no new pods come to a node, or again",
-    query: [{ name: "undo", description: "true: let them come again; only to a node that was cordoned so" }],
+    query: [
+      { name: "undo", description: "true: let them come again; only to a node that was cordoned so" },
+      { name: "upgrade", description: "true: note that it is for an upgrade, whose end undoes it" },
+    ],
     schema: nodeSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: cordon,
@@ -84,7 +88,8 @@ async function cordon(context: Context): Promise<Response> {
       { reason: "not-ours" },
     );
   }
-  const done = await setCordon(services.host, node.name, isUndo ? undefined : nameOf(requester));
+  const by = `${nameOf(requester)}${isTrue(query.get("upgrade")) ? FOR_UPGRADE : ""}`;
+  const done = await setCordon(services.host, node.name, isUndo ? undefined : by);
   if (!done.ok) return problem(503, sentence(done.error), { reason: done.error.code });
   note(`${node.name} ${isUndo ? "uncordoned" : "cordoned"}`);
   return json(200, { node: node.name, cordoned: !isUndo, changed: true } satisfies CordonAnswer);

@@ -3,12 +3,12 @@ import { sizeOfPieces } from "../../bundle/pieces.ts";
 import type { UpgradeAnswer, UpgradeBegun, UpgradePlan } from "../../contract/upgrade.ts";
 import type { NodeAnswer } from "../../contract/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
+import { type AppError, fail, formatError } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
 import { type Client, clientFor } from "../client.ts";
 import type { Context } from "../context.ts";
 import { printable } from "../printable.ts";
-import type { Checked, Named, Wish } from "./model.ts";
+import { type Checked, type Named, TRIAL_ROUTES, type Wish } from "./model.ts";
 import { type BundleFile, upload } from "./upload.ts";
 import { patienceMs, runOperation, watchOperation } from "./watch.ts";
 
@@ -20,11 +20,26 @@ export function say(context: Context, client: Client, text: string): void {
 }
 
 /** Refusals are part of the one answer that the command prints, so the client prints none. */
-export async function reach(context: Context, address: string): Promise<Result<Named, AppError>> {
+async function reach(context: Context, address: string): Promise<Result<Named, AppError>> {
   const client = await clientFor({ ...context, output: "text" }, address, { isUpgrading: true });
   if (!client.ok) return client;
   const answer = await client.value.get("/v1/node");
-  return answer.ok ? ok({ address, client: client.value, node: answer.value.json as NodeAnswer }) : answer;
+  return answer.ok ? ok({ client: client.value, node: answer.value.json as NodeAnswer }) : answer;
+}
+
+export async function reachAll(
+  context: Context,
+  addresses: readonly string[],
+): Promise<Result<readonly Named[], AppError>> {
+  const nodes: Named[] = [];
+  for (const address of addresses) {
+    const named = await reach(context, address);
+    if (!named.ok) return named;
+    const { label } = named.value.client;
+    if (nodes.some(({ client }) => client.label === label)) return fail("usage", `${label} is named twice`);
+    nodes.push(named.value);
+  }
+  return ok(nodes);
 }
 
 export async function readUpgrade(client: Client): Promise<Result<UpgradeAnswer, AppError>> {
@@ -37,33 +52,66 @@ export async function readUpgrade(client: Client): Promise<Result<UpgradeAnswer,
 }
 
 export async function readPlan(client: Client, route: string, body: object): Promise<Result<UpgradePlan, AppError>> {
-  const answer = await client.post(`/v1/upgrade/${route}?dryRun=true`, body);
+  const answer = await client.post(`${route}?dryRun=true`, body);
   if (!answer.ok) return answer;
   const { plan } = answer.value.json as UpgradeBegun;
   return plan === undefined ? fail("protocol", `${client.label} answers without a plan`) : ok(plan);
 }
 
-export async function checkNode(
+/** Joins what the same command has left running when it was cut. True: a trial was seen to its good end. */
+export async function awaitRunning(
   context: Context,
-  named: Named,
+  { client }: Named,
   wish: Wish,
-  file: BundleFile | undefined,
-): Promise<Result<Checked, AppError>> {
-  const { client } = named;
+): Promise<Result<boolean, AppError>> {
   const status = await readUpgrade(client);
   if (!status.ok) return status;
   const { operation } = status.value;
-  if (operation !== undefined && !wish.isDryRun && (wish.way === "apply" || operation.kind === "upgrade")) {
-    say(context, client, `operation ${operation.id} (${operation.kind}) is under way; waiting for its end`);
-    const ended = await watchOperation(context, client, operation.id, patienceMs(wish));
-    if (!ended.ok) return ended;
-    // A second rollback would lead to the release that the first one has left.
-    if (wish.bundle === undefined && operation.kind === "upgrade") return ok(named);
+  if (operation === undefined || wish.isDryRun) return ok(false);
+  say(context, client, `operation ${operation.id} (${operation.kind}) is under way; waiting for its end`);
+  const ended = await watchOperation(context, client, operation.id, patienceMs(wish));
+  return ended.ok ? ok(operation.kind === "upgrade") : ended;
+}
+
+/** `arrived`: those whose trial was waited for. */
+export async function checkAll(
+  context: Context,
+  nodes: readonly Named[],
+  {
+    wish,
+    file,
+    arrived,
+  }: { readonly wish: Wish; readonly file: BundleFile | undefined; readonly arrived: readonly Named[] },
+): Promise<Result<readonly Checked[], AppError>> {
+  const staged = nodes.map(({ node }) => node.upgrade?.target?.digest);
+  const hasRun = (named: Named): boolean => {
+    const { running, target } = named.node.upgrade ?? {};
+    return (
+      arrived.includes(named) || (running !== undefined && target === undefined && staged.includes(running.digest))
+    );
+  };
+  const checked: Checked[] = [];
+  const refusals: (readonly [string, AppError])[] = [];
+  for (const named of nodes) {
+    const { client } = named;
+    // Without a bundle "done" is told from what the others have staged. A second rollback would undo the first.
+    if (wish.bundle === undefined && hasRun(named)) {
+      checked.push(named);
+      continue;
+    }
+    const plan = await (wish.bundle === undefined
+      ? readPlan(client, TRIAL_ROUTES[wish.way], wish.trial)
+      : bring(context, client, wish, file));
+    if (plan.ok) checked.push({ ...named, plan: plan.value });
+    else if (plan.error.code === "already-running") checked.push(named);
+    else if (nodes.length === 1 || context.io.signal.aborted) return plan;
+    else refusals.push([client.label, plan.error]);
   }
-  const plan =
-    wish.bundle === undefined ? await readPlan(client, wish.way, wish.trial) : await bring(context, client, wish, file);
-  if (plan.ok) return ok({ ...named, plan: plan.value });
-  return plan.error.code === "already-running" ? ok(named) : plan;
+  const [first] = refusals;
+  if (first === undefined) return ok(checked);
+  return fail(first[1].code, `${refusals.map(([label]) => label).join(", ")} can't take it; no node was changed`, {
+    details: refusals.flatMap(([, error]) => formatError(error).split("\n")),
+  });
 }
 
 /** The bundle comes to the node's data partition, where the node checks it. */
@@ -85,5 +133,5 @@ async function bring(
     const share = `${formatSize(sent.value)}, ${Math.round((100 * sent.value) / size)} %`;
     say(context, client, `sent ${sent.value} of ${size} bytes (${share})`);
   }
-  return readPlan(client, "stage", consent);
+  return readPlan(client, "/v1/upgrade/stage", consent);
 }

@@ -20,6 +20,14 @@ const STAGE_FLAGS: readonly FlagSpec[] = [
 const TRIAL_FLAGS: readonly FlagSpec[] = [
   { name: "dry-run", help: "check and show the plan; no slot is written" },
   { name: "settle", value: "DURATION", help: "how long the release may take to prove itself; default 15m" },
+  {
+    name: "via",
+    value: "ADDR",
+    isRepeatable: true,
+    help: "a controller that speaks for the cluster and is not changed",
+  },
+  { name: "no-drain", help: "reboot with the pods in place" },
+  { name: "ignore-cluster", help: "for a broken cluster: no Lease, no drain, no look at the other controllers" },
 ];
 
 export const upgradeCommands: readonly CctlCommand[] = [
@@ -52,7 +60,7 @@ async function move(context: Context, given: Arguments, way: Wish["way"]): Promi
   return done.ok ? ok(exitStatus.done) : done;
 }
 
-function wishOf({ positionals, flags }: Arguments, way: Wish["way"]): Result<Wish, AppError> {
+function wishOf({ positionals, flags, repeated }: Arguments, way: Wish["way"]): Result<Wish, AppError> {
   const last = positionals.at(-1) ?? "";
   const bundle = way === "apply" && isBundle(last) ? last : undefined;
   const addresses = bundle === undefined ? positionals : positionals.slice(0, -1);
@@ -60,7 +68,7 @@ function wishOf({ positionals, flags }: Arguments, way: Wish["way"]): Result<Wis
   if (way === "apply" && (addresses.length === 0 || addresses.some(isBundle))) {
     return fail("usage", "upgrade takes the nodes first, and then one bundle", { hint });
   }
-  if (addresses.length > 1) return fail("usage", "upgrade takes one node", { hint });
+  if (flags.has("via") && flags.has("ignore-cluster")) return fail("usage", "--ignore-cluster has no use for --via");
   const idle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));
   if (idle !== undefined) return fail("usage", `--${idle.name} needs a bundle`, { hint });
   const settle = flags.get("settle");
@@ -71,6 +79,7 @@ function wishOf({ positionals, flags }: Arguments, way: Wish["way"]): Result<Wis
   return ok({
     way,
     addresses,
+    via: repeated?.get("via") ?? [],
     ...(bundle === undefined ? {} : { bundle }),
     consent: {
       ...(flags.has("kubernetes") ? { kubernetes: true } : {}),
@@ -80,6 +89,8 @@ function wishOf({ positionals, flags }: Arguments, way: Wish["way"]): Result<Wis
     trial: settleMs === undefined ? {} : { settleSeconds: settleMs / 1000 },
     isDryRun: flags.has("dry-run"),
     isStageOnly: flags.has("stage-only"),
+    mayDrain: !flags.has("no-drain"),
+    isClusterIgnored: flags.has("ignore-cluster"),
   });
 }
 

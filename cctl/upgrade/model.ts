@@ -3,21 +3,25 @@ import type { StageBody, TrialBody, UpgradePlan } from "../../contract/upgrade.t
 import type { NodeAnswer } from "../../contract/wire.ts";
 import type { Client } from "../client.ts";
 
+export const TRIAL_ROUTES = { apply: "/v1/upgrade/apply", rollback: "/v1/upgrade/rollback" } as const;
+
 export interface Wish {
-  /** The route that begins the trial. */
-  readonly way: "apply" | "rollback";
+  readonly way: keyof typeof TRIAL_ROUTES;
   readonly addresses: readonly string[];
+  /** Controllers that speak for the cluster, beside those that are upgraded. */
+  readonly via: readonly string[];
   /** A file or a URL; absent where the release is in the other slot already. */
   readonly bundle?: string;
   readonly consent: Omit<StageBody, "url">;
   readonly trial: TrialBody;
   readonly isDryRun: boolean;
   readonly isStageOnly: boolean;
+  readonly mayDrain: boolean;
+  /** Nothing is asked of the cluster, which may be broken. */
+  readonly isClusterIgnored: boolean;
 }
 
 export interface Named {
-  /** As it was typed. */
-  readonly address: string;
   readonly client: Client;
   readonly node: NodeAnswer;
 }

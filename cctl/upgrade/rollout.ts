@@ -1,47 +1,183 @@
-/** An upgrade or a rollback from the check to the end: one plan, one question. */
-import { type AppError } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
+/**
+ * An upgrade or a rollback from the check to the end: every node is checked, one plan is shown and one question asked; then
+ * each has its turn, until the first one fails.
+ */
+import { type AppError, appError, formatError } from "../../kit/app-error.ts";
+import { type Result, err, ok } from "../../kit/result.ts";
 import { agree } from "../agree.ts";
 import { printValue } from "../answers.ts";
 import type { Context } from "../context.ts";
-import { upgradePlanText } from "../text/upgrade.ts";
-import { checkNode, isUrl, reach, say } from "./check.ts";
-import type { Outcome, Wish } from "./model.ts";
-import { boot, stage } from "./turn.ts";
-import { readBundleFile } from "./upload.ts";
+import { printable } from "../printable.ts";
+import { rolloutText } from "../text/upgrade.ts";
+import { awaitRunning, checkAll, isUrl, reachAll, say } from "./check.ts";
+import {
+  type Cluster,
+  awaitAddress,
+  checkSpared,
+  findCluster,
+  hasLeftovers,
+  holdLease,
+  leave,
+  readCluster,
+  uncordon,
+} from "./cluster.ts";
+import type { Checked, Named, Outcome, Planned, Wish } from "./model.ts";
+import { checkWorkers, inOrder, isController, isWorker } from "./plan.ts";
+import { takeTurn } from "./turn.ts";
+import { type BundleFile, readBundleFile } from "./upload.ts";
 
-export async function rollOut(context: Context, wish: Wish): Promise<Result<void, AppError>> {
-  const file =
-    wish.bundle === undefined || isUrl(wish.bundle) ? ok(undefined) : await readBundleFile(context, wish.bundle);
-  if (!file.ok) return file;
-  const named = await reach(context, wish.addresses[0] ?? "");
-  if (!named.ok) return named;
-  const checked = await checkNode(context, named.value, wish, file.value);
-  if (!checked.ok) return checked;
-  const { client, plan } = checked.value;
-  const end = (outcome: Outcome, result: Result<void, AppError> = ok(undefined)): Result<void, AppError> => {
-    if (context.output !== "text") printValue(context, [{ node: client.label, outcome, plan }]);
-    return result;
-  };
-  if (plan === undefined) {
-    say(context, client, "runs this release already, nothing to do");
-    return end("unchanged");
-  }
-  const text = upgradePlanText(plan, client.label, context.paint);
-  if (context.output === "text") context.io.out(text);
-  else if (context.io.ask !== undefined && !context.isAgreed) context.io.err(text);
-  if (wish.isDryRun) return end("untouched");
-  const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this on" : "Upgrade";
-  const agreed = await agree(context, `${verb} ${client.label}`);
-  if (!agreed.ok) return end("untouched", agreed);
-  const planned = { ...checked.value, plan };
-  const staged = await stage(context, planned, wish);
-  if (!staged.ok || wish.isStageOnly) return end(staged.ok ? "staged" : outcomeOf(staged.error), staged);
-  const booted = await boot(context, planned, wish);
-  return end(booted.ok ? "good" : outcomeOf(booted.error), booted);
+/** What is known so far; a node that is not in `outcomes` is untouched. */
+interface Progress {
+  nodes: readonly Checked[];
+  readonly outcomes: Map<string, Outcome>;
+  /** The Lease or a cordon may be this command's. */
+  hasHold: boolean;
 }
 
-function outcomeOf({ code }: AppError): Outcome {
-  if (code === "rolled-back") return "back";
-  return code === "unreachable" || code === "interrupted" ? "unknown" : "failed";
+export async function rollOut(context: Context, wish: Wish): Promise<Result<void, AppError>> {
+  const progress: Progress = { nodes: [], outcomes: new Map(), hasHold: false };
+  const done = await run(context, wish, progress);
+  const rows = progress.nodes.map(({ client: { label }, plan }) => ({
+    node: label,
+    outcome: progress.outcomes.get(label) ?? "untouched",
+    plan,
+  }));
+  if (context.output !== "text" && rows.length > 0) printValue(context, rows);
+  if (done.ok || rows.length === 1 || rows.every(({ outcome }) => outcome === "untouched" || outcome === "unchanged")) {
+    return done;
+  }
+  const details = rows.map(({ node, outcome }) => `${node}: ${BECAME[outcome]}`);
+  const hint = "the same command leaves out those that are done";
+  return err(appError(done.error.code, "the upgrade has stopped", { cause: done.error, details, hint }));
+}
+
+const BECAME: Readonly<Record<Outcome, string>> = {
+  unchanged: "done before",
+  untouched: "untouched",
+  staged: "has it staged, and runs its old release",
+  good: "done",
+  back: "failed, and is back on its old release",
+  failed: "failed",
+  unknown: "not known; it goes on by itself",
+};
+
+async function run(context: Context, wish: Wish, progress: Progress): Promise<Result<void, AppError>> {
+  const { bundle } = wish;
+  const file = bundle === undefined || isUrl(bundle) ? ok(undefined) : await readBundleFile(context, bundle);
+  if (!file.ok) return file;
+  const nodes = await reachAll(context, wish.addresses);
+  if (!nodes.ok) return nodes;
+  progress.nodes = nodes.value;
+  const via = await reachAll(context, wish.via);
+  if (!via.ok) return via;
+  const arrived = await awaitAll(context, wish, progress);
+  // After a trial that failed there may be a cordon and a Lease to take back.
+  if (!arrived.ok && arrived.error.code !== "rolled-back") return arrived;
+  const found = await findCluster(context, wish, { nodes: nodes.value, via: via.value });
+  if (!found.ok) return arrived.ok ? found : arrived;
+  const cluster = found.value;
+  progress.hasHold = cluster !== undefined && !wish.isDryRun && !wish.isStageOnly && hasLeftovers(cluster);
+  const done = arrived.ok
+    ? await checkAndGo({ context, wish, cluster, progress }, { file: file.value, arrived: arrived.value })
+    : arrived;
+  if (cluster === undefined || !progress.hasHold) return done;
+  const left = await leave(cluster);
+  if (left.ok) return done;
+  const stays = appError(left.error.code, "the Lease is still held, and a node that was drained stays cordoned", {
+    cause: left.error,
+    hint: "the same command takes both back",
+  });
+  if (done.ok) return err(stays);
+  context.io.err(`cctl: ${printable(formatError(stays), "line-feeds")}\n`);
+  return done;
+}
+
+/** Those whose trial was under way, and has ended well. */
+async function awaitAll(context: Context, wish: Wish, progress: Progress): Promise<Result<readonly Named[], AppError>> {
+  const arrived: Named[] = [];
+  for (const named of progress.nodes) {
+    const waited = await awaitRunning(context, named, wish);
+    if (!waited.ok && waited.error.code === "rolled-back") progress.outcomes.set(named.client.label, "back");
+    if (!waited.ok) return waited;
+    if (waited.value) arrived.push(named);
+  }
+  return ok(arrived);
+}
+
+interface Rollout {
+  readonly context: Context;
+  readonly wish: Wish;
+  readonly cluster: Cluster | undefined;
+  readonly progress: Progress;
+}
+
+async function checkAndGo(
+  rollout: Rollout,
+  given: { readonly file: BundleFile | undefined; readonly arrived: readonly Named[] },
+): Promise<Result<void, AppError>> {
+  const { context, wish, cluster, progress } = rollout;
+  const checked = await checkAll(context, progress.nodes, { wish, ...given });
+  if (!checked.ok) return checked;
+  progress.nodes = checked.value;
+  for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
+    progress.outcomes.set(client.label, "unchanged");
+    say(context, client, "runs this release already, nothing to do");
+  }
+  const planned = checked.value.filter((one): one is Planned => one.plan !== undefined);
+  const order = inOrder(planned, cluster?.first.controlPlane.leader);
+  if (order.length === 0) return ok(undefined);
+  const fits = wish.isStageOnly || wish.isClusterIgnored ? ok(undefined) : await checkCluster(rollout, order);
+  if (!fits.ok) return fits;
+
+  const text = rolloutText(order, { wish, cluster: cluster?.first, paint: context.paint });
+  if (context.output === "text") context.io.out(text);
+  else if (context.io.ask !== undefined && !context.isAgreed && !wish.isDryRun) context.io.err(text);
+  if (wish.isDryRun) return ok(undefined);
+  const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this on" : "Upgrade";
+  const agreed = await agree(context, `${verb} ${order.map(({ client }) => client.label).join(", ")}`);
+  return agreed.ok ? goThrough(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order) : agreed;
+}
+
+async function checkCluster(
+  { cluster, progress }: Rollout,
+  order: readonly Planned[],
+): Promise<Result<unknown, AppError>> {
+  const controllers = (cluster?.controllers ?? []).map(
+    (named) => progress.nodes.find(({ client }) => client === named.client) ?? named,
+  );
+  const unnamed = (cluster?.first.controlPlane.members.length ?? 0) - controllers.length;
+  const versions = checkWorkers(order.filter(isWorker), controllers, unnamed);
+  const first = order.find(isController);
+  return versions.ok && cluster !== undefined && first !== undefined ? checkSpared(cluster, first, 0) : versions;
+}
+
+async function goThrough(
+  { context, wish, cluster, progress }: Rollout,
+  order: readonly Planned[],
+): Promise<Result<void, AppError>> {
+  let left = order;
+  if (cluster !== undefined && hasLeftovers(cluster)) {
+    // The pods of the next one may need the node that an earlier run has left cordoned.
+    const held = await holdLease(cluster);
+    const opened = held.ok ? await uncordon(cluster, cluster.members) : held;
+    if (!opened.ok) return opened;
+  }
+  for (;;) {
+    const [next, ...rest] = left;
+    if (next === undefined) return ok(undefined);
+    const held = cluster === undefined ? ok(undefined) : await holdLease(cluster);
+    if (!held.ok) return held;
+    progress.hasHold ||= cluster !== undefined;
+    const { outcome, error } = await takeTurn(context, next, { wish, cluster });
+    progress.outcomes.set(next.client.label, outcome);
+    if (error !== undefined) return err(error);
+    left = rest;
+    if (cluster === undefined || !isController(next) || rest.length === 0) continue;
+    const { ha } = next.node;
+    const hasAddress = ha === undefined ? ok(undefined) : await awaitAddress(cluster, ha.vip);
+    // An election may have come in between.
+    const now = hasAddress.ok ? await readCluster(cluster) : hasAddress;
+    if (!now.ok) return now;
+    left = inOrder(rest, now.value.controlPlane.leader);
+  }
 }

@@ -1,14 +1,45 @@
-/** One node's turn: the release is written to its other slot, and then booted once. */
+/** One node's turn: the release is written to its other slot, its pods are moved away, and it boots the release once. */
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
 import { describeRelease } from "../../supervisor/status/upgrade-lines.ts";
 import type { Context } from "../context.ts";
 import { readPlan, readUpgrade, say } from "./check.ts";
-import type { Planned, Wish } from "./model.ts";
+import { type Cluster, checkSpared, drain, holdLease, uncordon } from "./cluster.ts";
+import { type Outcome, type Planned, TRIAL_ROUTES, type Wish } from "./model.ts";
+import { drainOf, isClustered, isController } from "./plan.ts";
 import { patienceMs, runOperation } from "./watch.ts";
 
+export async function takeTurn(
+  context: Context,
+  one: Planned,
+  { wish, cluster: given }: { readonly wish: Wish; readonly cluster: Cluster | undefined },
+): Promise<{ readonly outcome: Outcome; readonly error?: AppError }> {
+  const cluster = isClustered(one) ? given : undefined;
+  const staged = await stage(context, one, wish);
+  if (!staged.ok) return failed(staged.error);
+  if (wish.isStageOnly) return { outcome: "staged" };
+  const prepared = cluster === undefined ? ok(undefined) : await prepare(cluster, one);
+  if (!prepared.ok) return { outcome: wish.way === "apply" ? "staged" : "untouched", error: prepared.error };
+  const booted = await boot(context, one, wish);
+  if (!booted.ok) return failed(booted.error);
+  const opened = cluster === undefined ? ok(undefined) : await uncordon(cluster, [one]);
+  return { outcome: "good", ...(opened.ok ? {} : { error: opened.error }) };
+}
+
+function failed(error: AppError): { readonly outcome: Outcome; readonly error: AppError } {
+  const isUnseen = error.code === "unreachable" || error.code === "interrupted";
+  return { outcome: isUnseen ? "unknown" : error.code === "rolled-back" ? "back" : "failed", error };
+}
+
+/** What matters at the moment of the reboot is asked last: a drain takes minutes. */
+async function prepare(cluster: Cluster, one: Planned): Promise<Result<unknown, AppError>> {
+  const drained = drainOf(one, cluster.first, cluster.wish) === true ? await drain(cluster, one) : ok(undefined);
+  const spared = drained.ok && isController(one) ? await checkSpared(cluster, one) : drained;
+  return spared.ok ? holdLease(cluster) : spared;
+}
+
 /** Afterwards the other slot has the release that was agreed to, and the node has nothing against starting it. */
-export async function stage(context: Context, { client, plan }: Planned, wish: Wish): Promise<Result<void, AppError>> {
+async function stage(context: Context, { client, plan }: Planned, wish: Wish): Promise<Result<void, AppError>> {
   if (wish.bundle !== undefined) {
     const staged = await runOperation(context, client, {
       kind: "stage",
@@ -18,7 +49,7 @@ export async function stage(context: Context, { client, plan }: Planned, wish: W
     if (!staged.ok) return staged;
   }
   // Staging alone takes a lesser role than a dry run of the start.
-  const now = wish.isStageOnly ? await readUpgrade(client) : await readPlan(client, wish.way, wish.trial);
+  const now = wish.isStageOnly ? await readUpgrade(client) : await readPlan(client, TRIAL_ROUTES[wish.way], wish.trial);
   if (!now.ok) return now;
   const there = "to" in now.value ? now.value.to : now.value.target;
   if (there?.digest !== plan.to.digest) {
@@ -32,9 +63,9 @@ export async function stage(context: Context, { client, plan }: Planned, wish: W
 }
 
 /** Ends well only when the node keeps to the release that was agreed to. */
-export async function boot(context: Context, { client, plan }: Planned, wish: Wish): Promise<Result<void, AppError>> {
+async function boot(context: Context, { client, plan }: Planned, wish: Wish): Promise<Result<void, AppError>> {
   say(context, client, `reboots into ${describeRelease(plan.to)}`);
-  const request = { kind: "upgrade", path: `/v1/upgrade/${wish.way}`, body: wish.trial } as const;
+  const request = { kind: "upgrade", path: TRIAL_ROUTES[wish.way], body: wish.trial } as const;
   const tried = await runOperation(context, client, request, patienceMs(wish));
   if (!tried.ok && tried.error.code === "rolled-back") {
     return fail("rolled-back", `${client.label} is back on ${describeRelease(plan.from)}`, { cause: tried.error });

@@ -8,7 +8,7 @@ import { type Result, ok } from "../../kit/result.ts";
 import type { Client } from "../client.ts";
 import type { Context } from "../context.ts";
 import { lostForMs, progress, retryEveryMs } from "../follow.ts";
-import { slicesOf } from "./plan.ts";
+import { slicesOf } from "./slices.ts";
 
 /** Far more than a slot holds; a device that was named by mistake is not read to its end. */
 const LARGEST_BYTES = 8 * 1024 ** 3;

@@ -5,6 +5,8 @@ export interface ClusterNode {
   readonly isCordoned: boolean;
   /** By us: only then may we uncordon it. */
   readonly isOurs: boolean;
+  /** By us and for an upgrade, whose end takes it back. */
+  readonly isForUpgrade?: true;
 }
 
 export interface PodName {

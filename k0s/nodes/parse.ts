@@ -5,6 +5,8 @@ import type { Budget, ClusterNode, DrainRun, HeldPod, Pod, PodName } from "./mod
 
 /** On a Node that was cordoned through Corium; the value says who asked. */
 export const CORDONED_BY = "corium/cordoned-by";
+/** What that value ends in when the cordon is an upgrade's. */
+export const FOR_UPGRADE = ", for an upgrade";
 
 function itemsOf(stdout: string): readonly unknown[] | undefined {
   const value = parseJson(stdout);
@@ -29,11 +31,13 @@ export function parseNodes(stdout: string): readonly ClusterNode[] | undefined {
   return itemsOf(stdout)?.map((item) => {
     const conditions = valueAt(item, ["status", "conditions"]);
     const ready = (Array.isArray(conditions) ? conditions : []).find((one) => textAt(one, ["type"]) === "Ready");
+    const by = textAt(item, ["metadata", "annotations", CORDONED_BY]);
     return {
       name: nameOf(item).name,
       isReady: textAt(ready, ["status"]) === "True",
       isCordoned: valueAt(item, ["spec", "unschedulable"]) === true,
-      isOurs: textAt(item, ["metadata", "annotations", CORDONED_BY]) !== "",
+      isOurs: by !== "",
+      ...(by.endsWith(FOR_UPGRADE) ? { isForUpgrade: true } : {}),
     };
   });
 }

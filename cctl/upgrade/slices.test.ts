@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { GAP_BYTES, SLICE_BYTES, slicesOf } from "./plan.ts";
+import { GAP_BYTES, SLICE_BYTES, slicesOf } from "./slices.ts";
 
 test("close neighbours go in one request, and a long stretch in several", () => {
   const far = 30 + 2 * GAP_BYTES + 1;
