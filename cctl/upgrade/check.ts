@@ -19,27 +19,29 @@ export function say(context: Context, client: Client, text: string): void {
   if (context.output === "text") context.io.out(`${printable(`${client.label}: ${text}`)}\n`);
 }
 
-/** Refusals are part of the one answer that the command prints, so the client prints none. */
-async function reach(context: Context, address: string): Promise<Result<Named, AppError>> {
-  const client = await clientFor({ ...context, output: "text" }, address, { isUpgrading: true });
-  if (!client.ok) return client;
-  const answer = await client.value.get("/v1/node");
-  return answer.ok ? ok({ client: client.value, node: answer.value.json as NodeAnswer }) : answer;
-}
-
 export async function reachAll(
   context: Context,
   addresses: readonly string[],
 ): Promise<Result<readonly Named[], AppError>> {
   const nodes: Named[] = [];
   for (const address of addresses) {
-    const named = await reach(context, address);
+    // Refusals are no part of the one answer that the command prints, so the client prints none.
+    const client = await clientFor({ ...context, output: "text" }, address, { isUpgrading: true });
+    if (!client.ok) return client;
+    const { label } = client.value;
+    if (nodes.some((one) => one.client.label === label)) return fail("usage", `${label} is named twice`);
+    const named = await lookAt(client.value);
     if (!named.ok) return named;
-    const { label } = named.value.client;
-    if (nodes.some(({ client }) => client.label === label)) return fail("usage", `${label} is named twice`);
     nodes.push(named.value);
   }
   return ok(nodes);
+}
+
+async function lookAt(client: Client): Promise<Result<Named, AppError>> {
+  const status = await readUpgrade(client);
+  if (!status.ok) return status;
+  const node = await client.get("/v1/node");
+  return node.ok ? ok({ client, node: node.value.json as NodeAnswer, status: status.value }) : node;
 }
 
 export async function readUpgrade(client: Client): Promise<Result<UpgradeAnswer, AppError>> {
@@ -58,44 +60,36 @@ export async function readPlan(client: Client, route: string, body: object): Pro
   return plan === undefined ? fail("protocol", `${client.label} answers without a plan`) : ok(plan);
 }
 
-/** Joins what the same command has left running when it was cut. True: a trial was seen to its good end. */
-export async function awaitRunning(
-  context: Context,
-  { client }: Named,
-  wish: Wish,
-): Promise<Result<boolean, AppError>> {
-  const status = await readUpgrade(client);
-  if (!status.ok) return status;
-  const { operation } = status.value;
-  if (operation === undefined || wish.isDryRun) return ok(false);
+/** Joins what a command that was cut has left running, and gives the node as it is then. */
+export async function awaitRunning(context: Context, named: Named, wish: Wish): Promise<Result<Named, AppError>> {
+  const {
+    client,
+    status: { operation },
+  } = named;
+  // A rollback is refused meanwhile: where it leads depends on how the trial ends.
+  if (operation === undefined || wish.isDryRun || wish.way === "rollback") return ok(named);
   say(context, client, `operation ${operation.id} (${operation.kind}) is under way; waiting for its end`);
   const ended = await watchOperation(context, client, operation.id, patienceMs(wish));
-  return ended.ok ? ok(operation.kind === "upgrade") : ended;
+  return ended.ok ? lookAt(client) : ended;
 }
 
-/** `arrived`: those whose trial was waited for. */
+/** `targets`: the digests that the nodes had staged or on trial at first. Without a bundle, who runs one of them is done. */
 export async function checkAll(
   context: Context,
   nodes: readonly Named[],
   {
     wish,
     file,
-    arrived,
-  }: { readonly wish: Wish; readonly file: BundleFile | undefined; readonly arrived: readonly Named[] },
+    targets,
+  }: { readonly wish: Wish; readonly file: BundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<readonly Checked[], AppError>> {
-  const staged = nodes.map(({ node }) => node.upgrade?.target?.digest);
-  const hasRun = (named: Named): boolean => {
-    const { running, target } = named.node.upgrade ?? {};
-    return (
-      arrived.includes(named) || (running !== undefined && target === undefined && staged.includes(running.digest))
-    );
-  };
+  const isDone = ({ running, target }: UpgradeAnswer): boolean =>
+    wish.way === "apply" && wish.bundle === undefined && target === undefined && targets.includes(running.digest);
   const checked: Checked[] = [];
   const refusals: (readonly [string, AppError])[] = [];
   for (const named of nodes) {
     const { client } = named;
-    // Without a bundle "done" is told from what the others have staged. A second rollback would undo the first.
-    if (wish.bundle === undefined && hasRun(named)) {
+    if (isDone(named.status)) {
       checked.push(named);
       continue;
     }

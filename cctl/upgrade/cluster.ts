@@ -19,7 +19,7 @@ const RECOVER_MS = 5 * 60_000;
 /** For staging, and for a drain of ten minutes. */
 const PREPARE_SECONDS = 30 * 60;
 /** Refusals that may be over in a moment. */
-const PASSING = ["unreachable", "kubernetes", "etcd", "members-silent", "address-unheld"];
+const PASSING = ["unreachable", "busy", "kubernetes", "etcd", "members-silent", "address-unheld"];
 
 export interface Cluster {
   readonly context: Context;
@@ -162,9 +162,9 @@ export async function uncordon(cluster: Cluster, nodes: readonly Named[]): Promi
   return ok(undefined);
 }
 
-/** Uncordons and gives the Lease back, unless a node may still be in its trial: then both go on protecting it. */
-export async function leave(cluster: Cluster): Promise<Result<unknown, AppError>> {
-  for (const { client } of cluster.members) {
+/** Uncordons and gives the Lease back, unless one of `doubtful` may still be in its trial: then both go on protecting it. */
+export async function leave(cluster: Cluster, doubtful: readonly Named[]): Promise<Result<unknown, AppError>> {
+  for (const { client } of doubtful) {
     const status = await readUpgrade(client);
     if (!status.ok) return status;
     if (status.value.operation?.kind === "upgrade") return fail("busy", `${client.label} is in its trial`);

@@ -1,5 +1,5 @@
 /** What `cctl upgrade` and `cctl rollback` were asked for, and what becomes of each node. */
-import type { StageBody, TrialBody, UpgradePlan } from "../../contract/upgrade.ts";
+import type { StageBody, TrialBody, UpgradeAnswer, UpgradePlan } from "../../contract/upgrade.ts";
 import type { NodeAnswer } from "../../contract/wire.ts";
 import type { Client } from "../client.ts";
 
@@ -24,6 +24,7 @@ export interface Wish {
 export interface Named {
   readonly client: Client;
   readonly node: NodeAnswer;
+  readonly status: UpgradeAnswer;
 }
 
 /** A node that has nothing against the release. */

@@ -51,9 +51,9 @@ export function checkWorkers(
     const wanted = plan.to.k0sVersion;
     if (!isNewer(wanted, plan.from.k0sVersion)) continue;
     for (const controller of controllers) {
-      const has = controller.plan?.to.k0sVersion ?? controller.node.kubernetes?.version;
-      if (has !== undefined && !isNewer(wanted, has)) continue;
-      const message = `${client.label} would run k0s ${wanted}, and its controller ${controller.client.label} has ${has ?? "none that answers"}`;
+      const has = (controller.plan?.to ?? controller.status.running).k0sVersion;
+      if (!isNewer(wanted, has)) continue;
+      const message = `${client.label} would run k0s ${wanted}, and its controller ${controller.client.label} has ${has}`;
       return fail("worker-newer", message, {
         hint: "a worker is never newer than its controllers: upgrade them first",
       });

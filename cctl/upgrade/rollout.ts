@@ -23,7 +23,7 @@ import {
 } from "./cluster.ts";
 import type { Checked, Named, Outcome, Planned, Wish } from "./model.ts";
 import { checkWorkers, inOrder, isController, isWorker } from "./plan.ts";
-import { takeTurn } from "./turn.ts";
+import { outcomeOf, takeTurn } from "./turn.ts";
 import { type BundleFile, readBundleFile } from "./upload.ts";
 
 /** What is known so far; a node that is not in `outcomes` is untouched. */
@@ -70,38 +70,41 @@ async function run(context: Context, wish: Wish, progress: Progress): Promise<Re
   progress.nodes = nodes.value;
   const via = await reachAll(context, wish.via);
   if (!via.ok) return via;
-  const arrived = await awaitAll(context, wish, progress);
+  const targets = nodes.value.flatMap(({ status }) => status.target?.digest ?? []);
+  const waited = await awaitAll(context, wish, progress);
   // After a trial that failed there may be a cordon and a Lease to take back.
-  if (!arrived.ok && arrived.error.code !== "rolled-back") return arrived;
-  const found = await findCluster(context, wish, { nodes: nodes.value, via: via.value });
-  if (!found.ok) return arrived.ok ? found : arrived;
+  if (!waited.ok && waited.error.code !== "rolled-back") return waited;
+  const found = await findCluster(context, wish, { nodes: progress.nodes, via: via.value });
+  if (!found.ok) return waited.ok ? found : waited;
   const cluster = found.value;
   progress.hasHold = cluster !== undefined && !wish.isDryRun && !wish.isStageOnly && hasLeftovers(cluster);
-  const done = arrived.ok
-    ? await checkAndGo({ context, wish, cluster, progress }, { file: file.value, arrived: arrived.value })
-    : arrived;
+  const done = waited.ok
+    ? await checkAndGo({ context, wish, cluster, progress }, { file: file.value, targets })
+    : waited;
   if (cluster === undefined || !progress.hasHold) return done;
-  const left = await leave(cluster);
+  const isDoubtful = ({ client, status }: Named): boolean =>
+    status.operation !== undefined || ["unknown", "failed"].includes(progress.outcomes.get(client.label) ?? "");
+  const left = await leave(cluster, cluster.members.filter(isDoubtful));
   if (left.ok) return done;
   const stays = appError(left.error.code, "the Lease is still held, and a node that was drained stays cordoned", {
     cause: left.error,
-    hint: "the same command takes both back",
+    hint: "cctl upgrade of the same nodes takes both back",
   });
   if (done.ok) return err(stays);
   context.io.err(`cctl: ${printable(formatError(stays), "line-feeds")}\n`);
   return done;
 }
 
-/** Those whose trial was under way, and has ended well. */
-async function awaitAll(context: Context, wish: Wish, progress: Progress): Promise<Result<readonly Named[], AppError>> {
-  const arrived: Named[] = [];
-  for (const named of progress.nodes) {
-    const waited = await awaitRunning(context, named, wish);
-    if (!waited.ok && waited.error.code === "rolled-back") progress.outcomes.set(named.client.label, "back");
-    if (!waited.ok) return waited;
-    if (waited.value) arrived.push(named);
+async function awaitAll(context: Context, wish: Wish, progress: Progress): Promise<Result<void, AppError>> {
+  for (const [at, named] of progress.nodes.entries()) {
+    const now = await awaitRunning(context, named, wish);
+    if (!now.ok) {
+      progress.outcomes.set(named.client.label, outcomeOf(now.error));
+      return now;
+    }
+    progress.nodes = progress.nodes.with(at, now.value);
   }
-  return ok(arrived);
+  return ok(undefined);
 }
 
 interface Rollout {
@@ -113,7 +116,7 @@ interface Rollout {
 
 async function checkAndGo(
   rollout: Rollout,
-  given: { readonly file: BundleFile | undefined; readonly arrived: readonly Named[] },
+  given: { readonly file: BundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const { context, wish, cluster, progress } = rollout;
   const checked = await checkAll(context, progress.nodes, { wish, ...given });

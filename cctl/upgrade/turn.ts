@@ -16,19 +16,19 @@ export async function takeTurn(
 ): Promise<{ readonly outcome: Outcome; readonly error?: AppError }> {
   const cluster = isClustered(one) ? given : undefined;
   const staged = await stage(context, one, wish);
-  if (!staged.ok) return failed(staged.error);
+  if (!staged.ok) return { outcome: outcomeOf(staged.error), error: staged.error };
   if (wish.isStageOnly) return { outcome: "staged" };
   const prepared = cluster === undefined ? ok(undefined) : await prepare(cluster, one);
   if (!prepared.ok) return { outcome: wish.way === "apply" ? "staged" : "untouched", error: prepared.error };
   const booted = await boot(context, one, wish);
-  if (!booted.ok) return failed(booted.error);
+  if (!booted.ok) return { outcome: outcomeOf(booted.error), error: booted.error };
   const opened = cluster === undefined ? ok(undefined) : await uncordon(cluster, [one]);
   return { outcome: "good", ...(opened.ok ? {} : { error: opened.error }) };
 }
 
-function failed(error: AppError): { readonly outcome: Outcome; readonly error: AppError } {
-  const isUnseen = error.code === "unreachable" || error.code === "interrupted";
-  return { outcome: isUnseen ? "unknown" : error.code === "rolled-back" ? "back" : "failed", error };
+export function outcomeOf({ code }: AppError): Outcome {
+  if (code === "rolled-back") return "back";
+  return code === "unreachable" || code === "interrupted" ? "unknown" : "failed";
 }
 
 /** What matters at the moment of the reboot is asked last: a drain takes minutes. */

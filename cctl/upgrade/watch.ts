@@ -24,7 +24,7 @@ export async function watchOperation(
 ): Promise<Result<Operation, AppError>> {
   const { clock, io } = context;
   const show = progress(context);
-  const hint = "cctl upgrade --status ADDR says how it stands, and the same command goes on watching";
+  const hint = "cctl upgrade --status ADDR says how it stands, and cctl upgrade of the same nodes goes on watching";
   let heardAtMs = clock.monotonicMs();
   try {
     for (;;) {

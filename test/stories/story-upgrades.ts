@@ -1,0 +1,176 @@
+/** Nodes whose slots and trials are pretended below the real routes, in a cluster that is pretended below kubectl. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { nameOfPiece, sizeOfPieces } from "../../bundle/pieces.ts";
+import type { Range, ReleaseAnswer, UpgradeAnswer, UpgradePlan } from "../../contract/upgrade.ts";
+import { fail } from "../../kit/app-error.ts";
+import type { ExecResult } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import { inTheWay } from "../../state/model.ts";
+import { beginRun, type Run } from "../../state/runner.ts";
+import type { Asking, Started, UpgradeService } from "../../supervisor/upgrade/model.ts";
+import type { FakeProgram } from "../support/fake-host.ts";
+import { type FakeKube, fakeKube } from "../support/fake-kube.ts";
+import type { StoryNode } from "./story-node.ts";
+
+export const OLD: ReleaseAnswer = { version: "1.0.0", digest: "a".repeat(64), k0sVersion: "v1.36.3+k0s.2" };
+export const NEW: ReleaseAnswer = { ...OLD, version: "1.1.0", digest: "b".repeat(64) };
+
+const BUNDLE_BYTES = 600_000;
+/** Here a bundle is the JSON of its release, and spaces. */
+const bundleOf = (release: ReleaseAnswer): Buffer => Buffer.from(JSON.stringify(release).padEnd(BUNDLE_BYTES));
+
+export function bundleFolder(): { write: (release: ReleaseAnswer) => string; [Symbol.dispose]: () => void } {
+  const folder = mkdtempSync(join(tmpdir(), "corium-bundles-"));
+  return {
+    write(release) {
+      const path = join(folder, `${release.version}.raucb`);
+      writeFileSync(path, bundleOf(release));
+      return path;
+    },
+    [Symbol.dispose]: () => rmSync(folder, { recursive: true }),
+  };
+}
+
+export interface FakeSlots {
+  is: UpgradeAnswer;
+  /** Runs in place of the boot, and gives the reason for which the release fails. */
+  onTrial: () => string | undefined | Promise<string | undefined>;
+  /** What any URL leads to. */
+  download: ReleaseAnswer;
+}
+
+export function fakeSlots({ services, state }: StoryNode): FakeSlots {
+  const slots: FakeSlots = { is: { running: OLD, failed: [], snapshots: [] }, onTrial: () => undefined, download: NEW };
+  let bundle: Buffer = Buffer.alloc(0);
+  const planTo = (to: ReleaseAnswer): UpgradePlan => {
+    const from = slots.is.running;
+    const k0s = from.k0sVersion === to.k0sVersion ? "same" : "minor";
+    return { from, to, k0s, effects: ["the node reboots"], oneWay: k0s === "minor" ? ["the datastore"] : [] };
+  };
+  const begin = (kind: "stage" | "upgrade", { requester }: Asking, work: (run: Run) => unknown): Started => {
+    const run = beginRun(services, kind, requester);
+    if (!run.ok) return fail("busy", inTheWay(run.error));
+    return ok({
+      operation: run.value.id,
+      ended: Promise.resolve(run.value).then(async (own) => void (await work(own))),
+    });
+  };
+  const planned = (to: ReleaseAnswer): Started => ok({ plan: planTo(to), ended: Promise.resolve() });
+  const judge = (retryFailed = false) => {
+    const release = JSON.parse(bundle.toString()) as ReleaseAnswer;
+    if (release.digest === slots.is.running.digest) return fail("already-running", "this node runs that already");
+    const hasFailed = slots.is.failed.some(({ digest }) => digest === release.digest);
+    return hasFailed && !retryFailed
+      ? fail("failed-before", "it was tried before", { hint: "--retry-failed" })
+      : ok(release);
+  };
+  const start = async (to: ReleaseAnswer | undefined, request: Asking): Promise<Started> => {
+    const other = state.operations.running();
+    if (other !== undefined) return fail("busy", inTheWay(other));
+    if (to === undefined) return fail("nothing-staged", "the other slot has no such release");
+    if (request.isDryRun) return planned(to);
+    return begin("upgrade", request, async (run) => {
+      const { running, failed, snapshots } = slots.is;
+      const { version, digest, k0sVersion } = to;
+      const release = { version, digest, k0sVersion };
+      slots.is = { running, failed, snapshots, target: { ...release, state: "trial" } };
+      run.report("waiting for k0s to answer");
+      const reason = await slots.onTrial();
+      slots.is =
+        reason === undefined
+          ? { running: release, previous: running, failed, snapshots }
+          : { running, failed: [{ ...release, at: "2026-01-31T12:00:00Z", reason }], snapshots };
+      run.end(reason === undefined ? { phase: "succeeded" } : { phase: "rolled-back", failureReason: reason });
+    });
+  };
+  const upgrade: UpgradeService = {
+    async status() {
+      const open = state.operations.running();
+      if (open?.kind !== "upgrade" && open?.kind !== "stage") return ok(slots.is);
+      const { id, kind, message } = open;
+      return ok({ ...slots.is, operation: { id, kind, ...(message === undefined ? {} : { message }) } });
+    },
+    async offer(pieces) {
+      bundle = Buffer.concat([bundle], sizeOfPieces(pieces));
+      const missing: Range[] = [];
+      let at = 0;
+      for (const [length, name] of pieces) {
+        if (nameOfPiece(bundle.subarray(at, at + length)) !== name) missing.push([at, length]);
+        at += length;
+      }
+      return ok(missing);
+    },
+    receive: async (offset, bytes) => ok(bundle.set(bytes, offset)),
+    async stage(request) {
+      if (request.url !== undefined) {
+        return begin("stage", request, (run) => {
+          bundle = bundleOf(slots.download);
+          const judged = judge(request.retryFailed);
+          return judged.ok ? run.succeed() : run.fail(judged.error.message);
+        });
+      }
+      const release = judge(request.retryFailed);
+      if (!release.ok) return release;
+      if (request.isDryRun) return planned(release.value);
+      return begin("stage", request, (run) => {
+        const { previous: _, ...rest } = slots.is;
+        slots.is = { ...rest, target: { ...release.value, state: "staged" } };
+        run.succeed();
+      });
+    },
+    apply: (request) => start(slots.is.target, request),
+    rollback: (request) => start(slots.is.previous, request),
+  };
+  Object.assign(services, { upgrade });
+  return slots;
+}
+
+export interface StoryCluster {
+  readonly kube: FakeKube;
+  leader: string;
+  /** Controllers that renew no lease. */
+  readonly dead: Set<string>;
+  /** Of upgrades. test/kubernetes/upgrades.test.ts has what the API server does when two write it at once. */
+  lease: Readonly<Record<string, unknown>> | undefined;
+  /** The program k0s of each of its controllers. */
+  readonly k0sOf: (node: StoryNode) => FakeProgram;
+}
+
+export function storyCluster(members: readonly string[], kubelets: readonly string[]): StoryCluster {
+  let looks = 0;
+  const leases = (): string => {
+    looks += 1;
+    const lease = (name: string, holder: string): object => ({
+      metadata: { name, resourceVersion: String(cluster.dead.has(holder) ? 0 : looks) },
+      spec: { holderIdentity: holder },
+    });
+    const own = members.map((name) => lease(`k0s-ctrl-${name}`, name));
+    return JSON.stringify({ items: [...own, lease("k0s-endpoint-reconciler", cluster.leader)] });
+  };
+  const lease = (written: string | undefined): string | Partial<ExecResult> => {
+    if (written !== undefined) cluster.lease = { ...cluster.lease, ...(JSON.parse(written) as { spec: object }).spec };
+    return cluster.lease === undefined
+      ? { exitCode: 1, stderr: 'Error from server (NotFound): leases.coordination.k8s.io "corium-upgrade" not found\n' }
+      : JSON.stringify({ metadata: { resourceVersion: "1" }, spec: cluster.lease });
+  };
+  const cluster: StoryCluster = {
+    kube: fakeKube(...kubelets),
+    leader: members[0] ?? "",
+    dead: new Set(),
+    lease: undefined,
+    k0sOf: ({ k0s }) => {
+      k0s.controlPlane = { members };
+      return (request, fake) => {
+        const [, command, verb, resource] = request.argv;
+        if (command !== "kubectl") return k0s.program(request, fake);
+        if (cluster.kube.failure !== undefined) return cluster.kube.failure;
+        if (verb === "create") return lease(request.stdinText);
+        if (resource === "lease") return lease(verb === "patch" ? request.argv.at(-1) : undefined);
+        return resource === "leases" ? leases() : cluster.kube.program(request, fake);
+      };
+    },
+  };
+  return cluster;
+}

@@ -1,0 +1,189 @@
+/** Three controllers and two workers are upgraded by one command. */
+import { afterAll, afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { type FakeHost, fakeHost } from "../support/fake-host.ts";
+import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type StoryNode, startStoryNode } from "./story-node.ts";
+import { bundleFolder, type FakeSlots, fakeSlots, NEW, type StoryCluster, storyCluster } from "./story-upgrades.ts";
+
+// Five nodes with TLS each, perhaps beside virtual machines.
+setDefaultTimeout(180_000);
+
+const ROLES = { c1: "controller", c2: "controller", c3: "controller+worker", w1: "worker", w2: "worker" } as const;
+type Name = keyof typeof ROLES;
+const NAMES = Object.keys(ROLES) as readonly Name[];
+
+const bundles = bundleFolder();
+const file = bundles.write(NEW);
+const minor = bundles.write({ ...NEW, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" });
+afterAll(() => bundles[Symbol.dispose]());
+
+let nodes: Record<Name, StoryNode & { readonly slots: FakeSlots }>;
+let cluster: StoryCluster;
+let operator: FakeHost;
+/** Who booted, in order, each with the nodes that were cordoned then. */
+let boots: string[];
+/** What happens while a node is away; a text is why its trial fails. */
+let during: Partial<Record<Name, () => string | void | Promise<void>>>;
+
+async function cctl(line: string, options: RunOptions = {}): Promise<Ran> {
+  const ran = await runCctl(operator, line.replace("FILE", file).split(" "), options);
+  const short = (text: string): string => text.replaceAll(/ \(127\.0\.0\.1:\d+\)/g, "");
+  return { ...ran, out: short(ran.out), err: short(ran.err) };
+}
+
+const cordoned = (): string[] => [...cluster.kube.nodes].filter(([, node]) => node.unschedulable).map(([name]) => name);
+const holder = (): unknown => cluster.lease?.["holderIdentity"];
+const touched = (): Name[] =>
+  NAMES.filter((name) => nodes[name].state.operations.list().some(({ kind }) => kind === "stage"));
+
+beforeEach(async () => {
+  operator = fakeHost({ nowMs: Date.now() });
+  cluster = storyCluster(["c1", "c2", "c3"], ["c3", "w1", "w2"]);
+  boots = [];
+  during = {};
+  await cctl("pki init");
+  const made = [];
+  for (const name of NAMES) {
+    const node = await startStoryNode();
+    await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name ${name}`);
+    const role = ROLES[name];
+    const more = role === "worker" ? "join: { tokenFrom: { file: /etc/corium/secrets/token } }" : "";
+    node.bootstrap(
+      `role: ${role}\nnode: { name: ${name} }\ncluster: { name: shop, endpoint: api.example.com }\n${more}\n`,
+    );
+    node.machine.programs.set("k0s", cluster.k0sOf(node));
+    const slots = fakeSlots(node);
+    slots.onTrial = async () => {
+      boots.push([name, ...cordoned().map((one) => `-${one}`)].join(" "));
+      return (await during[name]?.()) ?? undefined;
+    };
+    made.push([name, { ...node, slots }]);
+  }
+  nodes = Object.fromEntries(made) as typeof nodes;
+});
+afterEach(() => Promise.all(NAMES.map((name) => nodes[name].close())));
+
+test("controllers first and the leader last, each drained if it has pods; then there is nothing to do", async () => {
+  cluster.kube.pods = [{ namespace: "shop", name: "web", node: "w1" }];
+  during.w1 = () => (cluster.kube.pods[0]?.node === "w1" ? "its pod is still there" : undefined);
+  const ran = await cctl("upgrade w1 c1 c2 c3 w2 FILE", { answers: ["y"] });
+  expect(ran.out).toContain("one at a time: c2, c3, c1 (leads), w1, w2\n");
+  expect(ran.out).toMatch(/plan for c3, w1, w2\n(.*\n){3} {2}it is drained first\n/);
+  expect(ran.err.match(/\[y\/N\]/g)).toHaveLength(1);
+  expect(boots).toEqual(["c2", "c3 -c3", "c1", "w1 -w1", "w2 -w2"]);
+  expect([ran.status, cordoned(), holder()]).toEqual([0, [], ""]);
+
+  const again = await cctl("upgrade w1 c1 c2 c3 w2 FILE");
+  expect([again.status, boots.length]).toEqual([0, 5]);
+});
+
+test("after an election the new leader is last", async () => {
+  during.c2 = () => void (cluster.leader = "c3");
+  await cctl("upgrade c1 c2 c3 FILE --yes --no-drain");
+  expect(boots).toEqual(["c2", "c1", "c3"]);
+});
+
+test("it stops at the first that fails and says how each stands; again it leaves out who is done", async () => {
+  during.c3 = () => "k0s did not answer";
+  const ran = await cctl("upgrade c1 c2 c3 w1 FILE --yes");
+  expect(ran.err).toContain("k0s did not answer\n");
+  expect(ran.err).toContain(
+    "  c1: untouched\n  c2: done\n  c3: failed, and is back on its old release\n  w1: untouched\n",
+  );
+  expect([ran.status, touched(), cordoned(), holder()]).toEqual([1, ["c2", "c3"], [], ""]);
+
+  during = {};
+  const refused = await cctl("upgrade c1 c2 c3 w1 FILE --yes");
+  expect(refused.err).toStartWith("cctl: c3 can't take it; no node was changed\n");
+  expect(touched()).toEqual(["c2", "c3"]);
+  const again = await cctl("upgrade c1 c2 c3 w1 FILE --yes --retry-failed -o json");
+  const outcomes = (JSON.parse(again.out) as { outcome: string }[]).map(({ outcome }) => outcome);
+  expect(outcomes).toEqual(["good", "unchanged", "good", "good"]);
+});
+
+test("what was staged on all is started without the bundle, also after a stop", async () => {
+  expect((await cctl("upgrade c1 c2 c3 FILE --stage-only --yes")).status).toBe(0);
+  expect([boots, holder()]).toEqual([[], undefined]);
+  await cctl("upgrade c2 --yes");
+  expect((await cctl("upgrade c1 c2 c3 --yes")).status).toBe(0);
+  expect(boots).toEqual(["c2", "c3 -c3", "c1"]);
+});
+
+test("a budget that refuses cancels it, and the node takes pods again", async () => {
+  cluster.kube.pods = [{ namespace: "shop", name: "db", node: "w1", labels: { app: "db" } }];
+  cluster.kube.budgets = [{ namespace: "shop", name: "one", selector: { matchLabels: { app: "db" } }, allowed: 0 }];
+  const ran = await cctl("upgrade w1 w2 FILE --via c1 --yes");
+  expect(ran.err).toContain("pod shop/db is kept by budget shop/one");
+  expect(ran.err).toContain("  w1: has it staged, and runs its old release\n  w2: untouched\n");
+  expect([ran.status, boots, cordoned(), holder()]).toEqual([1, [], [], ""]);
+});
+
+test("a node that was cordoned before stays so", async () => {
+  await cctl("cordon c1 --node w1");
+  expect((await cctl("upgrade w1 w2 FILE --via c1 --yes")).status).toBe(0);
+  expect([boots, cordoned()]).toEqual([["w1 -w1", "w2 -w1 -w2"], ["w1"]]);
+});
+
+test("no controller goes while another one is dead, unless the cluster is to be ignored", async () => {
+  cluster.dead.add("c3");
+  const ran = await cctl("upgrade c1 c2 FILE --yes");
+  expect(ran.err).toContain("can't spare c2 now: no sign of life from c3");
+  expect([ran.status, touched()]).toEqual([1, []]);
+  cluster.kube.failure = { exitCode: 1, stderr: "Error from server: etcdserver: request timed out\n" };
+  expect((await cctl("upgrade c1 FILE --yes")).err).toContain("--ignore-cluster");
+  expect((await cctl("upgrade c1 FILE --yes --ignore-cluster")).status).toBe(0);
+});
+
+test("a controller that dies on the way stops it before the next reboot", async () => {
+  during.c2 = () => void cluster.dead.add("c1");
+  const ran = await cctl("upgrade c2 c3 FILE --yes");
+  expect(ran.err).toContain("can't spare c3 now: no sign of life from c1");
+  expect([boots, cordoned(), holder()]).toEqual([["c2"], [], ""]);
+});
+
+test("the next one begins only when the virtual address has a holder", async () => {
+  let hasHolder = false;
+  for (const { services } of Object.values(nodes)) {
+    const { node } = services.status;
+    const ha = () => ({ vip: "192.0.2.100", holder: false, state: hasHolder ? "elsewhere" : "unheld" });
+    Object.assign(services.status, { node: async () => ({ ...(await node()), ha: ha() }) });
+  }
+  const ran = await cctl("upgrade c1 c2 FILE --yes");
+  expect([ran.err, boots]).toEqual([expect.stringContaining("192.0.2.100 has no holder"), ["c2"]]);
+  hasHolder = true;
+  expect((await cctl("upgrade c1 c3 FILE --yes")).status).toBe(0);
+});
+
+test("a worker gets no newer k0s than its controllers, all of which must be known", async () => {
+  const refused = async (line: string): Promise<string> => (await cctl(`upgrade ${line} ${minor} --yes`)).err;
+  expect(await refused("w1")).toContain("not all of its controllers are known");
+  expect(await refused("c1 c2 w1")).toContain("not all of its controllers are known");
+  expect(await refused("c1 c2 w1 --via c3")).toContain("its controller c3 has v1.36.3+k0s.2");
+  expect(touched()).toEqual([]);
+  expect((await cctl(`upgrade c1 c2 c3 w1 ${minor} --yes`)).status).toBe(0);
+});
+
+test("a worker alone says what it goes without; one of another cluster is refused", async () => {
+  expect((await cctl("upgrade w1 FILE --dry-run")).out).toContain("it is not drained: no controller is named");
+  cluster.kube.nodes.delete("w2");
+  expect((await cctl("upgrade c1 w2 FILE --yes")).err).toContain("w2 is no node of the cluster of c1");
+});
+
+test("the Lease keeps a colleague out, also after Ctrl-C; the same command goes on and tidies up", async () => {
+  await cctl("pki issue --to /bob --name bob --role admin");
+  const interrupt = new AbortController();
+  const booted = Promise.withResolvers<void>();
+  during.c3 = () => (interrupt.abort(), booted.promise);
+  const cut = await cctl("upgrade c3 c1 FILE --yes", { signal: interrupt.signal });
+  expect(cut.err).toContain("the Lease is still held");
+  expect(cut.err).toContain("  c3: not known; it goes on by itself\n  c1: untouched\n");
+  expect(cordoned()).toEqual(["c3"]);
+
+  for (const store of ["/bob", "/home/ann/.corium"]) {
+    const other = await cctl(`--dir ${store} upgrade c2 FILE --yes`);
+    expect([other.status, other.err]).toEqual([1, expect.stringMatching(/operator ann .*upgrades this cluster/)]);
+  }
+  booted.resolve();
+  expect((await cctl("upgrade c3 c1 FILE --yes")).status).toBe(0);
+  expect([boots, cordoned(), holder()]).toEqual([["c3 -c3", "c1"], [], ""]);
+});

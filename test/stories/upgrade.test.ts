@@ -1,0 +1,125 @@
+/** One node is upgraded, and goes back. */
+import { afterAll, afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { type FakeHost, fakeHost } from "../support/fake-host.ts";
+import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type StoryNode, startStoryNode } from "./story-node.ts";
+import { bundleFolder, type FakeSlots, fakeSlots, NEW, OLD } from "./story-upgrades.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const bundles = bundleFolder();
+const file = bundles.write(NEW);
+afterAll(() => bundles[Symbol.dispose]());
+
+let node: StoryNode;
+let slots: FakeSlots;
+let operator: FakeHost;
+
+async function cctl(line: string, options: RunOptions = {}): Promise<Ran> {
+  const ran = await runCctl(operator, line.replace("FILE", file).split(" "), options);
+  const short = (text: string): string => text.replaceAll(` (${node.address})`, "");
+  return { ...ran, out: short(ran.out), err: short(ran.err) };
+}
+
+beforeEach(async () => {
+  operator = fakeHost({ nowMs: Date.now() });
+  node = await startStoryNode();
+  slots = fakeSlots(node);
+  await cctl("pki init");
+  await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name n1`);
+  node.bootstrap("role: single\nnode: { name: n1 }\n");
+});
+afterEach(() => node.close());
+
+test("it is sent, shown, asked for, and followed until it is good; again there is nothing to do", async () => {
+  const ran = await cctl("upgrade n1 FILE", { answers: ["y"] });
+  expect(ran.out).toBe(`n1: sent 600000 of 600000 bytes (585.9 KiB, 100 %)
+plan for n1
+  release 1.0.0 (aaaaaaaa) → 1.1.0 (bbbbbbbb)
+  k0s v1.36.3+k0s.2, as before
+  the node reboots
+n1: 1.1.0 (bbbbbbbb) is staged
+n1: reboots into 1.1.0 (bbbbbbbb)
+n1: runs 1.1.0 (bbbbbbbb), marked good
+`);
+  expect(ran.err).toContain("Upgrade n1? [y/N] y\n");
+  expect([ran.status, slots.is.running]).toEqual([0, NEW]);
+  const again = await cctl("upgrade n1 FILE");
+  expect(again.out).toBe("n1: sent 0 of 600000 bytes (0 B, 0 %)\nn1: runs this release already, nothing to do\n");
+  expect(again.status).toBe(0);
+
+  expect((await cctl("rollback n1 --yes")).out).toEndWith("n1: runs 1.0.0 (aaaaaaaa), marked good\n");
+});
+
+test("a dry run, a no, and nobody there write no slot", async () => {
+  const dry = await cctl(
+    `upgrade n1 ${bundles.write({ ...NEW, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" })} --dry-run`,
+  );
+  expect(dry.out).toContain("k0s v1.36.3+k0s.2 → v1.37.0+k0s.0, another minor version\n");
+  expect(dry.out).toContain("can't be taken back: the datastore\n");
+  const others = [await cctl("upgrade n1 FILE", { answers: ["n"] }), await cctl("upgrade n1 FILE")];
+  expect([dry, ...others].map(({ status }) => status)).toEqual([0, 1, 1]);
+  expect(slots.is).toEqual({ running: OLD, failed: [], snapshots: [] });
+});
+
+test("an operator stages it, and an admin starts it later", async () => {
+  await cctl("pki issue --to /bob --name bob --role operator");
+  expect((await cctl("--dir /bob upgrade n1 FILE --stage-only --yes")).status).toBe(0);
+  expect((await cctl("upgrade --status n1")).out).toBe(`node         n1
+running      1.0.0 (aaaaaaaa), k0s v1.36.3+k0s.2
+target       1.1.0 (bbbbbbbb), k0s v1.36.3+k0s.2, staged
+`);
+  expect((await cctl("--dir /bob upgrade n1 --yes")).status).toBe(4);
+  expect((await cctl("upgrade n1 --yes --settle 5m")).status).toBe(0);
+  expect(slots.is.running).toEqual(NEW);
+});
+
+test("a node that is back says why, and takes the same release only when told to", async () => {
+  slots.onTrial = () => "k0s did not answer";
+  const ran = await cctl("upgrade n1 FILE --yes -o json");
+  expect(ran.err).toMatch(/^cctl: n1 is back on 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n$/);
+  expect(JSON.parse(ran.out)).toMatchObject([{ outcome: "back", plan: { to: NEW } }]);
+  expect(ran.status).toBe(1);
+  slots.onTrial = () => undefined;
+  expect((await cctl("upgrade n1 FILE --yes")).err).toContain("--retry-failed");
+  expect((await cctl("upgrade n1 FILE --yes --retry-failed")).status).toBe(0);
+});
+
+test("a URL is fetched by the node, and fetched again it is nothing to do", async () => {
+  const line = "upgrade n1 https://releases.example.com/new.raucb --yes";
+  expect((await cctl(line)).out).toEndWith("marked good\n");
+  const again = await cctl(line);
+  expect([again.status, again.out]).toEqual([0, expect.stringContaining("nothing to do")]);
+});
+
+test("after Ctrl-C the node goes on; a rollback is refused meanwhile, and an upgrade watches again", async () => {
+  const interrupt = new AbortController();
+  const booted = Promise.withResolvers<undefined>();
+  slots.onTrial = () => (interrupt.abort(), booted.promise);
+  const cut = await cctl("upgrade n1 FILE --yes", { signal: interrupt.signal });
+  expect([cut.status, cut.err]).toEqual([1, expect.stringContaining("goes on")]);
+  expect((await cctl("upgrade --status n1")).out).toMatch(/on trial\noperation +upgrade, waiting for k0s to answer/);
+  expect((await cctl("rollback n1 --yes")).status).toBe(1);
+
+  const { sleep } = operator.clock;
+  Object.assign(operator.clock, { sleep: (ms: number) => (booted.resolve(undefined), sleep(ms)) });
+  const again = await cctl("upgrade n1");
+  expect([again.status, again.out]).toEqual([0, expect.stringContaining("is under way; waiting for its end")]);
+  expect(slots.is.running).toEqual(NEW);
+});
+
+test.each([
+  ["upgrade FILE", 2, "the nodes first"],
+  ["upgrade FILE n1", 2, "the nodes first"],
+  ["upgrade n1 n1 FILE", 2, "named twice"],
+  ["upgrade n1 --stage-only", 2, "--stage-only needs a bundle"],
+  ["upgrade n1 FILE --settle soon", 2, "'soon' is no duration"],
+  ["upgrade --status n1 FILE", 2, "neither a bundle"],
+  ["upgrade n1 FILE.gone", 1, "the bundle can't be read"],
+  ["upgrade n1 FILE --via n1", 1, "is no controller"],
+])("%s is refused", async (line, status, words) => {
+  const ran = await cctl(`${line} --yes`);
+  expect([ran.status, ran.err]).toEqual([status, expect.stringContaining(words)]);
+  expect(slots.is.target).toBeUndefined();
+});
