@@ -33,6 +33,21 @@ const node = (changes: Partial<NodeAnswer> = {}): NodeAnswer => ({
 });
 
 describe("frame", () => {
+  test("a trial shows the release that is kept to, the target, the newest failure and what is waited for", () => {
+    const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
+    const alone = { running: release("1.0.0"), failed: [], snapshots: [] };
+    const failed = ["1.0.2", "1.0.1"].map((version) => ({ ...release(version), at: "TIME", reason: "k0s looped" }));
+    const upgrade = { ...alone, failed, target: { ...release("1.1.0"), state: "trial" } } as const;
+    const operation = { id: "op1", kind: "upgrade", message: "waiting for k0s to answer" };
+    expect(renderLines(view({ node: node({ upgrade, operation }) })).slice(5)).toEqual([
+      "waiting: k0s to answer",
+      "running release: 1.0.0 (01234567), k0s v1.36.3+k0s.2",
+      "target release: 1.1.0 (01234567), k0s v1.36.3+k0s.2, on trial",
+      "failed release: 1.0.2 (01234567), TIME: k0s looped",
+    ]);
+    expect(renderLines(view({ node: node({ upgrade: alone }) }))).toEqual(renderLines(view({ node: node() })));
+  });
+
   test("B120: an unclaimed node shows code, fingerprint and the line to type, for whoever reads any console", () => {
     const lines = renderLines(view({ enrolment: { code: "ABCD-1234", fingerprint } }));
     expect(lines).toContain("claim code: ABCD-1234");

@@ -8,6 +8,7 @@ import { CLOCK_IS_WRONG } from "../provision/clock.ts";
 import { describeHold, WAYS_ON } from "../supervisor/node/board-hold.ts";
 import type { ConsoleView } from "./model.ts";
 import { warningLine } from "../supervisor/node/bootstrap-status.ts";
+import { releaseLines } from "../supervisor/status/upgrade-lines.ts";
 
 /** Width and height that every terminal has. */
 export const COLUMNS = 80;
@@ -44,6 +45,7 @@ export function renderLines(view: ConsoleView): readonly string[] {
     ...renderClaim(view),
     ...renderWarnings(view),
     ...renderConfig(view.node),
+    ...renderReleases(view.node),
     ...renderKubernetes(view.node),
     ...renderAddons(view.node),
     ...renderArrays(view.node),
@@ -131,6 +133,14 @@ function renderConfig(node: NodeAnswer | undefined): string[] {
   return [
     `config: ${state}${first === undefined ? "" : `: ${first}`}${more.length === 0 ? "" : ` (and ${more.length} more)`}`,
   ];
+}
+
+/** The first line says which release was booted: the one that the node keeps to is named when there is another. */
+function renderReleases(node: NodeAnswer | undefined): string[] {
+  if (node?.upgrade === undefined) return [];
+  // The screen is small: the newest failure, and the beginning of its reason.
+  const lines = releaseLines({ ...node.upgrade, failed: node.upgrade.failed.slice(0, 1) });
+  return lines.length === 1 ? [] : lines.map(([label, text]) => `${label} release: ${text}`.slice(0, 2 * COLUMNS));
 }
 
 function renderClaim({ enrolment, node, addresses }: ConsoleView): string[] {

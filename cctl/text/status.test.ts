@@ -156,3 +156,13 @@ test("--check wants a node in service, healthy and in-sync", () => {
   expect(isAsWished({ ...node, health: { ...node.health, verdict: "degraded" } })).toBe(false);
   expect(isAsWished({ ...node, config: { state: "pending", reasons: [] } })).toBe(false);
 });
+
+test("the running, previous and failed releases are shown, and a reason is not obeyed", () => {
+  const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
+  const failed = [{ ...release("1.2.0"), at: "TIME", reason: "k0s\u001b[2J looped" }];
+  const upgrade = { running: release("1.1.0"), previous: release("1.0.0"), failed, snapshots: [] };
+  expect(statusText({ ...node, upgrade }, plain)).toContain(`running      1.1.0 (01234567), k0s v1.36.3+k0s.2
+previous     1.0.0 (01234567), k0s v1.36.3+k0s.2
+failed       1.2.0 (01234567), TIME: k0s\\x1b[2J looped
+`);
+});

@@ -4,6 +4,7 @@ import { formatSize } from "../../disks/describe.ts";
 import { type Paint, duration, printable } from "../printable.ts";
 import { careRows } from "./care.ts";
 import { countMembers } from "../../raid/report.ts";
+import { releaseLines } from "../../supervisor/status/upgrade-lines.ts";
 
 const indent = 13;
 
@@ -33,6 +34,9 @@ export function statusText(node: NodeAnswer, paint: Paint): string {
   add("endpoint", node.endpoint === undefined ? undefined : printable(node.endpoint));
   const { booted, kernel, name } = node.os;
   add("system", printable(name), `kernel ${printable(kernel)}`, printable(booted.version), slot(booted.slot));
+  for (const [label, text] of node.upgrade === undefined ? [] : releaseLines(node.upgrade)) {
+    add(label, label === "target" || label === "failed" ? paint(printable(text), "yellow") : printable(text));
+  }
   const { claimedBy, unauthenticated } = node.management;
   add(
     "managed by",

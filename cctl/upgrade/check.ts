@@ -4,7 +4,7 @@ import type { UpgradeAnswer, UpgradeBegun, UpgradePlan } from "../../contract/up
 import type { NodeAnswer } from "../../contract/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail, formatError } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
+import { type Result, err, ok } from "../../kit/result.ts";
 import { type Client, clientFor } from "../client.ts";
 import type { Context } from "../context.ts";
 import { printable } from "../printable.ts";
@@ -119,7 +119,7 @@ async function bring(
     say(context, client, "downloads the bundle");
     const body = { ...consent, url: bundle };
     const fetched = await runOperation(context, client, { kind: "stage", path: "/v1/upgrade/stage?dryRun=true", body });
-    if (!fetched.ok) return fetched;
+    if (!fetched.ok) return fetched.error.code === "operation" ? refusalOf(client, fetched.error) : fetched;
   } else {
     const sent = await upload(context, client, file);
     if (!sent.ok) return sent;
@@ -128,4 +128,14 @@ async function bring(
     say(context, client, `sent ${sent.value} of ${size} bytes (${share})`);
   }
   return readPlan(client, "/v1/upgrade/stage", consent);
+}
+
+/**
+ * An operation says only in words why it failed. Where they are those that the node has for a release that runs already, that is
+ * the reason. The answer alone would not do: after a download that failed it is about an earlier bundle.
+ */
+async function refusalOf(client: Client, failure: AppError): Promise<Result<never, AppError>> {
+  const again = await readPlan(client, "/v1/upgrade/stage", {});
+  if (again.ok || again.error.code !== "already-running") return err(failure);
+  return failure.message.endsWith(again.error.message.replace(/^.*?: /, "")) ? again : err(failure);
 }

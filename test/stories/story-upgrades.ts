@@ -85,7 +85,7 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
       run.end(reason === undefined ? { phase: "succeeded" } : { phase: "rolled-back", failureReason: reason });
     });
   };
-  const upgrade: UpgradeService = {
+  const upgrades: UpgradeService = {
     async status() {
       const open = state.operations.running();
       if (open?.kind !== "upgrade" && open?.kind !== "stage") return ok(slots.is);
@@ -123,7 +123,7 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
     apply: (request) => start(slots.is.target, request),
     rollback: (request) => start(slots.is.previous, request),
   };
-  Object.assign(services, { upgrade });
+  Object.assign(services, { upgrades });
   return slots;
 }
 
