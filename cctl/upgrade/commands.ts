@@ -2,6 +2,7 @@
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
+import { SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
 import { printValue } from "../answers.ts";
 import type { Arguments, FlagSpec } from "../arguments.ts";
 import { clientFor } from "../client.ts";
@@ -72,9 +73,10 @@ function wishOf({ positionals, flags, repeated }: Arguments, way: Wish["way"]): 
   const idle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));
   if (idle !== undefined) return fail("usage", `--${idle.name} needs a bundle`, { hint });
   const settle = flags.get("settle");
-  const settleMs = settle === undefined ? undefined : parseDuration(settle);
-  if (settle !== undefined && !settleMs) {
-    return fail("usage", `--settle '${settle}' is no duration: wanted one like 90s, 15m or 1h30m`);
+  const { least, usual, most } = SETTLE_SECONDS;
+  const settleSeconds = settle === undefined ? usual : (parseDuration(settle) ?? 0) / 1000;
+  if (settleSeconds < least || settleSeconds > most) {
+    return fail("usage", `--settle is '${settle}': wanted a duration from ${least}s to ${most / 3600}h, like 15m`);
   }
   return ok({
     way,
@@ -86,7 +88,7 @@ function wishOf({ positionals, flags, repeated }: Arguments, way: Wish["way"]): 
       ...(flags.has("retry-failed") ? { retryFailed: true } : {}),
       ...(flags.has("allow-downgrade") ? { allowDowngrade: true } : {}),
     },
-    trial: settleMs === undefined ? {} : { settleSeconds: settleMs / 1000 },
+    trial: settle === undefined ? {} : { settleSeconds },
     isDryRun: flags.has("dry-run"),
     isStageOnly: flags.has("stage-only"),
     mayDrain: !flags.has("no-drain"),

@@ -5,13 +5,11 @@ import type { OfferAnswer } from "../../contract/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
+import { LARGEST_BUNDLE_BYTES } from "../../supervisor/upgrade/inbox.ts";
 import type { Client } from "../client.ts";
 import type { Context } from "../context.ts";
 import { lostForMs, progress, retryEveryMs } from "../follow.ts";
 import { slicesOf } from "./slices.ts";
-
-/** Far more than a slot holds; a device that was named by mistake is not read to its end. */
-const LARGEST_BYTES = 8 * 1024 ** 3;
 
 export interface BundleFile {
   readonly path: string;
@@ -19,11 +17,13 @@ export interface BundleFile {
 }
 
 export async function readBundleFile(context: Context, path: string): Promise<Result<BundleFile, AppError>> {
-  const pieces = await readPieces(context.largeFiles, path, LARGEST_BYTES);
+  // A device that was named by mistake is not read to its end.
+  const pieces = await readPieces(context.largeFiles, path, LARGEST_BUNDLE_BYTES + 1);
   if (!pieces.ok) return fail("bundle", "the bundle can't be read", { cause: pieces.error });
   const size = sizeOfPieces(pieces.value);
-  if (size > 0 && size < LARGEST_BYTES) return ok({ path, pieces: pieces.value });
-  return fail("bundle", `${path} is no bundle: ${size === 0 ? "it is empty" : "it has 8 GiB or more"}`);
+  if (size > 0 && size <= LARGEST_BUNDLE_BYTES) return ok({ path, pieces: pieces.value });
+  const is = size === 0 ? "empty" : `larger than ${formatSize(LARGEST_BUNDLE_BYTES)}`;
+  return fail("bundle", `${path} is no bundle: it is ${is}`);
 }
 
 /** How many bytes the node took. */

@@ -3,17 +3,17 @@ import type { UpgradeBegun } from "../../contract/upgrade.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
 import { type Operation, isOver } from "../../state/model.ts";
+import { SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
 import type { Client } from "../client.ts";
 import type { Context } from "../context.ts";
 import { describe, judge, lostForMs, progress, runWrite } from "../follow.ts";
 import type { Wish } from "./model.ts";
 
 const ASK_EVERY_MS = 1_000;
-/** The node's default. */
-const SETTLE_SECONDS = 900;
 
 /** How long a node may be silent: it boots, its trial runs out without an API, and it boots again. */
-export const patienceMs = ({ trial }: Wish): number => (trial.settleSeconds ?? SETTLE_SECONDS) * 1000 + 2 * lostForMs;
+export const patienceMs = ({ trial }: Wish): number =>
+  (trial.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 + 2 * lostForMs;
 
 /** Asks again and again and follows no stream: a machine that hangs or loses power does not close its connections. */
 export async function watchOperation(

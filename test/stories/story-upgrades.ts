@@ -132,7 +132,7 @@ export interface StoryCluster {
   leader: string;
   /** Controllers that renew no lease. */
   readonly dead: Set<string>;
-  /** Of upgrades. test/kubernetes/upgrades.test.ts has what the API server does when two write it at once. */
+  /** The Lease of upgrades. test/kubernetes/upgrades.test.ts has what the API server does when two write it at once. */
   lease: Readonly<Record<string, unknown>> | undefined;
   /** The program k0s of each of its controllers. */
   readonly k0sOf: (node: StoryNode) => FakeProgram;

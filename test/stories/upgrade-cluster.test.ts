@@ -144,7 +144,7 @@ test("a controller that dies on the way stops it before the next reboot", async 
 test("the next one begins only when the virtual address has a holder", async () => {
   let hasHolder = false;
   for (const { services } of Object.values(nodes)) {
-    const { node } = services.status;
+    const node = services.status.node.bind(services.status);
     const ha = () => ({ vip: "192.0.2.100", holder: false, state: hasHolder ? "elsewhere" : "unheld" });
     Object.assign(services.status, { node: async () => ({ ...(await node()), ha: ha() }) });
   }

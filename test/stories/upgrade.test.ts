@@ -102,7 +102,7 @@ test("after Ctrl-C the node goes on; a rollback is refused meanwhile, and an upg
   expect((await cctl("upgrade --status n1")).out).toMatch(/on trial\noperation +upgrade, waiting for k0s to answer/);
   expect((await cctl("rollback n1 --yes")).status).toBe(1);
 
-  const { sleep } = operator.clock;
+  const sleep = operator.clock.sleep.bind(operator.clock);
   Object.assign(operator.clock, { sleep: (ms: number) => (booted.resolve(undefined), sleep(ms)) });
   const again = await cctl("upgrade n1");
   expect([again.status, again.out]).toEqual([0, expect.stringContaining("is under way; waiting for its end")]);
@@ -114,8 +114,10 @@ test.each([
   ["upgrade FILE n1", 2, "the nodes first"],
   ["upgrade n1 n1 FILE", 2, "named twice"],
   ["upgrade n1 --stage-only", 2, "--stage-only needs a bundle"],
-  ["upgrade n1 FILE --settle soon", 2, "'soon' is no duration"],
+  ["upgrade n1 FILE --settle soon", 2, "'soon': wanted a duration"],
+  ["upgrade n1 FILE --settle 5s", 2, "from 60s to 24h"],
   ["upgrade --status n1 FILE", 2, "neither a bundle"],
+  ["upgrade n1 /dev/null", 1, "it is empty"],
   ["upgrade n1 FILE.gone", 1, "the bundle can't be read"],
   ["upgrade n1 FILE --via n1", 1, "is no controller"],
 ])("%s is refused", async (line, status, words) => {
