@@ -187,3 +187,9 @@ test("the Lease keeps a colleague out, also after Ctrl-C; the same command goes 
   expect((await cctl("upgrade c3 c1 FILE --yes")).status).toBe(0);
   expect([boots, cordoned(), holder()]).toEqual([["c3 -c3", "c1"], [], ""]);
 });
+
+test("the controller that the Lease was taken through goes away: another one renews it and gives it back", async () => {
+  during.w1 = () => void nodes.c1.machine.programs.set("k0s", () => ({ exitCode: 1, stderr: "connection refused\n" }));
+  const ran = await cctl("upgrade w1 w2 FILE --via c1 --via c2 --yes");
+  expect([ran.status, boots, cordoned(), holder()]).toEqual([0, ["w1 -w1", "w2 -w2"], [], ""]);
+});

@@ -1,0 +1,45 @@
+// budget: 240 s
+/** The Lease of upgrades and the signs of life, among three controllers of the stand-in. */
+import { afterEach, expect } from "bun:test";
+import { realHost } from "../../host/real.ts";
+import { releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
+import { maySpareController } from "../../k0s/cluster/spare.ts";
+import type { Host } from "../../kit/ports.ts";
+import { testNeeding } from "../runner/needs.ts";
+import { until } from "../support/until.ts";
+import { type Controller, openControllers } from "./controllers.ts";
+import { run } from "./node.ts";
+
+const controllers = openControllers(31);
+afterEach(() => controllers.dispose());
+
+function hostOf({ k0s, address }: Controller): Host {
+  const env = { K0S_SIM_API: `https://${address}:6443` };
+  const own: typeof k0s = { ...k0s, run: (argv, options) => k0s.run(argv, { ...options, env }) };
+  return { ...realHost(), exec: (request) => run(own, request) };
+}
+
+testNeeding(
+  ["the stand-in"],
+  "the Lease outlasts the controller that it was taken through, which the others can spare",
+  async () => {
+    const [a, b, c] = [await controllers.open(1), await controllers.open(2), await controllers.open(3)];
+    const first = await a.start();
+    const token = await a.token();
+    await b.start(token);
+    await until("two members", async () => (await a.members()).length === 2);
+    await c.start(token);
+    await until("three members", async () => (await c.members()).join() === "c1,c2,c3");
+    await until("the Lease", async () => (await takeLease(hostOf(a), "ann", 600)).ok);
+    await until("its renewal", async () => (await takeLease(hostOf(c), "ann", 600)).ok);
+    await until("the others have it", async () => (await maySpareController(hostOf(b), "c1")).ok);
+
+    await first.stop();
+    await until("another leader", async () => (await b.kubectl("get", "--raw", "/readyz")).exitCode === 0);
+    await until("the others are at work", async () => (await maySpareController(hostOf(b), "c1")).ok);
+    expect(await takeLease(hostOf(b), "bob", 600)).toMatchObject({ error: { code: "lease-held" } });
+    expect(await releaseLease(hostOf(c), "ann")).toMatchObject({ ok: true });
+    expect(await takeLease(hostOf(b), "bob", 600)).toMatchObject({ value: { holder: "bob" } });
+  },
+  200_000,
+);
