@@ -42,6 +42,7 @@ import { findOwnDocument, readApiMode } from "../supervisor/node/own-document.ts
 import { isReKeyed } from "../supervisor/node/re-key.ts";
 import { isResetting } from "../supervisor/node/reset-files.ts";
 import { createResetService } from "../supervisor/operations/reset-service.ts";
+import { newUpload } from "../supervisor/restore/upload.ts";
 import { openServerIdentity } from "../supervisor/node/server-identity.ts";
 import { createStatus } from "../supervisor/status/status.ts";
 import type { ConfigStatus } from "../supervisor/status/config-status.ts";
@@ -238,7 +239,16 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     ...(isAdoptable ? { adopt: adoptThenRestart(gate, () => adopted.abort()) } : {}),
     ...(boot?.mode === "live"
       ? {}
-      : { reset: createResetService({ host, paths, state, version, readInventory: inventoryOf }) }),
+      : {
+          reset: createResetService({ host, paths, state, version, readInventory: inventoryOf }),
+          restore: {
+            ...gate,
+            say,
+            readInventory: inventoryOf,
+            freeBytes: (path) => realLargeFiles.freeBytes(path),
+            upload: newUpload(),
+          },
+        }),
   };
   const { handle } = createApi(services);
   const created = await host.files.mkdir(paths.runDir, { mode: 0o755 });

@@ -16,6 +16,7 @@ import type { ArrayDuty } from "../supervisor/watches/array-duty.ts";
 import type { OtherBoard } from "../supervisor/node/board-hold.ts";
 import type { HalfMembers } from "../supervisor/watches/half-members.ts";
 import type { ResetService } from "../supervisor/operations/reset-service.ts";
+import type { RestoreService } from "../supervisor/restore/model.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../contract/wire.ts";
 import type { UpgradeService } from "../supervisor/upgrade/model.ts";
 import type { CaChallenge } from "./ca-challenge.ts";
@@ -52,6 +53,8 @@ export interface ApiServices {
   readonly adopt?: (request: AdoptRequest) => Promise<AdoptOutcome>;
   /** Not on a live system, which keeps nothing. */
   readonly reset?: ResetService;
+  /** Not on a live system either. */
+  readonly restore?: RestoreService;
 }
 
 export interface ParsedText {

@@ -28,6 +28,7 @@ import { coloured, plain, printable } from "./printable.ts";
 import { readingCommands } from "./reading.ts";
 import { movedCommand } from "./moved.ts";
 import { resetCommand } from "./reset.ts";
+import { restoreCommand } from "./restore.ts";
 import { skewOf } from "./skew.ts";
 import { openStore } from "./store.ts";
 import { timeCommands } from "./time.ts";
@@ -101,6 +102,7 @@ export const commands: readonly CctlCommand[] = [
   ...accessCommands,
   movedCommand,
   resetCommand,
+  restoreCommand,
   arrayStartCommand,
   ...luksCommands,
   versionCommand,

@@ -138,7 +138,7 @@ export async function runConfirm(
   return followed.ok ? ok(undefined) : followed;
 }
 
-async function listOperations(client: Client): Promise<Result<readonly Operation[], AppError>> {
+export async function listOperations(client: Client): Promise<Result<readonly Operation[], AppError>> {
   const answer = await client.get("/v1/operations");
   return answer.ok ? ok((answer.value.json as OperationsAnswer).operations) : answer;
 }

@@ -7,6 +7,7 @@ import { type Client, clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { followAs } from "./follow.ts";
 import { jsonPrintable, printable } from "./printable.ts";
+import { listed } from "./text/listed.ts";
 
 export const resetCommand: CctlCommand = {
   words: ["reset"],
@@ -65,14 +66,12 @@ async function reset(context: Context, given: Arguments): Promise<Result<number,
 }
 
 export function formatPlan(label: string, { erased, kept, left, skipped }: ResetAnswer): string {
-  const part = (title: string, lines: readonly string[]): readonly string[] =>
-    lines.length === 0 ? [] : [`  ${title}:`, ...lines.map((line) => `    - ${printable(line)}`)];
   return [
     `reset of ${label}`,
-    ...part("erased", erased),
-    ...part("kept", kept),
-    ...part("left as it is", left),
-    ...part("not done", skipped),
+    ...listed("erased", erased),
+    ...listed("kept", kept),
+    ...listed("left as it is", left),
+    ...listed("not done", skipped),
     "",
   ].join("\n");
 }

@@ -11,7 +11,7 @@ const CALL_TIMEOUT_MS = 30_000;
 export function callK0s(
   host: Pick<Host, "exec">,
   args: readonly string[],
-  more: Pick<ExecRequest, "timeoutMs" | "stdin" | "maxOutputBytes"> = {},
+  more: Pick<ExecRequest, "timeoutMs" | "stdin" | "maxOutputBytes" | "env"> = {},
 ): Promise<ExecResult> {
   return host.exec({ argv: [K0S_BINARY, ...args], timeoutMs: CALL_TIMEOUT_MS, ...more });
 }

@@ -182,6 +182,10 @@ export const PLANNING_CODES = {
     meaning: "data of another k0s installation lies at /var/lib/k0s",
     cure: "take the data away, or reset the node",
   },
+  "restore-unfit": {
+    meaning: "the machine is restored from a backup, and the document makes no controller that can take it",
+    cure: "give it the role and the datastore of the backup's node, and no join",
+  },
   "range-overlap": {
     meaning: "a cluster range holds the node's own network, gateway or name server",
     cure: "choose another podCIDR or serviceCIDR",

@@ -6,6 +6,7 @@ import type { Inventory, OwnedStorage, ReplacedDisk } from "../kit/disk.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { StepBase } from "../kit/step.ts";
 import type { Intent } from "../state/model.ts";
+import type { Restored } from "../state/restored.ts";
 import type { K0sStep } from "../k0s/model.ts";
 import type { MachineFacts } from "./facts.ts";
 import type { Probes } from "./lint.ts";
@@ -17,6 +18,7 @@ import type { StorageStep } from "./storage.ts";
 import type { WireguardStep } from "../wireguard/model.ts";
 import { readJoinToken } from "../config/token.ts";
 import { valueAt } from "../k0s/merge.ts";
+import { K0S_DATA } from "../k0s/paths.ts";
 import { planK0s } from "../k0s/plan.ts";
 import { renderK0s } from "../k0s/render.ts";
 import { hasErrors } from "../kit/finding.ts";
@@ -27,10 +29,11 @@ import { lintInstalled } from "./installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
 import { renderNode } from "./render.ts";
 import { isBehindOverlay } from "./secrets.ts";
+import { aroundK0s, lintJoin, lintRestore, REPLACED, type RestoreStep } from "./restore/plan.ts";
 import { planStorage } from "./storage.ts";
 import { type Part, PARTS, partStep } from "./parts/table.ts";
 
-export type ProvisionStep = NodeStep | StorageStep | WireguardStep | K0sStep;
+export type ProvisionStep = NodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;
 
 /** A secret that the document names but does not hold. */
 export interface NamedSecret {
@@ -62,6 +65,8 @@ export interface BootstrapInput {
   readonly uuid: () => string;
   /** `--wipe-own`: what was ours before then may be lost where the document says `wipe`. */
   readonly ownLossSinceMs?: number;
+  /** The node goes on from a backup, whose data takes the place of a datastore that k0s left here. */
+  readonly restored?: Restored;
 }
 
 export interface BootstrapPlan {
@@ -75,14 +80,24 @@ export interface BootstrapPlan {
 }
 
 export function planBootstrap(input: BootstrapInput): BootstrapPlan {
-  const { document, facts, probes, hasK0sRecord } = input;
+  const { document, probes, hasK0sRecord, restored } = input;
+  const isReplaced = (name: string): boolean => restored !== undefined && REPLACED.includes(`${K0S_DATA}/${name}`);
+  const facts = { ...input.facts, oldK0s: input.facts.oldK0s.filter((name) => !isReplaced(name)) };
   const addresses = recordAddresses(document, facts);
-  const rendered = renderNode({ document, addresses, hostname: facts.hostname, machineId: facts.machineId });
+  const handedOver = restored?.firstBoot?.handedOver;
+  const rendered = renderNode({
+    document,
+    addresses,
+    hostname: facts.hostname,
+    machineId: facts.machineId,
+    ...(handedOver === undefined ? {} : { handedOver: handedOver.stack }),
+  });
   const storage = planStorage(input);
   const overlays = planWireguard(document);
   const earlier = planEarlier(input.earlier ?? { files: [], volumes: [] }, hasK0sRecord);
   const findings = [
     ...lintRole(document),
+    ...(restored === undefined ? [] : [...lintRestore(document, restored), ...lintJoin(document)]),
     ...lintLateSecrets(input),
     ...lintBootstrap({ document, facts, probes, hasK0sRecord }),
     ...lintInstalled(document, input.inventory),
@@ -107,7 +122,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
         ...secretsStep("secrets:overlay", behindOverlay, " through the overlay"),
         ...(isLate ? ask : []),
       ],
-      "k0s-service": k0s,
+      "k0s-service": aroundK0s(k0s, rendered.hostname, restored),
       timers: [step],
     };
     return own[part.name] ?? (step.files.length === 0 ? [] : [step]);

@@ -78,7 +78,7 @@ async function resolveNames(host: Host, hosts: readonly string[]): Promise<reado
 }
 
 /** Whatever speaks there, even a broken TLS, is somebody. */
-async function isAnswering(host: Host, target: string): Promise<boolean> {
+export async function isAnswering(host: Host, target: string): Promise<boolean> {
   const answer = await host.http({ url: `https://${target}/version`, timeoutMs: 3_000, maxBytes: 65_536 });
   return answer.ok || !["refused", "timeout", "dns", "unreachable"].includes(answer.error.code);
 }

@@ -35,6 +35,8 @@ export type MetaKey =
   /** What the slots hold and which releases failed; the trial that is under way (supervisor/upgrade/records.ts). */
   | "releases"
   | "trial"
+  /** The last restore, and the controllers that were there before it (state/restored.ts). */
+  | "restored"
   /** Which ends of certificates were told, and how long before (supervisor/watches/certificate-watch.ts). */
   | "told-certificates";
 

@@ -29,6 +29,7 @@ export type OperationKind =
   | "reset"
   | "drain"
   | "handover"
+  | "restore"
   | "stage"
   | "upgrade";
 

@@ -17,7 +17,7 @@ import type { Outcome } from "./operations.ts";
 
 interface AfterACut {
   /** What the daemon consults first, before k0s starts, to take the operation back or finish it. */
-  readonly settledBy?: "undo-record" | "stack-folder";
+  readonly settledBy?: "undo-record" | "stack-folder" | "set-aside";
   /** The node may be half changed: the operation stays open for as long as settling it has to wait. */
   readonly mayWait?: true;
   /** What becomes of one that is still open then. `goes-on`: the code that began it takes it over. */
@@ -34,6 +34,7 @@ const AFTER_A_CUT: Readonly<Record<OperationKind, AfterACut>> = {
   apply: { settledBy: "undo-record", mayWait: true, fate: () => "failed" },
   render: { settledBy: "undo-record", fate: () => "failed" },
   handover: { settledBy: "stack-folder", mayWait: true, fate: () => "failed" },
+  restore: { settledBy: "set-aside", mayWait: true, fate: () => "failed" },
   "baseline-adopt": { fate: ({ baseline }) => (baseline.get() === undefined ? "failed" : "succeeded") },
   // The cut is what was asked for.
   reboot: { fate: () => "succeeded" },

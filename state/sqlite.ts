@@ -13,7 +13,7 @@ const BUSY_TIMEOUT_MS = 10_000;
 const OPEN_TRIES = 20;
 
 /** Loaded when first used: commands that need no state do not pay for it. A build keeps only its own architecture. */
-function loadSqlite(): typeof SqliteDatabase {
+export function loadSqlite(): typeof SqliteDatabase {
   return process.arch === "arm64" ? require("better-sqlite3/linux-arm64") : require("better-sqlite3/linux-x64");
 }
 

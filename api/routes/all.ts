@@ -17,6 +17,7 @@ import { MOVED_ROUTES } from "./moved.ts";
 import { openApiRoute } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
 import { RESET_ROUTES } from "./reset.ts";
+import { RESTORE_ROUTES } from "./restore.ts";
 import { SERVICE_ROUTES } from "./services.ts";
 import { STATUS_ROUTES } from "./status.ts";
 import { TIME_ROUTES } from "./time.ts";
@@ -43,6 +44,7 @@ export const ROUTES: readonly Route[] = [
   ...HANDOVER_ROUTES,
   ...ACCESS_ROUTES,
   ...RESET_ROUTES,
+  ...RESTORE_ROUTES,
   ...MOVED_ROUTES,
   ...INSTALL_ROUTES,
   ...VOLUME_ROUTES,

@@ -9,6 +9,7 @@ import type { Executors } from "../../kit/step.ts";
 import type { CarryOver } from "../../provision/install/run-steps.ts";
 import type { InstallStep } from "../../provision/install/model.ts";
 import type { ProvisionStep } from "../../provision/plan.ts";
+import type { RestoreStep } from "../../provision/restore/plan.ts";
 import type { NodePorts } from "../../provision/steps.ts";
 import type { State } from "../../state/open.ts";
 import type { Reporter } from "./reporter.ts";
@@ -28,7 +29,7 @@ export interface BootstrapServices {
   readonly readInventory: () => Promise<Result<Inventory, AppError>>;
   /** The look before each step that destroys. Default: the whole inventory, which says the same at more cost. */
   readonly readDiskUse?: () => Promise<Result<DiskUse, AppError>>;
-  readonly executors: (ports: NodePorts) => Executors<ProvisionStep>;
+  readonly executors: (ports: NodePorts) => Executors<Exclude<ProvisionStep, RestoreStep>>;
   readonly installExecutors: (carryOver: CarryOver) => Executors<InstallStep>;
   readonly signal?: AbortSignal;
 }

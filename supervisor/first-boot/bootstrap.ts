@@ -49,6 +49,8 @@ import {
   rememberDocument,
   runSteps,
 } from "./run-operation.ts";
+import { refuseLostBackup, restoreExecutors } from "../../provision/restore/first-boot.ts";
+import { readRestored, type Restored } from "../../state/restored.ts";
 import type { Run } from "../../state/runner.ts";
 
 /** The exit status; a failure was shown on console and API. */
@@ -115,6 +117,8 @@ async function provision(
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter } = services;
   reporter.say({ state: "running", message: "looking at the machine" });
+  const hasBackup = await refuseLostBackup(services);
+  if (!hasBackup.ok) return hasBackup;
   const secrets = secretFields(document);
   const planned = await inspectAndPlan(services, document, found.sha256, secrets);
   if (!planned.ok) return planned;
@@ -130,7 +134,7 @@ async function provision(
   const done = await runSteps(services, {
     run,
     steps: plan.steps,
-    executors: services.executors(ports),
+    executors: { ...services.executors(ports), ...restoreExecutors(services, ports.warn) },
     secrets: known,
     isSuperseded: (intent) =>
       isSuperseded(intent, storedAtMs) || (lossSinceMs !== undefined && intent.openedAtMs < lossSinceMs),
@@ -158,7 +162,7 @@ export async function inspectAndPlan(
   document: Document,
   documentSha256: string,
   secrets: readonly SecretField[],
-  more: { readonly isDry?: boolean } = {},
+  more: { readonly isDry?: boolean; readonly restored?: Restored } = {},
 ): Promise<Result<{ readonly plan: BootstrapPlan; readonly k0sVersion: string }, AppError>> {
   const { host, state, paths } = services;
   const facts = await readFacts(host);
@@ -173,6 +177,7 @@ export async function inspectAndPlan(
       : await readVolumeFacts(host, document, records, (spec) => passphraseNow(host, spec, secrets, more.isDry));
   if (volumes?.ok === false) return volumes;
   const hasRecord = hasK0sRecord(services);
+  const restored = more.restored ?? readRestored(state.meta);
   const plan = planBootstrap({
     document,
     documentSha256,
@@ -189,6 +194,7 @@ export async function inspectAndPlan(
     marker: paths.marker,
     uuid: () => host.random.uuid(),
     ...(lossSinceMs === undefined ? {} : { ownLossSinceMs: lossSinceMs }),
+    ...(restored === undefined ? {} : { restored }),
   });
   return ok({ plan, k0sVersion: facts.value.k0sVersion ?? "" });
 }
@@ -263,7 +269,8 @@ function nodePorts(
         const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
         const atMs = host.clock.nowMs();
         const { hostname, machineId, addresses } = step;
-        const made = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver: false };
+        const isHandedOver = state.handover.done() !== undefined;
+        const made = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
         // From here on its absence from the cluster is told; that of a node which has not registered yet is none.
         state.meta.set("node-seen", "no");
         state.baseline.set(newBaseline({ hostname, machineId, addresses, ...made }));

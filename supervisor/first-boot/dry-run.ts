@@ -12,6 +12,7 @@ import { formatFinding, hasErrors } from "../../kit/finding.ts";
 import { ok } from "../../kit/result.ts";
 import { executorOf } from "../../provision/execute.ts";
 import { describePlan } from "../../provision/plan.ts";
+import { restoreExecutors } from "../../provision/restore/first-boot.ts";
 import { inspectAndPlan } from "./bootstrap.ts";
 import { inspectAndPlanInstall } from "./install.ts";
 import { obstacleOf, readDocument } from "./obtain-document.ts";
@@ -60,7 +61,8 @@ async function dryBootstrap(
     baseline: { isRecorded: () => false, record: () => ok(undefined) },
     recordMarker: () => undefined,
   });
-  return print(io, plan.findings, plan.steps, (step) => executorOf(executors, step).argv(step), plan.rendered.files);
+  const all = { ...executors, ...restoreExecutors(services, () => undefined) };
+  return print(io, plan.findings, plan.steps, (step) => executorOf(all, step).argv(step), plan.rendered.files);
 }
 
 async function dryInstall(services: BootstrapServices, obtained: Obtained, io: CommandIo): Promise<number> {

@@ -1,6 +1,6 @@
 /**
- * What a power cut left of an apply, a hand-over or a trial, at the daemon's start. k0s is held until it is put back: it would release a new
- * add-on from the half of it, and uninstall it again with its data once the files are as before.
+ * What a power cut left of an apply, a hand-over, a restore or a trial, at the daemon's start. k0s is held until it is put back: it
+ * would release a new add-on from the half of it, and uninstall it again with its data once the files are as before.
  */
 import { recoverHandover } from "../../apply/handover/hand-over.ts";
 import { goOnWaiting } from "../../apply/operation.ts";
@@ -13,6 +13,7 @@ import type { BootFacts, Paths } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { isResetting } from "../node/reset-files.ts";
 import { reconcileDocument } from "../node/reconcile-document.ts";
+import { recoverRestore } from "../restore/in-service.ts";
 import { closeCutOff, cutOff, runOf } from "../../state/runner.ts";
 
 const LOOK_MS = 2_000;
@@ -74,7 +75,8 @@ async function wait(cut: CutApply, signal: AbortSignal): Promise<void> {
 async function recover(cut: CutApply): Promise<Result<void, AppError>> {
   const applies = await recoverApplies(cut);
   const handover = applies.ok ? await recoverHandover(cut) : applies;
-  return handover.ok && cut.boot !== undefined ? recoverTrial({ ...cut, boot: cut.boot }) : handover;
+  const restore = handover.ok ? await recoverRestore(cut) : handover;
+  return restore.ok && cut.boot !== undefined ? recoverTrial({ ...cut, boot: cut.boot }) : restore;
 }
 
 /** Operations stay open while it waits: nothing else is begun on a node that is neither the old one nor the new. */

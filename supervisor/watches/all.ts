@@ -13,6 +13,7 @@ import { balancerWatcher } from "./balancer-watch.ts";
 import { certificateWatcher } from "./certificate-watch.ts";
 import { type HandoverWatch, handoverWatcher } from "./cni-handover.ts";
 import { type ConfigWatch, configWatcher } from "./config-watch.ts";
+import { formerWatcher } from "./former-watch.ts";
 import { halfMembers } from "./half-members.ts";
 import { manifestWatcher } from "./manifest-watch.ts";
 import { membershipWatcher } from "./membership-watch.ts";
@@ -60,6 +61,7 @@ export function daemonWatches(daemon: Daemon) {
     membership: membershipWatcher({ ...ports("membership.json"), node }),
     addons: addonWatcher({ ...ports("addons.json"), isController }),
     halfMembers: halfMembers({ ...ports("half-members.json"), isAsked: mayHavePeers }),
+    former: formerWatcher(ports("former.json")),
     balancer: balancerWatcher({ ...ports("balancer.json"), node }),
     manifests: manifestWatcher({ ...ports("manifests.json"), stateDir: paths.stateDir, stacks }),
   };

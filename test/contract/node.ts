@@ -43,7 +43,7 @@ export async function openNode(k0s: Program, document: string, flags: readonly s
   k0s.write("/etc/corium/config.yaml", document);
   mkdirSync(k0s.host("/run/corium"), { recursive: true });
   recordBaseline(state, document);
-  const unit = unitOf(k0s, ["controller", "--config", "/etc/k0s/k0s.yaml", ...flags]);
+  const unit = unitOf(k0s, () => ["controller", "--config", "/etc/k0s/k0s.yaml", ...flags]);
   const real = realHost();
   const exec: Host["exec"] = (request) =>
     request.argv[0] === "journalctl" ? journal(unit.systemd) : run(k0s, request);
@@ -78,13 +78,14 @@ export async function openNode(k0s: Program, document: string, flags: readonly s
 /** The one program that these need. */
 export async function run(
   k0s: Program,
-  { argv, stdin, timeoutMs = 60_000 }: Parameters<Host["exec"]>[0],
+  { argv, stdin, env, timeoutMs = 60_000 }: Parameters<Host["exec"]>[0],
 ): Promise<ExecResult> {
   if (argv[0] !== "/usr/bin/k0s") throw new Error(`${argv.join(" ")} would run on this machine`);
   const beganMs = performance.now();
   const { exitCode, stdout, stderr } = await k0s.run(argv.slice(1), {
     timeoutMs,
-    ...(typeof stdin === "string" ? { stdin } : {}),
+    ...(typeof stdin === "string" || stdin instanceof Uint8Array ? { stdin } : {}),
+    ...(env === undefined ? {} : { env }),
   });
   const durationMs = performance.now() - beganMs;
   const timedOut = durationMs >= timeoutMs;
@@ -103,7 +104,7 @@ async function journal(systemd: Pick<Systemd, "journalTail">): Promise<ExecResul
   return { argv: ["journalctl"], stdout: entries.join(""), stderr: "", ...ended };
 }
 
-function filesBelow(k0s: Program): Files {
+export function filesBelow(k0s: Program): Files {
   const real = realFiles();
   const at = (path: string): string => k0s.host(path);
   return {
@@ -125,12 +126,13 @@ function filesBelow(k0s: Program): Files {
   };
 }
 
-function unitOf(k0s: Program, argv: readonly string[]): { readonly systemd: Systemd } {
+/** `argvOf`: what k0s is started with, asked at each start. */
+export function unitOf(k0s: Program, argvOf: () => readonly string[]): { readonly systemd: Systemd } {
   let running: Running | undefined;
   let startedMs = 0;
   const start = async () => {
     if (running === undefined) startedMs = realClock.monotonicMs();
-    running ??= k0s.start(argv);
+    running ??= k0s.start(argvOf());
     return ok(undefined);
   };
   const stop = async () => {

@@ -1,0 +1,105 @@
+/** Restoring a backup. cctl opens it with the operator's key and sends what is in it, which the node keeps in memory. */
+import { z } from "zod";
+
+import type { RestoreAnswer, UploadAnswer } from "../../contract/restore.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import { formatError } from "../../kit/app-error.ts";
+import { refuseAnswering } from "../../provision/restore/former.ts";
+import { inTheWay } from "../../state/model.ts";
+import { isResetting } from "../../supervisor/node/reset-files.ts";
+import { stageRestore } from "../../supervisor/restore/before-first-boot.ts";
+import { beginRestore } from "../../supervisor/restore/in-service.ts";
+import { planRestore } from "../../supervisor/restore/look.ts";
+import { describeRestore } from "../../supervisor/restore/plan.ts";
+import { acceptDocument } from "../accept-document.ts";
+import { bodyRefusal } from "../body.ts";
+import { readDryRun } from "../dry-run.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
+import { json, problem } from "../problem.ts";
+import type { Route, RouteContext } from "../route.ts";
+import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
+import type { ApiServices } from "../services.ts";
+
+const PIECE_BYTES = 8 * 1024 * 1024;
+
+const restoreSchema = z.strictObject({
+  sha256: z.string().meta({ description: "of the whole archive that was sent" }),
+  document: z.string().optional().meta({ description: "for a machine that waits for one, instead of the backup's" }),
+});
+type Body = z.output<typeof restoreSchema>;
+
+export const RESTORE_ROUTES: readonly Route[] = [
+  {
+    method: "PUT",
+    path: "/v1/restore/backup",
+    role: "admin",
+    summary: "a piece of the backup to restore; the node keeps it in memory for half an hour",
+    query: [{ name: "offset", description: "how many bytes were sent before; 0 begins anew" }],
+    bytes: "at most 8 MiB of the tar archive that is in a backup's age file",
+    run: receive,
+  },
+  withBody({
+    method: "POST",
+    path: "/v1/restore",
+    role: "admin",
+    summary: "restore the backup that was sent: over the node's data, or as its first boot",
+    query: [{ name: "dryRun", description: "true: only say what would be lost, and what has to be switched off" }],
+    schema: restoreSchema,
+    limitBytes: DOCUMENT_BODY_BYTES,
+    run: (context) => oneAtATime(context.services, () => restore(context)),
+  }),
+];
+
+const live = (): Response => problem(409, "a live system keeps nothing: install it first", { reason: "live" });
+
+const refused = (error: AppError): Response =>
+  problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
+
+async function receive({ services, query, wire }: RouteContext): Promise<Response> {
+  if (services.restore === undefined) return live();
+  const offset = query.get("offset") ?? "";
+  if (!/^\d{1,10}$/.test(offset)) return problem(400, "offset is a number of bytes", { reason: "invalid-query" });
+  const chunks: Uint8Array[] = [];
+  const read = await wire.readBytes(PIECE_BYTES, async (chunk) => chunks.push(chunk) > 0);
+  if (!read.ok) return bodyRefusal(read.error, PIECE_BYTES);
+  const added = services.restore.upload.add(Number(offset), Buffer.concat(chunks));
+  return added.ok ? json(200, { receivedBytes: added.value } satisfies UploadAnswer) : refused(added.error);
+}
+
+async function restore({ services, body, query, requester, note }: RouteContext<Body>): Promise<Response> {
+  const dryRun = readDryRun(query);
+  if (!dryRun.ok) return dryRun.error;
+  const ports = services.restore;
+  if (ports === undefined) return live();
+  const plain = ports.upload.whole(body.sha256);
+  if (!plain.ok) return refused(plain.error);
+  const planned = await planRestore(ports, plain.value, body.document);
+  if (!planned.ok) return refused(planned.error);
+  const answer = describeRestore(planned.value);
+  if (dryRun.value) return json(200, { status: "planned", ...answer } satisfies RestoreAnswer);
+
+  const alone = refuseAnswering(planned.value.answering);
+  if (!alone.ok) return refused(alone.error);
+  const busy = await refuseBusy(services);
+  if (busy !== undefined) return busy;
+  ports.upload.forget();
+  note(`the backup of ${answer.backup.hostname} from ${answer.backup.at}`);
+  const restoring: RestoreAnswer = { status: "restoring", ...answer };
+  if (answer.onto === "first-boot") {
+    const staged = await stageRestore(ports, planned.value);
+    if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
+    return (await acceptDocument(services, planned.value.text, requester, "apply")) ?? json(202, restoring);
+  }
+  const begun = beginRestore(ports, planned.value, requester);
+  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation: begun.operation });
+  begun.ended.catch((thrown: unknown) => ports.say(`the restore broke off: ${String(thrown)}`));
+  return json(202, { ...restoring, operation: begun.operation } satisfies RestoreAnswer);
+}
+
+async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<Response | undefined> {
+  const isProvisioning = state.baseline.get() === undefined && (await bootstrap.settled()) === "running";
+  const running = state.operations.running();
+  if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
+  if (!isProvisioning && !(await isResetting(host, paths))) return undefined;
+  return problem(409, `the node is being ${isProvisioning ? "provisioned" : "reset"}; wait for it`, { reason: "busy" });
+}

@@ -1,0 +1,38 @@
+/** Restoring a backup, as it goes over the wire. */
+
+/** `PUT /v1/restore/backup`. */
+export interface UploadAnswer {
+  readonly receivedBytes: number;
+}
+
+/** `POST /v1/restore`. */
+export interface RestoreBody {
+  /** The SHA-256 of all that was uploaded. */
+  readonly sha256: string;
+  /** For a machine that waits for a document, instead of the backup's own. */
+  readonly document?: string;
+}
+
+export interface FormerController {
+  readonly name: string;
+  readonly address: string;
+}
+
+export interface RestoreAnswer {
+  readonly status: "planned" | "restoring";
+  /** `in-service`: the operation is of kind `restore`. `first-boot`: it is the `bootstrap` that begins next. */
+  readonly onto: "in-service" | "first-boot";
+  /** What the node is called afterwards. */
+  readonly hostname: string;
+  readonly backup: { readonly at: string; readonly hostname: string; readonly cluster: string };
+  readonly lost: readonly string[];
+  readonly kept: readonly string[];
+  readonly warnings: readonly string[];
+  /** They have to be off, or reset, before it begins. A dry run lists those that answer, and anything else refuses. */
+  readonly former: readonly (FormerController & { readonly isAnswering: boolean })[];
+  /** Whether others can join the restored cluster as controllers. */
+  readonly isJoinable: boolean;
+  /** Whether a reset leaves etcd's data on the former controllers, unless it wipes their disks. */
+  readonly isOnDataDisk: boolean;
+  readonly operation?: string;
+}

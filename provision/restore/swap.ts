@@ -1,0 +1,142 @@
+/**
+ * k0s's data against a backup's, so that a power cut loses neither (docs/adr/0603-restore.md). The old data is set aside by
+ * renames, and the name of the folder that holds it says how far that has come:
+ *
+ *     moving   it holds some of the old data, and the rest is in its place
+ *     old      it holds all of it: whatever is in its place is the backup's
+ *     spent    the restored cluster has answered, and it is only waiting to be deleted
+ *
+ * While the data in its place may be less than whole a file holds k0s back, at every boot.
+ */
+import { callK0s } from "../../k0s/call.ts";
+import { K0S_DATA } from "../../k0s/paths.ts";
+import { failureOf, isUp, service } from "../../k0s/service/control.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import type { Paths } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { inTurn } from "./in-turn.ts";
+import { REPLACED } from "./plan.ts";
+
+export const UNIT = "k0scontroller";
+
+const MOVING = `${K0S_DATA}/restore-moving`;
+const OLD = `${K0S_DATA}/restore-old`;
+const SPENT = `${K0S_DATA}/restore-spent`;
+const PRIVATE = { mode: 0o700 } as const;
+/** k0s checks and rebuilds the whole datastore, on a disk that may be slow. */
+const RESTORE_TIMEOUT_MS = 15 * 60_000;
+
+export interface Swap {
+  readonly host: Host;
+  readonly paths: Pick<Paths, "stateDir" | "runDir">;
+}
+
+type Done = Promise<Result<void, AppError>>;
+
+/** k0s's unit has it as a condition (iso/rootfs). */
+export const holdPath = ({ stateDir }: Swap["paths"]): string => `${stateDir}/state/restore-open`;
+
+/** In RAM: k0s unpacks the keys into its temporary folder, and leaves them there when it refuses. */
+export const workFolder = ({ runDir }: Swap["paths"]): string => `${runDir}/restore`;
+
+async function isThere({ files }: Host, path: string): Promise<Result<boolean, AppError>> {
+  const found = await files.stat(path, { noFollow: true });
+  return found.ok ? ok(found.value !== null) : found;
+}
+
+/** `work`, where there is something at `path`. */
+async function ifThere(host: Host, path: string, work: () => Done): Done {
+  const there = await isThere(host, path);
+  if (!there.ok) return there;
+  return there.value ? work() : ok(undefined);
+}
+
+const move = (host: Host, from: string, to: string): Done => ifThere(host, from, () => host.files.rename(from, to));
+const asideOf = (path: string): string => `${MOVING}${path.slice(K0S_DATA.length)}`;
+const erase = (host: Host, path: string): Done =>
+  ifThere(host, path, () => host.files.remove(path, { recursive: true }));
+const release = ({ host, paths }: Swap): Done => host.files.remove(holdPath(paths));
+
+export const isHeld = ({ host, paths }: Swap): Promise<Result<boolean, AppError>> => isThere(host, holdPath(paths));
+
+/** True between `commit` and the end of `discard`. */
+export const isCommitted = ({ host }: Swap): Promise<Result<boolean, AppError>> => isThere(host, SPENT);
+
+/** k0s has ended when this returns, and does not start until the data is whole again. */
+async function hold({ host, paths }: Swap): Done {
+  const held = await host.files.write(holdPath(paths), "", { mode: 0o644 });
+  if (!held.ok) return held;
+  const before = await host.systemd.status(service(UNIT));
+  if (!before.ok || before.value.loadState === "not-found") return before.ok ? ok(undefined) : before;
+  const stopped = await host.systemd.stop(service(UNIT));
+  if (!stopped.ok) return stopped;
+  // A k0s that had to be killed leaves etcd running, with the old files open. Without a process left systemctl says no.
+  await host.exec({
+    argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", service(UNIT)],
+    timeoutMs: 30_000,
+  });
+  const after = await host.systemd.status(service(UNIT));
+  if (!after.ok) return after;
+  return isUp(after.value) ? fail("not-stopped", `${UNIT} was told to stop and still runs`) : ok(undefined);
+}
+
+const moveBack = ({ host }: Swap): Done =>
+  inTurn([
+    () =>
+      ifThere(host, OLD, () =>
+        inTurn([...REPLACED.map((path) => () => erase(host, path)), () => host.files.rename(OLD, MOVING)]),
+      ),
+    ...REPLACED.map((path) => () => move(host, asideOf(path), path)),
+    () => erase(host, MOVING),
+  ]);
+
+/** Stops k0s and takes its data out of its sight. What an earlier restore left is settled first. */
+export async function setAside(swap: Swap): Done {
+  const { host } = swap;
+  const wasHeld = await isHeld(swap);
+  if (!wasHeld.ok) return wasHeld;
+  return inTurn([
+    // Without a hold k0s has been running with what is in its place.
+    () => (wasHeld.value ? ok(undefined) : commit(swap)),
+    () => discard(swap),
+    () => hold(swap),
+    () => moveBack(swap),
+    // Before a first boot it may not be there, and parts of k0s that are not root go through it.
+    () => host.files.mkdir(K0S_DATA, { mode: 0o755 }),
+    () => host.files.mkdir(MOVING, PRIVATE),
+    ...REPLACED.map((path) => () => move(host, path, asideOf(path))),
+    () => host.files.rename(MOVING, OLD),
+  ]);
+}
+
+/** After `setAside`; k0s may be started when it returns. `archive` is what `archiveFor` made. */
+export async function unpack(swap: Swap, archive: Uint8Array): Done {
+  const { host, paths } = swap;
+  const folder = `${workFolder(paths)}/k0s`;
+  const restored = await inTurn([
+    () => host.files.mkdir(folder, PRIVATE),
+    async () => {
+      const args = ["restore", "-", "--config-out", `${folder}/k0s.yaml`];
+      const ran = await callK0s(host, args, { stdin: archive, env: { TMPDIR: folder }, timeoutMs: RESTORE_TIMEOUT_MS });
+      return ran.exitCode === 0 ? ok(undefined) : fail("k0s-restore", `k0s restore: ${failureOf(ran)}`);
+    },
+  ]);
+  const erased = await erase(host, folder);
+  return inTurn([() => restored, () => erased, () => sync(host), () => release(swap)]);
+}
+
+async function sync(host: Host): Done {
+  const ran = await host.exec({ argv: ["sync", "--file-system", K0S_DATA], timeoutMs: RESTORE_TIMEOUT_MS });
+  return ran.exitCode === 0 ? ok(undefined) : fail("sync", `the data can't be made durable: ${failureOf(ran)}`);
+}
+
+/** The point of no return, by one rename. */
+export const commit = ({ host }: Swap): Done => move(host, OLD, SPENT);
+
+/** After `commit`. */
+export const discard = ({ host }: Swap): Done => erase(host, SPENT);
+
+/** From any point before `commit` to the old data, with k0s stopped and free to start. */
+export const putBack = (swap: Swap): Done =>
+  inTurn([() => hold(swap), () => moveBack(swap), () => erase(swap.host, workFolder(swap.paths)), () => release(swap)]);

@@ -1,0 +1,180 @@
+/** Whether this node can take a backup, and what would become of it. Changes nothing. */
+import { isIP } from "node:net";
+import { unpackBackup, clusterIdOf } from "../../backup/archive.ts";
+import type { Backup, Manifest } from "../../backup/model.ts";
+import { secretFields } from "../../config/secrets.ts";
+import { withoutJoin } from "../../config/without-join.ts";
+import { readMembers } from "../../k0s/cluster/ask.ts";
+import { peerAddressOf } from "../../k0s/cluster/members.ts";
+import { readNodes } from "../../k0s/nodes/drain.ts";
+import { K0S_DATA } from "../../k0s/paths.ts";
+import { readVersion } from "../../k0s/service/control.ts";
+import type { RecordedAddresses } from "../../kit/addresses.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { type Finding, formatFinding, hasErrors } from "../../kit/finding.ts";
+import type { Host } from "../../kit/ports.ts";
+import { err, ok, type Result } from "../../kit/result.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import { isSameAddress } from "../../provision/addresses.ts";
+import { readNetwork } from "../../provision/gather.ts";
+import { unpackedBytes } from "../../provision/restore/archive.ts";
+import { whoAnswers } from "../../provision/restore/former.ts";
+import { lintRestore } from "../../provision/restore/plan.ts";
+import { handoverInImage } from "../../state/image.ts";
+import { MIGRATIONS } from "../../state/migrations/list.ts";
+import type { Baseline } from "../../state/model.ts";
+import { readRestored, type Restored } from "../../state/restored.ts";
+import { inspectAndPlan } from "../first-boot/bootstrap.ts";
+import { documentReader } from "../node/known-document.ts";
+import { readMachine } from "../node/machine.ts";
+import { refuseUnmounted } from "./in-service.ts";
+import type { PlannedRestore, RestorePorts } from "./model.ts";
+
+type Former = Restored["former"];
+type Looked = Promise<Result<Omit<PlannedRestore, "backup" | "answering">, AppError>>;
+
+/** `plain`: the archive that the operator's key opened. `given`: a document instead of the backup's. */
+export async function planRestore(
+  ports: RestorePorts,
+  plain: Uint8Array,
+  given: string | undefined,
+): Promise<Result<PlannedRestore, AppError>> {
+  const { host, state, version } = ports;
+  const k0sVersion = await readVersion(host);
+  if (!k0sVersion.ok) return k0sVersion;
+  const reader = { release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 };
+  const opened = unpackBackup(plain, reader);
+  if (!opened.ok) return err({ ...opened.error, message: `the backup ${opened.error.message}` });
+  const backup = opened.value;
+  const baseline = state.baseline.get();
+  if (baseline !== undefined && given !== undefined) {
+    return fail("in-service", "a node in service keeps its document when it is restored", {
+      hint: "leave --config out, and `cctl apply` it afterwards",
+    });
+  }
+  const looked = await (baseline === undefined
+    ? lookBeforeFirstBoot(ports, backup, given ?? backup.document)
+    : lookInService(ports, backup, baseline));
+  if (!looked.ok) return looked;
+  const room = await refuseNoRoom(ports, backup, baseline !== undefined);
+  if (!room.ok) return room;
+  return ok({ ...looked.value, backup, answering: await whoAnswers(host, looked.value.restored) });
+}
+
+async function lookInService(ports: RestorePorts, { manifest }: Backup, baseline: Baseline): Looked {
+  const { host, state } = ports;
+  const document = documentReader(state)()?.document;
+  if (document === undefined) return fail("state", "the recorded document of this node can't be read by this release");
+  const findings = lintRestore(document, manifest);
+  if (hasErrors(findings)) return refusedBy(findings, "restore it onto another machine");
+  const mounted = await refuseUnmounted(host, document);
+  if (!mounted.ok) return mounted;
+  const ca = await host.files.readText(`${K0S_DATA}/pki/ca.crt`);
+  // A node that lost its certificates has only the name to go by.
+  if (ca.ok ? clusterIdOf(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
+    const theirs = `${manifest.cluster.name} of ${manifest.hostname}`;
+    return fail("other-cluster", `the backup is of another cluster (${theirs}) than this node's, with other keys`, {
+      hint: "if this one is to go: `cctl reset` the node, `cctl enroll` it without a document, and restore onto that",
+    });
+  }
+  // Neither answers where the cluster is down, which is what a restore is for.
+  const [members, nodes] = await Promise.all([
+    manifest.datastore === "etcd" ? readMembers(host) : ok([]),
+    readNodes(host),
+  ]);
+  const present = members.ok ? members.value.map(({ name, url }) => ({ name, address: peerAddressOf(url) })) : [];
+  const former = await formerOf(host, manifest, baseline, [...present, ...(readRestored(state.meta)?.former ?? [])]);
+  if (!former.ok) return former;
+  return ok({
+    restored: { ...recordOf(manifest), former: former.value },
+    hostname: baseline.hostname,
+    text: baseline.document.text,
+    document,
+    nodes: nodes.ok ? nodes.value.map(({ name }) => name) : [],
+    findings,
+  });
+}
+
+async function lookBeforeFirstBoot(ports: RestorePorts, { manifest, database }: Backup, given: string): Looked {
+  const text = withoutJoin(given);
+  const hint = "give it another document with --config";
+  const { document, findings } = ports.parse(text, ports.host.clock.nowMs());
+  if (document === undefined || hasErrors(findings)) return refusedBy(findings, hint);
+  const handedOver = handoverInImage(database);
+  if (!handedOver.ok) return handedOver;
+  const firstBoot = { isUnpacked: false, ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }) };
+  const restored = { ...recordOf(manifest), former: [], firstBoot };
+  const planned = await inspectAndPlan(ports, document, sha256Of(text), secretFields(document), {
+    isDry: true,
+    restored,
+  });
+  if (!planned.ok) return planned;
+  const { plan } = planned.value;
+  if (hasErrors(plan.findings)) return refusedBy(plan.findings, `switch off what is left of the cluster, or ${hint}`);
+  const { machineId } = await readMachine(ports.host);
+  const former = await formerOf(ports.host, manifest, { machineId, addresses: plan.addresses });
+  if (!former.ok) return former;
+  return ok({
+    restored: { ...restored, former: former.value },
+    hostname: plan.rendered.hostname,
+    text,
+    document,
+    nodes: [],
+    findings: [...findings, ...plan.findings],
+  });
+}
+
+const recordOf = ({ datastore, controllers }: Manifest): Omit<Restored, "former"> => ({
+  datastore,
+  controllers: controllers.map(({ name }) => name),
+});
+
+/** Those of the backup and `more`, each once. This machine is none of them, by whichever address it has or had. */
+async function formerOf(
+  host: Host,
+  { controllers, machineId }: Manifest,
+  own: { readonly machineId: string; readonly addresses: RecordedAddresses },
+  more: Former = [],
+): Promise<Result<Former, AppError>> {
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  // Where k0s chooses its address none is recorded, and that of an overlay is on no link before a first boot.
+  const onLinks = network.value.links.flatMap(({ addresses }) => addresses.map(({ address }) => address));
+  const addresses = [...onLinks, ...Object.values(own.addresses)];
+  const listed = controllers.flatMap(({ name, address, isSelf }) =>
+    address === undefined || (isSelf && machineId === own.machineId) ? [] : [{ name, address }],
+  );
+  const all = new Map([...more, ...listed].map((one) => [`${one.name} ${one.address}`, one]));
+  return ok(
+    [...all.values()].filter(
+      ({ address }) => isIP(address) !== 0 && !addresses.some((each) => isSameAddress(each, address)),
+    ),
+  );
+}
+
+const refusedBy = (findings: readonly Finding[], hint: string): Result<never, AppError> =>
+  fail("restore-unfit", "this node can't take the backup", {
+    details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),
+    hint,
+  });
+
+/** k0s unpacks into RAM, and builds etcd's folder from a copy. Before a first boot its disk may not be there yet. */
+async function refuseNoRoom(
+  { paths, freeBytes }: RestorePorts,
+  { k0s }: Backup,
+  isInService: boolean,
+): Promise<Result<void, AppError>> {
+  const size = await unpackedBytes(k0s);
+  if (!size.ok) return size;
+  const needs = isInService
+    ? { [paths.runDir]: size.value, [K0S_DATA]: 2 * size.value }
+    : { [paths.runDir]: size.value + k0s.length };
+  const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
+  for (const [path, needed] of Object.entries(needs)) {
+    const free = await freeBytes(path);
+    if (!free.ok) return free;
+    if (free.value < needed)
+      return fail("no-room", `it takes ${mib(needed)} in ${path}, which has ${mib(free.value)} free`);
+  }
+  return ok(undefined);
+}

@@ -1,0 +1,58 @@
+/** What a restore will do, in words. Pure. */
+import { mountPointsOf } from "../../config/mount-points.ts";
+import type { RestoreAnswer } from "../../contract/restore.ts";
+import { K0S_DATA } from "../../k0s/paths.ts";
+import { formatFinding } from "../../kit/finding.ts";
+import type { PlannedRestore } from "./model.ts";
+
+export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
+  const { backup, restored, hostname, document, answering, findings } = planned;
+  const { manifest } = backup;
+  const isInService = restored.firstBoot === undefined;
+  const isSameDocument = planned.text === backup.document;
+  const known = [...(manifest.nodes ?? planned.nodes), hostname, ...restored.former.map(({ name }) => name)];
+  const later = planned.nodes.filter((node) => !known.some((name) => name.toLowerCase() === node));
+  const when = (isSo: boolean, line: string): readonly string[] => (isSo ? [line] : []);
+  return {
+    onto: isInService ? "in-service" : "first-boot",
+    hostname,
+    backup: { at: manifest.at, hostname: manifest.hostname, cluster: manifest.cluster.name },
+    lost: [
+      `every change to the cluster's objects since ${manifest.at}: what was made since is gone, what was deleted is back`,
+      ...when(
+        later.length > 0,
+        `the Nodes that joined since, until \`cctl restart NODE k0sworker\`: ${later.join(", ")}`,
+      ),
+      ...when(!isInService, `whatever datastore and certificates k0s has left in ${K0S_DATA} or on a disk for it`),
+    ],
+    kept: isInService
+      ? [
+          "the node's document, secrets, claim and disks",
+          "the files in volumes, as they are now: they are in no backup",
+        ]
+      : ["the machine's own claim, fingerprint and record of its disks"],
+    warnings: [
+      ...when(
+        isInService && !isSameDocument,
+        "the node's document is not the backup's: its add-ons and manifests are applied to the restored cluster, and those that it lacks are removed",
+      ),
+      ...when(!isInService, "the files in volumes, and image bundles, are in no backup"),
+      ...when(
+        !isInService && hostname !== manifest.hostname,
+        `it will be called ${hostname}, not ${manifest.hostname}: what is bound to that name, as local volumes are, stays pending`,
+      ),
+      ...when(
+        !isInService && document.role !== "single" && document.cluster.endpoint === undefined && !document.ha.enabled,
+        "without cluster.endpoint workers and kubeconfigs lead to the former address; at another one workers have to join anew",
+      ),
+      ...when(
+        !isInService && manifest.controllers.some(({ address }) => address === undefined),
+        `the backup does not say where ${manifest.hostname} was, so it was not asked: make sure that it is off`,
+      ),
+      ...findings.map(formatFinding),
+    ],
+    former: restored.former.map((each) => ({ ...each, isAnswering: answering.includes(each) })),
+    isJoinable: restored.datastore === "etcd" && document.role !== "single",
+    isOnDataDisk: mountPointsOf(document).some((point) => `${K0S_DATA}/`.startsWith(`${point}/`)),
+  };
+}

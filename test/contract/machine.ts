@@ -1,0 +1,100 @@
+/**
+ * A whole machine on the loopback, from before its first boot: bootstrap, routes and database are the program's own, files
+ * and the stand-in for k0s are real below the folder that stands for `/`, and systemd and the network card are this process.
+ */
+import { readFileSync, writeFileSync } from "node:fs";
+import { findDocument } from "../../config/find-document.ts";
+import { realHost } from "../../host/real.ts";
+import { K0S_BINARY, unitFile } from "../../k0s/paths.ts";
+import { k0sExecutors } from "../../k0s/run-steps.ts";
+import { nodePaths } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import { storageExecutors } from "../../provision/run-storage.ts";
+import { nodeExecutors } from "../../provision/steps.ts";
+import { memoryState, type State } from "../../state/open.ts";
+import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { createReporter } from "../../supervisor/first-boot/reporter.ts";
+import { wireguardExecutors } from "../../wireguard/run-steps.ts";
+import { type FakeApi, fakeApi } from "../support/fake-api.ts";
+import { restoreService } from "../support/restoring.ts";
+import type { Controller } from "./controllers.ts";
+import { filesBelow, run, unitOf } from "./node.ts";
+
+export interface Machine extends Controller {
+  readonly host: Host;
+  readonly state: State;
+  readonly api: FakeApi;
+  /** With the document that it has, or with this one. Throws what it says when it fails. */
+  readonly firstBoot: (document?: string) => Promise<void>;
+  readonly switchOff: () => Promise<unknown>;
+  /** k0s is started, and not waited for. */
+  readonly switchOn: () => Promise<unknown>;
+}
+
+const UNIT = "k0scontroller.service";
+const paths = nodePaths();
+
+/** A controller's k0s.yaml is the machine's from here on. Opened again, it is as after a reset, if its data was removed. */
+export async function openMachine(controller: Controller): Promise<Machine> {
+  const { k0s, address } = controller;
+  k0s.write("/proc/meminfo", "MemTotal: 4000000 kB\n");
+  k0s.write("/sys/fs/cgroup/cgroup.controllers", "cpu\n");
+  k0s.write("/run/systemd/timesync/synchronized", "");
+  k0s.write("/etc/machine-id", Buffer.from(address.padEnd(16)).toString("hex"));
+  const card = {
+    ifname: "eth0",
+    flags: ["UP"],
+    addr_info: [{ family: "inet", local: address, prefixlen: 8, scope: "global" }],
+  };
+  const unit = k0s.host(unitFile("k0scontroller"));
+  const { systemd } = unitOf(
+    k0s,
+    () => /^ExecStart=\S+ (.*)$/m.exec(readFileSync(unit, "utf8"))?.[1]?.split(" ") ?? [],
+  );
+  const exec: Host["exec"] = async (request) => {
+    const { argv, env } = request;
+    if (argv[0] === K0S_BINARY) {
+      const ran = await run(k0s, { ...request, env: { ...env, K0S_SIM_API: `https://${address}:6443` } });
+      // The stand-in names itself by the place where the test has built it.
+      if (argv[1] === "install")
+        writeFileSync(unit, readFileSync(unit, "utf8").replace(/^ExecStart=\S+/m, `ExecStart=${K0S_BINARY}`));
+      return ran;
+    }
+    if (argv[0] === "hostname") k0s.write("/proc/sys/kernel/hostname", `${argv[1]}\n`);
+    const stdout = argv[0] === "ip" ? JSON.stringify(argv.includes("addr") ? [card] : []) : "";
+    return { argv, stdout, stderr: "", exitCode: 0, signal: null, timedOut: false, truncated: false, durationMs: 0 };
+  };
+  const host: Host = { ...realHost(), exec, files: filesBelow(k0s), systemd };
+  const state = memoryState();
+  const restore = restoreService(host, state);
+  const boot = { mode: "disk" } as const;
+  return {
+    ...controller,
+    host,
+    state,
+    api: await fakeApi({ host, state, restore }),
+    switchOff: () => systemd.stop(UNIT),
+    switchOn: () => systemd.start(UNIT),
+    async firstBoot(document) {
+      if (document !== undefined) k0s.write(paths.config, document);
+      const said: string[] = [];
+      const exitCode = await bootstrap({
+        ...restore,
+        boot,
+        cmdline: "",
+        reporter: createReporter(host.files, paths.runDir, "bootstrap", (line) => void said.push(line)),
+        findDocument: () => findDocument(host, { paths, boot, cmdline: "" }),
+        executors: (ports) => ({
+          ...nodeExecutors(ports),
+          ...storageExecutors,
+          ...wireguardExecutors,
+          ...k0sExecutors,
+        }),
+        installExecutors: () => {
+          throw new Error("a node that boots from disk installs nothing");
+        },
+      });
+      if (exitCode !== 0) throw new Error(said.join("\n"));
+    },
+  };
+}

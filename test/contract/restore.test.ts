@@ -1,0 +1,158 @@
+// budget: 600 s
+/** Three controllers, as processes of the stand-in: their backup is restored onto a fourth machine, and onto one of them. */
+import { afterEach, expect } from "bun:test";
+import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { clusterIdOf } from "../../backup/archive.ts";
+import { isOver } from "../../state/model.ts";
+import { formerWatcher } from "../../supervisor/watches/former-watch.ts";
+import { testNeeding } from "../runner/needs.ts";
+import { askToRestore, openedBackup } from "../support/restoring.ts";
+import { until } from "../support/until.ts";
+import { openControllers } from "./controllers.ts";
+import { type Machine, openMachine } from "./machine.ts";
+
+const NEEDS = ["the stand-in"];
+const controllers = openControllers(22);
+afterEach(() => controllers.dispose());
+
+/** On one host each has to be told its address and its name in etcd. */
+const documentOf = (name: string, { address }: Machine, token?: string): string =>
+  JSON.stringify({
+    role: "controller",
+    cluster: { name: "shop" },
+    node: { name },
+    ...(token === undefined ? {} : { join: { token } }),
+    k0s: {
+      patch: {
+        spec: {
+          api: { address, onlyBindToAddress: true },
+          storage: { etcd: { peerAddress: address, extraArgs: { name } } },
+        },
+      },
+    },
+  });
+
+const open = async (index: number): Promise<Machine> => openMachine(await controllers.open(index));
+
+async function add(to: Machine, kind: "Namespace" | "Node", name: string): Promise<void> {
+  to.k0s.write("/object.yaml", JSON.stringify({ apiVersion: "v1", kind, metadata: { name } }));
+  expect((await to.kubectl("apply", "-f", to.k0s.host("/object.yaml"))).stderr).toBe("");
+}
+
+async function names(of: Machine, ...what: readonly string[]): Promise<readonly string[]> {
+  const { stdout } = await of.kubectl("get", ...what, "-o", "json");
+  return (JSON.parse(stdout) as { items: { metadata: { name: string } }[] }).items.map(({ metadata }) => metadata.name);
+}
+
+const own = async (of: Machine): Promise<readonly string[]> =>
+  (await names(of, "namespaces")).filter((name) => name.startsWith("made-"));
+
+/** The backup is c2's, which joined. One namespace is older than it, and one is newer. */
+async function threeWithBackup() {
+  const all = [await open(1), await open(2), await open(3)] as const;
+  const [a, b, c] = all;
+  await a.firstBoot(documentOf("c1", a));
+  await b.firstBoot(documentOf("c2", b, await a.token()));
+  await c.firstBoot(documentOf("c3", c, await a.token()));
+  for (const name of ["c1", "c2", "c3", "w1"]) await add(a, "Node", name);
+  await add(a, "Namespace", "made-before");
+  const k0s = await until("c2 has all of it", async () => {
+    const isWhole = (await names(b, "etcdmembers")).length === 3 && (await own(b)).length === 1;
+    if (!isWhole) return undefined;
+    mkdirSync(b.k0s.host("/saved"));
+    await b.k0s.run(["backup", "--save-path", "/saved"]);
+    return readFileSync(b.k0s.host(`/saved/${readdirSync(b.k0s.host("/saved"))[0]}`));
+  });
+  const backup = await openedBackup(
+    {
+      hostname: "c2",
+      role: "controller",
+      datastore: "etcd",
+      cluster: { name: "shop", id: clusterIdOf(readFileSync(b.k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8")) },
+      controllers: all.map(({ address }, at) => ({ name: `c${at + 1}`, address, isSelf: at === 1 })),
+      nodes: ["c1", "c2", "c3", "w1"],
+    },
+    { k0s, document: b.state.baseline.get()?.document.text ?? "" },
+  );
+  await add(a, "Namespace", "made-after");
+  await add(a, "Node", "w2");
+  return { a, b, c, backup };
+}
+
+/** What a reset leaves of it, claimed again with a token of `to`. */
+async function joinAnew(former: Machine, name: string, to: Machine): Promise<Machine> {
+  await former.switchOff();
+  expect((await former.k0s.run(["reset"])).exitCode).toBe(0);
+  rmSync(former.k0s.host("/var/lib/corium"), { recursive: true });
+  const anew = await openMachine(former);
+  await anew.firstBoot(documentOf(name, anew, await to.token()));
+  return anew;
+}
+
+testNeeding(
+  NEEDS,
+  "onto another machine with another address: its objects are there, and two former controllers join again",
+  async () => {
+    const { a, b, c, backup } = await threeWithBackup();
+    const d = await open(4);
+    const document = documentOf("c4", d);
+    await a.switchOff();
+    expect((await askToRestore(d.api, backup, { document })).json["error"]).toStartWith(
+      `the former cluster is still there: c2 (${b.address}), c3 (${c.address}) answer`,
+    );
+    for (const each of [b, c]) await each.switchOff();
+    expect((await askToRestore(d.api, backup, { document })).status).toBe(202);
+    await d.firstBoot();
+
+    expect(await own(d)).toEqual(["made-before"]);
+    expect((await d.k0s.run(["etcd", "member-list"])).stdout).toBe(`{"members":{"c4":"https://${d.address}:2380"}}\n`);
+    const leases = await names(d, "leases", "-n", "kube-node-lease");
+    const objects = [...(await names(d, "nodes")), ...(await names(d, "etcdmembers")), ...leases];
+    expect(objects.filter((name) => /c[123]|w\d/.test(name))).toEqual(["w1"]);
+    expect(readdirSync(d.k0s.host("/run/corium"))).not.toContain("restore");
+    expect(readdirSync(d.k0s.directory)).not.toContain("tmp");
+
+    const watch = formerWatcher({ host: d.host, state: d.state, memoryPath: "/run/corium/former.json", say: () => {} });
+    const troubles = async () => watch.round().then(() => watch.troubles().map(({ message }) => message));
+    expect(await troubles()).toEqual([]);
+    await b.switchOn();
+    await until("the one that was switched on is told", async () => (await troubles()).length > 0);
+    expect(await troubles()).toEqual([expect.stringContaining(`cctl reset ${b.address} --destroy-cluster`)]);
+    expect(d.state.events.last().filter(({ kind }) => kind === "former-controller")).toHaveLength(1);
+
+    const joined = [await joinAnew(b, "c2", d), await joinAnew(c, "c3", d)];
+    expect([await d.members(), await troubles()]).toEqual([["c2", "c3", "c4"], []]);
+    await d.switchOff();
+    for (const each of joined) {
+      await until(
+        "it goes on without the restored one",
+        async () => (await each.kubectl("get", "nodes")).exitCode === 0,
+      );
+      expect(await own(each)).toEqual(["made-before"]);
+    }
+  },
+  280_000,
+);
+
+testNeeding(
+  NEEDS,
+  "onto one of them, over its data and with the token that it joined by",
+  async () => {
+    const { a, b, c, backup } = await threeWithBackup();
+    await until("c3 has all of it", async () => (await names(c, "nodes")).includes("w2"));
+    const { answer } = await askToRestore(c.api, backup, { isDry: true });
+    expect(answer.former.map(({ name, isAnswering }) => [name, isAnswering])).toEqual([
+      ["c1", true],
+      ["c2", true],
+    ]);
+    expect(answer.lost[1]).toEndWith(": w2");
+    for (const each of [c, a, b]) await each.switchOff();
+    expect((await askToRestore(c.api, backup)).status).toBe(202);
+    const ended = await until("it is over", async () =>
+      c.state.operations.list().find(({ kind, phase }) => kind === "restore" && isOver(phase)),
+    );
+    expect([ended.failureReason, await own(c), await c.members()]).toEqual([undefined, ["made-before"], ["c3"]]);
+    expect(await own(await joinAnew(a, "c1", c))).toEqual(["made-before"]);
+  },
+  280_000,
+);

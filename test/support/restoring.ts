@@ -1,0 +1,113 @@
+/** A machine in memory with the API that restores it, and backups whose datastore is a line of text. */
+import { gunzipSync, gzipSync } from "node:zlib";
+import { decrypt } from "../../backup/age.ts";
+import { clusterIdOf, sealBackup } from "../../backup/archive.ts";
+import type { BackupContent, BackupFacts } from "../../backup/model.ts";
+import { packTar, unpackTar } from "../../backup/tar.ts";
+import { parseDocument } from "../../config/load.ts";
+import type { RestoreAnswer, RestoreBody } from "../../contract/restore.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import { migrate } from "../../state/migrate.ts";
+import { type State, stateIn } from "../../state/open.ts";
+import { openDatabase } from "../../state/sqlite.ts";
+import type { RestorePorts, RestoreService } from "../../supervisor/restore/model.ts";
+import { newUpload } from "../../supervisor/restore/upload.ts";
+import type { FakeAnswer, FakeApi } from "./fake-api.ts";
+import type { FakeHost, FakeProgram } from "./fake-host.ts";
+import { paths } from "./first-boot.ts";
+import { operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "./sample-backup.ts";
+
+export const CA = "the cluster's CA\n";
+export const DATASTORE = "/var/lib/k0s/db/state.db";
+
+export const k0sArchive = (files: Readonly<Record<string, string>>): Uint8Array =>
+  gzipSync(
+    packTar(
+      Object.entries(files).map(([name, text]) => ({ name, mode: 0o600, content: Buffer.from(text) })),
+      0,
+    ),
+  );
+
+export const K0S_ARCHIVE = k0sArchive({
+  "kine-state-backup.db": "as in the backup",
+  "pki/ca.crt": CA,
+  "pki/ca.key": "its key",
+  "manifests/site/old.yaml": "of another document",
+  "k0s.yaml": "of another machine",
+});
+
+export function databaseImage(fill: (state: State) => void = () => undefined): Uint8Array {
+  const database = openDatabase(":memory:");
+  migrate(database);
+  fill(stateIn(database));
+  return database.serialize();
+}
+
+/** What cctl sends of a backup. */
+export async function openedBackup(facts: Partial<BackupFacts> = {}, content: Partial<BackupContent> = {}) {
+  const { key, recipient } = await operatorKey();
+  const sealed = await sealBackup(
+    { ...SAMPLE_FACTS, cluster: { name: "shop", id: clusterIdOf(CA) }, ...facts },
+    { ...SAMPLE_CONTENT, k0s: K0S_ARCHIVE, database: databaseImage(), ...content },
+    [recipient],
+  );
+  const plain = sealed.ok ? await decrypt(sealed.value.bytes, key) : sealed;
+  if (!plain.ok) throw new Error(plain.error.message);
+  return plain.value;
+}
+
+/** Teaches the machine's k0s to restore. As k0s does, it syncs nothing, and an old log beside SQLite is the end of it. */
+export function canRestore(host: FakeHost): void {
+  const k0s = host.programs.get("k0s");
+  const program: FakeProgram = (request, fake) => {
+    const [, command, verb] = request.argv;
+    if (command === "kubectl" && verb === "delete") return "";
+    if (command !== "restore" || k0s === undefined) return k0s?.(request, fake) ?? "";
+    if (fake.unitTable.get("k0scontroller.service")?.activeState === "active") return { exitCode: 1 };
+    const members = unpackTar(gunzipSync(request.stdin as Uint8Array)) ?? [];
+    const temporary = `${request.env?.["TMPDIR"] ?? "/tmp"}/k0s-backup1`;
+    for (const { name, content } of members) fake.put(`${temporary}/${name}`, content);
+    for (const { name, content } of members.slice(0, fake.isTearing ? 1 : undefined)) {
+      if (name.endsWith(".db")) fake.put(DATASTORE, fake.node(`${DATASTORE}-wal`) ? "malformed" : content);
+      else if (name !== "k0s.yaml") fake.put(`/var/lib/k0s/${name}`, content);
+    }
+    return "";
+  };
+  host.programs.set("k0s", program);
+  host.programs.set("systemctl", () => "");
+  host.programs.set("sync", (_, fake) => {
+    fake.sync();
+    return "";
+  });
+}
+
+export const restoreService = (host: Host, state: State, more: Partial<RestorePorts> = {}): RestoreService => ({
+  host,
+  state,
+  paths,
+  version: "1.2.3",
+  parse: (text, nowMs) => parseDocument(text, { nowMs }),
+  readInventory: async () => ok({ disks: [], arrays: [], unknown: [] }),
+  freeBytes: async () => ok(2 ** 30),
+  upload: newUpload(),
+  say: (line) => {
+    throw new Error(line);
+  },
+  ...more,
+});
+
+/** As cctl does it. */
+export async function askToRestore(
+  { call }: Pick<FakeApi, "call">,
+  plain: Uint8Array,
+  { isDry = false, ...more }: { readonly isDry?: boolean } & Partial<RestoreBody> = {},
+): Promise<FakeAnswer & { readonly answer: RestoreAnswer }> {
+  const half = Math.floor(plain.length / 2);
+  await call("PUT", "/v1/restore/backup?offset=0", { bytes: plain.subarray(0, half) });
+  await call("PUT", `/v1/restore/backup?offset=${half}`, { bytes: plain.subarray(half) });
+  const json = { sha256: sha256Of(plain), ...more };
+  const answered = await call("POST", `/v1/restore${isDry ? "?dryRun=true" : ""}`, { json });
+  return { ...answered, answer: answered.json as unknown as RestoreAnswer };
+}
