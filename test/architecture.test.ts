@@ -11,7 +11,14 @@ const root = join(import.meta.dir, "..");
 type Sources = ReadonlyMap<string, string>;
 
 /** Beside host/, state/ and composition roots, these files touch the machine. */
-const effectful = ["api/listener.ts", "console/tty.ts", "iso/build.ts", "iso/compile.ts", "iso/build/"];
+const effectful = [
+  "api/listener.ts",
+  "console/tty.ts",
+  "iso/build.ts",
+  "iso/compile.ts",
+  "iso/publish.ts",
+  "iso/build/",
+];
 const isEffectful = (file: string): boolean =>
   effectful.some((named) => file === named || (named.endsWith("/") && file.startsWith(named)));
 

@@ -1,0 +1,93 @@
+/** `./dev publish FOLDER`: the signed index of the bundles in a folder, which nodes read as `upgrades.source`. */
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { BUNDLE_NAME, INDEX_FILE, type Listed, MAX_INDEX_BYTES } from "../bundle/index-model.ts";
+import { signIndex } from "../bundle/index-signature.ts";
+import { releaseSchema } from "../bundle/model.ts";
+import { parseJson } from "../kit/json.ts";
+import { BuildError } from "./build/run.ts";
+
+const USAGE = "usage: ./dev publish FOLDER [--days 30] [--signing-key FILE --signing-cert FILE]";
+const DEVELOPMENT_KEYS = join(import.meta.dir, "../out/signing");
+const MAX_DAYS = 366;
+
+function read(path: string, hint: string): string {
+  if (!existsSync(path)) throw new BuildError(`${path}: no such file; ${hint}`);
+  return readFileSync(path, "utf8");
+}
+
+function listBundles(folder: string): readonly Listed[] {
+  if (!existsSync(folder)) throw new BuildError(`${folder}: no such folder`);
+  const files = readdirSync(folder).filter((name) => name.endsWith(".raucb"));
+  return files.toSorted().map((file) => {
+    const path = join(folder, file);
+    if (!BUNDLE_NAME.test(file)) throw new BuildError(`${path}: a bundle's name has letters, digits and . _ + - only`);
+    const release = releaseSchema.safeParse(parseJson(read(`${path}.json`, "the build writes it beside the bundle")));
+    if (!release.success) throw new BuildError(`${path}.json does not describe a release`);
+    return { ...release.data, file };
+  });
+}
+
+/** With the wrong key every node would refuse the index, and nobody would see that here. */
+function readKey(keyFile: string, certificateFile: string): string {
+  const [key = "", certificate = ""] = [keyFile, certificateFile].map((path) =>
+    read(path, "name the key of the bundles with --signing-key and --signing-cert"),
+  );
+  try {
+    if (new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key))) return key;
+  } catch {
+    throw new BuildError(`${keyFile} and ${certificateFile} are not an unencrypted key and a certificate in PEM`);
+  }
+  throw new BuildError(`${keyFile} is not the key of ${certificateFile}`);
+}
+
+function readArguments(args: readonly string[]) {
+  const text = { type: "string" } as const;
+  const options = { days: { ...text, default: "30" }, "signing-key": text, "signing-cert": text };
+  try {
+    return parseArgs({ args: [...args], options, allowPositionals: true });
+  } catch {
+    throw new BuildError(USAGE);
+  }
+}
+
+/** Returns what it did, in words. An empty folder gives an empty index, which withdraws every release. */
+export function publish(args: readonly string[], nowMs: number): string {
+  const { values, positionals } = readArguments(args);
+  const { "signing-key": keyFile, "signing-cert": certificateFile } = values;
+  const [folder] = positionals;
+  if (folder === undefined || positionals.length > 1 || (keyFile === undefined) !== (certificateFile === undefined)) {
+    throw new BuildError(USAGE);
+  }
+  const days = /^\d+$/.test(values.days) ? Number(values.days) : 0;
+  if (days < 1 || days > MAX_DAYS) throw new BuildError(`--days takes 1 to ${MAX_DAYS}, not '${values.days}'`);
+  const releases = listBundles(folder);
+  const key = readKey(
+    keyFile ?? join(DEVELOPMENT_KEYS, "key.pem"),
+    certificateFile ?? join(DEVELOPMENT_KEYS, "cert.pem"),
+  );
+  const [issuedAt, expiresAt] = [new Date(nowMs).toISOString(), new Date(nowMs + days * 86_400_000).toISOString()];
+  const text = signIndex({ format: 1, issuedAt, expiresAt, releases }, key);
+  if (Buffer.byteLength(text) > MAX_INDEX_BYTES) {
+    throw new BuildError(
+      `the index would be larger than the ${MAX_INDEX_BYTES} bytes that a node reads: remove bundles`,
+    );
+  }
+  const path = join(folder, INDEX_FILE);
+  writeFileSync(`${path}.partial`, text);
+  renameSync(`${path}.partial`, path);
+  const listed = releases.map(({ file, k0sVersion }) => `  ${file}, k0s ${k0sVersion}\n`).join("");
+  return `${path} is good until ${expiresAt}, and lists\n${listed === "" ? "  no release\n" : listed}`;
+}
+
+if (import.meta.main) {
+  try {
+    process.stdout.write(publish(process.argv.slice(2), Date.now()));
+  } catch (error) {
+    if (!(error instanceof BuildError)) throw error;
+    process.stderr.write(`publish: ${error.message}\n`);
+    process.exitCode = 1;
+  }
+}

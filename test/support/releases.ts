@@ -1,0 +1,35 @@
+/** Releases and indexes for tests. */
+import type { Listed, ReleaseIndex } from "../../bundle/index-model.ts";
+import { realRandom } from "../../host/random.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import { mintAuthority } from "../../pki/issue.ts";
+import type { KeyPair } from "../../pki/model.ts";
+
+export const DAY_MS = 86_400_000;
+
+export const listed = (version: string, more: Partial<Listed> = {}): Listed => ({
+  version,
+  minFrom: "1.0.0",
+  architecture: "amd64",
+  compatible: "corium-amd64",
+  k0sVersion: "v1.36.3+k0s.2",
+  renderVersion: 3,
+  stateSchema: 5,
+  digest: sha256Of(JSON.stringify([version, more])),
+  hashOffsetBytes: 4096,
+  rootBytes: 8192,
+  bootBytes: 4096,
+  file: `corium-${version}-amd64.raucb`,
+  ...more,
+});
+
+/** Good for thirty days. */
+export const indexOf = (releases: readonly Listed[], issuedAtMs: number): ReleaseIndex => ({
+  format: 1,
+  issuedAt: new Date(issuedAtMs).toISOString(),
+  expiresAt: new Date(issuedAtMs + 30 * DAY_MS).toISOString(),
+  releases,
+});
+
+export const mintSigner = (): Promise<KeyPair> =>
+  mintAuthority({ commonName: "releases", nowMs: Date.now(), random: realRandom });
