@@ -8,6 +8,7 @@ import { serveApply } from "../apply/service/serve.ts";
 import { confirmByConnection, newCaOf, resumeApply } from "../apply/waiting.ts";
 import { adoptBaseline } from "../apply/adopt.ts";
 import type { ApplyDependencies } from "../apply/service/model.ts";
+import { followK0s } from "../apply/rerender/follow-k0s.ts";
 import { rerender } from "../apply/rerender/rerender.ts";
 import { readInventory } from "../disks/read-inventory.ts";
 import { judgeDisk } from "../disks/select.ts";
@@ -121,7 +122,10 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     // The unit is ordered before k0s: what an apply left half written is put back before anything reads it.
     recovering = (await recoverCutApplies({ ...gate, boot, say }, over)).waiting;
     // Elsewhere than on a node its files are somebody else's.
-    if (options.isNode && boot?.mode === "disk" && recovering === undefined) await rerender(gate);
+    if (options.isNode && boot?.mode === "disk" && recovering === undefined) {
+      await rerender(gate);
+      await followK0s(gate);
+    }
   }
 
   const isAdoptable = incomplete !== undefined && !(await isResetting(host, paths));

@@ -10,7 +10,7 @@ import { type Change, diffFields, type FieldDiff, type Gone } from "./fields.ts"
 import { withFingerprints } from "./fingerprint.ts";
 import { goneObjects } from "./objects.ts";
 import { changedOverrides, chartNames, isSameConfig } from "./overrides.ts";
-import { wordedAs } from "./same-meaning.ts";
+import { namesOtherK0s, wordedAs } from "./same-meaning.ts";
 
 export interface DocumentDiff {
   readonly result: "unchanged" | "reconcilable" | "guarded" | "refused";
@@ -111,6 +111,14 @@ function letGo({ changes, gone }: FieldDiff, options: DiffOptions): FieldDiff {
   };
 }
 
+/** An upgrade has moved k0s on, and the document follows: that is recorded, and nothing is done. */
+function followUpgrade(found: FieldDiff, proposal: Document, { k0sVersion }: DiffOptions): FieldDiff {
+  if (k0sVersion === undefined || namesOtherK0s(proposal, k0sVersion)) return found;
+  const eased = (change: Change): Change =>
+    change.path === "kubernetes.version" ? { ...change, class: "spent" } : change;
+  return { ...found, changes: found.changes.map(eased) };
+}
+
 /** GitOps has it: what the document says of it from now on would be read by nobody. Dropping it is fine. */
 const isEdited = (stack: string | undefined, { changes, gone }: FieldDiff): boolean => {
   const at = `manifests[${stack}]`;
@@ -179,7 +187,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const replaced = options.replaced ?? [];
   const before = withStandIns(running, replaced);
   const after = wordedAs(before, withStandIns(proposal, replaced), options.k0sVersion);
-  const found = letGo(diffFields(before, after), options);
+  const found = letGo(followUpgrade(diffFields(before, after), after, options), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};
   const configs = { running: configOf(running, addresses), proposal: configOf(proposal, addresses) };

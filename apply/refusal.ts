@@ -1,5 +1,8 @@
 /** What the gate refuses of a plan, everything at once and each with the way to do it properly. */
+import type { KeptIndex } from "../bundle/index-model.ts";
+import type { FieldChange } from "../contract/wire.ts";
 import { CONFIRM_WITHIN } from "./confirmation.ts";
+import { wayToK0s } from "./k0s-version.ts";
 import type { ApplyPlan } from "./plan.ts";
 import { type Refused, refused, type ApplyRequest } from "./service/model.ts";
 import { partsOf } from "../provision/parts/table.ts";
@@ -7,7 +10,11 @@ import { partsOf } from "../provision/parts/table.ts";
 interface Asked extends Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
   /** Stack that GitOps owns now. */
   readonly handedOver?: string;
+  /** The last index of releases, asked for only when a k0s is refused. */
+  readonly index: () => KeptIndex | undefined;
 }
+
+const isMovedAddon = (field: FieldChange): boolean => field.class === "immutable" && field.hint !== undefined;
 
 export function refusalOf({ diff, files }: ApplyPlan, asked: Asked): Refused | undefined {
   const { isDryRun, confirmWithinMs, isCoordinated } = asked;
@@ -17,8 +24,16 @@ export function refusalOf({ diff, files }: ApplyPlan, asked: Asked): Refused | u
     const fields = diff.fields.filter(({ path }) => path.startsWith(at));
     return refused(409, "handed-over", error, { refused: { fields, removed: diff.removed } });
   }
-  const fields = diff.fields.filter((field) => field.class === "immutable" || field.class === "own-verb");
-  if (fields.length > 0 && diff.removed.length === 0 && fields.every(({ hint }) => hint !== undefined)) {
+  const fields = diff.fields.flatMap((field) => {
+    if (field.class === "own-verb") return { ...field, hint: wayToK0s(String(field.new), asked.index()) };
+    return field.class === "immutable" ? field : [];
+  });
+  const [first] = fields;
+  if (first?.class === "own-verb" && fields.length === 1 && diff.removed.length === 0) {
+    const error = `${first.path} moves with an upgrade, and no apply changes it`;
+    return refused(409, "immutable", error, { refused: { fields, removed: [] } });
+  }
+  if (fields.length > 0 && diff.removed.length === 0 && fields.every(isMovedAddon)) {
     const names = fields.map(({ path }) => path).join(", ");
     const error = `helm moves no release to another namespace or chart, so ${names} stays as it is while the old release is there`;
     return refused(409, "immutable", error, { refused: { fields, removed: [] } });

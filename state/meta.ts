@@ -37,6 +37,9 @@ export type MetaKey =
   | "trial"
   /** The last restore, and the controllers that were there before it (state/restored.ts). */
   | "restored"
+  /** The last index of releases, and how the upgrade timer's last attempt ended (supervisor/automatic/records.ts). */
+  | "index"
+  | "automatic"
   /** Which ends of certificates were told, and how long before (supervisor/watches/certificate-watch.ts). */
   | "told-certificates";
 

@@ -1,4 +1,5 @@
 /** POST /v1/config on a node in service: the gate, and what comes of a request that it lets through. */
+import { parseKeptIndex } from "../../bundle/index-model.ts";
 import type { ApplyAnswer } from "../../contract/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
@@ -9,6 +10,7 @@ import type { ControlPlane } from "../../k0s/cluster/model.ts";
 import { checkAuthority } from "../../pki/authority.ts";
 import { readOperatorCa } from "../../provision/read-operator-ca.ts";
 import { changesContent, mayBeSeveral, ownOf } from "../cluster-content.ts";
+import { lintLeftBehind } from "../k0s-version.ts";
 import { planOnNode, withHandEdits } from "../plan-live.ts";
 import { runOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
@@ -58,7 +60,8 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   // The leader, which is last, makes the releases: none of the others could wait for them.
   const gated = request.isCoordinated === true ? { ...whole, charts: [] } : whole;
   const handedOver = state.handover.done()?.stack;
-  const no = refusalOf(gated, { ...request, ...(handedOver === undefined ? {} : { handedOver }) });
+  const index = () => parseKeptIndex(state.meta.get("index"));
+  const no = refusalOf(gated, { ...request, index, ...(handedOver === undefined ? {} : { handedOver }) });
   if (no !== undefined) return no;
   const problems = await lintNewPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
@@ -75,7 +78,7 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const { controlPlane } = several;
   const plan = await withHandEdits(dependencies, gated, { baseline, text: request.text });
   const answer = {
-    ...answerOf(plan, proposal, findings),
+    ...answerOf(plan, proposal, [...findings, ...lintLeftBehind(proposal, baseline.k0sVersion)]),
     ...(controlPlane === undefined ? {} : { controlPlane }),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {

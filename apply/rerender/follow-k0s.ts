@@ -1,0 +1,42 @@
+/** The baseline's k0s moves with an image that came without a trial, which records its own: by a renewal, or the boot menu. */
+import { k0sStep, ownReleaseSchema, RELEASE_FILE } from "../../bundle/model.ts";
+import { ANY_TIME } from "../../config/load.ts";
+import { readVersion } from "../../k0s/service/control.ts";
+import { parseJson } from "../../kit/json.ts";
+import { nodeFingerprintKey } from "../fingerprint-key.ts";
+import { inputHash } from "../input-hash.ts";
+import { plainK0s } from "../same-meaning.ts";
+import type { ApplyDependencies } from "../service/model.ts";
+import { recordTogether } from "../transaction.ts";
+
+/**
+ * At the daemon's start. Where nothing can be recorded the difference stays pending, and the next start tries again. So does an
+ * older minor version, chosen in the boot menu: the record also says which k0s has written the datastore.
+ */
+export async function followK0s({ host, state, parse }: ApplyDependencies): Promise<void> {
+  const recorded = state.baseline.get()?.k0sVersion;
+  if (recorded === undefined || state.operations.running() !== undefined) return;
+  // What the image says of itself spares an ordinary boot the start of that large program.
+  const text = await host.files.readText(RELEASE_FILE);
+  const image = text.ok ? ownReleaseSchema.safeParse(parseJson(text.value)).data : undefined;
+  if (image === undefined || plainK0s(image.k0sVersion) === plainK0s(recorded)) return;
+  if (k0sStep({ k0sVersion: recorded }, image) < 0) return;
+  const version = await readVersion(host);
+  const baseline = state.baseline.get();
+  if (!version.ok || baseline === undefined || version.value === recorded) return;
+  const { document } = parse(baseline.document.text, ANY_TIME);
+  if (document === undefined) return;
+  const next = { ...baseline, k0sVersion: version.value, atMs: host.clock.nowMs() };
+  recordTogether(state, () => {
+    const hash = inputHash({
+      ...next,
+      document,
+      secrets: baseline.secretFingerprints,
+      fingerprintKey: nodeFingerprintKey(state.meta, host.random),
+      isHandedOver: state.handover.done() !== undefined,
+    });
+    state.baseline.set({ ...next, inputHash: hash });
+    const message = `k0s is ${version.value} with this image; it was ${recorded}`;
+    state.events.add({ atMs: next.atMs, kind: "k0s-changed", severity: "info", message });
+  });
+}
