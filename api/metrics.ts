@@ -1,4 +1,5 @@
 /** What the node says of itself, as Prometheus reads it (text format 0.0.4). Pure. What is not known has no line. */
+import type { AutomaticAnswer } from "../contract/automatic.ts";
 import type { CareAnswer } from "../contract/care.ts";
 import type { NodeAnswer } from "../contract/wire.ts";
 
@@ -65,6 +66,7 @@ export function metricsOf(node: NodeAnswer): string {
       "1 while an operation runs.",
       node.operation === undefined ? [] : [[{ kind: node.operation.kind }, 1]],
     ),
+    ...(node.automatic === undefined ? [] : automaticFamilies(node.automatic)),
     ...family(
       "corium_kubernetes_active",
       "1 while the service of k0s runs.",
@@ -191,6 +193,34 @@ const familiesOver =
 
 const unixTime = (time: string | undefined): number | undefined =>
   time === undefined ? undefined : Date.parse(time) / 1000;
+
+function automaticFamilies(automatic: AutomaticAnswer): readonly string[] {
+  const { available, withheld, postponed } = automatic;
+  const one = familiesOver([automatic], () => ({}));
+  return [
+    ...one("corium_upgrade_index_timestamp_seconds", "When an index of releases was last accepted.", ({ index }) =>
+      unixTime(index?.fetchedAt),
+    ),
+    ...one("corium_upgrade_index_end_timestamp_seconds", "When that index ends.", ({ index }) =>
+      unixTime(index?.expiresAt),
+    ),
+    ...family(
+      "corium_upgrade_available",
+      "1, with the release that the node would take as labels.",
+      available === undefined ? [] : [[{ version: available.version, k0s_version: available.k0sVersion }, 1]],
+    ),
+    ...family(
+      "corium_upgrade_withheld",
+      "1, with the newest release as label, where the node does not take that by itself.",
+      withheld === undefined ? [] : [[{ version: withheld.version }, 1]],
+    ),
+    ...family(
+      "corium_upgrade_postponed",
+      "1, with why the upgrade timer waits as label.",
+      postponed === undefined ? [] : [[{ reason: postponed.reason }, 1]],
+    ),
+  ];
+}
 
 function careFamilies({ scrubs, trims, disks }: CareAnswer): readonly string[] {
   const scrub = familiesOver(scrubs, ({ array }) => ({ array }));

@@ -1,5 +1,6 @@
 /** The plan in sentences: what a person would notice, and what an undo would take back. */
 import type { Addon, Document } from "../config/document.ts";
+import { upgradeDutyOf } from "../config/upgrade-duty.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isSame } from "./canonical.ts";
 import type { Part } from "../provision/parts/table.ts";
@@ -43,12 +44,17 @@ export const describeCutOff = (parts: readonly Part[]): readonly string[] =>
     );
 
 function describeUpgrades(running: Document, proposal: Document): readonly string[] {
-  const { automatic, schedule } = proposal.upgrades;
+  const { schedule, source } = proposal.upgrades;
   if (isSame(running.upgrades, proposal.upgrades)) return [];
-  if (automatic === "none") return ["the upgrade timer goes away"];
+  const duty = upgradeDutyOf(proposal.upgrades);
+  if (duty === undefined) return upgradeDutyOf(running.upgrades) === undefined ? [] : ["the upgrade timer goes away"];
+  const does = {
+    look: "says which release it would take",
+    download: "stages the newest release that it may take",
+    apply: "stages the newest release that it may take, and restarts into it",
+  }[duty === "apply" && proposal.role === "worker" ? "download" : duty];
   return [
-    `the upgrade timer runs at "${schedule}"`,
-    "automatic upgrades are not in this release: the timer only writes that to the journal",
+    `the upgrade timer runs at "${schedule}": the node ${source === undefined ? "has no source to look at" : does}`,
   ];
 }
 

@@ -41,10 +41,11 @@ test("the undo of a new add-on would uninstall it: said before", () => {
   expect(found.undo.at(-1)).toContain("uninstall ingress");
 });
 
-test("automatic upgrades are not in this release: the plan says so", () => {
-  const found = plan(makeDocument(), makeDocument({ upgrades: { automatic: "apply", schedule: "weekly" } }));
+test("the plan says that a node will restart by itself", () => {
+  const upgrades = { automatic: "apply", schedule: "weekly", source: { url: "https://r.example/" } } as const;
+  const found = plan(makeDocument(), makeDocument({ upgrades }));
   expect(found.consequences).toContain(
-    "automatic upgrades are not in this release: the timer only writes that to the journal",
+    'the upgrade timer runs at "weekly": the node stages the newest release that it may take, and restarts into it',
   );
   expect(found.files.map(({ path }) => path.split("/").at(-1))).toEqual([
     "corium-upgrade.service",

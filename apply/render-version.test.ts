@@ -11,7 +11,7 @@ import { canonicalJson } from "./canonical.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../kit/sha256.ts";
 
-const PINNED = { renderVersion: 2, fingerprint: "54aa12f6b8b103da" };
+const PINNED = { renderVersion: 3, fingerprint: "2d3fc3c2171785ef" };
 
 interface Secrets {
   readonly authPass: string;

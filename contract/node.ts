@@ -9,6 +9,7 @@ import type { VolumeReport } from "../luks/model.ts";
 import type { ArrayMember, ArrayReport } from "../raid/report.ts";
 import type { HandoverCondition } from "../state/model.ts";
 import type { OverlayReport, PeerReport } from "../wireguard/report.ts";
+import type { AutomaticAnswer } from "./automatic.ts";
 import type { CareAnswer } from "./care.ts";
 import type { UpgradeAnswer } from "./upgrade.ts";
 
@@ -38,6 +39,7 @@ export interface NodeAnswer {
   };
   /** Absent on a live system, and in what an older node says. */
   readonly upgrade?: UpgradeAnswer;
+  readonly automatic?: AutomaticAnswer;
   readonly machine?: Hardware;
   readonly kubernetes?: K0sStanding;
   readonly health: {

@@ -16,11 +16,15 @@ test("no upgrade timer without automatic upgrades", () => {
   expect(render({}).files.filter((file) => file.path.includes("upgrade"))).toEqual([]);
 });
 
-test("the upgrade timer carries the schedule, its service says that nothing is done", () => {
-  const rendered = render({ upgrades: { automatic: "apply", schedule: "Sun 03:00" } });
+test.each([
+  [{ automatic: "apply", schedule: "Sun 03:00" }, "OnCalendar=Sun 03:00\n\n"],
+  [{ automatic: "download", schedule: "daily" }, "OnCalendar=daily\nRandomizedDelaySec=4h\n"],
+  [{ automatic: "none", mode: "external", schedule: "weekly" }, "OnCalendar=weekly\n\n"],
+] as const)("the upgrade timer of %j has jitter only without a schedule", (upgrades, lines) => {
+  const rendered = render({ upgrades });
   const text = (name: string) => rendered.files.find((file) => file.path.endsWith(name))?.content ?? "";
-  expect(text("corium-upgrade.timer")).toContain("OnCalendar=Sun 03:00\n");
-  expect(text("corium-upgrade.service")).toContain("not in this release");
+  expect(text("corium-upgrade.timer")).toContain(lines);
+  expect(text("corium-upgrade.service")).toContain("ExecStart=/usr/bin/corium auto-upgrade\n");
   expect(rendered.units).toContain("corium-upgrade.timer");
 });
 

@@ -1,32 +1,50 @@
 import type { Document } from "../config/document.ts";
+import { DEFAULT_SCHEDULE } from "../config/schema/upgrades.ts";
+import { upgradeDutyOf } from "../config/upgrade-duty.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
 import { renderUnit } from "../kit/unit-file.ts";
 
 const FOLDER = "/etc/systemd/system";
 const COMMENT = "Written by corium from the node's document.";
 
-/**
- * Upgrades come with a later release (docs/adr/0020-upgrade-timer.md). Until then the schedule is kept and the
- * service says, each time, that nothing was looked for: `<4>` is a warning in the journal.
- */
-const UPGRADE_NOTICE = "<4>automatic upgrades are not in this release of corium: nothing was looked for";
+/** Without a schedule each machine has a time of its own in these hours, so that a fleet does not ask at once. */
+const JITTER = [
+  ["RandomizedDelaySec", "4h"],
+  ["FixedRandomDelay", "yes"],
+] as const;
 
-export function renderTimers(document: Document): readonly RenderedFile[] {
-  const { automatic, schedule } = document.upgrades;
-  if (automatic === "none") return [];
+/** Not `Persistent=`: a node that was off at its time does not restart in the middle of the day (docs/adr/0020-upgrade-timer.md). */
+export function renderTimers({ upgrades }: Document): readonly RenderedFile[] {
+  const { schedule } = upgrades;
+  if (upgradeDutyOf(upgrades) === undefined) return [];
   const service = renderUnit(COMMENT, [
-    ["Unit", [["Description", `Corium upgrades (automatic: ${automatic})`]]],
+    [
+      "Unit",
+      [
+        ["Description", "Corium automatic upgrades"],
+        ["ConditionPathExists", ["!/var/lib/corium/reset.json", "!/run/corium/other-board"]],
+      ],
+    ],
     [
       "Service",
       [
-        ["Type", "oneshot"],
-        ["ExecStart", `/bin/echo "${UPGRADE_NOTICE}"`],
+        ["Type", "exec"],
+        ["ExecStart", "/usr/bin/corium auto-upgrade"],
+        ["ExecStopPost", "/usr/bin/corium auto-upgrade stopped"],
+        ["WorkingDirectory", "/"],
+        ["Environment", "HOME=/root LC_ALL=C.UTF-8 TMPDIR=/var/lib/corium/tmp"],
+        [
+          "UnsetEnvironment",
+          "BUN_OPTIONS BUN_BE_BUN BUN_INSTALL BUN_CONFIG_FILE NODE_OPTIONS NODE_PATH NODE_EXTRA_CA_CERTS",
+        ],
+        ["UMask", "0077"],
+        ["NoNewPrivileges", "yes"],
       ],
     ],
   ]);
   const timer = renderUnit(COMMENT, [
     ["Unit", [["Description", "Corium upgrades, as the document schedules them"]]],
-    ["Timer", [["OnCalendar", schedule]]],
+    ["Timer", [["OnCalendar", schedule], ...(schedule === DEFAULT_SCHEDULE ? JITTER : [])]],
     ["Install", [["WantedBy", "timers.target"]]],
   ]);
   return [

@@ -134,8 +134,12 @@ export const cutOff = (state: Pick<State, "operations">): readonly (Operation & 
   state.operations.abandoned().map((operation) => ({ ...operation, ...AFTER_A_CUT[operation.kind] }));
 
 /** Ends what was cut off and does not go on, so that it blocks no other operation. */
-export function closeCutOff(state: State, nowMs: number, { isResetting }: { readonly isResetting: boolean }): void {
-  for (const { id, kind, message, fate } of cutOff(state)) {
+export function closeCutOff(
+  state: State,
+  nowMs: number,
+  { isResetting, only = () => true }: { readonly isResetting: boolean; readonly only?: (cut: Operation) => boolean },
+): void {
+  for (const { id, kind, message, fate } of cutOff(state).filter(only)) {
     const run = runOf({ host: { clock: { nowMs: () => nowMs } }, state }, id);
     const became = fate?.(state, isResetting);
     if (became === "succeeded") run.succeed();

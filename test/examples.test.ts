@@ -97,7 +97,7 @@ describe("docs/examples", () => {
     const warnings = err.split("\n").filter((line) => /: (?:warning|error): /.test(line));
     expect({
       status,
-      warnings: warnings.filter((line) => !/: this release (?:makes|upgrades|has) no/.test(line)),
+      warnings: warnings.filter((line) => !/: this release (?:makes|has) no/.test(line)),
     }).toEqual({
       status: 0,
       warnings: [],

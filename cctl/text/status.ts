@@ -2,6 +2,7 @@
 import type { NodeAnswer } from "../../contract/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type Paint, duration, printable } from "../printable.ts";
+import { automaticRows } from "./automatic.ts";
 import { careRows } from "./care.ts";
 import { countMembers } from "../../raid/report.ts";
 import { releaseLines } from "../../supervisor/status/upgrade-lines.ts";
@@ -37,6 +38,7 @@ export function statusText(node: NodeAnswer, paint: Paint): string {
   for (const [label, text] of node.upgrade === undefined ? [] : releaseLines(node.upgrade)) {
     add(label, label === "target" || label === "failed" ? paint(printable(text), "yellow") : printable(text));
   }
+  rows.push(...automaticRows(node.automatic, paint));
   const { claimedBy, unauthenticated } = node.management;
   add(
     "managed by",

@@ -34,6 +34,8 @@ export const CODES = {
   "no-value": { severity: "warning", meaning: "a key is written without a value, and is as good as not there" },
   "node-refuses": { severity: "warning", meaning: "something that a node refuses when it is to carry it out" },
   "no-effect": { severity: "warning", meaning: "something that does nothing for this role" },
+  "no-source": { severity: "warning", meaning: "releases are to be looked for, and nothing says where" },
+  overruled: { severity: "warning", meaning: "a field does nothing, because another one decides" },
 } as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;
 
 export type Code = keyof typeof CODES;

@@ -1,6 +1,8 @@
 import { describe } from "bun:test";
 import { ruleCases } from "../../test/support/rule-cases.ts";
 
+const SOURCE = "source: {url: 'https://u.example/'}";
+
 describe("upgrades", () =>
   ruleCases([
     ["a schedule for nothing", "role: single\nupgrades: {schedule: Sun 04:00}\n", "conflict upgrades.schedule"],
@@ -10,10 +12,25 @@ describe("upgrades", () =>
       "conflict upgrades.schedule",
     ],
     ["the default spelled out is none", "role: single\nupgrades: {schedule: daily}\n"],
+    ["all that it needs", `role: single\nupgrades: {automatic: apply, schedule: Sun 04:00, ${SOURCE}}\n`],
+    ["no source", "role: single\nupgrades: {automatic: apply}\n", "no-source upgrades.automatic"],
+    ["external looks at a schedule", `role: single\nupgrades: {mode: external, schedule: weekly, ${SOURCE}}\n`],
+    ["external without a source", "role: single\nupgrades: {mode: external}\n", "no-source upgrades.mode"],
     [
-      "a mode that this release does not carry out passed without a word",
-      "role: single\nupgrades: {automatic: apply, schedule: Sun 04:00}\n",
-      "not-yet upgrades.automatic",
+      "external overrules automatic",
+      `role: single\nupgrades: {mode: external, automatic: apply, ${SOURCE}}\n`,
+      "overruled upgrades.automatic",
+    ],
+    [
+      "self looks at no schedule",
+      "role: single\nupgrades: {mode: self, schedule: weekly}\n",
+      "conflict upgrades.schedule",
+    ],
+    ["a mode that there is not", "role: single\nupgrades: {mode: flux, schedule: weekly}\n", "value upgrades.mode"],
+    [
+      "a worker does not start a release by itself",
+      `role: worker\njoin: {tokenFrom: {file: /etc/corium/secrets/t}}\nupgrades: {automatic: apply, ${SOURCE}}\n`,
+      "no-effect upgrades.automatic",
     ],
     ["a source alone waits for a mode", "role: single\nupgrades: {source: {url: 'https://u.example/'}}\n"],
     ["a source by http", "role: single\nupgrades: {source: {url: 'http://u.example/'}}\n", "value upgrades.source.url"],
@@ -21,7 +38,7 @@ describe("upgrades", () =>
     [
       "cron",
       "role: single\nupgrades: {automatic: apply, schedule: '0 4 * * 0'}\n",
-      "not-yet upgrades.automatic",
+      "no-source upgrades.automatic",
       "value upgrades.schedule",
     ],
   ]));

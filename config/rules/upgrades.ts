@@ -1,12 +1,24 @@
 import { ruleSays } from "../messages/rules.ts";
+import { DEFAULT_SCHEDULE } from "../schema/upgrades.ts";
 import type { RuleContext } from "./rule.ts";
 
-/** A schedule that spells out the default is the same as none. */
 export function checkUpgrades(context: RuleContext): void {
-  const { upgrades } = context.draft;
-  if (upgrades === undefined || !context.isSound(["upgrades", "automatic"])) return;
-  const isOff = (upgrades.automatic ?? "none") === "none";
-  if (isOff && context.given(["upgrades", "schedule"]) && upgrades.schedule !== "daily") {
-    context.report(["upgrades", "schedule"], ruleSays.scheduleWithoutMode());
+  const { upgrades, role } = context.draft;
+  if (upgrades === undefined || !["automatic", "mode"].every((key) => context.isSound(["upgrades", key]))) return;
+  const { automatic = "none", mode, schedule } = upgrades;
+  const isExternal = mode === "external";
+  if (automatic === "none" && !isExternal) {
+    if (context.given(["upgrades", "schedule"]) && schedule !== DEFAULT_SCHEDULE) {
+      context.report(["upgrades", "schedule"], ruleSays.scheduleWithoutMode());
+    }
+    return;
+  }
+  if (!context.given(["upgrades", "source"])) {
+    context.report(["upgrades", isExternal ? "mode" : "automatic"], ruleSays.upgradesWithoutSource());
+  }
+  if (isExternal && automatic !== "none") {
+    context.report(["upgrades", "automatic"], ruleSays.automaticWhileExternal(automatic));
+  } else if (role === "worker" && automatic === "apply") {
+    context.report(["upgrades", "automatic"], ruleSays.automaticOnWorker());
   }
 }

@@ -8,7 +8,6 @@ import {
   anyText,
   calendar,
   CIDR_FORM,
-  httpsUrl,
   secretSource,
   text,
   wholeNumber,
@@ -103,40 +102,6 @@ export const ha = z
       },
     ],
   });
-
-export const upgrades = z
-  .strictObject({
-    automatic: z
-      .enum(["none", "download", "apply"])
-      .default("none")
-      .meta({
-        class: "host",
-        description: "What the node does by itself when a release is there.",
-        notYet: "this release upgrades nothing by itself: the node only writes that to its journal",
-        examples: ["download"],
-      }),
-    schedule: calendar.default("daily").meta({
-      class: "host",
-      description: "When it looks.",
-      rule: "OnCalendar (systemd.time(7)), no cron; only with automatic",
-      examples: ["Sun 04:00"],
-    }),
-    source: z
-      .strictObject({
-        url: httpsUrl.meta({
-          class: "host",
-          description: "Where releases are listed.",
-          rule: "https, no user or password in it",
-          examples: ["https://releases.example.net/corium"],
-        }),
-      })
-      .optional()
-      .meta({
-        description: "Where it looks. Default: the image's.",
-        examples: [{ url: "https://releases.example.net/corium" }],
-      }),
-  })
-  .meta({ description: "Upgrades of the system.", examples: [{ automatic: "download", schedule: "Sun 04:00" }] });
 
 const backupFields = z.strictObject({
   enabled: z

@@ -190,7 +190,8 @@ export const kubernetes = z
       .optional()
       .meta({
         class: "own-verb",
-        description: "Asserts the k0s of the image. Default: the image's.",
+        description:
+          "Asserts the k0s of the image at the first boot; later it moves with upgrades. Default: the image's.",
         rule: "vX.Y.Z+k0s.N; a node whose image holds another one refuses",
         examples: ["v1.36.4+k0s.1"],
       }),

@@ -1,11 +1,10 @@
 # A branch office that looks after itself at night: backups daily, upgrades on Sunday.
 role: single
 upgrades:
-  # Not yet: this release upgrades nothing by itself: the node only writes that to its journal.
   automatic: apply # download: fetched and checked, but started by a person
   schedule: Sun 04:00 # OnCalendar, as systemd has it; cron's "0 4 * * 0" is refused with this as the cure
   source:
-    url: https://releases.example.net/corium # one's own mirror: what is not put there is not installed
+    url: https://releases.example.net/corium # the bundles, and the index.json that `./dev publish` signs
 # Not yet: this release makes no backups.
 backup:
   enabled: true

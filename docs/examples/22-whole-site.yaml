@@ -74,9 +74,9 @@ backup:
   schedule: "*-*-* 01:30:00"
   path: /srv/vault/backups
 upgrades:
-  # Not yet: this release upgrades nothing by itself: the node only writes that to its journal.
   automatic: download # a controller is upgraded by a person, one after the other
   schedule: Sat 04:00
+  source: { url: https://releases.example.net/corium }
 api:
   operatorCAFrom:
     file: /etc/corium/secrets/operator-ca.pem

@@ -27,6 +27,9 @@ const PODS_UNIT = "corium-pods.service";
 const BOOTSTRAP_UNIT = "corium-bootstrap.service";
 /** A trim keeps its filesystem busy, and results would be written into the erased state. */
 const CARE_UNIT = "corium-disk-care.service";
+/** They may be waiting for hours, and would write into the erased state too. */
+const UPGRADE_UNITS = ["corium-upgrade.service", "corium-upgrade-finish.service"];
+const STOPPED_FIRST = [BOOTSTRAP_UNIT, CARE_UNIT, ...UPGRADE_UNITS, ...UNITS.map(service)];
 /** Emptied by us beside what `k0s reset` takes: it leaves them, and another CNI would be started with them (B131). */
 const LEFT_BY_K0S = [
   "/opt/cni/bin",
@@ -46,8 +49,7 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
   return {
     "disk:wipe": diskExecutors["disk:wipe"],
     "reset:stop": {
-      argv: () =>
-        [BOOTSTRAP_UNIT, CARE_UNIT, ...UNITS.map(service), PODS_UNIT].map((unit) => ["systemctl", "stop", unit]),
+      argv: () => [...STOPPED_FIRST, PODS_UNIT].map((unit) => ["systemctl", "stop", unit]),
       check: async (_, { host }) => isStopped(host),
       run: async (_, { host }) => stop(host),
     },
@@ -100,7 +102,7 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
 }
 
 async function isStopped(host: Host): Promise<Result<StepState, AppError>> {
-  for (const unit of [BOOTSTRAP_UNIT, CARE_UNIT, ...UNITS.map(service), PODS_UNIT]) {
+  for (const unit of [...STOPPED_FIRST, PODS_UNIT]) {
     const status = await host.systemd.status(unit);
     if (!status.ok) return status;
     if (isUp(status.value)) return ok("todo");
@@ -110,7 +112,7 @@ async function isStopped(host: Host): Promise<Result<StepState, AppError>> {
 
 /** k0s leaves pods and their shims running when it stops (KillMode=process); they hold what is to be unmounted. */
 async function stop(host: Host): Promise<Result<void, AppError>> {
-  for (const unit of [BOOTSTRAP_UNIT, CARE_UNIT, ...UNITS.map(service)]) {
+  for (const unit of STOPPED_FIRST) {
     const status = await host.systemd.status(unit);
     if (!status.ok) return status;
     if (status.value.loadState === "not-found") continue;

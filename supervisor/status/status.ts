@@ -10,6 +10,7 @@ import type { OtherBoard } from "../node/board-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { certificateOf, readCertificateEnds, tellEnds } from "../node/certificates.ts";
+import { readAutomatic } from "./automatic-status.ts";
 import { awaitedReader } from "./awaited-document.ts";
 import { readClusterDigest } from "./cluster-digest.ts";
 import { type ConfigFacts, type ConfigStatus, configReader } from "./config-status.ts";
@@ -182,6 +183,7 @@ export function createStatus(input: StatusInput): Status {
     const claim = state.claim.get();
     const operation = state.operations.running();
     const upgrade = await input.upgrades?.status();
+    const automatic = await readAutomatic(input, document, upgrade?.ok === true ? upgrade.value : undefined);
     const handover = handoverOf(state, document);
     return {
       hostname: machine.hostname,
@@ -191,6 +193,7 @@ export function createStatus(input: StatusInput): Status {
       ...identityOf(known, state.baseline.get()),
       os: { name: machine.osName, kernel: machine.kernel, booted: bootedOf(input) },
       ...(upgrade?.ok === true && { upgrade: upgrade.value }),
+      ...(automatic && { automatic }),
       ...(hardware === undefined ? {} : { machine: hardware }),
       ...(kubernetes === undefined ? {} : { kubernetes }),
       health: { verdict: verdictOf(checks), uptimeSeconds: machine.uptimeSeconds, checks },

@@ -268,6 +268,7 @@ function identity(garden: Garden, role: string | undefined): Plain {
     ...seldom(garden, "upgrades", () => ({
       automatic: pick(garden.draw, ["download", "apply"]),
       ...maybe(garden, "schedule", () => pick(garden.draw, SCHEDULES)),
+      ...seldom(garden, "mode", () => pick(garden.draw, ["self", "external"])),
       ...maybe(garden, "source", () => ({ url: "https://releases.example.net/corium" })),
     })),
     ...seldom(garden, "api", api),

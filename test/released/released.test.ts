@@ -16,6 +16,7 @@ import { type ReleasedNode, switchOn } from "./node.ts";
 setDefaultTimeout(120_000);
 
 const CONFIG = "/etc/k0s/k0s.yaml";
+const TIMER_SERVICE = "/etc/systemd/system/corium-upgrade.service";
 const nodes: ReleasedNode[] = [];
 afterEach(() => {
   for (const node of nodes.splice(0)) node.close();
@@ -76,7 +77,7 @@ describe.each(["founder", "joined", "worker", "alone"])("%s", (name) => {
     const changed = files.filter((path) => node.fake.text(path) !== before.get(path));
     const unit = `/etc/systemd/system/${unitOf(name)}`;
     // A worker has no k0s.yaml, and its k0s is started as it was.
-    expect(changed).toEqual(name === "worker" ? [] : [CONFIG, unit]);
+    expect(changed).toEqual(name === "worker" ? [] : [CONFIG, ...(name === "founder" ? [TIMER_SERVICE] : []), unit]);
     expect(node.fake.paths("/var/lib/corium/by-hand")).toEqual([]);
     expect(node.state.baseline.get()?.renderVersion).toBe(RENDER_VERSION);
     for (const unit of node.fake.unitTable.keys()) await node.fake.systemd.start(unit);
@@ -155,7 +156,9 @@ test("k0s still runs as the earlier release started it: that was taken for someb
   expect(await start(node)).toBeUndefined();
   const { state, reasons } = await differences(node);
   expect([state, reasons.map(({ code }) => code)]).toEqual(["pending", ["renderer-changed"]]);
-  expect(reasons[0]?.message).toContain(`writes ${CONFIG}, /etc/systemd/system/k0scontroller.service otherwise`);
+  expect(reasons[0]?.message).toContain(
+    `writes ${CONFIG}, ${TIMER_SERVICE}, /etc/systemd/system/k0scontroller.service otherwise`,
+  );
 });
 
 test("after a rollback the earlier release applied a change in its own words: they stayed for good, and nobody said so", async () => {

@@ -1,0 +1,61 @@
+/**
+ * `corium auto-upgrade`: what corium-upgrade.timer starts. `stopped` runs after it, and `finish` is
+ * corium-upgrade-finish.service. Composition root.
+ */
+import { parseDocument } from "../../config/load.ts";
+import { realLargeFiles } from "../../host/large-files.ts";
+import { realHost } from "../../host/real.ts";
+import { type AppError, fail, formatError } from "../../kit/app-error.ts";
+import type { Command } from "../../kit/command.ts";
+import { nodePaths } from "../../kit/paths.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { version } from "../../kit/version.ts";
+import { KEPT_ETC } from "../../provision/parts/table.ts";
+import { openState } from "../../state/open.ts";
+import { readBootFacts } from "../node/machine.ts";
+import { createUpgradeService } from "../upgrade/service.ts";
+import { readBooted } from "../upgrade/slots.ts";
+import { readRecord } from "./records.ts";
+import { afterTimer, runTimer } from "./run.ts";
+import { finishTurn } from "./turn.ts";
+
+export const autoUpgradeCommand: Command = async (argv, io) => {
+  const verb = argv.join(" ");
+  if (verb !== "" && verb !== "stopped" && verb !== "finish") {
+    io.err("usage: corium auto-upgrade [stopped|finish] (started by systemd, as `upgrades` of the document says)\n");
+    return 2;
+  }
+  const say = (text: string): void => io.err(`corium auto-upgrade: ${text}\n`);
+  const done = await carryOut(verb, io.signal, say);
+  if (!done.ok) say(formatError(done.error));
+  return done.ok ? 0 : 1;
+};
+
+async function carryOut(
+  verb: "" | "stopped" | "finish",
+  signal: AbortSignal,
+  say: (text: string) => void,
+): Promise<Result<void, AppError>> {
+  const paths = nodePaths();
+  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } });
+  const boot = await readBootFacts(host, paths);
+  if (boot?.mode !== "disk") return fail("not-installed", "this is no installed node");
+  const opened = openState(paths);
+  if (!opened.ok) return opened;
+  const ports = { host, paths, state: opened.value, version, signal };
+  try {
+    if (verb === "finish") return await finishTurn(ports);
+    if (verb === "stopped") return ok(await afterTimer(ports));
+    const booted = await readBooted({ host, boot });
+    if (!booted.ok) return booted;
+    const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs });
+    const upgrades = createUpgradeService({ ...ports, boot, parse, large: realLargeFiles });
+    await runTimer({ ...ports, running: booted.value.release, upgrades });
+    // With the API off, the journal is all there is to read.
+    const { postponed } = readRecord(ports.state);
+    if (postponed !== undefined) say(`postponed: ${postponed.message}`);
+    return ok(undefined);
+  } finally {
+    opened.value.close();
+  }
+}

@@ -1,0 +1,25 @@
+import type { Document } from "../../config/document.ts";
+import { upgradeDutyOf } from "../../config/upgrade-duty.ts";
+import type { AutomaticAnswer } from "../../contract/automatic.ts";
+import type { UpgradeAnswer } from "../../contract/upgrade.ts";
+import type { BootFacts } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { State } from "../../state/open.ts";
+import { reportAutomatic } from "../automatic/report.ts";
+import { readBooted } from "../upgrade/slots.ts";
+
+/** Undefined where no upgrade timer runs. During a trial the choice is still that of the release that the node keeps to. */
+export async function readAutomatic(
+  { host, state, boot }: { readonly host: Host; readonly state: State; readonly boot?: BootFacts },
+  document: Document | undefined,
+  upgrade: UpgradeAnswer | undefined,
+): Promise<AutomaticAnswer | undefined> {
+  if (document === undefined || upgradeDutyOf(document.upgrades) === undefined) return undefined;
+  if (state.baseline.get() === undefined) return undefined;
+  const booted = boot && (await readBooted({ host, boot }));
+  const standing =
+    booted?.ok === true && upgrade !== undefined
+      ? { running: { ...booted.value.release, ...upgrade.running }, failed: upgrade.failed }
+      : undefined;
+  return reportAutomatic(state, document, { standing, nowMs: host.clock.nowMs() });
+}

@@ -1,0 +1,151 @@
+/** A node with an upgrade timer, in memory: its source, its cluster, and a stand-in for staging and the trial. */
+import type { Listed } from "../../bundle/index-model.ts";
+import { signIndex } from "../../bundle/index-signature.ts";
+import { KEYRING_FILE } from "../../bundle/model.ts";
+import type { AutomaticAnswer } from "../../contract/automatic.ts";
+import type { UpgradeAnswer } from "../../contract/upgrade.ts";
+import { fail } from "../../kit/app-error.ts";
+import type { ExecResult } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import { memoryState } from "../../state/open.ts";
+import { beginRun, type Run } from "../../state/runner.ts";
+import type { Automatic } from "../../supervisor/automatic/model.ts";
+import { reportAutomatic } from "../../supervisor/automatic/report.ts";
+import { documentReader } from "../../supervisor/node/known-document.ts";
+import { fakeHost, type FakeProgram } from "./fake-host.ts";
+import { fakeKube } from "./fake-kube.ts";
+import { recordBaseline } from "./in-service.ts";
+import { indexOf, listed, mintSigner } from "./releases.ts";
+
+export const SOURCE = "https://releases.example.net/corium";
+export const signer = await mintSigner();
+
+export const documentWith = (upgrades: string, role = "single"): string =>
+  `role: ${role}\nupgrades: {${upgrades}, source: {url: "${SOURCE}"}}\n` +
+  (role === "worker" ? "join: {tokenFrom: {file: /etc/corium/secrets/token}}\n" : "");
+
+/** The controllers n1 (this one), n2 and n3, and the Lease of upgrades. */
+function fakeControllers() {
+  const kube = fakeKube("n1", "n2", "n3");
+  const cluster = { kube, alive: ["n2", "n3"], lease: undefined as Record<string, unknown> | undefined };
+  let beat = 0;
+  const program: FakeProgram = (request, fake): ReturnType<FakeProgram> => {
+    const { argv, stdinText } = request;
+    if (kube.failure !== undefined) return kube.failure;
+    const specIn = (text = ""): Record<string, unknown> => (JSON.parse(text) as { spec: Record<string, unknown> }).spec;
+    if (argv[1] === "etcd") {
+      return JSON.stringify({ members: Object.fromEntries(["n1", "n2", "n3"].map((n) => [n, `https://${n}:2380`])) });
+    }
+    if (argv[3] === "leases") {
+      const resourceVersion = String((beat += 1));
+      const items = cluster.alive.map((name) => ({
+        metadata: { name: `k0s-ctrl-${name}`, resourceVersion },
+        spec: { holderIdentity: name },
+      }));
+      return JSON.stringify({ items });
+    }
+    if (argv[2] !== "create" && argv[3] !== "lease") return kube.program(request, fake);
+    if (argv[2] !== "get") cluster.lease = { ...cluster.lease, ...specIn(stdinText || argv.at(-1)) };
+    const absent: Partial<ExecResult> = { exitCode: 1, stderr: 'leases "corium-upgrade" not found' };
+    return cluster.lease ? JSON.stringify({ metadata: { resourceVersion: "1" }, spec: cluster.lease }) : absent;
+  };
+  return { cluster, program };
+}
+
+interface Slots {
+  target?: UpgradeAnswer["target"] | undefined;
+  failed: UpgradeAnswer["failed"];
+  /** By URL: what staging it puts into the slot. */
+  readonly bundles: Map<string, Listed>;
+  readonly stagedUrls: string[];
+  onStage?: () => unknown;
+  /** Why no trial may begin. */
+  refusal?: string;
+  /** The operation of the trial, once the other slot is armed. */
+  trial?: Run;
+}
+
+export function timerNode(document: string, releases: readonly Listed[] = [listed("1.1.0")]) {
+  const { cluster, program } = fakeControllers();
+  const host = fakeHost({
+    files: { [KEYRING_FILE]: signer.certificate },
+    programs: { k0s: program },
+    units: { "corium-upgrade-finish.service": {} },
+  });
+  const state = memoryState();
+  recordBaseline(state, document);
+  const running = listed("1.0.0");
+  const slots: Slots = { failed: [], bundles: new Map(), stagedUrls: [] };
+  const ports = { host, state, version: running.version };
+  const begin = (kind: "stage" | "upgrade"): Run => {
+    const run = beginRun(ports, kind, { kind: "document" });
+    if (!run.ok) throw new Error(`${run.error.kind} is in the way`);
+    return run.value;
+  };
+  const upgrades: Automatic["upgrades"] = {
+    status: async () =>
+      ok({ running, failed: slots.failed, snapshots: [], ...(slots.target && { target: slots.target }) }),
+    async stage({ url = "" }) {
+      const run = begin("stage");
+      slots.stagedUrls.push(url);
+      const bundle = slots.bundles.get(url);
+      await slots.onStage?.();
+      if (bundle === undefined) run.fail(`${url} answers 404`);
+      else {
+        slots.target = { ...bundle, state: "staged" };
+        run.succeed();
+      }
+      return ok({ operation: run.id, ended: Promise.resolve() });
+    },
+    async apply({ isDryRun }) {
+      const to = slots.target;
+      if (to === undefined || slots.refusal !== undefined) return fail("refused", slots.refusal ?? "nothing is staged");
+      const begun = {
+        plan: { from: running, to, k0s: "same" as const, effects: [], oneWay: [] },
+        ended: Promise.resolve(),
+      };
+      if (isDryRun) return ok(begun);
+      slots.trial = begin("upgrade");
+      state.meta.set("trial", "{}");
+      slots.target = { ...to, state: "trial" };
+      return ok({ ...begun, operation: slots.trial.id });
+    },
+  };
+  const serve = (text: string): void =>
+    host.setHttp(async ({ url }) => ok({ status: 200, body: new TextEncoder().encode(text), url }));
+  const publish = (offered: readonly Listed[]): void => {
+    for (const release of offered) slots.bundles.set(`${SOURCE}/${release.file}`, release);
+    serve(signIndex(indexOf(offered, host.clock.nowMs()), signer.privateKey));
+  };
+  publish(releases);
+  const signal = new AbortController().signal;
+  const automatic: Automatic = { ...ports, paths: { stateDir: "/var/lib/corium" }, signal, running, upgrades };
+  return {
+    ...ports,
+    automatic,
+    cluster,
+    slots,
+    serve,
+    publish,
+    /** Oldest first. */
+    events: (kind: string): readonly string[] =>
+      state.events.last().flatMap((event) => (event.kind === kind ? event.message : [])),
+    report(runs = running): AutomaticAnswer | undefined {
+      const known = documentReader(state)();
+      const standing = { running: runs, failed: slots.failed };
+      return known && reportAutomatic(state, known.document, { standing, nowMs: host.clock.nowMs() });
+    },
+  };
+}
+
+export type TimerNode = ReturnType<typeof timerNode>;
+
+/** Calls `then` at each wait between two attempts. */
+export function whenWaiting({ host }: TimerNode, then: (waits: number) => unknown): void {
+  const sleep = host.clock.sleep.bind(host.clock);
+  let waits = 0;
+  host.clock.sleep = async (ms, signal) => {
+    if (ms >= 120_000) await then((waits += 1));
+    return sleep(ms, signal);
+  };
+}
