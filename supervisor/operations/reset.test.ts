@@ -67,6 +67,7 @@ async function resetting(node: Node = {}, more: Partial<ResetIntent> = {}) {
       "corium-apid.service": { activeState: "active" },
       "corium-bootstrap.service": {},
       "corium-disk-care.service": { activeState: "active" },
+      "corium-upgrade.service": { activeState: "active" },
     },
   });
   publish(host);
@@ -125,6 +126,7 @@ describe("a reset", () => {
     const { run, host } = await resetting();
     expect(await run()).toBe(0);
     expect(host.calls).toContain("systemd.stop corium-disk-care.service");
+    expect(host.calls).toContain("systemd.stop corium-upgrade.service");
   });
 
   test("of one of three controllers: drained, its Node deleted, out of etcd, and only then stopped", async () => {
