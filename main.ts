@@ -9,6 +9,7 @@ import { version } from "./kit/version.ts";
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
   "auto-upgrade": async () => (await import("./supervisor/automatic/auto-upgrade.main.ts")).autoUpgradeCommand,
+  backup: async () => (await import("./supervisor/backup/backup.main.ts")).backupCommand,
   bootstate: async () => (await import("./supervisor/node/bootstate.main.ts")).bootstateCommand,
   bootstrap: async () => (await import("./supervisor/first-boot/bootstrap.main.ts")).bootstrapCommand,
   cctl: async () => (await import("./cctl/cctl.main.ts")).cctl,

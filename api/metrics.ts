@@ -1,5 +1,6 @@
 /** What the node says of itself, as Prometheus reads it (text format 0.0.4). Pure. What is not known has no line. */
 import type { AutomaticAnswer } from "../contract/automatic.ts";
+import type { BackupStanding } from "../contract/backup.ts";
 import type { CareAnswer } from "../contract/care.ts";
 import type { NodeAnswer } from "../contract/wire.ts";
 
@@ -96,6 +97,7 @@ export function metricsOf(node: NodeAnswer): string {
         progressPercent === undefined ? [] : [[{ array: name }, progressPercent / 100]],
       ),
     ),
+    ...(node.backup === undefined ? [] : backupFamilies(node.backup)),
     ...(node.storage.care === undefined ? [] : careFamilies(node.storage.care)),
     ...family(
       "corium_volume_open",
@@ -254,6 +256,25 @@ function careFamilies({ scrubs, trims, disks }: CareAnswer): readonly string[] {
     ...disk("corium_disk_media_errors", "Errors that the disk could not correct.", ({ last }) => last?.mediaErrors),
     ...disk("corium_disk_wear_ratio", "Rated endurance that is used.", ({ last }) =>
       last?.wearPercent === undefined ? undefined : last.wearPercent / 100,
+    ),
+  ];
+}
+
+function backupFamilies({ good, problem }: BackupStanding): readonly string[] {
+  const last = good === undefined ? [] : [good];
+  return [
+    ...family("corium_backup_ok", "1 unless the schedule's backup failed, is overdue or has no key.", [
+      [{}, bit(problem === undefined)],
+    ]),
+    ...family(
+      "corium_backup_timestamp_seconds",
+      "When the last good backup was made, as a Unix time.",
+      last.map(({ at }) => [{}, Date.parse(at) / 1000]),
+    ),
+    ...family(
+      "corium_backup_size_bytes",
+      "The size of the last good backup.",
+      last.map(({ sizeBytes }) => [{}, sizeBytes]),
     ),
   ];
 }

@@ -86,7 +86,8 @@ function operationOf(route: Route): object {
       schema: { type: "string" },
     })),
   ];
-  const type = route.isStream === true ? "application/x-ndjson" : "application/json";
+  const text = route.isStream === true ? "application/x-ndjson" : "application/json";
+  const type = route.isFile === true ? "application/octet-stream" : text;
   return {
     summary: route.summary,
     "x-corium-role": route.role,

@@ -31,6 +31,8 @@ export interface Route {
   readonly query?: readonly { readonly name: string; readonly description: string }[];
   /** Answers with newline-delimited JSON. */
   readonly isStream?: true;
+  /** Answers with the bytes of a file. */
+  readonly isFile?: true;
   readonly body?: { readonly schema: ZodType; readonly limitBytes: number };
   /** The body is no JSON, and `run` reads it with `wire.readBytes`: what it is, for the reference. */
   readonly bytes?: string;

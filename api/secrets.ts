@@ -83,11 +83,13 @@ export async function missingIn(
   document: Document,
   plan?: Pick<ApplyAnswer, "fields" | "files">,
 ): Promise<Pick<ApplyAnswer, "missingSecrets">> {
-  const isNewCa = plan?.fields.some(({ path }) => path.startsWith(OPERATOR_CA)) === true;
+  const changes = (prefix: string): boolean | undefined => plan?.fields.some(({ path }) => path.startsWith(prefix));
   const fileOf = keyPathsOf(document);
-  const wanted = secretFilesOf(document, (field) =>
-    field.startsWith(OPERATOR_CA) ? isNewCa : (plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true),
-  );
+  const wanted = secretFilesOf(document, (field) => {
+    if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
+    if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
+    return plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true;
+  });
   const missing = await missingSecrets(
     host,
     wanted.map(({ name }) => name),

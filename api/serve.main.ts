@@ -17,6 +17,7 @@ import { realLargeFiles } from "../host/large-files.ts";
 import { createUpgradeService } from "../supervisor/upgrade/service.ts";
 import { realNotify } from "../host/notify.ts";
 import { realHost } from "../host/real.ts";
+import { realBucket } from "../host/s3.ts";
 import { watchPaths } from "../host/watch.ts";
 import type { AppError } from "../kit/app-error.ts";
 import { formatError } from "../kit/app-error.ts";
@@ -235,6 +236,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
       : {}),
     otherBoard,
     upgrades,
+    ...(isKeptEtc ? { backups: { host, state, paths, version, openBucket: realBucket } } : {}),
     caChallenge: caChallenge(host),
     volumes,
     disks: watches.arrays.disks,

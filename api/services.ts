@@ -11,6 +11,7 @@ import type { Result } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
 import type { KnownVolume } from "../luks/model.ts";
 import type { State } from "../state/open.ts";
+import type { BackupPorts } from "../supervisor/backup/model.ts";
 import type { Installer } from "../supervisor/first-boot/installer.ts";
 import type { ArrayDuty } from "../supervisor/watches/array-duty.ts";
 import type { OtherBoard } from "../supervisor/node/board-hold.ts";
@@ -47,6 +48,8 @@ export interface ApiServices {
   /** One disk in the place of another. */
   readonly disks: ArrayDuty["disks"];
   readonly arrayStarts: ArrayDuty["starts"];
+  /** Only on a node: elsewhere units and folders are somebody else's. */
+  readonly backups?: BackupPorts;
   /** Joins of other controllers that were cut off. */
   readonly halfMembers: Pick<HalfMembers, "free">;
   /** Only on a node in service whose record of what it runs is gone. */

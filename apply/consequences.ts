@@ -1,6 +1,7 @@
 /** The plan in sentences: what a person would notice, and what an undo would take back. */
 import type { Addon, Document } from "../config/document.ts";
 import { upgradeDutyOf } from "../config/upgrade-duty.ts";
+import { usableRecipients } from "../config/age-key.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isSame } from "./canonical.ts";
 import type { Part } from "../provision/parts/table.ts";
@@ -58,6 +59,18 @@ function describeUpgrades(running: Document, proposal: Document): readonly strin
   ];
 }
 
+function describeBackups(running: Document, { backup }: Document): readonly string[] {
+  if (isSame(running.backup, backup)) return [];
+  if (backup === undefined) return ["no more backups are made; those that are there stay"];
+  const { length } = usableRecipients(backup.recipients);
+  if (length === 0) return ["no backup is made: backup.recipients has no operator's key"];
+  const places = backup.s3 === undefined ? backup.path : `${backup.path} and the bucket ${backup.s3.bucket}`;
+  const keys = length === 1 ? "1 key" : `${length} keys`;
+  return [
+    `backups for ${keys} go to ${places} at "${backup.schedule}", and all but the newest ${backup.keep} are removed`,
+  ];
+}
+
 /** What a person would notice of a difference that is not refused. */
 export function describeConsequences(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
@@ -79,6 +92,7 @@ export function describeConsequences(running: Document, proposal: Document, diff
     if (!isSame(stack, named(running.manifests, stack.name))) lines.push(`k0s applies the manifests of ${stack.name}`);
   }
   lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));
+  lines.push(...describeBackups(running, proposal));
   for (const override of diff.overrides) {
     lines.push(`k0s.patch now decides ${override}: what becomes of the running cluster is yours to know`);
   }
@@ -87,7 +101,6 @@ export function describeConsequences(running: Document, proposal: Document, diff
     if (field.path.startsWith("manifests[") && field.new === undefined) {
       lines.push(`${field.path} leaves the document; it was handed over, so the node has nothing of it to lose`);
     }
-    if (field.path.startsWith("backup.")) lines.push(`${field.path} is recorded; backups are not in this release`);
   }
   lines.push(...describeApi(diff, proposal));
   return lines;

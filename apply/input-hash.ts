@@ -23,7 +23,10 @@ export interface HashedInputs {
 }
 
 /** Used up at the first boot; a token that expired since, or a changed passphrase file, changes nothing here. */
-export const isFirstBoot = (field: string): boolean => /^join\.|^luks\[/.test(field);
+const isFirstBoot = (field: string): boolean => /^join\.|^luks\[/.test(field);
+
+/** Whether a change of this secret is a change of the node. That of the backups' store is fetched anew for each of them. */
+export const isRecorded = (field: string): boolean => !isFirstBoot(field) && !field.startsWith("backup.");
 
 /**
  * The document by what it says, not by how: against an empty one each field that is not nothing is a change, named
@@ -49,7 +52,7 @@ export function secretFingerprints(
 ): Readonly<Record<string, string>> {
   return Object.fromEntries(
     [...secrets]
-      .filter(([field]) => !isFirstBoot(field))
+      .filter(([field]) => isRecorded(field))
       .map(([field, secret]) => [field, fingerprint(key, secret.reveal().trim())] as const),
   );
 }

@@ -3,7 +3,7 @@ import type { ConfigReason, EffectClass } from "../contract/wire.ts";
 import { type Finding, formatFinding } from "../kit/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
 import type { DocumentDiff } from "./classify.ts";
-import { isFirstBoot } from "./input-hash.ts";
+import { isRecorded } from "./input-hash.ts";
 import { partOf } from "../provision/parts/table.ts";
 
 /** From what an apply does at once to what none takes. */
@@ -81,7 +81,7 @@ export const watchedSecrets = (
   fields: readonly SecretField[],
 ): readonly { readonly path: string; readonly file: string }[] =>
   fields.flatMap(({ path, source }) =>
-    source?.file === undefined || isFirstBoot(path) ? [] : [{ path, file: source.file }],
+    source?.file === undefined || !isRecorded(path) ? [] : [{ path, file: source.file }],
   );
 
 /** No apply takes it: a VRRP password is changed on all controllers at once, the keys of overlays are of the first boot. */

@@ -14,6 +14,7 @@ import { caCommand } from "./ca.ts";
 import { confirmCommands } from "./confirm.ts";
 import { applyCommands } from "./apply.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
+import { backupCommands } from "./backup.ts";
 import { baselineCommand } from "./baseline.ts";
 import { clientFor } from "./client.ts";
 import { type CctlCommand, type Output, exitStatus, globalFlags, operandRange, statusOf } from "./context.ts";
@@ -100,6 +101,7 @@ export const commands: readonly CctlCommand[] = [
   ...timeCommands,
   handoverCommand,
   ...accessCommands,
+  ...backupCommands,
   movedCommand,
   resetCommand,
   restoreCommand,

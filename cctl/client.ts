@@ -40,6 +40,8 @@ export interface Client {
   ) => Promise<Result<ApiAnswer, AppError>>;
   /** Bytes, not JSON; a few MiB at a time, since sending does not count as a sign of the node's life. */
   readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiAnswer, AppError>>;
+  /** GET of a file, whole. */
+  readonly download: (path: string, limitBytes: number) => Promise<Result<Uint8Array, AppError>>;
   /** GET of NDJSON, line by line. */
   readonly stream: (path: string, onLine: (line: string) => void) => Promise<Result<ApiAnswer, AppError>>;
 }
@@ -92,6 +94,17 @@ export async function clientFor(
         body,
         idleTimeoutMs: answerTimeoutMs,
       }),
+    async download(path, limitBytes) {
+      const pieces: Uint8Array[] = [];
+      let size = 0;
+      const onBytes = (piece: Uint8Array): boolean => {
+        pieces.push(piece);
+        return (size += piece.length) <= limitBytes;
+      };
+      // The node may have to fetch it first.
+      const answer = await call({ method: "GET", path, onBytes, idleTimeoutMs: answerTimeoutMs });
+      return answer.ok ? ok(Buffer.concat(pieces)) : answer;
+    },
     stream: (path, onLine) => call({ method: "GET", path, onLine, idleTimeoutMs: answerTimeoutMs }),
     async post(path, body, headers = {}) {
       if (!isUpgrading) {

@@ -28,6 +28,8 @@ export interface HttpCall {
   readonly body?: string | Uint8Array;
   /** Each whole line of the body as it arrives; the body is then not collected. */
   readonly onLine?: (line: string) => void;
+  /** Each piece of the body as it arrives, likewise; false: it is too much. */
+  readonly onBytes?: (bytes: Uint8Array) => boolean;
   /** Without an answer, or in the middle of one, for this long. */
   readonly idleTimeoutMs: number;
 }
@@ -173,6 +175,7 @@ function readAnswer(
   const headers = new Map(Object.entries(response.headers).map(([name, value]) => [name, String(value)]));
   // Refusals of a stream are ordinary bodies.
   const onLine = status < 300 ? call.onLine : undefined;
+  const onBytes = status < 300 ? call.onBytes : undefined;
   let text = "";
   let size = 0;
   const refuse = (message: string): void => {
@@ -187,8 +190,12 @@ function readAnswer(
       refuse(`${where} sent a line that is not understood; is it of a much newer version?`);
     }
   };
-  response.setEncoding("utf8");
-  response.on("data", (piece: string) => {
+  if (onBytes === undefined) response.setEncoding("utf8");
+  response.on("data", (piece: string | Buffer) => {
+    if (typeof piece !== "string") {
+      if (onBytes?.(piece) !== true) refuse(`the file that ${where} sends is larger than it may be`);
+      return;
+    }
     text += piece;
     if (onLine === undefined) {
       size += Buffer.byteLength(piece);

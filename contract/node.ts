@@ -10,6 +10,7 @@ import type { ArrayMember, ArrayReport } from "../raid/report.ts";
 import type { HandoverCondition } from "../state/model.ts";
 import type { OverlayReport, PeerReport } from "../wireguard/report.ts";
 import type { AutomaticAnswer } from "./automatic.ts";
+import type { BackupStanding } from "./backup.ts";
 import type { CareAnswer } from "./care.ts";
 import type { UpgradeAnswer } from "./upgrade.ts";
 
@@ -80,6 +81,8 @@ export interface NodeAnswer {
   };
   /** The cluster's add-ons, as a controller sees them; left out where it has none, or has not looked yet. */
   readonly addons?: readonly AddonReport[];
+  /** Left out where the document schedules no backups. */
+  readonly backup?: BackupStanding;
   readonly config: {
     readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
     readonly reasons: readonly string[];

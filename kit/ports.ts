@@ -87,6 +87,25 @@ export interface LargeFiles {
   freeBytes(path: string): Promise<Result<number, AppError>>;
 }
 
+/** A bucket of an S3-compatible store. An object is there whole or not at all. */
+export interface Bucket {
+  list(
+    prefix: string,
+    timeoutMs: number,
+  ): Promise<Result<readonly { readonly key: string; readonly sizeBytes: number }[], AppError>>;
+  put(key: string, bytes: Uint8Array, timeoutMs: number): Promise<Result<void, AppError>>;
+  get(key: string, timeoutMs: number): Promise<Result<Uint8Array, AppError>>;
+  remove(key: string, timeoutMs: number): Promise<Result<void, AppError>>;
+}
+
+export type OpenBucket = (where: {
+  readonly endpoint: string;
+  readonly region?: string;
+  readonly bucket: string;
+  readonly accessKeyId: string;
+  readonly secretAccessKey: Secret;
+}) => Bucket;
+
 export interface Clock {
   /** Wall clock, milliseconds since 1970. */
   nowMs(): number;

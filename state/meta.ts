@@ -40,6 +40,8 @@ export type MetaKey =
   /** The last index of releases, and how the upgrade timer's last attempt ended (supervisor/automatic/records.ts). */
   | "index"
   | "automatic"
+  /** The schedule's last good backup, and a failure since (supervisor/backup/records.ts). */
+  | "backups"
   /** Which ends of certificates were told, and how long before (supervisor/watches/certificate-watch.ts). */
   | "told-certificates";
 

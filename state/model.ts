@@ -30,6 +30,7 @@ export type OperationKind =
   | "drain"
   | "handover"
   | "restore"
+  | "backup"
   | "stage"
   | "upgrade";
 

@@ -43,6 +43,8 @@ const AFTER_A_CUT: Readonly<Record<OperationKind, AfterACut>> = {
   stage: { fate: () => "failed" },
   // From the moment that the other slot is armed, whichever slot boots ends it (supervisor/upgrade/trial.ts).
   upgrade: { mayWait: true, fate: ({ meta }) => (meta.get("trial") === undefined ? "failed" : "goes-on") },
+  // A backup is in its place whole or not at all, and older ones go only after it.
+  backup: { fate: () => "failed" },
   drain: { fate: () => "failed" },
   enroll: { fate: () => "failed" },
 };

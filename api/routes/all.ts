@@ -1,6 +1,7 @@
 import type { Route } from "../route.ts";
 import { ACCESS_ROUTES } from "./access.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
+import { BACKUP_ROUTES } from "./backup.ts";
 import { BASELINE_ROUTES } from "./baseline.ts";
 import { CA_ROUTES } from "./ca.ts";
 import { CONFIG_ROUTES } from "./config.ts";
@@ -43,6 +44,7 @@ export const ROUTES: readonly Route[] = [
   ...UPGRADE_CLUSTER_ROUTES,
   ...HANDOVER_ROUTES,
   ...ACCESS_ROUTES,
+  ...BACKUP_ROUTES,
   ...RESET_ROUTES,
   ...RESTORE_ROUTES,
   ...MOVED_ROUTES,

@@ -3,6 +3,7 @@ import type { NodeAnswer } from "../../contract/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type Paint, duration, printable } from "../printable.ts";
 import { automaticRows } from "./automatic.ts";
+import { standingText } from "./backup.ts";
 import { careRows } from "./care.ts";
 import { countMembers } from "../../raid/report.ts";
 import { releaseLines } from "../../supervisor/status/upgrade-lines.ts";
@@ -47,6 +48,7 @@ export function statusText(node: NodeAnswer, paint: Paint): string {
   );
   add("config", node.config.state === "in-sync" ? "in-sync" : paint(node.config.state, "yellow"));
   for (const reason of node.config.reasons) add("", printable(reason));
+  add("backup", node.backup !== undefined && standingText(node.backup));
   const { handover } = node;
   if (handover !== undefined) {
     add("hand-over", `${printable(handover.reason)}: ${printable(handover.message)}`);

@@ -31,6 +31,7 @@ export const CODES = {
     severity: "warning",
     meaning: "so many findings more that are not shown; an error if one of them is",
   },
+  "no-recipients": { severity: "warning", meaning: "backups are asked for, with no key to encrypt them to" },
   "no-value": { severity: "warning", meaning: "a key is written without a value, and is as good as not there" },
   "node-refuses": { severity: "warning", meaning: "something that a node refuses when it is to carry it out" },
   "no-effect": { severity: "warning", meaning: "something that does nothing for this role" },

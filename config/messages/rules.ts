@@ -52,6 +52,14 @@ export const ruleSays = {
   haRole: (role: string): Problem => problem("role", `HA is not for role ${role}`, "controller or controller+worker"),
   notEnabled: (block: string, field: string): Problem =>
     problem("conflict", `${field} is given, but ${block} is not enabled`, `set ${block}.enabled: true, or take it out`),
+  noRecipients: (): Problem =>
+    problem(
+      "no-recipients",
+      "no backup is made, since there is no key to encrypt it to",
+      "put what `cctl backup key` prints into backup.recipients",
+    ),
+  manyRecipients: (count: number, most: number): Problem =>
+    problem("value", `wanted at most ${most} recipients, got ${count}`, "several operators may share one key"),
   haEndpointMissing: (): Problem => problem("missing", "HA needs cluster.endpoint", "the HA address, or a name for it"),
   haBoundary: (address: string): Problem =>
     problem(

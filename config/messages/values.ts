@@ -21,6 +21,30 @@ export const valueSays = {
       `${quote(text)} is not a lower-case name`,
       "a-z, 0-9 and hyphens, starting and ending with a letter or digit, at most 63",
     ),
+  recipient: (): Problem =>
+    problem(
+      "value",
+      "it is no public key of age, or has a slip in it",
+      "age1 and 58 characters, as `cctl backup key` prints it",
+    ),
+  privateAgeKey: (): Problem =>
+    problem(
+      "compromised",
+      "a private key stands among the recipients: treat it as compromised",
+      "make a new one, and put only its public key here",
+    ),
+  bucket: (text: string): Problem =>
+    problem(
+      "value",
+      `${quote(text)} is no name of a bucket`,
+      "letters, digits, dots, dashes and underscores; a path below it goes into folder",
+    ),
+  bucketFolder: (text: string): Problem =>
+    problem(
+      "value",
+      `${quote(text)} is no folder of a bucket`,
+      "names of letters, digits, dots, dashes and underscores, with / only between them",
+    ),
   releaseName: (text: string): Problem =>
     problem("value", `${quote(text)} is no Helm release name`, "a-z, 0-9, hyphens and dots, at most 53"),
   storageName: (text: string): Problem =>

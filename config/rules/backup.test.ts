@@ -1,12 +1,40 @@
-import { describe } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { ruleCases } from "../../test/support/rule-cases.ts";
+import { parseDocument } from "../load.ts";
+
+const KEY = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+const keys = (...all: string[]): string => `role: single\nbackup: {enabled: true, recipients: [${all.join(", ")}]}\n`;
+const s3 = (more: string): string =>
+  keys(KEY).replace("]}", `], s3: {endpoint: "http://s3.lan:9000", accessKeyId: a, ${more}}}`);
+
+test("a private key among the recipients is not shown again", () => {
+  const { findings } = parseDocument(keys("AGE-SECRET-KEY-1QQQ"), { nowMs: 0 });
+  expect(findings).toMatchObject([{ code: "compromised", path: "backup.recipients[0]" }]);
+  expect(JSON.stringify(findings)).not.toContain("QQQ");
+});
 
 describe("backup", () =>
   ruleCases([
     [
-      "switched on rendered nothing, and nobody said so",
+      "switched on without a key stays valid, and is told so",
       "role: single\nbackup: {enabled: true}\n",
-      "not-yet backup.enabled",
+      "no-recipients backup.enabled",
+    ],
+    ["with a key", keys(KEY)],
+    ["a slip in a key", keys(KEY.replace("z7h", "zh7")), "value backup.recipients[0]"],
+    ["too many keys", keys(...Array<string>(33).fill(KEY)), "value backup.recipients"],
+    ["a bucket", s3("bucket: shop, folder: a/b, secretAccessKeyFrom: {file: /s}")],
+    ["a bucket without its secret", s3("bucket: shop"), "missing backup.s3.secretAccessKey"],
+    [
+      "two secrets",
+      s3("bucket: shop, secretAccessKey: x, secretAccessKeyFrom: {file: /s}"),
+      "conflict backup.s3.secretAccessKeyFrom",
+    ],
+    [
+      "paths that are none",
+      s3("bucket: a/b, folder: ../a, secretAccessKey: x"),
+      "value backup.s3.bucket",
+      "value backup.s3.folder",
     ],
     ["not on a worker", "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: true}\n", "role backup"],
     ["off on a worker is fine", "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: false}\n"],
@@ -22,7 +50,7 @@ describe("backup", () =>
     [
       "nothing to keep",
       "role: single\nbackup: {enabled: true, keep: 0}\n",
-      "not-yet backup.enabled",
+      "no-recipients backup.enabled",
       "value backup.keep",
     ],
   ]));

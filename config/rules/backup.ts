@@ -1,17 +1,31 @@
+import { MAX_RECIPIENTS } from "../age-key.ts";
 import { ruleSays } from "../messages/rules.ts";
-import type { RuleContext } from "./rule.ts";
+import { checkExclusive, checkSource, type RuleContext } from "./rule.ts";
 
-const FIELDS = ["schedule", "path", "keep"];
+const FIELDS = ["recipients", "schedule", "path", "s3", "keep"];
+const S3 = ["backup", "s3"];
 
 export function checkBackup(context: RuleContext): void {
   const { backup, role } = context.draft;
   if (backup === undefined || !context.isSound(["backup", "enabled"])) return;
-  if (backup.enabled === true) {
-    if (role === "worker") context.report(["backup"], ruleSays.notOnWorker("backup"));
+  if (backup.enabled !== true) {
+    for (const field of FIELDS.filter((name) => context.given(["backup", name]))) {
+      if (field === "schedule" && backup.schedule === "daily") continue;
+      context.report(["backup", field], ruleSays.notEnabled("backup", field));
+    }
     return;
   }
-  for (const field of FIELDS.filter((name) => context.given(["backup", name]))) {
-    if (field === "schedule" && backup.schedule === "daily") continue;
-    context.report(["backup", field], ruleSays.notEnabled("backup", field));
+  if (role === "worker") return context.report(["backup"], ruleSays.notOnWorker("backup"));
+  const count = backup.recipients?.length ?? 0;
+  // Documents from before there were backups have none, and stay valid.
+  if (count === 0 && context.isSound(["backup", "recipients"])) {
+    context.report(["backup", "enabled"], ruleSays.noRecipients());
+  }
+  if (count > MAX_RECIPIENTS) context.report(["backup", "recipients"], ruleSays.manyRecipients(count, MAX_RECIPIENTS));
+  if (backup.s3 === undefined) return;
+  checkSource(context, [...S3, "secretAccessKeyFrom"], backup.s3.secretAccessKeyFrom);
+  const secret = ["secretAccessKey", "secretAccessKeyFrom"] as const;
+  if (checkExclusive(context, S3, ...secret) && !secret.some((field) => context.given([...S3, field]))) {
+    context.report([...S3, secret[0]], ruleSays.secretMissing(...secret));
   }
 }

@@ -8,11 +8,10 @@ const pool = `zfs: [{name: p, vdevs: [{devices: [${disk("a")}]}]}]`;
 describe("what this release does not carry out passed without a word", () => {
   ruleCases([
     ["pools", `role: single\n${pool}\n`, "not-yet zfs"],
-    ["backups", "role: single\nbackup: {enabled: true}\n", "not-yet backup.enabled"],
     ["switched off", "role: single\nzfs: []\nupgrades: {automatic: none}\nbackup: {enabled: false}\n"],
   ]);
 
-  test.each(["zfs", "backup.enabled"])("explain and the JSON Schema say it of %s", (field) => {
+  test.each(["zfs"])("explain and the JSON Schema say it of %s", (field) => {
     const found = explain(field);
     const description = "description" in found ? found.description : "";
     expect(description).toContain("Not yet: this release ");

@@ -11,8 +11,6 @@ export function checkNotYet(context: RuleContext): void {
   for (const { pattern, notYet } of FIELDS) {
     if (notYet === undefined) continue;
     const path = pattern.split(".");
-    // A worker has no backups in any release.
-    if (path[0] === "backup" && context.draft.role === "worker") continue;
     if (!isOff(getAt(context.draft, path))) context.report(path, ruleSays.notYet(notYet));
   }
 }

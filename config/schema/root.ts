@@ -1,7 +1,8 @@
 import * as z from "zod";
+import { backup } from "./backup.ts";
 import { cluster, join, network, role, storage } from "./cluster.ts";
 import { node } from "./node.ts";
-import { api, backup, ha } from "./service.ts";
+import { api, ha } from "./service.ts";
 import { upgrades } from "./upgrades.ts";
 import { disks, install, luks, raid, zfs } from "./storage.ts";
 import { wireguard } from "./wireguard.ts";

@@ -2,16 +2,7 @@ import * as z from "zod";
 import { isHostAddress, parseCidr, parseIp } from "../ip.ts";
 import { valueSays } from "../messages/values.ts";
 import { isLinkName, isMac } from "../names.ts";
-import {
-  absentIfEmpty,
-  absolutePath,
-  anyText,
-  calendar,
-  CIDR_FORM,
-  secretSource,
-  text,
-  wholeNumber,
-} from "./fields.ts";
+import { absentIfEmpty, anyText, CIDR_FORM, secretSource, text, wholeNumber } from "./fields.ts";
 
 const peerAddress = text((value) => {
   const ip = parseIp(value);
@@ -102,47 +93,6 @@ export const ha = z
       },
     ],
   });
-
-const backupFields = z.strictObject({
-  enabled: z
-    .boolean()
-    .default(false)
-    .meta({
-      class: "host",
-      description: "Whether backups are made.",
-      notYet: "this release makes no backups",
-      rule: "the other fields need it",
-      examples: [true],
-    }),
-  schedule: calendar.default("daily").meta({
-    class: "host",
-    description: "When.",
-    rule: "OnCalendar (systemd.time(7)), no cron",
-    examples: ["*-*-* 01:30:00"],
-  }),
-  path: absolutePath.default("/var/lib/corium/backups").meta({
-    class: "host",
-    description: "The folder they are put in.",
-    rule: "an absolute path",
-    examples: ["/srv/data/backups"],
-  }),
-  keep: wholeNumber(1, 10_000)
-    .default(7)
-    .meta({
-      class: "host",
-      description: "How many are kept.",
-      rule: "1 to 10000",
-      examples: [14],
-    }),
-});
-
-export const backup = backupFields.meta({
-  normal: (given?: { enabled?: boolean }) => (given?.enabled === true ? given : undefined),
-  assumed: backupFields.parse({}),
-  description: "Backups of the control plane.",
-  rule: "not for a worker",
-  examples: [{ enabled: true, schedule: "*-*-* 01:30:00", path: "/srv/data/backups" }],
-});
 
 export const api = z
   .strictObject({

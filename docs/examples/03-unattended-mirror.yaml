@@ -11,7 +11,8 @@ disks:
     device: /dev/disk/by-id/ata-EXAMPLE_0003 # /dev/sdc may be another disk at the next boot
     filesystem: xfs
     mountPoint: /srv/data
-# Not yet: this release makes no backups.
 backup:
   enabled: true
+  recipients:
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
   path: /srv/data/backups # off the disks that the backup is for

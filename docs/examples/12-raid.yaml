@@ -9,7 +9,8 @@ raid:
     spares:
       - /dev/disk/by-id/ata-EXAMPLE_0003 # takes over by itself; events and status say so
     mountPoint: /var/lib/k0s # k0s waits for it, and does not start on an empty folder instead
-# Not yet: this release makes no backups.
 backup:
   enabled: true # a mirror is no backup: it deletes on both disks
+  recipients:
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
   keep: 14

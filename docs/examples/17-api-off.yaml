@@ -5,7 +5,8 @@ node:
   name: kiosk-12
 api:
   enabled: false # goes with no other field of the block
-# Not yet: this release makes no backups.
 backup:
   enabled: true
+  recipients:
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
   schedule: "*-*-* 03:30:00" # quoted: text that starts with * is an alias to YAML

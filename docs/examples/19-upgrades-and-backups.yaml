@@ -5,9 +5,15 @@ upgrades:
   schedule: Sun 04:00 # OnCalendar, as systemd has it; cron's "0 4 * * 0" is refused with this as the cure
   source:
     url: https://releases.example.net/corium # the bundles, and the index.json that `./dev publish` signs
-# Not yet: this release makes no backups.
 backup:
   enabled: true
+  recipients:
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
   schedule: "*-*-* 01:30:00" # before the upgrade, not at the same time
-  path: /var/lib/corium/backups
+  path: /var/corium/backups
+  s3: # a copy that outlives the machine
+    endpoint: https://s3.example.net
+    bucket: branch-backups
+    accessKeyId: branch-office
+    secretAccessKeyFrom: { file: /etc/corium/secrets/s3 }
   keep: 14

@@ -14,7 +14,8 @@ zfs:
     filesystemOptions: { compression: zstd }
     datasets:
       - { name: backups, quota: 500G }
-# Not yet: this release makes no backups.
 backup:
   enabled: true
+  recipients:
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
   path: /srv/tank/backups

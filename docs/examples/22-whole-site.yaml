@@ -68,9 +68,10 @@ addons: # the same on all three controllers
     chart: metallb/frr # declared above, once
     version: 0.14.9
     namespace: metallb-system
-# Not yet: this release makes no backups.
 backup:
   enabled: true
+  recipients:
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
   schedule: "*-*-* 01:30:00"
   path: /srv/vault/backups
 upgrades:

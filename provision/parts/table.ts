@@ -5,6 +5,7 @@ import type { RenderedK0s } from "../../k0s/render.ts";
 import type { RenderedFile } from "../../kit/rendered.ts";
 import { CRYPTTAB } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
+import { renderBackupTimer } from "../backup-timer.ts";
 import { renderHostname } from "../hostname.ts";
 import { type NodeUuids, renderStorage } from "../render-storage.ts";
 import { renderTimers } from "../timers.ts";
@@ -97,7 +98,7 @@ export const PARTS: readonly Part[] = [
   {
     ...USUAL,
     name: "timers",
-    render: ({ document }) => renderTimers(document),
+    render: ({ document }) => [...renderTimers(document), ...renderBackupTimer(document)],
     places: [`${UNIT_FOLDER}/corium-*.timer`, `${UNIT_FOLDER}/corium-*.service`],
     notice: "timers",
   },

@@ -14,6 +14,7 @@ import { readAutomatic } from "./automatic-status.ts";
 import { awaitedReader } from "./awaited-document.ts";
 import { readClusterDigest } from "./cluster-digest.ts";
 import { type ConfigFacts, type ConfigStatus, configReader } from "./config-status.ts";
+import { standingReader } from "../backup/standing.ts";
 import { failingDisks } from "../disk-care/report.ts";
 import { goneAddresses } from "../../provision/addresses.ts";
 import { clockTrouble, failedIn, judgeHealth, type Trouble, verdictOf } from "./health.ts";
@@ -80,6 +81,7 @@ export function createStatus(input: StatusInput): Status {
   const { host, paths, state, collectors } = input;
   const readKnown = documentReader(state);
   const readAwaited = awaitedReader(host, paths.stateDir, state);
+  const readBackups = standingReader(input);
   const readK0sVersion = k0sVersionReader(host);
   const isInService = (): boolean =>
     state.baseline.get() !== undefined && state.meta.get("in-service-at-ms") !== undefined;
@@ -126,6 +128,7 @@ export function createStatus(input: StatusInput): Status {
     };
     const overlays = readAwaited().then((awaited) => collectors.overlay(awaited ?? document));
     const caring = part(collectors.care(), null);
+    const backingUp = part(readBackups(document), null);
     const [digest, bootstrap, kubernetes, arrays, mounts, volumes, overlay, ha, addresses, hardware, ends] =
       await Promise.all([
         readClusterDigest(
@@ -146,6 +149,8 @@ export function createStatus(input: StatusInput): Status {
       ]);
     const care = await caring;
     if (care === null) unread.push("disk health");
+    const backup = await backingUp;
+    if (backup === null) unread.push("backup");
     const config = await configStatus({ hostname: machine.hostname, arrays, mounts, links: overlay, addresses });
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);
@@ -169,6 +174,7 @@ export function createStatus(input: StatusInput): Status {
       troubles: [
         ...(input.troubles?.() ?? []),
         ...failingDisks(care?.disks ?? []),
+        ...(backup?.problem === undefined ? [] : [{ name: "backup", message: backup.problem }]),
         ...clockTrouble(nowMs, state.meta.timeFloorMs()),
       ],
       ended: tellEnds(
@@ -206,6 +212,7 @@ export function createStatus(input: StatusInput): Status {
       ...(ha === undefined ? {} : { ha }),
       ...(handover === undefined ? {} : { handover }),
       ...(addons.length === 0 ? {} : { addons }),
+      ...(backup && { backup }),
       config: {
         state: config.state,
         reasons: config.reasons.map(inWords),

@@ -202,6 +202,15 @@ function workloads(garden: Garden): Plain {
       ...maybe(garden, "schedule", () => pick(garden.draw, SCHEDULES)),
       ...maybe(garden, "path", () => "/srv/a b"),
       ...maybe(garden, "keep", () => pick(garden.draw, [1, 10_000])),
+      ...maybe(garden, "recipients", () => ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]),
+      ...maybe(garden, "s3", () => ({
+        endpoint: "https://s3.example.net",
+        bucket: "shop",
+        accessKeyId: "corium",
+        ...maybe(garden, "region", () => "eu-central-1"),
+        ...maybe(garden, "folder", () => "sites/harbour"),
+        ...secretOrSource(garden, "secretAccessKey", password),
+      })),
     })),
   };
 }

@@ -1,0 +1,31 @@
+/** Backups as text. Everything in it came from a node. */
+import type { Manifest } from "../../backup/model.ts";
+import type { BackupsAnswer, BackupStanding } from "../../contract/backup.ts";
+import { formatSize } from "../../disks/describe.ts";
+import { printable, table } from "../printable.ts";
+
+const inSeconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
+
+export function backupsText({ backups, problems }: BackupsAnswer): string {
+  const rows = backups.map(({ name, sizeBytes, place }) => [name, formatSize(sizeBytes), place]);
+  const listed = rows.length === 0 ? "no backups\n" : table(["NAME", "SIZE", "PLACE"], rows);
+  return listed + problems.map((problem) => `not looked at: ${printable(problem)}\n`).join("");
+}
+
+export function manifestText(manifest: Manifest): string {
+  const { at, hostname, role, cluster, datastore, release, k0sVersion, controllers, nodes } = manifest;
+  const rows = [
+    ["made", `${inSeconds(at)} by ${hostname} (${role})`],
+    ["cluster", `${cluster.name} (${cluster.id.slice(0, 8)}), ${datastore}`],
+    ["release", `${release}, k0s ${k0sVersion}`],
+    ["controllers", controllers.map(({ name }) => name).join(", ")],
+    ["nodes", nodes === undefined ? "not known" : nodes.join(", ") || "none"],
+  ] as const;
+  return rows.map(([label, text]) => `  ${label.padEnd(13)}${printable(text)}\n`).join("");
+}
+
+/** A row of the status; what is wrong stands among the checks. */
+export function standingText({ schedule, good, due }: BackupStanding): string {
+  const last = good === undefined ? "none yet" : `last ${inSeconds(good.at)} (${formatSize(good.sizeBytes)})`;
+  return printable([schedule, last, ...(due === undefined ? [] : [`next ${due}`])].join(", "));
+}

@@ -1,0 +1,124 @@
+import * as z from "zod";
+import { EXAMPLE_RECIPIENT, isRecipient, MAX_RECIPIENTS, RECIPIENT_PATTERN } from "../age-key.ts";
+import { valueSays } from "../messages/values.ts";
+import { absolutePath, anyText, calendar, secretSource, text, webUrl, wholeNumber } from "./fields.ts";
+
+const recipient = text(
+  (value) => {
+    if (/AGE-SECRET-KEY-/i.test(value)) return valueSays.privateAgeKey();
+    return isRecipient(value) ? undefined : valueSays.recipient();
+  },
+  { pattern: RECIPIENT_PATTERN },
+);
+
+const BUCKET = /^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$/;
+const FOLDER = /^[A-Za-z0-9_-][A-Za-z0-9._-]*(\/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$/;
+
+const s3 = z
+  .strictObject({
+    endpoint: webUrl.meta({
+      class: "host",
+      description: "The store's address, without the bucket.",
+      rule: "https, or http: neither a backup nor the secret goes over it readable",
+      examples: ["https://s3.eu-central-1.amazonaws.com"],
+    }),
+    region: anyText.optional().meta({
+      class: "host",
+      description: "The region that requests are signed for. Default: us-east-1.",
+      examples: ["eu-central-1"],
+    }),
+    bucket: text((value) => (BUCKET.test(value) ? undefined : valueSays.bucket(value)), {
+      pattern: BUCKET.source,
+    }).meta({
+      class: "host",
+      description: "A bucket that is there.",
+      rule: "letters, digits, dots, dashes and underscores",
+      examples: ["shop-backups"],
+    }),
+    folder: text((value) => (FOLDER.test(value) ? undefined : valueSays.bucketFolder(value)), {
+      pattern: FOLDER.source,
+    })
+      .optional()
+      .meta({
+        class: "host",
+        description: "Where in the bucket. Default: at its top.",
+        rule: "names of letters, digits, dots, dashes and underscores, with / between them",
+        examples: ["sites/harbour"],
+      }),
+    accessKeyId: anyText.meta({
+      class: "host",
+      description: "The name of a key that may list, put, get and delete there.",
+      examples: ["corium-harbour"],
+    }),
+    secretAccessKey: anyText.optional().meta({
+      class: "host",
+      hidden: "always",
+      description: "The secret of that key.",
+      rule: "exactly one of secretAccessKey and secretAccessKeyFrom",
+      examples: ["from-your-store"],
+    }),
+    secretAccessKeyFrom: secretSource("the secret of that key, for each backup,", "host"),
+  })
+  .optional()
+  .meta({
+    description: "An S3-compatible store that gets each backup too.",
+    examples: [
+      {
+        endpoint: "https://s3.example.net",
+        bucket: "shop-backups",
+        accessKeyId: "corium-harbour",
+        secretAccessKeyFrom: { file: "/etc/corium/secrets/s3" },
+      },
+    ],
+  });
+
+const backupFields = z.strictObject({
+  enabled: z
+    .boolean()
+    .default(false)
+    .meta({
+      class: "host",
+      description: "Whether backups are made by the schedule.",
+      rule: "the other fields need it",
+      examples: [true],
+    }),
+  recipients: z
+    .array(recipient)
+    .optional()
+    .meta({
+      class: "host",
+      isSet: true,
+      description: "The operators' public keys; each of them opens a backup. Without any, none is made.",
+      rule: `at most ${MAX_RECIPIENTS}, as \`cctl backup key\` prints them`,
+      examples: [[EXAMPLE_RECIPIENT]],
+    }),
+  schedule: calendar.default("daily").meta({
+    class: "host",
+    description: "When.",
+    rule: "OnCalendar (systemd.time(7)), no cron",
+    examples: ["*-*-* 01:30:00"],
+  }),
+  path: absolutePath.default("/var/lib/corium/backups").meta({
+    class: "host",
+    description: "The folder they are put in. The default lies on the state partition, which has little room.",
+    rule: "an absolute path",
+    examples: ["/srv/data/backups"],
+  }),
+  s3,
+  keep: wholeNumber(1, 10_000)
+    .default(7)
+    .meta({
+      class: "host",
+      description: "How many are kept, in each place.",
+      rule: "1 to 10000",
+      examples: [14],
+    }),
+});
+
+export const backup = backupFields.meta({
+  normal: (given?: { enabled?: boolean }) => (given?.enabled === true ? given : undefined),
+  assumed: backupFields.parse({}),
+  description: "Backups of the control plane.",
+  rule: "not for a worker",
+  examples: [{ enabled: true, recipients: [EXAMPLE_RECIPIENT], schedule: "*-*-* 01:30:00", path: "/srv/data/backups" }],
+});

@@ -1,0 +1,42 @@
+/** Backups, as they go over the wire. */
+
+/** POST /v1/backup. */
+export interface BackupBody {
+  /** Public keys of age that it is encrypted to, beside those of the document. */
+  readonly recipients?: readonly string[];
+  /** True: what the schedule does, now. Otherwise it stays on the node, to be fetched. */
+  readonly scheduled?: boolean;
+}
+
+export interface BackupBegun {
+  readonly operation: string;
+  /** For GET /v1/backup/NAME, once the operation has succeeded. */
+  readonly name: string;
+}
+
+export interface StoredBackup {
+  readonly name: string;
+  readonly at: string;
+  readonly sizeBytes: number;
+  /** A folder of the node, or `s3://BUCKET/FOLDER`. */
+  readonly place: string;
+}
+
+/** GET /v1/backup. */
+export interface BackupsAnswer {
+  /** The newest first; also those that other nodes put into the same place. */
+  readonly backups: readonly StoredBackup[];
+  /** Places that could not be looked at, in words. */
+  readonly problems: readonly string[];
+}
+
+/** `backup` of GET /v1/node, where the document schedules backups. */
+export interface BackupStanding {
+  readonly schedule: string;
+  /** The last one that reached every place and was read back from each. */
+  readonly good?: { readonly name: string; readonly at: string; readonly sizeBytes: number };
+  /** When the one after that is or was due. */
+  readonly due?: string;
+  /** That the last one failed, that one is overdue, or that none can be made. */
+  readonly problem?: string;
+}

@@ -1,0 +1,28 @@
+/** `corium backup`: what corium-backup.timer starts. Composition root. */
+import { realHost } from "../../host/real.ts";
+import { realBucket } from "../../host/s3.ts";
+import { formatError } from "../../kit/app-error.ts";
+import type { Command } from "../../kit/command.ts";
+import { nodePaths } from "../../kit/paths.ts";
+import { version } from "../../kit/version.ts";
+import { openState } from "../../state/open.ts";
+import { readBootFacts } from "../node/machine.ts";
+import { runScheduled } from "./operation.ts";
+
+export const backupCommand: Command = async (argv, io) => {
+  const complain = (text: string, status: number): number => {
+    io.err(`corium backup: ${text}\n`);
+    return status;
+  };
+  if (argv.length > 0) return complain("usage: corium backup", 2);
+  const [host, paths] = [realHost(), nodePaths()];
+  if ((await readBootFacts(host, paths))?.mode !== "disk") return complain("this is no installed node", 1);
+  const opened = openState(paths);
+  if (!opened.ok) return complain(formatError(opened.error), 1);
+  try {
+    const made = await runScheduled({ host, state: opened.value, paths, version, openBucket: realBucket }, io.signal);
+    return made.ok ? 0 : complain(formatError(made.error), 1);
+  } finally {
+    opened.value.close();
+  }
+};

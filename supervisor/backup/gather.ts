@@ -1,0 +1,112 @@
+/** What goes into a backup, and what the node says of itself in it. */
+import type { BackupContent, BackupFacts, NodeFile } from "../../backup/model.ts";
+import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
+import { BACKUP_FOLDER, closeBackupFolder, takeK0sBackup } from "../../k0s/backup.ts";
+import { readMembers } from "../../k0s/cluster/ask.ts";
+import { ownMember, peerAddressOf } from "../../k0s/cluster/members.ts";
+import { readNodes } from "../../k0s/nodes/drain.ts";
+import { readVersion } from "../../k0s/service/control.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import type { Files } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { isTemporaryName } from "../../kit/temporary.ts";
+import { MIGRATIONS } from "../../state/migrations/list.ts";
+import type { Baseline } from "../../state/model.ts";
+import { isSqliteError } from "../../state/sqlite.ts";
+import type { BackupPorts } from "./model.ts";
+
+/** What is known before k0s is asked. */
+export type Maker = Pick<BackupFacts, "at" | "role" | "cluster"> & { readonly baseline: Baseline };
+
+type Gathered = Result<{ readonly facts: BackupFacts; readonly content: BackupContent }, AppError>;
+
+const KEY_FOLDERS = ["api", "luks", "ssh"];
+const MAX_FILE_BYTES = 16 * 1024 * 1024;
+
+export async function gather(ports: BackupPorts, maker: Maker): Promise<Gathered> {
+  const gathered = await gatherInFolder(ports, maker);
+  const closed = await closeBackupFolder(ports.host);
+  if (closed.ok || !gathered.ok) return gathered;
+  return fail("backup-folder", `${BACKUP_FOLDER} holds the cluster's keys and stays mounted`, { cause: closed.error });
+}
+
+async function gatherInFolder(ports: BackupPorts, { baseline, ...known }: Maker): Promise<Gathered> {
+  const { host, paths, version } = ports;
+  const k0s = await takeK0sBackup(host, MAX_BACKUP_BYTES);
+  if (!k0s.ok) return k0s;
+  const { archive, datastore } = k0s.value;
+  const database = await snapshot(ports);
+  if (!database.ok) return database;
+  const files: NodeFile[] = [];
+  const trees = KEY_FOLDERS.map((name) => `${paths.stateDir}/${name}`).map((path) => [path, path] as const);
+  for (const [from, as] of [[paths.keptEtc, "/etc"] as const, ...trees]) {
+    const read = await readTree(host.files, from, as);
+    if (!read.ok) return read;
+    files.push(...read.value);
+  }
+  const k0sVersion = await readVersion(host);
+  if (!k0sVersion.ok) return k0sVersion;
+  const controllers = await readControllers(ports, baseline, datastore);
+  if (!controllers.ok) return controllers;
+  const nodes = await readNodes(host);
+  const { hostname, machineId, addresses } = baseline;
+  return ok({
+    facts: {
+      release: version,
+      k0sVersion: k0sVersion.value,
+      stateSchema: Math.max(...MIGRATIONS.map(({ number }) => number)),
+      ...known,
+      hostname,
+      machineId,
+      datastore,
+      addresses,
+      controllers: controllers.value,
+      ...(nodes.ok ? { nodes: nodes.value.map(({ name }) => name) } : {}),
+    },
+    content: { k0s: archive, database: database.value, document: baseline.document.text, files },
+  });
+}
+
+async function snapshot({ host, state }: BackupPorts): Promise<Result<Uint8Array, AppError>> {
+  const path = `${BACKUP_FOLDER}/corium.db`;
+  try {
+    state.snapshotTo(path);
+  } catch (thrown) {
+    if (!isSqliteError(thrown)) throw thrown;
+    return fail("state", `the database can't be copied: ${thrown.message}`);
+  }
+  return host.files.read(path, { maxBytes: MAX_BACKUP_BYTES });
+}
+
+/** A restore names them as what has to be switched off first, so there is no backup without them. */
+async function readControllers(
+  { host }: BackupPorts,
+  { hostname, addresses }: Baseline,
+  datastore: BackupFacts["datastore"],
+): Promise<Result<BackupFacts["controllers"], AppError>> {
+  const { apiAddress: address } = addresses;
+  if (datastore === "sqlite") return ok([{ name: hostname, ...(address && { address }), isSelf: true }]);
+  const members = await readMembers(host);
+  if (!members.ok) return members;
+  const own = ownMember(members.value, { hostname, ...addresses });
+  return ok(members.value.map((one) => ({ name: one.name, address: peerAddressOf(one.url), isSelf: one === own })));
+}
+
+/** The plain files at and below `from`, named as if it were `as`. */
+async function readTree(files: Files, from: string, as: string): Promise<Result<readonly NodeFile[], AppError>> {
+  const stat = await files.stat(from, { noFollow: true });
+  if (!stat.ok) return stat;
+  if (stat.value?.kind === "file") {
+    const content = await files.read(from, { maxBytes: MAX_FILE_BYTES });
+    return content.ok ? ok([{ path: as, mode: stat.value.mode & 0o777, content: content.value }]) : content;
+  }
+  const names = stat.value?.kind === "directory" ? await files.list(from) : ok([]);
+  if (!names.ok) return names;
+  const all: NodeFile[] = [];
+  for (const name of names.value.filter((each) => !isTemporaryName(each))) {
+    const below = await readTree(files, `${from}/${name}`, `${as}/${name}`);
+    if (!below.ok) return below;
+    all.push(...below.value);
+  }
+  return ok(all);
+}

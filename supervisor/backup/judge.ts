@@ -1,0 +1,55 @@
+/** Whether a backup may be written into a folder. */
+import { formatSize } from "../../disks/describe.ts";
+import type { MountedFilesystem } from "../../disks/mounts.ts";
+import { K0S_DATA } from "../../k0s/paths.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { STATE_FOLDERS } from "../../kit/paths.ts";
+import { ok, type Result } from "../../kit/result.ts";
+
+export interface FolderFacts {
+  readonly folder: string;
+  readonly stateDir: string;
+  /** Where the document mounts something. */
+  readonly declared: readonly string[];
+  /** The filesystems that lie on disks. */
+  readonly mounts: readonly MountedFilesystem[];
+}
+
+const GIB = 1024 ** 3;
+const ELSEWHERE = "set backup.path to a folder of a data disk, or to /var/corium/backups";
+
+const isWithin = (path: string, folder: string): boolean => folder === "/" || `${path}/`.startsWith(`${folder}/`);
+
+/** The filesystem that holds it. What lies under an absent disk's mount point is neither read nor written. */
+export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppError> {
+  const { folder, stateDir, declared, mounts } = facts;
+  if (mounts.length === 0) return fail("backup-folder", "what is mounted can't be read");
+  const absent = declared.find((point) => isWithin(folder, point) && !mounts.some((mount) => mount.point === point));
+  if (absent !== undefined) return fail("backup-folder", `its disk is not mounted at ${absent}`);
+  // These are emptied at boot, or packed into each backup.
+  const taken = [
+    ...STATE_FOLDERS.map((name) => `${stateDir}/${name}`),
+    ...["pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
+  ].find((own) => isWithin(folder, own));
+  if (taken !== undefined) return fail("backup-folder", `${taken} has another use`, { hint: ELSEWHERE });
+  const [holder] = mounts
+    .filter(({ point }) => isWithin(folder, point))
+    .toSorted((a, b) => b.point.length - a.point.length);
+  // The root is the image, and what is writable below it without a disk of its own is in memory.
+  if (holder === undefined || holder.point === "/") {
+    return fail("backup-folder", "it lies on no disk, and would be gone with the next boot", { hint: ELSEWHERE });
+  }
+  return ok(holder);
+}
+
+/** Half of the state partition stays free, and of any other filesystem a tenth, up to 1 GiB. */
+export function judgeRoom(holder: MountedFilesystem, stateDir: string, wantedBytes: number): Result<void, AppError> {
+  const { point, sizeBytes = 0, availableBytes = 0 } = holder;
+  const isState = point === stateDir;
+  const reserve = Math.floor(isState ? sizeBytes / 2 : Math.min(sizeBytes / 10, GIB));
+  if (availableBytes - wantedBytes >= reserve) return ok(undefined);
+  const [wanted, free, kept] = [wantedBytes, availableBytes, reserve].map(formatSize);
+  return fail("backup-room", `${wanted} do not fit: ${point} has ${free} free, and ${kept} must stay so`, {
+    hint: isState ? ELSEWHERE : "make room there",
+  });
+}

@@ -1,0 +1,45 @@
+/** What making a backup works with. */
+import type { AppError } from "../../kit/app-error.ts";
+import type { Paths } from "../../kit/paths.ts";
+import type { Host, OpenBucket } from "../../kit/ports.ts";
+import type { Result } from "../../kit/result.ts";
+import type { State } from "../../state/open.ts";
+
+export interface BackupPorts {
+  readonly host: Host;
+  readonly state: State;
+  readonly paths: Pick<Paths, "stateDir" | "keptEtc">;
+  readonly version: string;
+  readonly openBucket: OpenBucket;
+}
+
+export interface BackupOrder {
+  /**
+   * True: to the places of the document, and the status goes by it. Otherwise to `ASKED_FOLDER`, so that backups which somebody
+   * asks for push out none of the schedule's.
+   */
+  readonly isScheduled: boolean;
+  /** Beside those of the document. */
+  readonly recipients?: readonly string[];
+}
+
+/** On the data partition. */
+export const ASKED_FOLDER = "/var/corium/asked-backups";
+export const ASKED_KEEP = 3;
+
+/** Where backups are kept. */
+export interface Place {
+  /** As it is shown. */
+  readonly name: string;
+  /** What may be a backup. */
+  list(): Promise<Result<readonly { readonly name: string; readonly sizeBytes: number }[], AppError>>;
+  /** Whole or not at all. */
+  put(name: string, bytes: Uint8Array): Promise<Result<void, AppError>>;
+  get(name: string): Promise<Result<Uint8Array, AppError>>;
+  remove(name: string): Promise<Result<void, AppError>>;
+}
+
+export const NO_RECIPIENTS = {
+  message: "no backup is made, since there is no key to encrypt it to",
+  hint: "put what `cctl backup key` prints into backup.recipients, in place of the examples' key if that is there",
+} as const;

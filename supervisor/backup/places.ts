@@ -1,0 +1,104 @@
+/** The places where backups are kept: folders of the node, and a bucket. */
+import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
+import { parseName } from "../../backup/names.ts";
+import type { Document } from "../../config/document.ts";
+import { mountPointsOf } from "../../config/mount-points.ts";
+import { inlineSecrets } from "../../config/secrets.ts";
+import { findMounts } from "../../disks/read-inventory.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import type { Bucket } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { temporaryWriter } from "../../kit/temporary.ts";
+import { resolveSecrets } from "../../provision/gather.ts";
+import { judgeFolder, judgeRoom } from "./judge.ts";
+import { ASKED_FOLDER, type BackupPorts, type Place } from "./model.ts";
+
+type S3 = NonNullable<NonNullable<Document["backup"]>["s3"]>;
+
+const S3_SECRET = "backup.s3.secretAccessKey";
+const ASK_TIMEOUT_MS = 30_000;
+const TRANSFER_TIMEOUT_MS = 20 * 60_000;
+
+export const askedPlace = (ports: BackupPorts, document: Document): Place => folderPlace(ports, document, ASKED_FOLDER);
+
+export function scheduledPlaces(ports: BackupPorts, document: Document): readonly Place[] {
+  const { backup } = document;
+  if (backup === undefined) return [];
+  const bucket = backup.s3 === undefined ? [] : [bucketPlace(ports, document, backup.s3)];
+  return [folderPlace(ports, document, backup.path), ...bucket];
+}
+
+function folderPlace({ host, paths: { stateDir } }: BackupPorts, document: Document, folder: string): Place {
+  const { files } = host;
+  const holder = async () =>
+    judgeFolder({ folder, stateDir, declared: mountPointsOf(document), mounts: await findMounts(host) });
+  const names = async (): Promise<Result<readonly string[], AppError>> => {
+    const there = await holder();
+    const listed = there.ok ? await files.list(folder) : there;
+    return !listed.ok && listed.error.code === "ENOENT" ? ok([]) : listed;
+  };
+  return {
+    name: folder,
+    async list() {
+      const listed = await names();
+      if (!listed.ok) return listed;
+      const found = [];
+      for (const name of listed.value.filter((each) => parseName(each) !== undefined)) {
+        const stat = await files.stat(`${folder}/${name}`, { noFollow: true });
+        if (!stat.ok) return stat;
+        if (stat.value?.kind === "file") found.push({ name, sizeBytes: stat.value.sizeBytes });
+      }
+      return ok(found);
+    },
+    async put(name, bytes) {
+      const listed = await names();
+      if (!listed.ok) return listed;
+      // Only one backup is made at a time, so each of these is what a power cut left.
+      for (const half of listed.value.filter(isHalfWritten)) await files.remove(`${folder}/${half}`);
+      const there = await holder();
+      const room = there.ok ? judgeRoom(there.value, stateDir, bytes.length) : there;
+      if (!room.ok) return room;
+      const path = `${folder}/${name}`;
+      const written = await files.write(path, bytes, { mode: 0o600 });
+      // Drops it from the cache: it is to be read back from the disk.
+      if (written.ok) await host.exec({ argv: ["dd", `if=${path}`, "iflag=nocache", "count=0"] });
+      return written;
+    },
+    get: (name) => files.read(`${folder}/${name}`, { maxBytes: MAX_BACKUP_BYTES }),
+    remove: (name) => files.remove(`${folder}/${name}`),
+  };
+}
+
+const isHalfWritten = (name: string): boolean =>
+  temporaryWriter(name) !== undefined && parseName(name.slice(1, name.indexOf(".tar.age") + 8)) !== undefined;
+
+function bucketPlace({ host, openBucket }: BackupPorts, document: Document, s3: S3): Place {
+  const prefix = s3.folder === undefined ? "" : `${s3.folder}/`;
+  const open = async (): Promise<Result<Bucket, AppError>> => {
+    const { secretAccessKeyFrom: source } = s3;
+    const fetched =
+      source === undefined
+        ? ok(inlineSecrets(document))
+        : await resolveSecrets(host, [{ path: `${S3_SECRET}From`, source }], { report: () => undefined });
+    if (!fetched.ok) return fetched;
+    const secretAccessKey = fetched.value.get(source === undefined ? S3_SECRET : `${S3_SECRET}From`);
+    if (secretAccessKey === undefined) return fail("secret", `no value for ${S3_SECRET}`);
+    return ok(openBucket({ ...s3, secretAccessKey }));
+  };
+  let opened: ReturnType<typeof open> | undefined;
+  const use = async <T>(work: (bucket: Bucket) => Promise<Result<T, AppError>>): Promise<Result<T, AppError>> => {
+    const bucket = await (opened ??= open());
+    return bucket.ok ? work(bucket.value) : bucket;
+  };
+  return {
+    name: `s3://${s3.bucket}/${s3.folder ?? ""}`,
+    async list() {
+      const listed = await use((bucket) => bucket.list(`${prefix}corium-`, ASK_TIMEOUT_MS));
+      if (!listed.ok) return listed;
+      return ok(listed.value.map(({ key, sizeBytes }) => ({ name: key.slice(prefix.length), sizeBytes })));
+    },
+    put: (name, bytes) => use((bucket) => bucket.put(prefix + name, bytes, TRANSFER_TIMEOUT_MS)),
+    get: (name) => use((bucket) => bucket.get(prefix + name, TRANSFER_TIMEOUT_MS)),
+    remove: (name) => use((bucket) => bucket.remove(prefix + name, ASK_TIMEOUT_MS)),
+  };
+}

@@ -1,0 +1,55 @@
+/** The backups that the node's places hold. */
+import { tooLarge } from "../../backup/archive.ts";
+import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
+import { parseName } from "../../backup/names.ts";
+import type { Document } from "../../config/document.ts";
+import type { BackupsAnswer, StoredBackup } from "../../contract/backup.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import type { Result } from "../../kit/result.ts";
+import { inOneLine } from "./make.ts";
+import type { BackupPorts, Place } from "./model.ts";
+import { askedPlace, scheduledPlaces } from "./places.ts";
+
+/** The nearest first. */
+const placesOf = (ports: BackupPorts, document: Document): readonly Place[] => [
+  askedPlace(ports, document),
+  ...scheduledPlaces(ports, document),
+];
+
+async function lookAt(place: Place): Promise<BackupsAnswer> {
+  const listed = await place.list();
+  if (!listed.ok) return { backups: [], problems: [`${place.name}: ${inOneLine(listed.error)}`] };
+  const backups = listed.value.flatMap(({ name, sizeBytes }): StoredBackup[] => {
+    const at = parseName(name)?.at;
+    return at === undefined ? [] : [{ name, at, sizeBytes, place: place.name }];
+  });
+  return { backups, problems: [] };
+}
+
+export async function listBackups(ports: BackupPorts, document: Document): Promise<BackupsAnswer> {
+  const all = await Promise.all(placesOf(ports, document).map(lookAt));
+  return {
+    backups: all.flatMap(({ backups }) => backups).toSorted((a, b) => b.at.localeCompare(a.at)),
+    problems: all.flatMap(({ problems }) => problems),
+  };
+}
+
+/** Only what a place lists is read, so a name leads nowhere else. `error.code` is `no-backup` where every place says no. */
+export async function readStored(
+  ports: BackupPorts,
+  document: Document,
+  name: string,
+): Promise<Result<Uint8Array, AppError>> {
+  const details: string[] = [];
+  for (const place of placesOf(ports, document)) {
+    const { backups, problems } = await lookAt(place);
+    details.push(...problems);
+    const found = backups.find((each) => each.name === name);
+    if (found === undefined) continue;
+    const read = found.sizeBytes > MAX_BACKUP_BYTES ? tooLarge(found.sizeBytes) : await place.get(name);
+    if (read.ok) return read;
+    details.push(`${place.name}: ${inOneLine(read.error)}`);
+  }
+  if (details.length > 0) return fail("backup-unread", "no place gives that backup", { details });
+  return fail("no-backup", "there is no backup of that name", { hint: "`cctl backup list NODE` says which there are" });
+}

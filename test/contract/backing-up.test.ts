@@ -1,0 +1,117 @@
+// budget: 240 s
+/**
+ * A backup of a node over the k0s under test, with real files, tar and database. This process is systemd, and runs the command
+ * line of the image's unit. It makes no mounts: that the unit sees no image bundles only a virtual machine shows.
+ */
+import { Database } from "bun:sqlite";
+import { expect } from "bun:test";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { clusterIdOf, openBackup } from "../../backup/archive.ts";
+import { realExec } from "../../host/exec.ts";
+import { realBucket } from "../../host/s3.ts";
+import { BACKUP_FOLDER, BACKUP_MOUNT, BACKUP_UNIT } from "../../k0s/backup.ts";
+import { fail } from "../../kit/app-error.ts";
+import { nodePaths } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import { runScheduled } from "../../supervisor/backup/operation.ts";
+import { readRecord } from "../../supervisor/backup/records.ts";
+import { standingReader } from "../../supervisor/backup/standing.ts";
+import { documentReader } from "../../supervisor/node/known-document.ts";
+import { testNeeding } from "../runner/needs.ts";
+import { operatorKey } from "../support/sample-backup.ts";
+import { openNode } from "./node.ts";
+import { openProgram, type Program } from "./program.ts";
+
+const UNIT = readFileSync(join(import.meta.dir, "../../iso/rootfs/usr/lib/systemd/system", BACKUP_UNIT), "utf8");
+const DISKS = JSON.stringify({ filesystems: [{ target: "/var", size: 1e10, avail: 1e10 }] });
+
+const ADDRESS = `127.31.${process.pid % 250}.1`;
+const PATCH = `{spec: {api: {address: ${ADDRESS}, onlyBindToAddress: true}, storage: {etcd: {peerAddress: ${ADDRESS}}}}}`;
+
+/** The admin's kubeconfig says localhost, where another test's k0s may listen. */
+const atOwnAddress = (k0s: Program): Program => ({
+  ...k0s,
+  run: (argv, options) =>
+    k0s.run(argv, { ...options, env: { ...options?.env, K0S_SIM_API: `https://${ADDRESS}:6443` } }),
+});
+
+function withUnits(host: Host, k0s: Program): Host {
+  const [, ...args] = /^ExecStart=(.*)$/m.exec(UNIT)?.[1]?.split(" ") ?? [];
+  const env = { TMPDIR: /TMPDIR=(\S+)/.exec(UNIT)?.[1] ?? "" };
+  const exec = realExec();
+  return {
+    ...host,
+    exec: (request) => {
+      const [program, ...rest] = request.argv;
+      if (program === "tar") return exec({ argv: ["tar", "-tzf", k0s.host(rest[1] ?? "")] });
+      if (program === "systemd-analyze") return exec(request);
+      return program === "findmnt" || program === "dd" ? exec({ argv: ["echo", DISKS] }) : host.exec(request);
+    },
+    systemd: {
+      ...host.systemd,
+      async start() {
+        mkdirSync(k0s.host(BACKUP_FOLDER));
+        const { exitCode, stderr } = await k0s.run(args, { env });
+        return exitCode === 0 ? ok(undefined) : fail("systemd", stderr);
+      },
+      async stop(unit) {
+        if (unit === BACKUP_MOUNT) rmSync(k0s.host(BACKUP_FOLDER), { recursive: true, force: true });
+        return ok(undefined);
+      },
+    },
+  };
+}
+
+for (const [role, datastore] of [
+  ["single", "sqlite"],
+  ["controller", "etcd"],
+] as const) {
+  testNeeding(
+    ["the stand-in", "systemd-analyze"],
+    `the timer's backup of a ${role} holds what k0s restores, and a database that opens`,
+    async () => {
+      const { key, recipient } = await operatorKey();
+      const backup = `{enabled: true, recipients: [${recipient}], path: /var/b, schedule: "03:00 Asia/Tokyo"}`;
+      const k0s = atOwnAddress(await openProgram());
+      // Without a kubelet, which would look for its API at localhost.
+      const node = await openNode(
+        k0s,
+        `role: ${role}\nnode: {name: n1}\nk0s: {patch: ${PATCH}}\nbackup: ${backup}\n`,
+        [],
+      );
+      try {
+        const ports = {
+          host: { ...withUnits(node.host, k0s), clock: { ...node.host.clock, sleep: () => Bun.sleep(200) } },
+          state: { ...node.state, snapshotTo: (path: string) => node.state.snapshotTo(k0s.host(path)) },
+          paths: nodePaths(),
+          version: "0.1.0",
+          openBucket: realBucket,
+        };
+        expect(await runScheduled(ports, AbortSignal.timeout(90_000))).toEqual(ok(undefined));
+        const standing = await standingReader(ports)(documentReader(node.state)()?.document);
+        expect(standing?.due).toEndWith("T18:00:00Z");
+
+        const name = k0s.host(`/var/b/${readRecord(node.state).good?.name}`);
+        const opened = await openBackup({ name, bytes: readFileSync(name) }, key);
+        if (!opened.ok) throw new Error(opened.error.message);
+        const id = clusterIdOf(readFileSync(k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8"));
+        expect(opened.value.manifest).toMatchObject({ role, datastore, cluster: { id }, controllers: [{}] });
+        writeFileSync(k0s.host("/copy.db"), opened.value.database);
+        using copy = new Database(k0s.host("/copy.db"));
+        expect(copy.query("SELECT text FROM documents").all()).toEqual([{ text: opened.value.document }]);
+
+        await node.host.systemd.stop("k0scontroller.service");
+        rmSync(k0s.host("/var/lib/k0s"), { recursive: true });
+        writeFileSync(k0s.host("/k0s.tar.gz"), opened.value.k0s);
+        expect(await k0s.run(["restore", "/k0s.tar.gz", "--config-out", "-"])).toMatchObject({ exitCode: 0 });
+        expect(clusterIdOf(readFileSync(k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8"))).toBe(id);
+      } finally {
+        await node.close();
+        await k0s.dispose();
+      }
+    },
+    120_000,
+  );
+}

@@ -1,0 +1,85 @@
+/** An S3-compatible store on loopback, in memory: one bucket and one key, with signatures checked as Signature Version 4 has them. */
+import { createHmac } from "node:crypto";
+import { sha256Of } from "../../kit/sha256.ts";
+
+export const S3_KEY = { id: "corium", secret: "s3-secret-of-the-test" };
+const BUCKET = "shop";
+/** So few that every list of a test has several pages. */
+const PAGE = 2;
+
+export interface S3Server {
+  readonly endpoint: string;
+  readonly objects: Map<string, Uint8Array>;
+  /** `spoils`: it keeps other bytes than it was given. `hangs`: it never answers. */
+  fault: "spoils" | "hangs" | undefined;
+  readonly close: () => Promise<void>;
+}
+
+function isSigned(request: Request): boolean {
+  const said = /Credential=([^/]+)\/([^,]+), ?SignedHeaders=([^,]+), ?Signature=(\w+)/;
+  const [, id, scope = "", names = "", signature] = said.exec(request.headers.get("authorization") ?? "") ?? [];
+  const { pathname, search } = new URL(request.url);
+  const header = (name: string): string => request.headers.get(name) ?? "";
+  const canonical = [
+    request.method,
+    pathname,
+    search.slice(1).split("&").toSorted().join("&"),
+    ...names.split(";").map((name) => `${name}:${header(name)}`),
+    "",
+    names,
+    header("x-amz-content-sha256"),
+  ].join("\n");
+  const signed = ["AWS4-HMAC-SHA256", header("x-amz-date"), scope, sha256Of(canonical)].join("\n");
+  const mac = [...scope.split("/"), signed].reduce(
+    (key: Buffer, part) => createHmac("sha256", key).update(part).digest(),
+    Buffer.from(`AWS4${S3_KEY.secret}`),
+  );
+  return id === S3_KEY.id && mac.toString("hex") === signature;
+}
+
+const refusal = (status: number, code: string): Response =>
+  new Response(`<Error><Code>${code}</Code><Message>the store says no</Message></Error>`, { status });
+
+export function startS3(): S3Server {
+  const objects = new Map<string, Uint8Array>();
+  function list(query: URLSearchParams): Response {
+    const keys = [...objects.keys()].filter((key) => key.startsWith(query.get("prefix") ?? "")).toSorted();
+    const from = Number(query.get("continuation-token"));
+    const rows = keys
+      .slice(from, from + PAGE)
+      .map((key) => `<Contents><Key>${key}</Key><Size>${objects.get(key)?.length}</Size></Contents>`);
+    const isMore = from + PAGE < keys.length;
+    const next = isMore ? `<NextContinuationToken>${from + PAGE}</NextContinuationToken>` : "";
+    return new Response(
+      `<ListBucketResult><IsTruncated>${isMore}</IsTruncated>${next}${rows.join("")}</ListBucketResult>`,
+    );
+  }
+  const server = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    async fetch(request) {
+      if (s3.fault === "hangs") await new Promise((gone) => request.signal.addEventListener("abort", gone));
+      if (!isSigned(request)) return refusal(403, "SignatureDoesNotMatch");
+      const { pathname, searchParams } = new URL(request.url);
+      const [, bucket, ...rest] = pathname.split("/");
+      const key = rest.join("/");
+      if (bucket !== BUCKET) return refusal(404, "NoSuchBucket");
+      if (key === "") return list(searchParams);
+      if (request.method === "PUT") {
+        const bytes = await request.bytes();
+        objects.set(key, s3.fault === "spoils" ? bytes.with(-1, (bytes.at(-1) ?? 0) ^ 1) : bytes);
+        return new Response();
+      }
+      if (request.method === "DELETE") return new Response(null, { status: objects.delete(key) ? 204 : 404 });
+      const found = objects.get(key);
+      return found === undefined ? refusal(404, "NoSuchKey") : new Response(Buffer.from(found));
+    },
+  });
+  const s3: S3Server = {
+    endpoint: `http://127.0.0.1:${server.port}`,
+    objects,
+    fault: undefined,
+    close: () => server.stop(true),
+  };
+  return s3;
+}
