@@ -7,6 +7,7 @@ import {
   BOOT_ENV_BYTES,
   FIRST_GENERATION,
   decodeBootEnv,
+  decodeSlotEnv,
   encodeBootEnv,
   encodeSlotEnv,
   newBootEnv,
@@ -99,5 +100,16 @@ describe("boot environment", () => {
         rmSync(folder, { recursive: true, force: true });
       }
     },
+  );
+});
+
+test("what a slot says of itself is read back, whatever its arguments hold; a part of it says nothing", () => {
+  fc.assert(
+    fc.property(fc.string({ unit: fc.constantFrom(...'a =\\#"') }), (args) => {
+      const slot = { version: "1.2.3-dev", rootHash: "ab".repeat(32), hashOffsetBytes: 4096, args };
+      const text = new TextDecoder().decode(encodeSlotEnv(slot));
+      expect(decodeSlotEnv(text)).toEqual(slot);
+      expect(decodeSlotEnv(text.slice(0, text.lastIndexOf("\n")))).toBeUndefined();
+    }),
   );
 });

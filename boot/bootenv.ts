@@ -72,7 +72,7 @@ export function encodeBootEnv(env: BootEnv): Uint8Array {
 export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   const bad = (what: string) =>
     fail("boot-environment", `the boot environment is unusable: ${what}`, {
-      hint: "the node still boots its last good slot; install again to repair the disk",
+      hint: "the node still boots its last good slot; a renewal from the medium repairs it (docs/renew.md)",
     });
   if (bytes.length !== BOOT_ENV_BYTES) return bad(`${bytes.length} bytes instead of ${BOOT_ENV_BYTES}`);
   const text = new TextDecoder("latin1").decode(bytes);
@@ -140,4 +140,14 @@ export function encodeSlotEnv(slot: SlotEnv): Uint8Array {
     `version=${slot.version}\nroothash=${slot.rootHash}\nhashoffset=${slot.hashOffsetBytes}\nargs=${args}\n`;
   const size = Math.ceil(text.length / BOOT_ENV_BYTES) * BOOT_ENV_BYTES;
   return new TextEncoder().encode(text.padEnd(size, "#"));
+}
+
+/** `undefined`: not what `encodeSlotEnv` writes. */
+export function decodeSlotEnv(text: string): SlotEnv | undefined {
+  const fields = /^version=(.+)\nroothash=([0-9a-f]{64})\nhashoffset=(\d+)\nargs=(.*)\n/.exec(
+    text.startsWith(SIGNATURE) ? text.slice(SIGNATURE.length) : "",
+  );
+  if (fields === null) return undefined;
+  const [, version = "", rootHash = "", offset, args = ""] = fields;
+  return { version, rootHash, hashOffsetBytes: Number(offset), args: args.replaceAll("\\\\", "\\") };
 }

@@ -47,6 +47,12 @@ export const PARTITIONS: readonly PartitionKind[] = [
   { role: "data", number: 8, name: "corium-data", typeGuid: LINUX_DATA },
 ];
 
+/** The partitions of a slot. */
+export const SLOT_ROLES = {
+  A: { boot: "bootA", root: "rootA" },
+  B: { boot: "bootB", root: "rootB" },
+} as const;
+
 export interface LayoutInput {
   readonly diskSizeBytes: number;
   /** The logical sector: 512 or 4096. Read it from the disk, never assume it. */

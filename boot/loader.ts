@@ -1,6 +1,6 @@
 /**
  * GRUB's BIOS boot code on a GPT disk, without grub-install: boot.img goes into the first 440 bytes of the disk
- * and is told where core.img is; core.img goes to the start of the BIOS boot partition and is told where its own
+ * and is told where core.img is; core.img goes into the BIOS boot partition and is told where its own
  * second sector is. The offsets are GRUB's include/grub/i386/pc/boot.h; `util/setup.c` does the same.
  */
 import { fail } from "../kit/app-error.ts";
@@ -12,7 +12,8 @@ import type { Result } from "../kit/result.ts";
 export const BOOT_CODE_BYTES = 440;
 
 const SECTOR_BYTES = 512;
-const KERNEL_SECTOR_OFFSET = 0x5c;
+/** Where the boot code holds the number of core.img's first sector, in eight bytes. */
+export const KERNEL_SECTOR_OFFSET = 0x5c;
 const BOOT_DRIVE_CHECK_OFFSET = 0x66;
 /** The last entry (12 bytes) of diskboot's block list ends its sector. */
 const FIRST_BLOCK_OFFSET = SECTOR_BYTES - 12;
@@ -20,12 +21,12 @@ const FIRST_BLOCK_OFFSET = SECTOR_BYTES - 12;
 export interface BootSectors {
   /** Written at byte 0 of the disk. */
   readonly bootCode: Uint8Array;
-  /** Written at the start of the BIOS boot partition. */
+  /** Written where the boot code was told that it is. */
   readonly core: Uint8Array;
 }
 
 /**
- * `biosStartBytes`: the start of partition 1. GRUB counts in BIOS sectors of 512 bytes; a BIOS that shows
+ * `biosStartBytes`: where core.img goes, in partition 1. GRUB counts in BIOS sectors of 512 bytes; a BIOS that shows
  * 4096-byte sectors can't run this code, such a machine boots by UEFI.
  */
 export function bootSectors(

@@ -39,7 +39,7 @@ const createArgv = ({ name, uuid, members }: SystemArray): readonly string[] => 
   ...members.map(partitionPath),
 ];
 
-const assembleArgv = ({ name, uuid, members }: SystemArray): readonly string[] => [
+export const assembleArgv = ({ name, uuid, members }: SystemArray): readonly string[] => [
   "mdadm",
   "--assemble",
   `/dev/md/${name}`,

@@ -1,4 +1,5 @@
 /** Steps that put Corium on a disk. What they make identifies itself, for a live system remembers nothing. */
+import type { Slot } from "../../boot/bootenv.ts";
 import type { Layout } from "../../boot/layout.ts";
 import type { DiskIdentity } from "../../kit/disk.ts";
 import type { StepBase } from "../../kit/step.ts";
@@ -36,6 +37,7 @@ export interface ArraysStep extends StepBase {
 
 export interface SlotStep extends StepBase {
   readonly kind: "install:slot";
+  readonly slot: Slot;
   readonly image: ImageSource;
   /** A partition of the disk, or the array over one of each disk. */
   readonly rootPath: string;

@@ -234,6 +234,7 @@ function stepsFor(laid: readonly LaidTarget[], installation: string, input: Inst
       kind: "install:slot",
       id: "install:slot",
       title: `write Corium ${version} into slot A`,
+      slot: "A",
       image,
       rootPath: pathOf("rootA"),
       bootPath: pathOf("bootA"),

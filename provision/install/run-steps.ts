@@ -12,7 +12,7 @@ import { slotExecutor } from "./write-slot.ts";
 import { stateExecutor } from "./make-filesystems.ts";
 import { bootExecutor, partitionExecutor } from "./write-table.ts";
 
-const imageBootFiles = "/usr/share/corium/boot";
+export const imageBootFiles = "/usr/share/corium/boot";
 
 /** What a live system knows and the disk must know after it: written below `root`, the mounted state partition. */
 export interface CarryOver {

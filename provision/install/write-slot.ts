@@ -1,8 +1,9 @@
-/** Slot A: the root image as it is, kernel and initramfs in a filesystem that GRUB reads. */
+/** A slot: the root image as it is, kernel and initramfs in a filesystem that GRUB reads. */
 import type { AppError } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
 import type { SlotStep } from "./model.ts";
+import { GRUB_EXT4 } from "../../boot/layout.ts";
 import { ok } from "../../kit/result.ts";
 import { isEqual, minuteMs, tool, whenMounted, withMount } from "./block-tools.ts";
 
@@ -21,22 +22,15 @@ const ddArgv = (from: string, to: string): readonly string[] => [
   "status=none",
 ];
 
-/**
- * GRUB's ext2 driver reads neither a journal nor the features that mke2fs added lately, and looks each block up by itself:
- * large ones, where mke2fs would choose small ones for a filesystem of this size.
- */
-const bootMkfs = ({ bootUuid, bootPath }: SlotStep): readonly string[] => [
+const bootMkfs = ({ slot, bootUuid, bootPath }: SlotStep): readonly string[] => [
   "mkfs.ext4",
   "-q",
   "-F",
-  "-b",
-  "4096",
-  "-O",
-  "^has_journal,^metadata_csum_seed,^orphan_file,^64bit",
+  ...GRUB_EXT4,
   "-U",
   bootUuid,
   "-L",
-  "corium-boot-a",
+  `corium-boot-${slot.toLowerCase()}`,
   bootPath,
 ];
 
@@ -54,8 +48,8 @@ async function checkSlot(step: SlotStep, { host }: StepContext): Promise<Result<
 }
 
 async function writeSlot(step: SlotStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
-  const { image, rootPath, bootPath } = step;
-  report(`writing ${Math.ceil(image.rootBytes / 1024 ** 2)} MiB into slot A`);
+  const { slot, image, rootPath, bootPath } = step;
+  report(`writing ${Math.ceil(image.rootBytes / 1024 ** 2)} MiB into slot ${slot}`);
   const written = await tool(host, ddArgv(`${image.directory}/root.img`, rootPath), { timeoutMs: 60 * minuteMs });
   if (!written.ok) return written;
   const flushed = await tool(host, ["blockdev", "--flushbufs", rootPath]);
@@ -72,6 +66,6 @@ async function writeSlot(step: SlotStep, { host, report }: StepContext): Promise
     }
     return host.files.write(`${mounted}/slot.env`, step.slotEnv, { mode: 0o644 });
   });
-  if (filled.ok) report("reading slot A back");
+  if (filled.ok) report(`reading slot ${slot} back`);
   return filled;
 }
