@@ -9,6 +9,7 @@ export const KNOWN_ARGUMENTS: readonly string[] = [
   "corium.luks-pcr7",
   "corium.mode",
   "corium.rescue",
+  "corium.renew",
   "corium.slot",
   "corium.installation",
   "corium.root",

@@ -131,6 +131,13 @@ describe("the rescue menu", () => {
     expect(script(["u", answer(["vault"]), "q"]).changes).toEqual([]);
   });
 
+  test("a renewal is offered by the medium alone", () => {
+    const live = sight({ isLive: true });
+    expect(script([], live).turn.lines.filter((line) => line.startsWith("  w  renew"))).toHaveLength(1);
+    expect(script(["w"], live).changes).toEqual([{ do: "ask-about-renewal" }]);
+    expect(script(["w"]).changes).toEqual([]);
+  });
+
   test("a machine that can't be looked at still has a menu", () => {
     const blind: Input = { kind: "answer", answer: { ok: false, lines: ["lsblk failed"] } };
     const { state: next, lines } = stepRescue({ at: "looking", before: [] }, blind);

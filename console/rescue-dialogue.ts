@@ -10,6 +10,8 @@ export type RescueRequest =
   | { readonly do: "reset"; readonly device: string; readonly isWipingDisks: boolean }
   | { readonly do: "repair"; readonly device: string }
   | { readonly do: "volumes" }
+  /** A dialogue of its own (renew-dialogue.ts). */
+  | { readonly do: "ask-about-renewal" }
   | { readonly do: "unlock"; readonly name: string; readonly key: string }
   | { readonly do: "addresses" }
   | { readonly do: "leave"; readonly way: "start" | "reboot" | "poweroff" };
@@ -119,6 +121,7 @@ function showMenu(sight: RescueSight, before: readonly string[]): RescueTurn {
         ),
         ...(addresses.length === 0 ? ["address: none"] : addresses.map((line) => `address: ${line}`)),
         ...problems.map((line) => `problem: ${line}`),
+        ...(isLive ? ["  w  renew: the system is replaced by this medium's; claim, state and data stay"] : []),
         "  k  re-key: the node shows a new claim code; its cluster is kept",
         "  x  reset: the node forgets what it is, and can be claimed anew",
         "  n  network: ask for addresses again",
@@ -139,6 +142,9 @@ function menu(sight: RescueSight, input: Input): RescueTurn {
   const leave = (way: "start" | "reboot" | "poweroff", what: string): RescueTurn =>
     confirm(sight, name, [`this will ${what}`], { do: "leave", way }, "asked for");
   switch (input.kind === "text" ? input.text.toLowerCase() : "") {
+    case "w":
+      if (!sight.isLive) return beginRescue(["a node is renewed from the rescue menu of a medium"]);
+      return { state: { at: "sent", done: "" }, lines: [], request: { do: "ask-about-renewal" } };
     case "k":
       return chooseSystem(sight, sight.systems, "re-key");
     case "x":

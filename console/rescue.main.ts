@@ -3,21 +3,26 @@ import { aborted } from "../supervisor/watches/aborted.ts";
 import type { AppError } from "../kit/app-error.ts";
 import { fail, formatError } from "../kit/app-error.ts";
 import type { Command, CommandIo } from "../kit/command.ts";
-import type { Paths } from "../kit/paths.ts";
+import type { BootFacts, Paths } from "../kit/paths.ts";
 import { nodePaths } from "../kit/paths.ts";
 import type { Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
+import { version } from "../kit/version.ts";
 import { readInventory } from "../disks/read-inventory.ts";
 import { realHost } from "../host/real.ts";
 import { unlockVolume } from "../luks/volumes.ts";
+import { renewExecutors } from "../provision/renew/run-steps.ts";
 import type { State } from "../state/open.ts";
 import { readBootFacts } from "../supervisor/node/machine.ts";
 import { reKey } from "../supervisor/node/re-key.ts";
+import { readMedium } from "../supervisor/first-boot/install.ts";
+import { listOffers, renew, type RenewalPorts } from "../supervisor/operations/renew.ts";
 import type { Rescue } from "../supervisor/operations/rescue.ts";
 import { createRescue } from "../supervisor/operations/rescue.ts";
 import { nodeVolumes } from "../supervisor/node/volumes.ts";
 import { converse } from "./converse.ts";
-import type { Answer } from "./dialogue.ts";
+import { type Answer, shown } from "./dialogue.ts";
+import { beginRenew, type RenewRequest, stepRenew } from "./renew-dialogue.ts";
 import type { RescueRequest } from "./rescue-dialogue.ts";
 import { beginRescue, stepRescue } from "./rescue-dialogue.ts";
 import { terminalOn } from "./terminal.ts";
@@ -37,19 +42,27 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const paths = nodePaths();
   const boot = (await readBootFacts(host, paths)) ?? { mode: "disk" as const };
   const stopped = aborted(io.signal).then(() => fail("stopped", "the rescue menu is ending"));
+  // Probing only reads, and beside a node that starts it can outlast systemd's patience: a stop does not wait for it.
+  const readDisks: RenewalPorts["readInventory"] = () => Promise.race([readInventory(host, boot), stopped]);
   const rescue = createRescue({
     host,
     paths,
     boot,
-    // Probing only reads, and beside a node that starts it can outlast systemd's patience: a stop does not wait for it.
-    readInventory: () => Promise.race([readInventory(host, boot), stopped]),
+    readInventory: readDisks,
     openState,
     reKey,
     volumesOf: (state) => nodeVolumes(host, state),
     unlock: unlockVolume,
   });
   const terminal = terminalOn(tty, host, io.signal);
-  const perform = (request: RescueRequest): Promise<Answer> => carryOut(rescue, request);
+  const report = (line: string): void => void terminal.write(`\r\n${shown([line]).join("\r\n")}`);
+  const live = { host, paths, boot, readInventory: readDisks, report };
+  const perform = async (request: RescueRequest): Promise<Answer> => {
+    if (request.do !== "ask-about-renewal") return answerOf(await resultOf(rescue, request));
+    const renewing = async (asked: RenewRequest): Promise<Answer> => answerOf(await renewalOf(live, asked));
+    await converse(terminal, beginRenew(), { step: stepRenew, perform: renewing, signal: io.signal });
+    return { ok: true, json: undefined };
+  };
   while (!io.signal.aborted) await converse(terminal, beginRescue(), { step: stepRescue, perform, signal: io.signal });
 }
 
@@ -62,12 +75,38 @@ async function openState(of: Pick<Paths, "database" | "marker">): Promise<Result
   }
 }
 
-async function carryOut(rescue: Rescue, request: RescueRequest): Promise<Answer> {
-  const done = await resultOf(rescue, request);
-  return done.ok ? { ok: true, json: done.value } : { ok: false, lines: formatError(done.error).split("\n") };
+const answerOf = (done: Result<unknown, AppError>): Answer =>
+  done.ok ? { ok: true, json: done.value } : { ok: false, lines: formatError(done.error).split("\n") };
+
+async function renewalOf(
+  live: Pick<RenewalPorts, "host" | "readInventory" | "report"> & { readonly paths: Paths; readonly boot: BootFacts },
+  request: RenewRequest,
+): Promise<Result<unknown, AppError>> {
+  const cmdline = await live.host.files.readText("/proc/cmdline");
+  const medium = cmdline.ok ? await readMedium({ ...live, version, cmdline: cmdline.value }) : cmdline;
+  if (!medium.ok) return medium;
+  const state = await openState(live.paths);
+  if (!state.ok) return state;
+  const requester = { kind: "console" } as const;
+  const ports = {
+    ...live,
+    openState,
+    requester,
+    state: state.value,
+    medium: medium.value,
+    executors: renewExecutors(),
+  };
+  try {
+    return await (request.do === "list" ? listOffers(ports) : renew(ports, request.installation, request.agreed));
+  } finally {
+    state.value.close();
+  }
 }
 
-function resultOf(rescue: Rescue, request: RescueRequest): Promise<Result<unknown, AppError>> {
+function resultOf(
+  rescue: Rescue,
+  request: Exclude<RescueRequest, { readonly do: "ask-about-renewal" }>,
+): Promise<Result<unknown, AppError>> {
   switch (request.do) {
     case "look":
       return rescue.look();

@@ -83,6 +83,13 @@ describe("GRUB configuration", () => {
     }
   });
 
+  test("a medium that is to renew a disk does not prefer it", () => {
+    const [choice = ""] = scripts.medium.split("function start_live");
+    expect(choice.match(/^.*set default=.*$/gm)?.at(-1)).toBe(
+      String.raw`if regexp 'corium\.renew' "$args"; then set default=live; fi`,
+    );
+  });
+
   test("noise on a serial line does not stop an installed machine at a password prompt", () => {
     expect(scripts.installed).toContain("set timeout_style=hidden");
     expect(scripts.installed.indexOf("timeout_style=hidden")).toBeLessThan(scripts.installed.indexOf("menuentry"));

@@ -239,6 +239,8 @@ for file in (hd*,gpt2)/corium/env; do
     fi
   fi
 done
+# A renewal is for a disk that may look whole from here; the live system tells whether it is done.
+if regexp 'corium\\.renew' "$args"; then set default=live; fi
 
 function start_live {
   linux ($medium)/corium/vmlinuz ${fixedKernelArgs()} $consoles corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} $args $rescue
@@ -260,7 +262,7 @@ if [ -n "$installed" ]; then
     configfile ($installed)/EFI/debian/grub.cfg
   }
 fi
-menuentry "Corium ${image.version} rescue menu: for what is installed on disks" --id rescue --unrestricted {
+menuentry "Corium ${image.version} rescue menu: renew or repair what is installed" --id rescue --unrestricted {
   set rescue="${RESCUE_ARGS}"
   start_live
 }

@@ -18,6 +18,7 @@ export type Requester =
 
 export type OperationKind =
   | "install"
+  | "renew"
   | "bootstrap"
   | "apply"
   | "reboot"

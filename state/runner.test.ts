@@ -35,7 +35,7 @@ test("a step is recorded before it acts, and an exception ends nothing", async (
 });
 
 test.each([
-  ["running", "install bootstrap disk-replace of-a-newer-release"],
+  ["running", "install renew bootstrap disk-replace of-a-newer-release"],
   ["succeeded", "reboot shutdown"],
   ["failed", "apply render handover reset baseline-adopt drain enroll"],
 ] as const)("cut off on a node that has recorded nothing, these are %s: %s", (phase, kinds) => {

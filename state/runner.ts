@@ -29,6 +29,7 @@ const untilInService = ({ meta }: State) => (meta.get("in-service-at-ms") === un
 const AFTER_A_CUT: Readonly<Record<OperationKind, AfterACut>> = {
   install: { fate: untilInService },
   bootstrap: { fate: untilInService },
+  renew: { fate: () => "goes-on" },
   "disk-replace": { fate: () => "goes-on" },
   reset: { fate: (_, isResetting) => (isResetting ? "goes-on" : "failed") },
   apply: { settledBy: "undo-record", mayWait: true, fate: () => "failed" },

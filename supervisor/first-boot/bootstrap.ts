@@ -36,6 +36,8 @@ import type { MachineFacts } from "../../provision/facts.ts";
 import { isTokenOf, JOIN_TOKEN_FROM, noteJoinToken } from "./join-token.ts";
 import { HELD, isHeld, obtainDocument, passGate, refusedBy } from "./obtain-document.ts";
 import { installFromLive } from "./install.ts";
+import { renewFromLive } from "./renew.ts";
+import { parseCmdline } from "../../config/cmdline.ts";
 import { ownLossSinceMs, spendConsent } from "../node/own-consent.ts";
 import { nodeVolumes, remindOfRecovery } from "../node/volumes.ts";
 import {
@@ -55,8 +57,9 @@ import type { Run } from "../../state/runner.ts";
 
 /** The exit status; a failure was shown on console and API. */
 export async function bootstrap(services: BootstrapServices): Promise<number> {
-  const isLive = services.boot.mode === "live";
-  return concluded(services, await (isLive ? installFromLive(services) : bootstrapFromDisk(services)));
+  if (services.boot.mode !== "live") return concluded(services, await bootstrapFromDisk(services));
+  const asked = parseCmdline(services.cmdline).findLast(({ name }) => name === "corium.renew");
+  return concluded(services, await (asked ? renewFromLive(services, asked.value ?? "") : installFromLive(services)));
 }
 
 async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> {

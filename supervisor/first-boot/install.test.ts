@@ -114,6 +114,18 @@ const strangersStick: FakeMedium = { filesystem: "vfat", label: "HOLIDAY", files
 const wanted = "role: single\ninstall: {disk: {serial: A}}\n";
 
 describe("a live system", () => {
+  test.each(["corium.renew=A", "corium.renew"])(
+    "with %s it installs nothing, whatever its document says",
+    async (asked) => {
+      const of = live(wanted);
+      expect(await bootstrap({ ...of.services, cmdline: asked, readInventory: readLargeDisks })).toBe(1);
+      expect(of.status()?.error).toEqual([
+        "the renewal is refused, and nothing was written: no installed Corium is found",
+      ]);
+      expect([of.done, of.rebooted()]).toEqual([[], false]);
+    },
+  );
+
   test("without a document, or with one that installs nothing, it stays claimable and says so", async () => {
     for (const [document, message] of [
       [undefined, /claimed and given a document with install/],

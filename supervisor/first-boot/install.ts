@@ -13,6 +13,8 @@ import { SITE_AUTHORITY } from "../../kit/paths.ts";
 import { ok } from "../../kit/result.ts";
 import { carriedArguments, type Firmware, planInstall } from "../../provision/install/plan.ts";
 import { readMarks, releaseMounts } from "../../provision/install/clear-remains.ts";
+import type { Medium } from "../../provision/renew/model.ts";
+import { k0sVersionReader } from "../node/machine.ts";
 import { createCarryOver } from "./carry-over.ts";
 import { obtainDocument, refusedBy } from "./obtain-document.ts";
 import { consentOf, mayGiveUp, spendConsent } from "../node/own-consent.ts";
@@ -140,4 +142,14 @@ export async function readImage({
   if (root.value === null) return fail("no-image", `${image.directory}/root.img is not there`);
   const { sizeBytes } = root.value;
   return ok({ directory: image.directory, rootBytes: sizeBytes, rootHash, hashOffsetBytes: image.hashOffsetBytes });
+}
+
+/** The same, as a renewal needs it. */
+export async function readMedium(
+  live: Pick<BootstrapServices, "host" | "boot" | "version" | "cmdline">,
+): Promise<Result<Medium, AppError>> {
+  const image = await readImage(live);
+  if (!image.ok) return image;
+  const k0sVersion = (await k0sVersionReader(live.host)()) ?? "none";
+  return ok({ version: live.version, k0sVersion, image: image.value, args: carriedArguments(live.cmdline) });
 }

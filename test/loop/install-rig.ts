@@ -31,7 +31,7 @@ export const MIB = 1024 ** 2;
 export const SIZE_MIB = 4608;
 const folder = mkdtempSync(join(tmpdir(), "corium-install-"));
 export const medium = join(folder, "medium");
-const bootFiles = join(folder, "boot");
+export const bootFiles = join(folder, "boot");
 const stateDir = join(folder, "state");
 
 /** The rig has a `/run/corium` of its own: test files run side by side, and an ESP is always mounted at the same place. */

@@ -1,0 +1,81 @@
+/** Looks at an installation. No array is started and nothing is mounted for writing: every byte stays as it is. */
+import type { Slot, SlotEnv } from "../../boot/bootenv.ts";
+import { decodeSlotEnv } from "../../boot/bootenv.ts";
+import { readEnv } from "../../boot/esp.ts";
+import { SLOT_ROLES } from "../../boot/layout.ts";
+import type { MirroredRole } from "../../boot/uuids.ts";
+import { MIRRORED_ROLES } from "../../boot/uuids.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import { fail } from "../../kit/app-error.ts";
+import type { Disk } from "../../kit/disk.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { Result } from "../../kit/result.ts";
+import { ok } from "../../kit/result.ts";
+import type { ImageSource } from "../install/model.ts";
+import type { Half, Installation, Member, NodeRecord, Seen, SeenDisk } from "./model.ts";
+import { parseMember } from "./parse.ts";
+import { slotOn } from "./plan.ts";
+import { checkCopies } from "./run-steps.ts";
+import { currentDisks, describeDisks, idOf, partitionOn } from "./select.ts";
+
+export interface Looking {
+  readonly host: Host;
+  readonly image: ImageSource;
+  /** Reads the state partition at this path. */
+  readonly readNode: (device: string) => Promise<Result<NodeRecord, AppError>>;
+}
+
+export async function lookAt(looking: Looking, installation: Installation): Promise<Result<Seen, AppError>> {
+  const { host, image } = looking;
+  const isMirrored = installation.stateArray !== undefined;
+  const halves: Half[] = [];
+  for (const disk of installation.disks)
+    halves.push({ disk, members: isMirrored ? await readMembers(host, disk) : {} });
+  const current = currentDisks(halves);
+  if (!current.ok) return current;
+  const node = await looking.readNode(partitionOn(current.value[0] ?? installation.disks[0], "state").path);
+  if (!node.ok) return node;
+  const id = idOf(installation, node.value.installation);
+  if (id === undefined)
+    return fail("no-id", `nothing on ${describeDisks(current.value)} says which installation it is`);
+
+  const disks: SeenDisk[] = [];
+  for (const half of halves) {
+    const env = await readEnv(host, partitionOn(half.disk, "esp").path);
+    const isOwn = env.ok && env.value.id === id;
+    disks.push({ ...half, isCurrent: current.value.includes(half.disk), ...(isOwn && { env: env.value }) });
+  }
+  const slots: Partial<Record<Slot, SlotEnv>> = {};
+  const fresh: Slot[] = [];
+  for (const slot of ["A", "B"] as const) {
+    const env = await readSlotEnv(host, current.value, slot);
+    if (env === undefined) continue;
+    slots[slot] = env;
+    if (env.rootHash !== image.rootHash) continue;
+    const copies = current.value.map((disk) => slotOn(disk, id, slot, image, env));
+    const found = await checkCopies({ copies }, { host, secrets: new Map(), report: () => undefined });
+    if (found.ok && found.value === "done") fresh.push(slot);
+  }
+  return ok({ id, isMirrored, disks, slots, fresh, node: node.value });
+}
+
+async function readMembers(host: Host, disk: Disk): Promise<Half["members"]> {
+  const members: Partial<Record<MirroredRole, Member>> = {};
+  for (const role of MIRRORED_ROLES) {
+    const member = parseMember(
+      (await host.exec({ argv: ["mdadm", "--examine", partitionOn(disk, role).path] })).stdout,
+    );
+    if (member !== undefined) members[role] = member;
+  }
+  return members;
+}
+
+/** By debugfs: the kernel is not given a filesystem that may be rubble. */
+async function readSlotEnv(host: Host, disks: readonly Disk[], slot: Slot): Promise<SlotEnv | undefined> {
+  for (const disk of disks) {
+    const argv = ["debugfs", "-R", "cat /slot.env", partitionOn(disk, SLOT_ROLES[slot].boot).path];
+    const env = decodeSlotEnv((await host.exec({ argv, maxOutputBytes: 65_536 })).stdout);
+    if (env !== undefined) return env;
+  }
+  return undefined;
+}

@@ -1,0 +1,167 @@
+/** What no loop device shows: mirrors, and boot environments of every kind. The rest is test/loop/renew.test.ts. */
+import { describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { BootEnv, SlotEnv } from "../../boot/bootenv.ts";
+import { FIRST_GENERATION, newBootEnv, newestEnv } from "../../boot/bootenv.ts";
+import { PARTITIONS } from "../../boot/layout.ts";
+import { arrayUuidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
+import type { Disk, Inventory } from "../../kit/disk.ts";
+import { machine } from "../../test/machines/machines.ts";
+import type { Half, Medium, Member, Seen, SeenDisk } from "./model.ts";
+import { parseMember } from "./parse.ts";
+import { planRenewal } from "./plan.ts";
+import { checkDisks, currentDisks, findInstallations, idOf, selectInstallation } from "./select.ts";
+
+const ID = "0123456789abcdef0123456789abcdef";
+const NOW_MS = Date.UTC(2026, 11, 1);
+
+function disk(serial: string, name: string): Disk {
+  const [blank] = machine("blank-pair").disks;
+  if (blank === undefined) throw new Error("no disk");
+  const path = `/dev/${serial}`;
+  const partitions = PARTITIONS.map(({ role, number, name: label }) => ({
+    path: `${path}${number}`,
+    number,
+    label,
+    sizeBytes: 2 ** 20,
+    partUuid: partUuidsOf(name)[role],
+  }));
+  return { ...blank, path, links: [], users: [], identity: { serial, sizeBytes: 1 }, partitions };
+}
+
+const [first, second, replacement] = [disk("a", ID), disk("b", twinOf(ID)), disk("c", "cd".repeat(16))];
+
+const mirrorOf = (...disks: readonly Disk[]): Inventory => ({
+  disks,
+  arrays: [{ uuid: arrayUuidOf(ID, "state"), memberPaths: disks.map(({ path }) => `${path}7`) }],
+  unknown: [],
+});
+
+const whole: Member = { events: 10, arrayBytes: 1000, isJoining: false, ranAlone: false };
+const half = (of: Disk, more: Half["members"] = {}): Half => ({
+  disk: of,
+  members: { ...Object.fromEntries(MIRRORED_ROLES.map((role) => [role, whole])), ...more },
+});
+
+describe("the disks of a mirror", () => {
+  test("are one installation, which either of them names; of two replacements the state does", () => {
+    const idsOf = (recorded: string | undefined, ...disks: readonly Disk[]) =>
+      findInstallations(mirrorOf(...disks)).map((each) => idOf(each, recorded));
+    for (const disks of [[first, second], [second], [replacement, second]])
+      expect(idsOf(undefined, ...disks)).toEqual([ID]);
+    expect([idsOf(ID, replacement), idsOf(twinOf(ID), replacement)]).toEqual([[ID], [undefined]]);
+    const all = findInstallations(mirrorOf(first, second));
+    for (const name of ["a", "b", ID]) expect(selectInstallation(all, name).ok).toBe(true);
+  });
+
+  test("are not taken for a plain disk when the superblock of the state is gone", () => {
+    const inventory = { ...mirrorOf(first), arrays: [{ uuid: arrayUuidOf(ID, "data"), memberPaths: ["/dev/a8"] }] };
+    expect(checkDisks({ disks: [first] }, inventory)).toMatchObject({ error: { code: "no-array" } });
+  });
+
+  test("have superblocks, as mdadm shows them", () => {
+    const examined = (name: string) => parseMember(readFileSync(join(import.meta.dir, "../..", name), "utf8"));
+    expect(examined("disks/testdata/mdadm-examine-md10a.txt")).toEqual({
+      ...whole,
+      events: 1,
+      arrayBytes: 98_240 * 1024,
+    });
+    expect(examined("raid/testdata/mdadm-examine-parity-log-first-build.txt")?.isJoining).toBe(true);
+    expect(parseMember("")).toBeUndefined();
+  });
+
+  test.each<[string, Partial<Member>, Partial<Member>, string]>([
+    ["equal", {}, {}, "a b"],
+    ["cut between two superblocks", { events: 11 }, {}, "a b"],
+    ["one is older", {}, { events: 12 }, "b"],
+    ["one ran alone", { events: 11, ranAlone: true }, {}, "a"],
+    ["one is being copied to", { isJoining: true, events: 30 }, { ranAlone: true }, "b"],
+    ["each ran alone", { events: 40, ranAlone: true }, { ranAlone: true }, "mirror-parted"],
+  ])("%s", (_, a, b, current) => {
+    const found = currentDisks([half(first, { data: { ...whole, ...a } }), half(second, { data: { ...whole, ...b } })]);
+    expect(found.ok ? found.value.map(({ identity }) => identity.serial).join(" ") : found.error.code).toBe(current);
+  });
+});
+
+const medium: Medium = {
+  version: "0.3.0",
+  k0sVersion: "v1.36.0+k0s.0",
+  args: "",
+  image: { directory: "/medium", rootBytes: 1000, rootHash: "c".repeat(64), hashOffsetBytes: 0 },
+};
+const slot = (version: string): SlotEnv => ({ version, rootHash: "a".repeat(64), hashOffsetBytes: 0, args: version });
+const seenDisk = (of: Disk, isCurrent: boolean, env?: Partial<BootEnv>): SeenDisk => ({
+  ...half(of),
+  isCurrent,
+  ...(env && { env: { ...newBootEnv(ID), ...env } }),
+});
+
+function plan(disks: readonly SeenDisk[], more: Partial<Seen> = {}, from = medium) {
+  const slots = { A: slot("0.1.0"), B: slot("0.2.0") };
+  const planned = planRenewal(
+    { id: ID, isMirrored: true, disks, slots, fresh: [], node: { name: "n" }, ...more },
+    from,
+    NOW_MS,
+  );
+  const steps = planned.ok ? planned.value.steps : [];
+  return {
+    refusal: planned.ok ? undefined : planned.error.code,
+    ids: steps.map(({ id }) => id),
+    envs: steps.flatMap((step) => (step.kind === "renew:environment" ? [step.env] : [])),
+    slot: steps.find((step) => step.kind === "renew:slot"),
+    text: JSON.stringify(steps),
+  };
+}
+
+describe("the plan of a renewal", () => {
+  test("calls a trial of the other slot off before it writes there, and switches last", () => {
+    const { ids, envs } = plan([
+      seenDisk(first, true, { try: "B", state: { A: "good", B: "good" } }),
+      seenDisk(second, true, {}),
+    ]);
+    expect(ids).toEqual(["renew:withdraw", "renew:slot", "renew:loader", "renew:loader:mirror", "renew:switch"]);
+    expect(envs.map((env) => [env.good, env.try, env.state.B === "good"])).toEqual([
+      ["A", undefined, false],
+      ["B", undefined, true],
+    ]);
+    const armed = plan([seenDisk(first, true, { try: "B", state: { A: "good", B: "good" } })]);
+    expect(armed.envs[0]).toEqual({
+      ...newBootEnv(ID),
+      generation: FIRST_GENERATION + 1,
+      state: { A: "good", B: "fail" },
+    });
+  });
+
+  test("neither writes a stale disk nor believes it, and outbids it", () => {
+    const stale = seenDisk(first, false, { generation: FIRST_GENERATION + 50, good: "B" });
+    const { envs, slot: written, text } = plan([stale, seenDisk(second, true, {})]);
+    expect(written?.write.slot).toBe("B");
+    for (const { path, partUuid = "" } of first.partitions) {
+      expect(text).not.toContain(`"${path}"`);
+      expect(written?.arrays.flatMap(({ members }) => members)).not.toContain(partUuid);
+    }
+    expect(text).not.toContain(partUuidsOf(ID).esp);
+    for (const env of envs) expect(newestEnv([stale.env ?? env, env])).toBe(env);
+  });
+
+  test("without an environment keeps the later release with its arguments, and outbids a disk that is away", () => {
+    const { envs, slot: written } = plan([seenDisk(first, true)]);
+    expect([written?.write.slot, envs.map(({ good }) => good)]).toEqual(["A", ["B", "A"]]);
+    expect(written?.write.slotEnv).toContain("args=0.2.0\n");
+    expect(envs[0]?.generation).toBeGreaterThan(FIRST_GENERATION + 1_000_000);
+  });
+
+  test("goes by the release of the good slot, and by the last operation where that slot is gone", () => {
+    const disks = [seenDisk(first, true, {})];
+    const older = { ...medium, version: "0.1.5" };
+    const node = { name: "n", version: "0.2.0" };
+    expect(plan(disks, { node }, older).refusal).toBeUndefined();
+    expect(plan(disks, { node, slots: {} }, older).refusal).toBe("older");
+  });
+
+  test("measures a mirrored slot by its array, which is smaller than its partition", () => {
+    const larger = { ...medium, image: { ...medium.image, rootBytes: 1001 } };
+    expect(plan([seenDisk(first, true, {})], {}, larger).refusal).toBe("slot-too-small");
+  });
+});

@@ -1,0 +1,175 @@
+/**
+ * What was seen of an installation → the steps of its renewal. Pure.
+ *
+ * The slot that boots is never written. The other one is called bad, written and read back; then the boot loader is
+ * refreshed, and one write of the boot environment makes the new slot the good one. Nothing has to be remembered: after
+ * a power cut the same look gives the steps that are left.
+ */
+import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
+import { encodeSlotEnv, FIRST_GENERATION, newestEnv, otherSlot } from "../../boot/bootenv.ts";
+import { ALIGNMENT_BYTES, SLOT_ROLES } from "../../boot/layout.ts";
+import type { MirroredRole } from "../../boot/uuids.ts";
+import { arrayNameOf, arrayUuidOf, partUuidsOf } from "../../boot/uuids.ts";
+import { k0sStep } from "../../bundle/model.ts";
+import { describeDisk } from "../../disks/describe.ts";
+import { stepDevice } from "../../disks/plan.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import { fail } from "../../kit/app-error.ts";
+import type { Disk } from "../../kit/disk.ts";
+import type { Result } from "../../kit/result.ts";
+import { ok } from "../../kit/result.ts";
+import { arrayPath } from "../../raid/argv.ts";
+import type { ImageSource, LoaderStep, SlotStep } from "../install/model.ts";
+import { isOlder, judgeMedium } from "./judge.ts";
+import type { EnvStep, Medium, RenewalPlan, RenewSlotStep, RenewStep, Seen } from "./model.ts";
+import { describeDisks, partitionOn } from "./select.ts";
+
+export function planRenewal(seen: Seen, medium: Medium, nowMs: number): Result<RenewalPlan, AppError> {
+  const { id, slots, node } = seen;
+  const disks = currentOf(seen);
+  const before = envBefore(seen, nowMs);
+  const [kept, other] = [before.good, otherSlot(before.good)];
+  const ran = slots[kept]?.version ?? node.version;
+  const judged = judgeMedium(medium, ran, node);
+  if (!judged.ok) return judged;
+  const isFresh = seen.fresh.includes(kept);
+  const room = isFresh ? ok(undefined) : checkRoom(seen, other, medium.image);
+  if (!room.ok) return room;
+
+  const carried = (slots[kept] ?? slots[other])?.args;
+  const args = carried ?? medium.args;
+  const stale = seen.disks.filter(({ isCurrent }) => !isCurrent);
+  const loaders = disks.map((disk, at) => loaderStep(disk, at, id));
+  const envStep = (name: string, title: string, env: BootEnv): EnvStep => ({
+    kind: "renew:environment",
+    id: `renew:${name}`,
+    title,
+    esps: loaders.map(({ espPartUuid, sectorBytes }) => ({ espPartUuid, sectorBytes })),
+    env,
+    staleGeneration: Math.max(0, ...stale.map((each) => each.env?.generation ?? 0)),
+  });
+  const { generation } = before;
+  // GRUB goes on offering the old release, unless it is gone or its k0s must not see the datastore again.
+  const isOffered = slots[kept] !== undefined && k0sStep(node.runs ?? medium, medium) === 0;
+  const after: BootEnv = {
+    id,
+    generation: generation + 2,
+    good: other,
+    state: { ...before.state, [kept]: isOffered ? "good" : "fail", [other]: "good" },
+  };
+  const steps: readonly RenewStep[] = isFresh
+    ? [...loaders, envStep("switch", `boot slot ${kept} from now on`, { ...before, generation: generation + 1 })]
+    : [
+        envStep("withdraw", `keep GRUB off slot ${other}`, {
+          ...before,
+          generation: generation + 1,
+          state: { ...before.state, [other]: before.state[other] === "void" ? "void" : "fail" },
+        }),
+        slotStep(seen, other, medium, args),
+        ...loaders,
+        envStep("switch", `boot slot ${other} from now on`, after),
+      ];
+  const summary = [
+    `node: ${node.name}, installation ${id}`,
+    `disk: ${describeDisks(disks)}${seen.isMirrored && disks.length === 1 ? ", one half of a mirror" : ""}`,
+    ...(stale.length === 0
+      ? []
+      : [`stale, and left for the node to take back: ${describeDisks(stale.map(({ disk }) => disk))}`]),
+    `from: ${describeRelease(ran ?? "an unknown release", node.runs?.k0sVersion)} in slot ${kept}`,
+    isFresh
+      ? "to: the same, which is whole; only boot loader and boot environment are mended"
+      : `to: ${describeRelease(medium.version, medium.k0sVersion)} in slot ${other}`,
+    `kernel arguments${carried === undefined ? " (the node's are lost; those of this boot)" : ""}: ${args || "none"}`,
+  ];
+  return ok({ installation: id, node: node.name, summary, steps });
+}
+
+const currentOf = ({ disks }: Seen): readonly Disk[] =>
+  disks.flatMap(({ disk, isCurrent }) => (isCurrent ? [disk] : []));
+
+const describeRelease = (version: string, k0sVersion: string | undefined): string =>
+  k0sVersion === undefined ? version : `${version} with k0s ${k0sVersion}`;
+
+/**
+ * What boots now, without any trial, under the highest generation that a disk may hold.
+ *
+ * Where the environment is lost the slot with the later release is taken for the good one. Then a disk that is away may
+ * hold any generation; the minutes since 1970 are more than were ever written.
+ */
+function envBefore({ id, disks, slots }: Seen, nowMs: number): BootEnv {
+  const found = newestEnv(disks.flatMap(({ isCurrent, env }) => (isCurrent && env !== undefined ? [env] : [])));
+  const floor = found?.generation ?? FIRST_GENERATION + Math.floor(nowMs / 60_000);
+  const generation = Math.max(floor, ...disks.map(({ env }) => env?.generation ?? 0));
+  if (found !== undefined) return { id, generation, good: found.good, state: found.state };
+  const isB = slots.B !== undefined && (slots.A === undefined || isOlder(slots.A.version, slots.B.version));
+  return { id, generation, good: isB ? "B" : "A", state: isB ? { A: "fail", B: "good" } : { A: "good", B: "fail" } };
+}
+
+function checkRoom({ isMirrored, disks }: Seen, slot: Slot, { rootBytes }: ImageSource): Result<void, AppError> {
+  const { boot, root } = SLOT_ROLES[slot];
+  for (const { disk, members } of disks.filter(({ isCurrent }) => isCurrent)) {
+    if (isMirrored && (members[boot] === undefined || members[root] === undefined)) {
+      return fail("no-array", `slot ${slot} of ${describeDisk(disk)} is no half of an array any more`, { hint: ANEW });
+    }
+    const roomBytes = members[root]?.arrayBytes ?? partitionOn(disk, root).sizeBytes;
+    if (roomBytes < rootBytes) {
+      const message = `slot ${slot} of ${describeDisk(disk)} has ${roomBytes} bytes, ${rootBytes} are needed`;
+      return fail("slot-too-small", message, { hint: ANEW });
+    }
+  }
+  return ok(undefined);
+}
+
+const ANEW = "this system has to be installed anew; its data disks can be kept";
+
+/** A slot as it lies on one disk, also where that is half of an array: the superblock of those is at the end. */
+export const slotOn = (disk: Disk, id: string, slot: Slot, image: ImageSource, env: SlotEnv): SlotStep => ({
+  kind: "install:slot",
+  id: "renew:slot",
+  title: `write Corium ${env.version} into slot ${slot}`,
+  slot,
+  image,
+  rootPath: partitionOn(disk, SLOT_ROLES[slot].root).path,
+  bootPath: partitionOn(disk, SLOT_ROLES[slot].boot).path,
+  bootUuid: partUuidsOf(id)[SLOT_ROLES[slot].boot],
+  slotEnv: new TextDecoder().decode(encodeSlotEnv(env)),
+});
+
+function slotStep(seen: Seen, slot: Slot, { version, image }: Medium, args: string): RenewSlotStep {
+  const { id, isMirrored } = seen;
+  const disks = currentOf(seen);
+  const env = { version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes };
+  const copies = disks.map((disk) => slotOn(disk, id, slot, image, env));
+  const [first] = copies;
+  if (first === undefined) throw new Error("a renewal without a disk");
+  const { boot, root } = SLOT_ROLES[slot];
+  const pathOf = (role: MirroredRole): string =>
+    isMirrored ? arrayPath(arrayUuidOf(id, role)) : `/dev/disk/by-partuuid/${membersOf(role)[0]}`;
+  const membersOf = (role: MirroredRole): readonly string[] => disks.map((disk) => partitionOn(disk, role).partUuid);
+  return {
+    kind: "renew:slot",
+    id: first.id,
+    title: first.title,
+    arrays: (isMirrored ? [boot, root] : []).map((role) => ({
+      name: arrayNameOf(role),
+      uuid: arrayUuidOf(id, role),
+      members: membersOf(role),
+    })),
+    write: { ...first, rootPath: pathOf(root), bootPath: pathOf(boot) },
+    copies,
+  };
+}
+
+const loaderStep = (disk: Disk, at: number, installation: string): LoaderStep => ({
+  kind: "install:loader",
+  id: at === 0 ? "renew:loader" : "renew:loader:mirror",
+  title: `refresh the boot loader of ${describeDisk(disk)}`,
+  device: stepDevice(disk),
+  biosPartUuid: partitionOn(disk, "bios").partUuid,
+  // The first partition of the layout.
+  biosStartBytes: ALIGNMENT_BYTES,
+  biosSizeBytes: partitionOn(disk, "bios").sizeBytes,
+  espPartUuid: partitionOn(disk, "esp").partUuid,
+  sectorBytes: disk.logicalSectorBytes,
+  installation,
+});

@@ -1,0 +1,102 @@
+/** Carries a renewal out. Slot and boot loader are the installer's work. */
+import type { BootEnv } from "../../boot/bootenv.ts";
+import { BOOT_ENV_PATH } from "../../boot/bootenv.ts";
+import { readEnv, withEsp, writeEnv } from "../../boot/esp.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { Result } from "../../kit/result.ts";
+import { ok } from "../../kit/result.ts";
+import type { Executors, StepContext, StepState } from "../../kit/step.ts";
+import { arrayPath } from "../../raid/argv.ts";
+import { minuteMs, partitionPath, settle, tool } from "../install/block-tools.ts";
+import { assembleArgv } from "../install/make-arrays.ts";
+import type { SystemArray } from "../install/model.ts";
+import { imageBootFiles } from "../install/run-steps.ts";
+import { espMkfs, refreshingLoaderExecutor } from "../install/write-loader.ts";
+import { slotExecutor } from "../install/write-slot.ts";
+import type { EnvStep, RenewSlotStep, RenewStep } from "./model.ts";
+
+export const renewExecutors = (bootFiles = imageBootFiles): Executors<RenewStep> => ({
+  "renew:environment": { argv: () => [], check: checkEnv, run: putEnv },
+  "renew:slot": { argv: ({ write }) => slotExecutor.argv(write), check: checkCopies, run: writeSlot },
+  "install:loader": refreshingLoaderExecutor(bootFiles),
+});
+
+const saysTheSame = (a: BootEnv, b: BootEnv): boolean =>
+  a.id === b.id && a.good === b.good && a.try === b.try && a.state.A === b.state.A && a.state.B === b.state.B;
+
+async function checkEnv(
+  { esps, env, staleGeneration }: EnvStep,
+  { host }: StepContext,
+): Promise<Result<StepState, AppError>> {
+  for (const { espPartUuid } of esps) {
+    const found = await readEnv(host, partitionPath(espPartUuid));
+    if (!found.ok || !saysTheSame(found.value, env) || found.value.generation <= staleGeneration) return ok("todo");
+  }
+  return ok("done");
+}
+
+async function putEnv({ esps, env }: EnvStep, { host }: StepContext): Promise<Result<void, AppError>> {
+  for (const esp of esps) {
+    const device = partitionPath(esp.espPartUuid);
+    const ready = (await readEnv(host, device)).ok ? ok(undefined) : await makeRoomForEnv(host, esp);
+    const written = ready.ok ? await writeEnv(host, device, env) : ready;
+    if (!written.ok) return written;
+  }
+  return ok(undefined);
+}
+
+/** What is in the place of an environment goes. An ESP that does not allow that is made anew, and filled by the loader's step. */
+async function makeRoomForEnv(host: Host, esp: EnvStep["esps"][number]): Promise<Result<void, AppError>> {
+  const clear = (): Promise<Result<void, AppError>> =>
+    withEsp(host, partitionPath(esp.espPartUuid), "rw", async (folder) => {
+      const path = `${folder}/${BOOT_ENV_PATH}`;
+      const made = await tool(host, ["mkdir", "-p", path.slice(0, path.lastIndexOf("/"))]);
+      return made.ok ? host.files.remove(path) : made;
+    });
+  if ((await clear()).ok) return ok(undefined);
+  const made = await tool(host, espMkfs(esp), { timeoutMs: 10 * minuteMs });
+  return made.ok ? clear() : made;
+}
+
+export async function checkCopies(
+  { copies }: Pick<RenewSlotStep, "copies">,
+  context: StepContext,
+): Promise<Result<StepState, AppError>> {
+  for (const copy of copies) {
+    const found = await slotExecutor.check(copy, context);
+    if (!found.ok || found.value === "todo") return found;
+  }
+  return ok("done");
+}
+
+/** Through md, so that a disk that is away is known to lack it. */
+async function writeSlot({ arrays, write }: RenewSlotStep, context: StepContext): Promise<Result<void, AppError>> {
+  const { host } = context;
+  const started = await startArrays(host, arrays);
+  const written = started.ok ? await slotExecutor.run(write, context) : started;
+  const stopped = await stopArrays(
+    host,
+    arrays.map(({ uuid }) => arrayPath(uuid)),
+  );
+  return written.ok ? stopped : written;
+}
+
+async function startArrays(host: Host, arrays: readonly SystemArray[]): Promise<Result<void, AppError>> {
+  for (const array of arrays) {
+    const started = await tool(host, [...assembleArgv(array), "--run"], { timeoutMs: 5 * minuteMs });
+    const settled = started.ok ? await settle(host, `/dev/md/${array.name}`) : started;
+    if (!settled.ok) return settled;
+  }
+  return ok(undefined);
+}
+
+export async function stopArrays(host: Host, paths: readonly string[]): Promise<Result<void, AppError>> {
+  for (const path of paths) {
+    // udev probes what was just written, and has it open for that.
+    const settled = await settle(host, path);
+    const stopped = settled.ok ? await tool(host, ["mdadm", "--stop", path]) : settled;
+    if (!stopped.ok) return stopped;
+  }
+  return ok(undefined);
+}

@@ -1,0 +1,37 @@
+/** A live system that was started with `corium.renew=` renews that installation, and does nothing else. */
+import { renewExecutors } from "../../provision/renew/run-steps.ts";
+import { openState } from "../../state/open.ts";
+import { renew } from "../operations/renew.ts";
+import type { BootstrapServices } from "./bootstrap-services.ts";
+import { readMedium } from "./install.ts";
+import { failed, type Outcome } from "./run-operation.ts";
+
+/** Only a renewal that wrote something restarts the machine: so one that starts the medium again does not go round. */
+export async function renewFromLive(services: BootstrapServices, name: string): Promise<Outcome> {
+  const { host, reporter, version } = services;
+  const report = (message: string): void => reporter.say({ state: "running", message });
+  report("looking for the installation to renew");
+  const medium = await readMedium(services);
+  if (!medium.ok) return failed(medium.error);
+  const renewed = await renew(
+    {
+      ...services,
+      medium: medium.value,
+      executors: renewExecutors(),
+      openState: async (of) => openState(of),
+      report,
+      requester: { kind: "document" },
+    },
+    name,
+  );
+  if (!renewed.ok) return failed(renewed.error);
+  const { node, isChanged } = renewed.value;
+  if (!isChanged) {
+    reporter.say({ state: "idle", message: `${node} has this ${version} already; start the machine from its disk` });
+    return { ok: true };
+  }
+  reporter.say({ state: "done", message: `${node} is renewed to ${version}; restarting` });
+  await reporter.flush();
+  await host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
+  return { ok: true };
+}

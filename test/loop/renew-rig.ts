@@ -1,0 +1,115 @@
+/** A node on a loop device, and live systems of other releases that renew it with the real tools. */
+import { spawnSync } from "node:child_process";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Slot } from "../../boot/bootenv.ts";
+import { type BootEnv, decodeBootEnv } from "../../boot/bootenv.ts";
+import { formatError } from "../../kit/app-error.ts";
+import { nodePaths } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import type { Medium } from "../../provision/renew/model.ts";
+import { renewExecutors } from "../../provision/renew/run-steps.ts";
+import { memoryState, openState, type State } from "../../state/open.ts";
+import { renew, type RenewalPorts } from "../../supervisor/operations/renew.ts";
+import { releasedDatabase } from "../released/node.ts";
+import { bootFiles, errorOf, hostOn, install, inventoryOf, lookFolder, medium, MIB } from "./install-rig.ts";
+import { type LoopDevice, sh } from "./loop-device.ts";
+
+export const partition = ({ path }: LoopDevice, number: number): string => `${path}p${number}`;
+
+export function onState<T>(device: LoopDevice, use: (folder: string) => T): T {
+  const folder = lookFolder();
+  sh("mount", partition(device, 7), folder);
+  try {
+    return use(folder);
+  } finally {
+    sh("umount", folder);
+  }
+}
+
+export function withState<T>(folder: string, use: (state: State) => T): T {
+  const opened = openState(nodePaths(folder));
+  if (!opened.ok) throw new Error(opened.error.message);
+  try {
+    return use(opened.value);
+  } finally {
+    opened.value.close();
+  }
+}
+
+/** Installed as 0.1.0, with the database of a node that an earlier release brought into service. Gives its k0s. */
+export async function installNode(device: LoopDevice): Promise<string> {
+  const error = errorOf(await install([device]));
+  if (error !== "") throw new Error(error);
+  return onState(device, (folder) => {
+    const paths = nodePaths(folder);
+    for (const suffix of ["-wal", "-shm"]) rmSync(`${paths.database}${suffix}`, { force: true });
+    writeFileSync(paths.database, releasedDatabase("alone"));
+    writeFileSync(paths.marker, "");
+    return withState(folder, (state) => state.baseline.get()?.k0sVersion ?? "");
+  });
+}
+
+/** A medium, and its boot loader in the same folder; each file differs from that of any other version. */
+export function mediumOf(version: string, k0sVersion: string): Medium {
+  const directory = lookFolder();
+  for (const folder of [medium, bootFiles]) cpSync(folder, directory, { recursive: true });
+  for (const name of ["root.img", "vmlinuz", "initrd", "core.img", "grubx64.efi", "grub.cfg"]) {
+    const bytes = readFileSync(join(directory, name));
+    writeFileSync(
+      join(directory, name),
+      bytes.map((byte, at) => byte ^ version.charCodeAt(at % version.length)),
+    );
+  }
+  const image = { directory, rootBytes: 4 * MIB, rootHash: sha256Of(version), hashOffsetBytes: 3 * MIB };
+  return { version, k0sVersion, image, args: "hostname=of-the-medium" };
+}
+
+export const liveOn = (
+  devices: readonly LoopDevice[],
+  from: Medium,
+  host: Host = hostOn(devices).host,
+): RenewalPorts => ({
+  host,
+  paths: { tmpDir: lookFolder() },
+  state: memoryState(),
+  requester: { kind: "console" },
+  medium: from,
+  openState: async (paths) => openState(paths),
+  readInventory: () => inventoryOf(devices),
+  executors: renewExecutors(from.image.directory),
+  report: () => undefined,
+});
+
+/** `renewed`, `unchanged`, or the error. */
+export async function renewed(ports: RenewalPorts, name = "LOOP"): Promise<string> {
+  const done = await renew(ports, name);
+  if (!done.ok) return formatError(done.error);
+  return done.value.isChanged ? "renewed" : "unchanged";
+}
+
+const output = (...[program = "", ...argv]: readonly string[]): Buffer =>
+  spawnSync(program, argv, { maxBuffer: 16 * MIB }).stdout;
+
+/** `esp`, `boot`: a partition or an image of one. */
+export const espFile = (esp: string, path: string): Buffer => output("mcopy", "-i", esp, `::/${path}`, "-");
+export const bootFile = (boot: string, name: string): Buffer => output("debugfs", "-R", `cat /${name}`, boot);
+
+export function envOn(esp: string): BootEnv | undefined {
+  const env = decodeBootEnv(espFile(esp, "corium/env"));
+  return env.ok ? env.value : undefined;
+}
+
+export const SLOT_NUMBERS: Readonly<Record<Slot, { readonly boot: number; readonly root: number }>> = {
+  A: { boot: 3, root: 5 },
+  B: { boot: 4, root: 6 },
+};
+
+/** Whether a BIOS would start this core image: from the sector that the boot code names, which names its second one. */
+export function startsCore(read: (offset: number, length: number) => Buffer, folder: string): boolean {
+  const sector = read(0x5c, 8).readBigUInt64LE();
+  const wanted = readFileSync(join(folder, "core.img"));
+  wanted.writeBigUInt64LE(sector + 1n, 500);
+  return read(Number(sector) * 512, wanted.length).equals(wanted);
+}

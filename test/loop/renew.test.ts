@@ -1,0 +1,303 @@
+/** Renewal of a node on a real block device with the real tools: whole, destroyed, refused, killed, and without power. */
+// budget: 900 s
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Slot } from "../../boot/bootenv.ts";
+import { decodeSlotEnv } from "../../boot/bootenv.ts";
+import { k0sMinorOf } from "../../bundle/model.ts";
+import type { Medium } from "../../provision/renew/model.ts";
+import { listOffers, renew } from "../../supervisor/operations/renew.ts";
+import { finishedDisk } from "../qemu/harness/cut-install.ts";
+import { readAt } from "../qemu/harness/disk.ts";
+import { ReplayedImage } from "../qemu/harness/replayed-image.ts";
+import { readWriteLog } from "../qemu/harness/write-log.ts";
+import {
+  blank,
+  boot,
+  bootFiles,
+  detachAll,
+  dropMedium,
+  hostOn,
+  Killed,
+  lookFolder,
+  makeMedium,
+  MIB,
+  sectorsWritten,
+  SIZE_MIB,
+} from "./install-rig.ts";
+import { attachLogged, whyNoLog } from "./logged-device.ts";
+import { attachFile, type LoopDevice, mountedNodes, sh, whyNoLoop } from "./loop-device.ts";
+import {
+  bootFile,
+  envOn,
+  espFile,
+  installNode,
+  liveOn,
+  mediumOf,
+  onState,
+  partition,
+  renewed,
+  SLOT_NUMBERS,
+  startsCore,
+  withState,
+} from "./renew-rig.ts";
+
+const reason = whyNoLoop("mkfs.ext4", "mkfs.vfat", "sfdisk", "partx", "cmp", "mount", "mcopy", "debugfs", "e2image");
+if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
+
+const LIMIT_MS = 400_000;
+const copies: LoopDevice[] = [];
+let original = "";
+let k0s = "";
+let next: Medium;
+
+beforeAll(async () => {
+  makeMedium();
+  if (reason !== undefined) return;
+  const device = blank();
+  k0s = await installNode(device);
+  original = saved(device);
+  detachAll();
+  next = mediumOf("0.2.0", k0s);
+}, LIMIT_MS);
+afterAll(dropMedium);
+afterEach(() => {
+  boot(copies);
+  for (const device of copies.splice(0)) device.detach();
+  detachAll();
+});
+
+function saved({ file }: Pick<LoopDevice, "file">): string {
+  const copy = join(lookFolder(), "disk.raw");
+  sh("cp", "--sparse=always", file, copy);
+  return copy;
+}
+
+function node(file = original): LoopDevice {
+  const device = attachFile(saved({ file }));
+  copies.push(device);
+  boot([device]);
+  return device;
+}
+
+const destroy = (path: string, bytes = MIB): string =>
+  sh("dd", "if=/dev/zero", `of=${path}`, `bs=${bytes}`, "count=1", "conv=notrunc,fsync");
+
+const sectorsWrittenTo = (device: LoopDevice, ...numbers: readonly number[]): readonly string[] =>
+  numbers.map((number) => {
+    const stat = readFileSync(`${partition(device, number).replace("/dev/", "/sys/class/block/")}/stat`, "utf8");
+    return stat.trim().split(/\s+/)[6] ?? "";
+  });
+
+/** All that a start of the machine reads is the medium's. Gives the kernel arguments. */
+function expectToBoot(device: LoopDevice, slot: Slot, { image, version }: Medium): string | undefined {
+  const esp = partition(device, 2);
+  const [bootPart, root] = [partition(device, SLOT_NUMBERS[slot].boot), partition(device, SLOT_NUMBERS[slot].root)];
+  const own = (name: string): Buffer => readFileSync(join(image.directory, name));
+  const env = envOn(esp);
+  expect([env?.good, env?.try, env?.state[slot]]).toEqual([slot, undefined, "good"]);
+  expect(espFile(esp, "corium/id.cfg").toString()).toBe(`set installation=${env?.id}\n`);
+  expect(espFile(esp, "EFI/BOOT/grubx64.efi")).toEqual(own("grubx64.efi"));
+  expect(espFile(esp, "EFI/debian/grub.cfg")).toEqual(own("grub.cfg"));
+  expect(startsCore((at, length) => readAt(device.path, at, length), image.directory)).toBe(true);
+  expect(readAt(root, 0, image.rootBytes).equals(own("root.img"))).toBe(true);
+  for (const name of ["vmlinuz", "initrd"]) expect(bootFile(bootPart, name).equals(own(name))).toBe(true);
+  const slotEnv = decodeSlotEnv(bootFile(bootPart, "slot.env").toString());
+  expect(slotEnv).toMatchObject({ version, rootHash: image.rootHash });
+  expect(mountedNodes(device)).toEqual([]);
+  return slotEnv?.args;
+}
+
+const k0sAhead = (minors: number): string => `v1.${(k0sMinorOf(k0s) ?? 0) + minors}.0+k0s.0`;
+
+describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", () => {
+  test(
+    "writes the other slot and neither the old one nor state nor data; a second time nothing; a later one the first slot",
+    async () => {
+      const device = node();
+      const before = sectorsWrittenTo(device, 3, 5, 7, 8);
+      expect(await renewed(liveOn([device], next))).toBe("renewed");
+      expect(expectToBoot(device, "B", next)).toBe("console=ttyS0");
+      expect(envOn(partition(device, 2))?.state.A).toBe("good");
+      expect(sectorsWrittenTo(device, 3, 5, 7, 8)).toEqual(before);
+
+      const written = sectorsWritten(device);
+      expect(await renewed(liveOn([device], next))).toBe("unchanged");
+      expect(sectorsWritten(device)).toBe(written);
+
+      const later = mediumOf("0.3.0", k0sAhead(1));
+      expect(await renewed(liveOn([device], later), envOn(partition(device, 2))?.id)).toBe("renewed");
+      expect(expectToBoot(device, "A", later)).toBe("console=ttyS0");
+      expect(envOn(partition(device, 2))?.state.B).toBe("fail");
+    },
+    LIMIT_MS,
+  );
+
+  test(
+    "mends a disk without boot code, ESP and slot; and later only what was destroyed again",
+    async () => {
+      const device = node();
+      destroy(device.path, 440);
+      for (const number of [1, 2, 3, 5]) destroy(partition(device, number));
+      expect(await renewed(liveOn([device], next))).toBe("renewed");
+      expect(expectToBoot(device, "B", next)).toBe("hostname=of-the-medium");
+      expect(envOn(partition(device, 2))?.state.A).toBe("fail");
+
+      const before = sectorsWrittenTo(device, 3, 4, 5, 6);
+      destroy(partition(device, 2));
+      expect(await renewed(liveOn([device], next))).toBe("renewed");
+      expectToBoot(device, "B", next);
+      expect(sectorsWrittenTo(device, 3, 4, 5, 6)).toEqual(before);
+
+      destroy(partition(device, 6), 512);
+      expect(await renewed(liveOn([device], next))).toBe("renewed");
+      expectToBoot(device, "A", next);
+    },
+    LIMIT_MS,
+  );
+
+  test(
+    "is refused by name, and not a sector is written",
+    async () => {
+      const [device, other] = [node(), blank()];
+      await installNode(other);
+      const refusal = async (from: Medium, name = "LOOP", devices = [device]): Promise<string> => {
+        const before = devices.map(sectorsWritten);
+        const said = await renewed(liveOn(devices, from), name);
+        expect(devices.map(sectorsWritten)).toEqual(before);
+        expect(said).toStartWith("the renewal is refused, and nothing was written: ");
+        return said;
+      };
+      expect(await refusal(next, "", [device, other])).toMatch(/none is named\n.*serial LOOP,.*\n.*serial LOOP2,/);
+      expect(await refusal(next, "")).toContain("none is named");
+      expect(await refusal(next, device.path)).toContain("names none");
+      expect(await refusal(next, "LOOP", [device, node()])).toContain("have the same partitions");
+      expect(await refusal({ ...next, image: { ...next.image, rootBytes: 8 * MIB + 1 } })).toMatch(
+        /slot B of .* has 8388608 bytes, 8388609 are needed/,
+      );
+      expect(await refusal({ ...next, version: "0.0.9" })).toContain("older than the 0.1.0 that node1 ran");
+      expect(await refusal({ ...next, k0sVersion: k0sAhead(-1) })).toContain(`older than the ${k0s} that node1 ran`);
+      expect(await refusal({ ...next, k0sVersion: k0sAhead(2) })).toContain("more than one minor version ahead");
+
+      const offers = await listOffers(liveOn([device], next));
+      const plan = offers.ok ? offers.value[0]?.plan : undefined;
+      const agreed = plan?.ok === true ? plan.value.summary : [];
+      expect(agreed.join("\n")).toMatch(/^node: node1, .*\ndisk: .*serial LOOP.*\nfrom: 0\.1\.0 .*\nto: 0\.2\.0 /);
+      const swapped = await renew(liveOn([device], { ...next, version: "0.2.1" }), "LOOP", agreed);
+      expect(swapped).toMatchObject({ ok: false, error: { code: "changed" } });
+
+      const upgraded = { good: "B", slots: { B: { version: "0.1.0", k0sVersion: k0sAhead(1) } } };
+      onState(device, (folder) => withState(folder, ({ meta }) => meta.set("releases", JSON.stringify(upgraded))));
+      expect(await refusal(next)).toContain(`older than the ${k0sAhead(1)} that node1 ran`);
+
+      onState(device, (folder) => writeFileSync(join(folder, "corium.db"), "rubble"));
+      expect(await refusal(next)).toContain("does not say what the node ran: the database is damaged");
+    },
+    LIMIT_MS,
+  );
+
+  test(
+    "sees a document that is only in the journal of a state that lost power, and leaves the journal as it is",
+    async () => {
+      const running = node();
+      const cut = onState(running, (folder) =>
+        withState(folder, (state) => {
+          const baseline = state.baseline.get();
+          if (baseline === undefined) throw new Error("no baseline");
+          const text = "role: single\nofALaterRelease: true\n";
+          const document = state.documents.add({ text, origin: "apply", atMs: 1, requester: { kind: "local" } });
+          state.baseline.set({ ...baseline, document });
+          return saved(running);
+        }),
+      );
+      const device = node(cut);
+      expect(sh("dumpe2fs", "-h", partition(device, 7))).toContain("needs_recovery");
+      const before = sectorsWritten(device);
+      expect(await renewed(liveOn([device], next))).toMatch(
+        /can't open the document that node1 runs\n.*ofALaterRelease/,
+      );
+      expect(sectorsWritten(device)).toBe(before);
+    },
+    LIMIT_MS,
+  );
+
+  test(
+    "that is killed after any program that writes is gone on with",
+    async () => {
+      const writing: number[] = [];
+      const counted = node();
+      const { host, calls } = hostOn([counted]);
+      const exec: typeof host.exec = (request) => {
+        if (/^(dd|mkfs|cp)/.test(request.argv[0] ?? "")) writing.push(calls() + 1);
+        return host.exec(request);
+      };
+      expect(await renewed(liveOn([counted], next, { ...host, exec }))).toBe("renewed");
+      expect(writing.length).toBeGreaterThan(5);
+      for (const dieAt of writing) {
+        const device = node();
+        await expect(renew(liveOn([device], next, hostOn([device], dieAt).host), "LOOP")).rejects.toThrow(Killed);
+        boot([device]);
+        expect([dieAt, await renewed(liveOn([device], next))]).toEqual([dieAt, "renewed"]);
+        expect(expectToBoot(device, "B", next)).toBe("console=ttyS0");
+      }
+    },
+    LIMIT_MS,
+  );
+});
+
+describe.skipIf((reason ?? whyNoLog()) !== undefined)(
+  "a renewal that loses power [needs root, loop devices, qemu-storage-daemon, /dev/fuse]",
+  () => {
+    test(
+      "after any write leaves the old system or the new one, and a whole core image for the BIOS",
+      async () => {
+        const device = await attachLogged(SIZE_MIB);
+        const mark = Buffer.from("the renewal begins");
+        try {
+          await installNode(device);
+          // Into the gap between the table and the first partition.
+          writeFileSync(join(next.image.directory, "mark"), mark);
+          sh("dd", `if=${next.image.directory}/mark`, `of=${device.path}`, "bs=4096", "seek=100", "conv=notrunc,fsync");
+          expect(await renewed(liveOn([device], next))).toBe("renewed");
+        } finally {
+          device.detach();
+        }
+        await Bun.sleep(1_000);
+        const log = readWriteLog(device.log);
+        device.drop();
+        const begin = log.entries.findIndex(({ data }) => Buffer.from(data).includes(mark)) + 1;
+        const whole = new ReplayedImage(log);
+        whole.finish();
+        const finished = finishedDisk(whole.view(0, SIZE_MIB * MIB));
+        const esp = join(lookFolder(), "esp.raw");
+
+        const outcomes = (ignoredFlushes: number): Set<string> => {
+          const image = new ReplayedImage(log);
+          const found = new Set<string>();
+          for (let at = begin + ignoredFlushes * 4; at <= log.entries.length; at += 1) {
+            image.cutAt({ at, seed: at, ignoredFlushes });
+            const disk = image.view(0, SIZE_MIB * MIB);
+            const part = (number: number, of = disk) => {
+              const { startBytes = 0, sizeBytes = 0 } = finished.partitions[number - 1] ?? {};
+              return of.part(startBytes, sizeBytes);
+            };
+            const areFinal = (...numbers: readonly number[]): boolean =>
+              numbers.every((number) => part(number).fingerprint() === part(number, finished.view).fingerprint());
+            if (![bootFiles, next.image.directory].some((folder) => startsCore(disk.read, folder)))
+              found.add("no core");
+            if (ignoredFlushes === 0 && !areFinal(3, 5, 7, 8)) found.add("the old system was touched");
+            // The rig writes FAT with mtools, in no order that a kernel would keep: a torn one says nothing.
+            const good = envOn(part(2).extract(esp))?.good;
+            if (good !== undefined) found.add(good === "A" ? "old" : areFinal(4, 6) ? "new" : "half of the new one");
+          }
+          return found;
+        };
+        expect(outcomes(0)).toEqual(new Set(["old", "new"]));
+        // The control: disks that ignore flushes are found out.
+        expect([...outcomes(12)].filter((each) => each !== "old" && each !== "new")).not.toEqual([]);
+      },
+      LIMIT_MS,
+    );
+  },
+);
