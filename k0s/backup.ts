@@ -28,7 +28,11 @@ export async function takeK0sBackup(host: Host, maxBytes: number): Promise<Resul
   const closed = await closeBackupFolder(host);
   if (!closed.ok) return closed;
   const ran = await host.systemd.start(BACKUP_UNIT);
-  if (!ran.ok) return fail("k0s-backup", `k0s backup failed: ${(await lastError(host)) ?? ran.error.message}`);
+  if (!ran.ok) {
+    // The failure is the operation's to tell, and the unit is not to stay failed beside it.
+    await host.systemd.resetFailed(BACKUP_UNIT);
+    return fail("k0s-backup", `k0s backup failed: ${(await lastError(host)) ?? ran.error.message}`);
+  }
   const names = await host.files.list(BACKUP_FOLDER);
   if (!names.ok) return names;
   const name = names.value.find((each) => /^k0s_backup_.*\.tar\.gz$/.test(each));

@@ -3,8 +3,7 @@ import type { Manifest } from "../../backup/model.ts";
 import type { BackupsAnswer, BackupStanding } from "../../contract/backup.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { printable, table } from "../printable.ts";
-
-const inSeconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
+import { time } from "./lists.ts";
 
 export function backupsText({ backups, problems }: BackupsAnswer): string {
   const rows = backups.map(({ name, sizeBytes, place }) => [name, formatSize(sizeBytes), place]);
@@ -15,7 +14,7 @@ export function backupsText({ backups, problems }: BackupsAnswer): string {
 export function manifestText(manifest: Manifest): string {
   const { at, hostname, role, cluster, datastore, release, k0sVersion, controllers, nodes } = manifest;
   const rows = [
-    ["made", `${inSeconds(at)} by ${hostname} (${role})`],
+    ["made", `${time(Date.parse(at))} by ${hostname} (${role})`],
     ["cluster", `${cluster.name} (${cluster.id.slice(0, 8)}), ${datastore}`],
     ["release", `${release}, k0s ${k0sVersion}`],
     ["controllers", controllers.map(({ name }) => name).join(", ")],
@@ -26,6 +25,6 @@ export function manifestText(manifest: Manifest): string {
 
 /** A row of the status; what is wrong stands among the checks. */
 export function standingText({ schedule, good, due }: BackupStanding): string {
-  const last = good === undefined ? "none yet" : `last ${inSeconds(good.at)} (${formatSize(good.sizeBytes)})`;
+  const last = good === undefined ? "none yet" : `last ${time(Date.parse(good.at))} (${formatSize(good.sizeBytes)})`;
   return printable([schedule, last, ...(due === undefined ? [] : [`next ${due}`])].join(", "));
 }

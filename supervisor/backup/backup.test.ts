@@ -81,6 +81,15 @@ describe("a scheduled backup", () => {
     expect(days(node)).toEqual([]);
   });
 
+  test("is not encrypted at the cost of the pods' memory", async () => {
+    const node = nodeWith();
+    node.archive += "x".repeat(1024 * 1024);
+    node.host.put("/proc/meminfo", "MemTotal: 9000000 kB\nMemAvailable:    4096 kB\n");
+    expect(await nextRun(node)).toBe("encrypting it takes 5.0 MiB of memory, and the node has 4 MiB to spare");
+    node.host.put("/proc/meminfo", "MemAvailable:    6144 kB\n");
+    expect(await nextRun(node)).toBe("good");
+  });
+
   test("waits for another operation, and fails when that never ends", async () => {
     const node = nodeWith();
     const other = beginRun(node.ports, "apply", { kind: "local" });
@@ -228,6 +237,7 @@ describe("the status", () => {
       problem: expect.stringContaining("failed at 2026-01-03T00:00:00Z: k0s backup failed: etcd is not well"),
     });
     node.refusal = undefined;
+    expect(node.host.unitTable.get(BACKUP_UNIT)?.activeState).toBe("inactive");
     await nextRun(node);
     expect(await standing(node)).not.toHaveProperty("problem");
   });

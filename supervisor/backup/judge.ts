@@ -1,4 +1,4 @@
-/** Whether a backup may be written into a folder. */
+/** Whether a backup has room: in memory, and in a folder. */
 import { formatSize } from "../../disks/describe.ts";
 import type { MountedFilesystem } from "../../disks/mounts.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
@@ -52,4 +52,15 @@ export function judgeRoom(holder: MountedFilesystem, stateDir: string, wantedByt
   return fail("backup-room", `${wanted} do not fit: ${point} has ${free} free, and ${kept} must stay so`, {
     hint: isState ? ELSEWHERE : "make room there",
   });
+}
+
+/** Sealing and reading back hold so many more copies of it at their peak. */
+const COPIES = 5;
+
+/** The daemon is the last process that the kernel ends for want of memory: pods would go first. */
+export function judgeMemory(meminfo: string, sizeBytes: number): Result<void, AppError> {
+  const availableBytes = Number(/^MemAvailable: +(\d+) kB$/m.exec(meminfo)?.[1] ?? Number.POSITIVE_INFINITY) * 1024;
+  if (availableBytes >= COPIES * sizeBytes) return ok(undefined);
+  const [wanted, available] = [COPIES * sizeBytes, availableBytes].map(formatSize);
+  return fail("backup-memory", `encrypting it takes ${wanted} of memory, and the node has ${available} to spare`);
 }

@@ -8,6 +8,7 @@ import { err, ok, type Result } from "../../kit/result.ts";
 import type { Run } from "../../state/runner.ts";
 import { documentReader } from "../node/known-document.ts";
 import { gather, type Maker } from "./gather.ts";
+import { judgeMemory } from "./judge.ts";
 import { ASKED_FOLDER, ASKED_KEEP, type BackupOrder, type BackupPorts, NO_RECIPIENTS, type Place } from "./model.ts";
 import { askedPlace, scheduledPlaces } from "./places.ts";
 import { recordFailed, recordGood } from "./records.ts";
@@ -97,7 +98,11 @@ async function sealAndStore(
   const gathered = await run.step(GATHER, () => gather(ports, plan.maker));
   if (!gathered.ok) return gathered;
   const { facts, content } = gathered.value;
-  const sealed = await run.step(SEAL, () => sealBackup(facts, content, plan.recipients));
+  const sealed = await run.step(SEAL, async () => {
+    const meminfo = await ports.host.files.readText("/proc/meminfo");
+    const fits = judgeMemory(meminfo.ok ? meminfo.value : "", content.k0s.length + content.database.length);
+    return fits.ok ? sealBackup(facts, content, plan.recipients) : fits;
+  });
   if (!sealed.ok) return sealed;
   // A place that fails keeps no other from getting it.
   const failures: AppError[] = [];

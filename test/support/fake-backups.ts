@@ -65,7 +65,7 @@ export function fitBackups(host: FakeHost, state: State): FakeBackups {
   host.unitTable.set(BACKUP_MOUNT, {
     ...UNIT,
     onStop() {
-      unit.activeState = "inactive";
+      if (unit.activeState === "active") unit.activeState = "inactive";
       for (const path of host.paths(BACKUP_FOLDER)) host.drop(path);
     },
   });
