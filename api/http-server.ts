@@ -65,6 +65,7 @@ async function answer(
   incoming.on("error", () => gone.abort());
   let response: Response;
   let isBodyRead = false;
+  let isStreamed = false;
   try {
     const request = toRequest(incoming);
     if (request === undefined) response = problem(400, "this request line or a header can't be read");
@@ -80,7 +81,7 @@ async function answer(
           return readBody(incoming, limit, limits.bodyTimeoutMs);
         },
         readBytes: (limit, take) => {
-          isBodyRead = true;
+          isBodyRead = isStreamed = true;
           return readBytes(incoming, limit, limits.bodyTimeoutMs, take);
         },
       });
@@ -93,8 +94,18 @@ async function answer(
     incoming.headers["transfer-encoding"] !== undefined || Number(incoming.headers["content-length"] ?? 0) > 0;
   // An unread body would be taken for the next request, and reading a refused one costs what the refusal saved.
   const mustClose = hasBody && (!isBodyRead || !incoming.complete);
+  if (mustClose && isStreamed) response = lingering(response, incoming);
   await send(response, outgoing, incoming.method === "HEAD", mustClose, gone.signal, limits.slowReaderMs);
   if (mustClose) setTimeout(() => incoming.socket.destroy(), 500).unref();
+}
+
+const LINGER_MS = 500;
+
+/** Its end closes the connection, and a sender that is still writing would meet that before it has read the answer. */
+function lingering(response: Response, { socket }: IncomingMessage): Response {
+  socket.pause();
+  const late = new TransformStream({ flush: () => new Promise<void>((resolve) => setTimeout(resolve, LINGER_MS)) });
+  return new Response(response.body?.pipeThrough(late), response);
 }
 
 function toRequest(incoming: IncomingMessage): Request | undefined {
@@ -158,7 +169,10 @@ async function readBytes(
     if (next.done === true) return incoming.complete ? ok(undefined) : err("broken");
     size += next.value.length;
     if (size > limitBytes) return err("too-large");
-    if (!(await take(next.value))) return ok(undefined);
+    // On a socket that was handed over Bun reads on whoever waits, and a slow disk would have the body in memory.
+    incoming.socket.pause();
+    const isWanted = await take(next.value).finally(() => incoming.socket.resume());
+    if (!isWanted) return ok(undefined);
   }
 }
 

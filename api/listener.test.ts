@@ -29,6 +29,7 @@ let listener: Listener;
 let alice: KeyPair;
 let cancelled = 0;
 let waiting = 0;
+const disk = { isFree: Promise.withResolvers<void>(), takenBytes: 0 };
 
 const handle: Handle = async (request, wire) => {
   const { pathname } = new URL(request.url);
@@ -41,6 +42,13 @@ const handle: Handle = async (request, wire) => {
     waiting += 1;
     await new Promise<void>((resolve) => wire.signal.addEventListener("abort", () => resolve()));
     waiting -= 1;
+  }
+  if (pathname === "/slow-disk") {
+    await wire.readBytes(Infinity, async ({ length }) => {
+      await disk.isFree.promise;
+      disk.takenBytes += length;
+      return true;
+    });
   }
   const body = request.method === "POST" ? await wire.readBody(1_000) : undefined;
   return json(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection });
@@ -254,4 +262,18 @@ test("a connection keeps its number for all of its requests, and a later one has
   expect(await numberOn(opened[0] as Socket)).toBe(1);
   for (const socket of opened) socket.destroy();
   await Promise.all([local.close(), remote.close()]);
+});
+
+test("a body that came faster than it was taken was held in memory whole", async () => {
+  const [socket, part] = [await client(alice), Buffer.alloc(1024 * 1024)];
+  socket.write(`PUT /slow-disk HTTP/1.1\r\nhost: n\r\ncontent-length: ${64 * part.length}\r\n\r\n`);
+  const sent = (async () => {
+    for (let count = 0; count < 64; count += 1) await new Promise((resolve) => socket.write(part, resolve));
+    return "all is sent";
+  })();
+  expect(await Promise.race([sent, Bun.sleep(2_000)])).toBeUndefined();
+  disk.isFree.resolve();
+  await new Promise((resolve) => socket.once("data", resolve));
+  socket.destroy();
+  expect(disk.takenBytes).toBe(64 * part.length);
 });

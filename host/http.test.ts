@@ -129,3 +129,14 @@ test("what is posted is not sent on to where the answer redirects", async () => 
   expect(answer.ok && answer.value.url).toBe(request.url);
   expect(seen.slice(from).map(({ path }) => path)).toEqual(["/to-other"]);
 });
+
+test("the body of a refusal was collected, up to the limit of a file that is not held in memory", async () => {
+  const answer = await realHttp({
+    url: `${http}/missing`,
+    isPinned: true,
+    timeoutMs: 60_000,
+    maxBytes: 99,
+    take: async () => true,
+  });
+  expect(answer).toMatchObject({ value: { status: 404, body: new Uint8Array() } });
+});

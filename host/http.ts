@@ -109,10 +109,13 @@ async function fetchOnce(
 async function readCapped(response: Response, { maxBytes, take }: HttpRequest): Promise<Uint8Array | undefined> {
   const chunks: Uint8Array[] = [];
   let size = 0;
+  // The limit is that of a file which is not held in memory.
+  if (take !== undefined && !response.ok)
+    return response.body?.cancel().then(() => new Uint8Array()) ?? new Uint8Array();
   for await (const chunk of response.body ?? []) {
     size += chunk.length;
     if (size > maxBytes) return undefined;
-    if (take === undefined || !response.ok) chunks.push(chunk);
+    if (take === undefined) chunks.push(chunk);
     else if (!(await take(chunk, { status: response.status, before: size - chunk.length }))) break;
   }
   return new Uint8Array(Buffer.concat(chunks));
