@@ -327,6 +327,13 @@ describe("nothing is deleted through a kept mount", () => {
   });
 });
 
+test("a bundle outlasted a reset; it goes, as the snapshots do", async () => {
+  const { run, host } = await resetting();
+  const files = ["/var/corium/upgrade/bundle.raucb", `${paths.stateDir}/state/snapshots/1.0.0-a/files.json`];
+  for (const path of files) host.put(path, "left");
+  expect([await run(), host.paths().filter((path) => files.includes(path))]).toEqual([0, []]);
+});
+
 test("B131: nothing of the network plug-in is left for the next one", async () => {
   const { run, host } = await resetting();
   const files = ["/opt/cni/bin/calico", "/etc/cni/net.d/10-calico.conflist", "/usr/libexec/k0s/kubelet-plugins/x"];
