@@ -146,6 +146,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   );
   if (mode?.isEnabled === false) {
     say("the document turns the API off");
+    // Nobody else would let k0s start.
+    if (recovering !== undefined) await outlast(recovering, notify);
     state.close();
     return EXIT_DISABLED;
   }
@@ -310,6 +312,12 @@ function adoptThenRestart(gate: ApplyDependencies, restart: () => void): NonNull
     if (outcome.kind === "answer" && outcome.answer.status === "adopted") setTimeout(restart, ANSWERED_MS);
     return outcome;
   };
+}
+
+async function outlast(work: Promise<void>, notify: (message: string) => void): Promise<void> {
+  notify("READY=1");
+  const watchdog = setInterval(() => notify("WATCHDOG=1"), WATCHDOG_MS);
+  await work.finally(() => clearInterval(watchdog));
 }
 
 /** Who commands it is no question for its document any more. */

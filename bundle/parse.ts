@@ -48,7 +48,10 @@ export function parseInfo(stdout: string): Result<BundleInfo, AppError> {
   return ok({ ...manifest, tree: { sizeBytes, salt, rootHash } });
 }
 
-export const FETCH_AGAIN = "fetch the file again, and send it again";
+const FETCH_AGAIN = "fetch the file again, and send it again";
+
+export const changedBundle = (details: readonly string[]): AppError =>
+  appError("damaged", "the bundle was changed after it was signed", { details, hint: FETCH_AGAIN });
 
 /** RAUC exits with 1 whatever it refuses; its last line tells. */
 export function refusalOf(stderr: string): AppError {
@@ -60,6 +63,8 @@ export function refusalOf(stderr: string): AppError {
   if (/Signature size|Invalid bundle format|identifier/i.test(said)) {
     return appError("truncated", "the file is cut off, or is no bundle", { details, hint: FETCH_AGAIN });
   }
+  // OpenSSL says `Verify error` of the signer; all else is about what was signed.
+  if (/^signature verification failed(?!.*(Verify error|certificate))/.test(said)) return changedBundle(details);
   if (/signature|cms|certificate/i.test(said)) {
     return appError("signature", "the bundle is not signed with a key that this node trusts", {
       details,

@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../kit/app-error.ts";
 import type { ExecResult, Host, LargeFiles } from "../kit/ports.ts";
 import { err, ok, type Result } from "../kit/result.ts";
-import { type BundleInfo, FETCH_AGAIN, parseInfo, refusalOf } from "./parse.ts";
+import { type BundleInfo, changedBundle, parseInfo, refusalOf } from "./parse.ts";
 
 const HOUR_MS = 3_600_000;
 const BLOCK_BYTES = 4096;
@@ -32,10 +32,8 @@ export async function checkBundle(
   const shape = ["--no-superblock", `--salt=${tree.salt}`, `--data-blocks=${payloadBytes / BLOCK_BYTES}`];
   const whole = await verify(host, path, payloadBytes, tree.rootHash, shape);
   if (whole.exitCode === 0) return info;
-  return fail("damaged", "the bundle was changed after it was signed", {
-    details: [`veritysetup: ${lastLine(whole)}`],
-    hint: FETCH_AGAIN,
-  });
+  if (whole.exitCode === null) return fail("veritysetup", `veritysetup could not be asked: ${lastLine(whole)}`);
+  return err(changedBundle([`veritysetup: ${lastLine(whole)}`]));
 }
 
 const verify = (

@@ -19,7 +19,7 @@ export const LOG_ROUTES: readonly Route[] = [
     role: "readonly",
     summary: "the journal of one service, or of all",
     query: [
-      { name: "unit", description: "one of /v1/services; default all of them" },
+      { name: "unit", description: "one of /v1/services, corium-trial or rauc; default all of them" },
       { name: "lines", description: `1 to ${MAX_LINES}, default ${DEFAULT_LINES}` },
       { name: "since", description: "an age like 15m, or a time" },
       { name: "follow", description: "true: go on for at most an hour" },
@@ -36,12 +36,24 @@ interface Query {
   readonly sinceMs?: number;
 }
 
+/** They run only in an upgrade, and so are not among the services. */
+const OF_UPGRADES = new Map([
+  ["corium-trial", ["corium-trial@A.service", "corium-trial@B.service"]],
+  ["rauc", ["rauc.service"]],
+]);
+
+function unitsNamed(name: string | null): readonly string[] | undefined {
+  if (name === null) return [...UNITS.map(({ unit }) => unit), ...[...OF_UPGRADES.values()].flat()];
+  const known = findUnit(name);
+  return known === undefined ? OF_UPGRADES.get(name.replace(/\.service$/, "")) : [known.unit];
+}
+
 /** Everything is checked before the 200: afterwards a stream can only break. */
 async function logs(context: RouteContext): Promise<Response> {
   const { query, services } = context;
   const name = query.get("unit");
-  const known = name === null ? undefined : findUnit(name);
-  if (name !== null && known === undefined) {
+  const units = unitsNamed(name);
+  if (units === undefined) {
     return problem(404, `'${name}' is not one of this node's services; \`cctl services\` lists them`, {
       reason: "unknown-unit",
     });
@@ -55,7 +67,6 @@ async function logs(context: RouteContext): Promise<Response> {
   if (since !== null && sinceMs === undefined) {
     return problem(400, "since is a time like 2026-05-01T10:00:00Z or an age like 15m", { reason: "invalid-query" });
   }
-  const units = known === undefined ? UNITS.map(({ unit }) => unit) : [known.unit];
   const wanted: Query = { units, lines, ...(sinceMs === undefined ? {} : { sinceMs }) };
   const first = await readJournal(services.host, wanted);
   if (first === undefined) return problem(503, "the journal can't be read", { reason: "journal" });

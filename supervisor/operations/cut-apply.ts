@@ -8,7 +8,8 @@ import { recoverApplies } from "../../apply/recover.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { NOT_MOUNTED } from "../../apply/undo/undo.ts";
 import { type AppError, formatError } from "../../kit/app-error.ts";
-import { recoverTrial } from "../upgrade/way-back.ts";
+import { refuseOlderK0s } from "../upgrade/standing.ts";
+import { isToBePutBack, leftTrial, recoverTrial } from "../upgrade/way-back.ts";
 import type { BootFacts, Paths } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { isResetting } from "../node/reset-files.ts";
@@ -30,19 +31,16 @@ export interface CutApply extends ApplyDependencies {
 export const holdPath = (runDir: string): string => `${runDir}/apply-open`;
 
 /**
- * Over at once in nearly every case. Else the promise inside is of the wait for a data disk, which ends with everything
- * put back and k0s started, or with the signal.
+ * Over at once in nearly every case. Else the promise inside is of the wait for a data disk, or for what else keeps a trial from
+ * being taken back, which ends with everything put back and k0s started, or with the signal.
  */
 export async function recoverCutApplies(
   cut: CutApply,
   signal: AbortSignal,
 ): Promise<{ readonly waiting?: Promise<void> }> {
-  const first = await attempt(cut);
-  if (first !== "waits") return {};
-  const { host, paths, say } = cut;
-  const held = await host.files.write(holdPath(paths.runDir), "", { mode: 0o644 });
-  if (!held.ok) say(formatError(held.error));
-  return { waiting: wait(cut, signal) };
+  // Should this program die on the way back, systemd would start k0s beside the next one.
+  if (isLeftChanged(cut)) await hold(cut);
+  return (await attempt(cut)) === "waits" ? { waiting: wait(cut, signal) } : {};
 }
 
 /** On another board nothing is put back, for that may reach the cluster: it stays open for the boot after a move. */
@@ -56,36 +54,55 @@ export async function postponeCutApplies({
 }
 
 async function wait(cut: CutApply, signal: AbortSignal): Promise<void> {
-  const { host, paths, say } = cut;
-  while (!signal.aborted) {
-    await host.clock.sleep(LOOK_MS);
-    if (signal.aborted || (await attempt(cut)) === "waits") continue;
-    const released = await host.files.remove(holdPath(paths.runDir));
-    if (!released.ok) say(formatError(released.error));
-    for (const unit of K0S_UNITS) {
-      const status = await host.systemd.status(unit);
-      if (!status.ok || status.value.loadState === "not-found") continue;
-      const started = await host.systemd.start(unit, { noBlock: true });
-      if (!started.ok) say(formatError(started.error));
-    }
-    return;
+  do await cut.host.clock.sleep(LOOK_MS);
+  while (!signal.aborted && (await attempt(cut)) === "waits");
+}
+
+const trialOf = ({ state, boot }: CutApply) => boot && leftTrial({ state, boot });
+
+function isLeftChanged(cut: CutApply): boolean {
+  const trial = trialOf(cut);
+  return trial !== undefined && isToBePutBack(trial);
+}
+
+async function hold({ host, paths, say }: CutApply): Promise<void> {
+  const held = await host.files.write(holdPath(paths.runDir), "", { mode: 0o644 });
+  if (!held.ok) say(formatError(held.error));
+}
+
+/** Also the hold of a daemon before this one. */
+async function release({ host, paths, say }: CutApply): Promise<Result<void, AppError>> {
+  const held = await host.files.stat(holdPath(paths.runDir));
+  if (!held.ok) return held;
+  if (held.value === null) return ok(undefined);
+  const released = await host.files.remove(holdPath(paths.runDir));
+  if (!released.ok) return released;
+  for (const unit of K0S_UNITS) {
+    const started = await host.systemd.start(unit, { noBlock: true });
+    if (!started.ok && started.error.code !== "unit-not-found") say(formatError(started.error));
   }
+  return released;
 }
 
 async function recover(cut: CutApply): Promise<Result<void, AppError>> {
   const applies = await recoverApplies(cut);
+  if (cut.boot !== undefined && trialOf(cut) !== undefined) {
+    // No waiting mends a damaged undo record, and the trial's snapshot does without.
+    return applies.ok || applies.error.code === "undo-record" ? recoverTrial({ ...cut, boot: cut.boot }) : applies;
+  }
   const handover = applies.ok ? await recoverHandover(cut) : applies;
-  const restore = handover.ok ? await recoverRestore(cut) : handover;
-  return restore.ok && cut.boot !== undefined ? recoverTrial({ ...cut, boot: cut.boot }) : restore;
+  return handover.ok ? recoverRestore(cut) : handover;
 }
 
 /** Operations stay open while it waits: nothing else is begun on a node that is neither the old one nor the new. */
 async function attempt(cut: CutApply): Promise<"over" | "waits"> {
-  const { host, state, say } = cut;
+  const { host, state, boot, say } = cut;
   const recovered = state.baseline.get() === undefined ? ok(undefined) : await recover(cut);
   if (!recovered.ok) {
-    if (recovered.error.code === NOT_MOUNTED) {
-      announce(cut, recovered.error.message);
+    const isUnmounted = recovered.error.code === NOT_MOUNTED;
+    if (isUnmounted || trialOf(cut) !== undefined) {
+      announce(cut, `${isUnmounted ? "" : "the way back from a trial is tried again: "}${recovered.error.message}`);
+      await (isUnmounted || isLeftChanged(cut) ? hold(cut) : release(cut));
       return "waits";
     }
     say(formatError(recovered.error));
@@ -93,6 +110,12 @@ async function attempt(cut: CutApply): Promise<"over" | "waits"> {
   if (recovered.ok) await goOnWaiting(cut);
   closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, cut.paths) });
   await reconcileDocument(cut);
+  const mayStart = boot === undefined ? ok(undefined) : await refuseOlderK0s({ ...cut, boot });
+  if (mayStart.ok) return (await release(cut)).ok ? "over" : "waits";
+  await hold(cut);
+  const message = formatError(mayStart.error);
+  state.events.add({ atMs: host.clock.nowMs(), kind: "k0s-held", severity: "error", message });
+  say(message);
   return "over";
 }
 

@@ -9,7 +9,7 @@ import { beginRun, type Run } from "../../state/runner.ts";
 import { readCluster, readGround } from "./look.ts";
 import { type Asking, SETTLE_SECONDS, type Started, type UpgradePorts } from "./model.ts";
 import { convertedBy, planUpgrade } from "./plan.ts";
-import { type Side, type Trial, trialFlag, writeReleases, writeTrial } from "./records.ts";
+import { type Side, type Trial, trialFlag, writeTrial } from "./records.ts";
 import { checkSlotHolds } from "./slots.ts";
 import { takeSnapshot } from "./snapshot.ts";
 import { busy, datastoreK0sOf, type NodeSlots, readNodeSlots } from "./standing.ts";
@@ -18,6 +18,7 @@ import { comeBack } from "./way-back.ts";
 
 /** The answer leaves first. */
 const ANSWER_FIRST_MS = 1_000;
+const AGAIN_MS = 10_000;
 
 type Course = Pick<Trial, "isRollback" | "from" | "to" | "settleMs">;
 
@@ -85,7 +86,8 @@ async function leave(ports: UpgradePorts, node: NodeSlots, course: Course, run: 
   if (left.ok) return;
   const trial = { ...recorded.value, verdict: { reason: left.error.message, isBlameless: true } };
   writeTrial(state, trial);
-  await comeBack(ports, trial);
+  // The slot may be armed, and nobody else would end the operation.
+  while (!(await comeBack(ports, trial)).ok) await host.clock.sleep(AGAIN_MS);
 }
 
 /** The flag before the record, and both before the slot is armed: a slot that boots on trial is always watched. */
@@ -100,21 +102,19 @@ async function record(
   const ground = await readGround(ports, document);
   if (!ground.ok) return ground;
   const before = { ground: ground.value, cluster: await readCluster(ports, document) };
-  const snapshots = await takeSnapshot(ports, node);
-  if (!snapshots.ok) return snapshots;
+  const snapshot = await takeSnapshot(ports, node);
+  if (!snapshot.ok) return snapshot;
   const flagged = await host.files.write(trialFlag(paths.stateDir, course.to.slot), "", { mode: 0o600 });
   if (!flagged.ok) return flagged;
   const converts = convertedBy(document, course.from.release, course.to.release);
   const trial: Trial = {
     ...course,
     operation,
+    askedIn: state.bootId,
     before,
-    snapshot: snapshots.value[0].path,
+    snapshot: snapshot.value,
     ...(converts && { converts }),
   };
-  state.transaction(() => {
-    writeReleases(state, { ...node.releases, snapshots: snapshots.value });
-    writeTrial(state, trial);
-  });
+  writeTrial(state, trial);
   return ok(trial);
 }

@@ -9,21 +9,25 @@ const DATASTORE = `${K0S_DATA}/db`;
 /** Beside it, so that going back is two renames. Named by the operation: no later trial takes it for its own. */
 const copyOf = (operation: string): string => `${DATASTORE}.before-${operation}`;
 export const SET_ASIDE = `${DATASTORE}.failed-trial`;
+const DRAFT = `${DATASTORE}.copying`;
 
+/** One that is there is from before the newer k0s ran, and stays. */
 export async function makeColdCopy(host: Host, operation: string): Promise<Result<void, AppError>> {
-  const draft = `${DATASTORE}.copying`;
-  const emptied = await host.files.remove(draft, { recursive: true });
+  const made = await host.files.stat(copyOf(operation));
+  if (!made.ok) return made;
+  if (made.value !== null) return ok(undefined);
+  const emptied = await host.files.remove(DRAFT, { recursive: true });
   if (!emptied.ok) return emptied;
   for (const argv of [
-    ["cp", "-a", DATASTORE, draft],
-    ["sync", "--file-system", draft],
+    ["cp", "-a", DATASTORE, DRAFT],
+    ["sync", "--file-system", DRAFT],
   ]) {
     const done = await tool(host, argv, { timeoutMs: 30 * minuteMs });
     if (done.ok) continue;
-    await host.files.remove(draft, { recursive: true });
+    await host.files.remove(DRAFT, { recursive: true });
     return done;
   }
-  return host.files.rename(draft, copyOf(operation));
+  return host.files.rename(DRAFT, copyOf(operation));
 }
 
 export const dropColdCopy = (host: Host, operation: string): Promise<Result<void, AppError>> =>
@@ -34,7 +38,7 @@ export async function returnToColdCopy({ files }: Host, operation: string): Prom
   const [copy, datastore] = [await files.stat(copyOf(operation)), await files.stat(DATASTORE)];
   if (!copy.ok) return copy;
   if (!datastore.ok) return datastore;
-  if (copy.value === null) return ok(undefined);
+  if (copy.value === null) return files.remove(DRAFT, { recursive: true });
   if (datastore.value !== null) {
     const emptied = await files.remove(SET_ASIDE, { recursive: true });
     const aside = emptied.ok ? await files.rename(DATASTORE, SET_ASIDE) : emptied;

@@ -7,9 +7,18 @@ import { shownPath } from "../../config/shown-key.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 
+/** A later release may write what this one's zod can't read. Its trial judges the document then. */
+function readSchema(schema: JsonSchema): z.ZodType {
+  try {
+    return z.fromJSONSchema(schema);
+  } catch {
+    return z.unknown();
+  }
+}
+
 /** By path, what is wrong there. zod's sentences never repeat the value. */
 function refusedBy(schema: JsonSchema, raw: unknown): ReadonlyMap<string, string> {
-  const issues = z.fromJSONSchema(schema).safeParse(raw).error?.issues ?? [];
+  const issues = readSchema(schema).safeParse(raw).error?.issues ?? [];
   const at = (path: readonly PropertyKey[]): string => formatPath(shownPath(path as Path));
   return new Map(
     issues.flatMap((issue): [string, string][] =>
@@ -26,8 +35,10 @@ function refusedBy(schema: JsonSchema, raw: unknown): ReadonlyMap<string, string
  */
 export function documentRefusals(text: string, schema: JsonSchema): readonly string[] {
   const { raw, positionOf } = parseDocument(text, { nowMs: ANY_TIME });
+  const refused = refusedBy(schema, raw);
+  if (refused.size === 0) return [];
   const today = refusedBy(bareDocumentSchema(), raw);
-  return [...refusedBy(schema, raw)]
+  return [...refused]
     .filter(([path]) => !today.has(path))
     .map(([path, why]) => {
       const line = positionOf(path)?.line;

@@ -25,6 +25,9 @@ export async function sizeOfInbox({ host }: Pick<UpgradePorts, "host">): Promise
   return stat.ok ? (stat.value?.sizeBytes ?? 0) : 0;
 }
 
+export const emptyInbox = ({ host }: Pick<UpgradePorts, "host">): Promise<Result<void, AppError>> =>
+  host.files.remove(INBOX);
+
 /** Refuses unless the data partition takes this many bytes more. */
 export async function checkRoom({ host, large }: UpgradePorts, moreBytes: number): Promise<Result<void, AppError>> {
   const made = await host.files.mkdir(UPGRADE_FOLDER, { mode: 0o700 });
@@ -44,9 +47,12 @@ export async function appendToInbox(
   bytes: Uint8Array,
 ): Promise<Result<void, AppError>> {
   if (offset + bytes.length > LARGEST_BUNDLE_BYTES) return tooLarge();
-  const room = await checkRoom(ports, bytes.length);
-  const emptied = room.ok && offset === 0 ? await ports.large.resize(INBOX, 0) : room;
-  return emptied.ok ? ports.large.writeAt(INBOX, offset, bytes) : emptied;
+  const emptied = offset === 0 ? await emptyInbox(ports) : ok(undefined);
+  const room = emptied.ok ? await checkRoom(ports, bytes.length) : emptied;
+  if (room.ok) return ports.large.writeAt(INBOX, offset, bytes);
+  // A stream is not gone on with: its beginning would only keep the disk full.
+  await emptyInbox(ports);
+  return room;
 }
 
 const tooLarge = () => fail("too-large", `a bundle has at most ${formatSize(LARGEST_BUNDLE_BYTES)}`);

@@ -41,6 +41,8 @@ export interface Trial {
   readonly isRollback: boolean;
   readonly from: Side;
   readonly to: Side;
+  /** The boot in which it was asked for. */
+  readonly askedIn?: string;
   readonly settleMs: number;
   readonly before: Outlook;
   readonly snapshot: string;
@@ -48,6 +50,8 @@ export interface Trial {
   readonly converts?: "sqlite" | "etcd";
   /** How far the new release came; absent: its program never ran. */
   readonly reached?: "gate-a" | "render" | "k0s";
+  /** Files and datastore are as before again, and k0s may run on them. */
+  readonly isPutBack?: true;
   /** Why it does not stay. `isBlameless`: the release can't help that, and stays staged. */
   readonly verdict?: { readonly reason: string; readonly isBlameless: boolean };
 }

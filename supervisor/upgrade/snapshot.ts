@@ -17,7 +17,7 @@ import { changeParts } from "../../provision/parts/change.ts";
 import type { Baseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import type { NodePorts, UpgradePorts } from "./model.ts";
-import type { Snapshot } from "./records.ts";
+import { type Trial, writeReleases } from "./records.ts";
 import type { InService, NodeSlots } from "./standing.ts";
 
 const KEPT_SNAPSHOTS = 3;
@@ -35,10 +35,22 @@ interface Kept {
 /** Written last: a folder without it is no snapshot. */
 const keptFile = (folder: string): string => `${folder}/files.json`;
 
-async function readKept(
-  { host, state }: NodePorts,
+/** Below an empty mount point files would be taken for absent, and what is put back there is covered by the mount. */
+export async function checkMounted(
+  { host }: NodePorts,
   { baseline, document }: InService,
-): Promise<Result<Kept, AppError>> {
+): Promise<Result<void, AppError>> {
+  const paths = [...Object.keys(baseline.rendered), `${K0S_DATA}/db`];
+  const missing = await missingMount(host, paths, mountPointsOf(document));
+  if (!missing.ok) return missing;
+  if (missing.value === undefined) return ok(undefined);
+  return fail(NOT_MOUNTED, `${missing.value} is not mounted, and holds what a trial may change`);
+}
+
+async function readKept(ports: NodePorts, node: InService): Promise<Result<Kept, AppError>> {
+  const [{ host, state }, { baseline, document }] = [ports, node];
+  const mounted = await checkMounted(ports, node);
+  if (!mounted.ok) return mounted;
   const expected = expectedNode({ document, node: baseline, owned: state.owned.list() }).files;
   const files: Kept["files"][number][] = [];
   for (const path of [...Object.keys(baseline.rendered), unitFile(unitOf(document))]) {
@@ -61,30 +73,30 @@ async function readKept(
   return ok({ baseline, rendered: state.meta.get("rendered"), files });
 }
 
-/** Returns all that are kept, this one first. A retry on a node that has not changed finds its snapshot there. */
-export async function takeSnapshot(
-  ports: UpgradePorts,
-  node: NodeSlots,
-): Promise<Result<readonly [Snapshot, ...Snapshot[]], AppError>> {
-  const { host, paths } = ports;
+/** Returns its folder. A retry on a node that has not changed finds its snapshot there. */
+export async function takeSnapshot(ports: UpgradePorts, node: NodeSlots): Promise<Result<string, AppError>> {
+  const { host, paths, state } = ports;
   const kept = await readKept(ports, node);
   if (!kept.ok) return kept;
   const text = JSON.stringify(kept.value);
   const { version, digest } = node.booted.release;
   const all = `${paths.stateDir}/state/snapshots`;
   const path = `${all}/${version}-${sha256Of(digest + text).slice(0, 8)}`;
-  const known = node.releases.snapshots.find((each) => each.path === path);
-  const others = node.releases.snapshots.filter((each) => each !== known).slice(0, KEPT_SNAPSHOTS - 1);
-  const names = await host.files.list(all);
-  for (const name of names.ok ? names.value : []) {
-    const folder = `${all}/${name}`;
-    if (![known, ...others].some((each) => each?.path === folder)) await host.files.remove(folder, { recursive: true });
-  }
   const there = await host.files.readText(keptFile(path));
-  if (known !== undefined && there.ok && there.value === text) return ok([known, ...others]);
-  const copied = await copyDatabase(ports, path);
-  const written = copied.ok ? await host.files.write(keptFile(path), text, { mode: 0o600 }) : copied;
-  return written.ok ? ok([{ path, atMs: host.clock.nowMs(), version }, ...others]) : written;
+  const known = node.releases.snapshots.find((each) => each.path === path && there.ok && there.value === text);
+  if (known === undefined) {
+    const copied = await copyDatabase(ports, path);
+    const written = copied.ok ? await host.files.write(keptFile(path), text, { mode: 0o600 }) : copied;
+    if (!written.ok) return written;
+  }
+  const others = node.releases.snapshots.filter((each) => each.path !== path);
+  const snapshots = [known ?? { path, atMs: host.clock.nowMs(), version }, ...others].slice(0, KEPT_SNAPSHOTS);
+  writeReleases(state, { ...node.releases, snapshots });
+  const names = await host.files.list(all);
+  for (const folder of (names.ok ? names.value : []).map((name) => `${all}/${name}`)) {
+    if (!snapshots.some((each) => each.path === folder)) await host.files.remove(folder, { recursive: true });
+  }
+  return ok(path);
 }
 
 async function copyDatabase(
@@ -115,29 +127,33 @@ async function copyDatabase(
 /** Puts back the files that differ, and then the record of them. May be run again after a cut at any point. */
 export async function restoreSnapshot(
   ports: NodePorts,
-  folder: string,
+  { snapshot: folder, from }: Trial,
   { baseline, document }: InService,
 ): Promise<Result<void, AppError>> {
   const { host, state } = ports;
+  const warn = (message: string) =>
+    void state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-back", severity: "warning", message });
   const text = await host.files.readText(keptFile(folder), { maxBytes: SPARED_BYTES });
-  if (!text.ok) return text;
+  if (!text.ok && text.error.code !== "ENOENT") return text;
+  if (!text.ok) {
+    warn(`${folder} is gone, so the files stay as the other release rendered them`);
+    state.baseline.set({ ...baseline, k0sVersion: from.release.k0sVersion });
+    return ok(undefined);
+  }
   const kept = JSON.parse(text.value) as Kept;
   const added = Object.keys(baseline.rendered).filter((path) => !(path in kept.baseline.rendered));
   const all: Kept["files"] = [...kept.files, ...added.map((path) => ({ path }))];
-  const paths = [...all.map(({ path }) => path), `${K0S_DATA}/db`];
-  const missing = await missingMount(host, paths, mountPointsOf(document));
-  if (!missing.ok) return missing;
-  if (missing.value !== undefined) {
-    return fail(NOT_MOUNTED, `the node is back from a trial, and waits for ${missing.value} to put its files back`);
-  }
   const differing: WantedFile[] = [];
   for (const { content, mode = 0o600, ...file } of all) {
     const found = await host.files.read(file.path);
-    if ((found.ok ? Buffer.from(found.value).toString("base64") : undefined) === content) continue;
+    if (!found.ok && found.error.code !== "ENOENT") return found;
+    const isSame = (found.ok ? Buffer.from(found.value).toString("base64") : undefined) === content;
+    // A try that was cut may have written these, and told nobody.
+    const wasRendered =
+      file.path === unitFile(unitOf(document)) || baseline.rendered[file.path] !== kept.baseline.rendered[file.path];
+    if (isSame && !wasRendered) continue;
     differing.push(content === undefined ? file : { ...file, mode, content: Buffer.from(content, "base64") });
   }
-  const warn = (message: string) =>
-    void state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-back", severity: "warning", message });
   const changed = await changeParts({ host, reason: "recovery", warn }, differing);
   if (!changed.ok) return changed;
   state.transaction(() => {

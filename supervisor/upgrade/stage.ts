@@ -17,7 +17,7 @@ import { INBOX, sizeOfInbox } from "./inbox.ts";
 import type { Asking, Started, UpgradePorts } from "./model.ts";
 import { planUpgrade } from "./plan.ts";
 import { withSlot, writeReleases } from "./records.ts";
-import { findSlots, linkSlots, type SlotDevices, writeSlotEnv } from "./slots.ts";
+import { checkSlotHolds, findSlots, linkSlots, type SlotDevices, writeSlotEnv } from "./slots.ts";
 import { busy, datastoreK0sOf, type NodeSlots, readNodeSlots } from "./standing.ts";
 
 const STEPS = {
@@ -109,7 +109,10 @@ async function check(ports: UpgradePorts, node: NodeSlots, consent: StageBody): 
   }
   const overwritten = releases.isStaged ? undefined : other.release;
   const plan = planUpgrade({ document, from: booted.release, to: release, overwritten });
-  const isStaged = releases.isStaged && other.release?.digest === release.digest;
+  const isStaged =
+    releases.isStaged &&
+    other.release?.digest === release.digest &&
+    (await checkSlotHolds(ports, other.slot, release)).ok;
   return ok({ release, slots: slots.value, plan, isStaged });
 }
 

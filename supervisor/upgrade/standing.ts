@@ -1,6 +1,6 @@
 /** Where a node stands when it is asked to stage or start a release, and whether it may now. */
 import { otherSlot, type Slot } from "../../boot/bootenv.ts";
-import type { Installed } from "../../bundle/model.ts";
+import { type Installed, k0sStep } from "../../bundle/model.ts";
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
@@ -62,3 +62,13 @@ export async function readNodeSlots(ports: UpgradePorts): Promise<Result<NodeSlo
 /** A controller's datastore was last written by the k0s that it is recorded with, or by the one that it keeps to. */
 export const datastoreK0sOf = ({ document, baseline, releases }: NodeSlots): string | undefined =>
   document.role === "worker" ? undefined : (releases.slots[releases.good]?.k0sVersion ?? baseline.k0sVersion);
+
+/** The boot menu and a renewal from the outside ask nobody whether the k0s that they bring may open the datastore. */
+export async function refuseOlderK0s(ports: NodePorts): Promise<Result<void, AppError>> {
+  const [baseline, booted] = [ports.state.baseline.get(), await readBooted(ports)];
+  if (baseline === undefined || !booted.ok || k0sStep(baseline, booted.value.release) >= 0) return ok(undefined);
+  const node = readInService(ports);
+  if (node.ok && node.value.document.role === "worker") return ok(undefined);
+  const message = `k0s ${booted.value.release.k0sVersion} is not started on a datastore that ${baseline.k0sVersion} has written`;
+  return fail("k0s-older", message, { hint: "start the newer release: restart the machine, or upgrade it" });
+}

@@ -13,7 +13,7 @@ import { tool } from "../../provision/install/block-tools.ts";
 import type { Outcome } from "../../state/operations.ts";
 import { type Run, takeOver } from "../../state/runner.ts";
 import { dropColdCopy, makeColdCopy } from "./cold-copy.ts";
-import { INBOX } from "./inbox.ts";
+import { emptyInbox } from "./inbox.ts";
 import { clusterLacks, groundLacks } from "./judge.ts";
 import { readCluster, readGround } from "./look.ts";
 import type { NodePorts } from "./model.ts";
@@ -76,6 +76,8 @@ export async function carryOutTrial(ports: TrialPorts): Promise<"over" | "going-
 }
 
 async function isKept({ ports, trial }: Trying): Promise<boolean> {
+  // Also where this release can't read the ESP: it would restart into itself for ever.
+  if (trial.converts === "etcd" && readTrial(ports.state)?.reached === "k0s") return true;
   const env = await readBootEnv(ports);
   return env.ok && env.value.good === trial.to.slot;
 }
@@ -109,7 +111,9 @@ async function prepareForK0s(trying: Trying, node: InService): Promise<Result<un
   if (!passed.ok) return passed;
   run.report(undefined);
   writeTrial(ports.state, { ...trial, reached: "render" });
-  const rendered = await renderOnTrial(ports, run, node);
+  // Recorded where k0s can't be asked for its version: an older one is kept from the datastore by it.
+  const baseline = { ...node.baseline, k0sVersion: trial.to.release.k0sVersion };
+  const rendered = await renderOnTrial(ports, run, { ...node, baseline });
   return rendered.ok && trial.converts === "sqlite" ? makeColdCopy(ports.host, trial.operation) : rendered;
 }
 
@@ -145,9 +149,9 @@ async function passGateB(trying: Trying, document: Document): Promise<Result<voi
   });
   if (passed.ok || passed.error.code !== "timeout") return passed;
   // A worker that runs and finds no controller says nothing about its release.
-  const status = await readStatus(host);
+  const [status, ground] = [await readStatus(host), await lookAtGround(trying, document)];
   const isCutOff = status.ok && status.value.role === "worker" && status.value.isConnected !== true;
-  return isCutOff ? fail(OUTSIDE, passed.error.message) : passed;
+  return isCutOff && ground.ok && ground.value.length === 0 ? fail(OUTSIDE, passed.error.message) : passed;
 }
 
 /** Passed when nothing has lacked for `steadyMs`. The time to settle counts from the boot, and ends only a look that finds a lack. */
@@ -180,7 +184,7 @@ async function stay({ ports, trial, run }: Trying, trouble: AppError | undefined
   const { from, to, isRollback } = trial;
   ports.openGate();
   await dropColdCopy(host, trial.operation);
-  await host.files.remove(INBOX);
+  await emptyInbox(ports);
   const kept = { ...withoutFailure(readReleases(state, to), to.release), good: to.slot, isStaged: false };
   const left = { release: from.release, atMs: host.clock.nowMs(), reason: "it was left by a rollback" };
   const message = `release ${to.release.version} ${trouble === undefined ? "is marked good" : `has to stay, although ${trouble.message}`}`;

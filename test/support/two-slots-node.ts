@@ -1,0 +1,113 @@
+/** The node on a machine with two slots (two-slots.ts): what it runs, and all that the gates of a trial look at. */
+import { RENDER_VERSION } from "../../apply/render-version.ts";
+import { ANY_TIME, parseDocument, type ParsedDocument } from "../../config/load.ts";
+import { fail } from "../../kit/app-error.ts";
+import { nodePaths } from "../../kit/paths.ts";
+import type { Http } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import { renderNode } from "../../provision/render.ts";
+import type { State } from "../../state/open.ts";
+import type { FakeHost, FakeProgram } from "./fake-host.ts";
+import { fakeK0s } from "./fake-k0s.ts";
+import { recordBaseline } from "./in-service.ts";
+
+const ADDRESS = "192.0.2.10";
+
+const COMMON = "node: {name: n1}\ndisks: [{name: data, device: {serial: A1}, mountPoint: /var/lib/k0s}]\n";
+const STACK = `manifests:
+  - name: site
+    files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]
+`;
+export const DOCUMENTS = {
+  sqlite: `role: single\n${COMMON}${STACK}upgrades: {automatic: download}\n`,
+  etcd: `role: controller\n${COMMON}${STACK}`,
+  worker: `role: worker\n${COMMON}join: {tokenFrom: {file: /etc/corium/secrets/token}}\n`,
+};
+
+const parsed = new Map<string, ParsedDocument>();
+export const parse = (text: string): ParsedDocument =>
+  parsed.getOrInsertComputed(text, () => parseDocument(text, { nowMs: ANY_TIME }));
+
+/** The older release wrote every file that k0s reads otherwise, and knew no timers. */
+export function installOld(host: FakeHost, state: State, text: string, unit: string): void {
+  const { document, findings } = parse(text);
+  if (document === undefined) throw new Error(JSON.stringify(findings));
+  const addresses = { nodeIp: ADDRESS };
+  const files = renderNode({ document, hostname: "n1", machineId: "m", addresses })
+    .files.filter(({ path }) => !/corium-upgrade|-token$/.test(path))
+    .map((file) => (file.path.endsWith(".yaml") ? { ...file, content: "# of the old renderer\n" } : file));
+  const content = `[Service]\nExecStart=/usr/bin/k0s ${unit.slice(3, -8)}\n`;
+  const others = [
+    { path: `/etc/systemd/system/${unit}`, content },
+    { path: nodePaths().config, content: text },
+  ];
+  for (const file of [...files, ...others])
+    host.put(file.path.replace(/^\/etc\//, "/var/lib/corium/etc/"), file.content);
+  host.sync();
+  const rendered = Object.fromEntries(files.map((file) => [file.path, sha256Of(file.content)]));
+  recordBaseline(state, text, { rendered, addresses, renderVersion: RENDER_VERSION - 1 });
+  state.meta.set("in-service-at-ms", "1");
+}
+
+export const HEALTHY = {
+  /** The kernel panics, or its initramfs finds no root. */
+  panics: false,
+  hostname: "n1",
+  argument: "console=ttyS1",
+  nameServer: "nameserver 192.0.2.1",
+  problems: [] as readonly string[],
+  hasApi: true,
+  apiRestarts: 0,
+  address: ADDRESS as string | undefined,
+  hasRoute: true,
+  isMounted: true,
+  takesConfig: true,
+  k0sLoops: false,
+  hasController: true,
+  isReady: true,
+  waitingPods: 0,
+};
+
+export type Health = typeof HEALTHY;
+
+const pem = (label: string): string => btoa(`-----BEGIN ${label}-----\nx\n-----END ${label}-----`);
+
+export const KUBELET_CONFIG = JSON.stringify({
+  clusters: [{ cluster: { server: "https://cluster", "certificate-authority-data": pem("CERTIFICATE") } }],
+  users: [{ user: { "client-certificate-data": pem("CERTIFICATE"), "client-key-data": pem("KEY") } }],
+});
+
+export function nodePrograms(health: () => Health, k0sVersion: () => string): Record<string, FakeProgram> {
+  const k0s = fakeK0s({ slowness: 0 });
+  return {
+    k0s: async (request, fake) => {
+      const { takesConfig, k0sLoops, hasController } = health();
+      if (request.argv[1] === "kubectl") return "ok";
+      if (request.argv[1] === "version") return `${k0sVersion()}\n`;
+      if (request.argv[1] === "config") return takesConfig ? "" : { exitCode: 1, stderr: "Error: spec.x is gone\n" };
+      k0s.exits = Array.from({ length: k0sLoops ? 99 : 0 }, () => ({ afterMs: 2_000, says: "no such flag" }));
+      const answer = await k0s.program(request, fake);
+      return typeof answer === "string" ? answer.replace('"Success":true', `"Success":${hasController}`) : answer;
+    },
+    ip: ({ argv }) => {
+      const { address, hasRoute } = health();
+      if (argv.includes("route")) return JSON.stringify(hasRoute ? [{ dst: "default", dev: "eth0" }] : []);
+      const addresses = address === undefined ? [] : [{ family: "inet", local: address, prefixlen: 24 }];
+      return JSON.stringify([{ ifname: "eth0", mtu: 1500, flags: ["UP"], addr_info: addresses }]);
+    },
+    findmnt: () => JSON.stringify({ filesystems: health().isMounted ? [{ target: "/var/lib/k0s" }] : [] }),
+  };
+}
+
+export const nodeHttp =
+  (health: () => Health): Http =>
+  async ({ url }) => {
+    const { hasApi, isReady, waitingPods } = health();
+    if (url.endsWith("/v1/health") && !hasApi) return fail("refused", "connection refused");
+    const status = { containerStatuses: [{ state: { waiting: { reason: "CrashLoopBackOff" } } }] };
+    const items = Array.from({ length: waitingPods }, (_, at) => ({ metadata: { name: `web-${at}` }, status }));
+    const conditions = [{ type: "Ready", status: isReady ? "True" : "False", message: "no network plugin" }];
+    const body = url.includes("/pods") ? { items } : { kind: "Node", status: { conditions } };
+    return ok({ status: 200, url, body: Buffer.from(JSON.stringify(body)) });
+  };

@@ -1,0 +1,176 @@
+/** The disks and programs of a machine with two slots (two-slots.ts), as far as an upgrade can tell them from real ones. */
+import { type BootEnv, decodeBootEnv, encodeBootEnv, newBootEnv, otherSlot, type Slot } from "../../boot/bootenv.ts";
+import { decide } from "../../boot/bootstate.ts";
+import { PARTITIONS } from "../../boot/layout.ts";
+import { slotLink } from "../../boot/slot-links.ts";
+import { arrayUuidOf, MIRRORED_ROLES } from "../../boot/uuids.ts";
+import type { Manifest, Release } from "../../bundle/model.ts";
+import { encodeManifest } from "../../bundle/parse.ts";
+import { fail } from "../../kit/app-error.ts";
+import { parseJson } from "../../kit/json.ts";
+import type { LargeFiles } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import type { FakeHost, FakeProgram } from "./fake-host.ts";
+import { INSTALLATION } from "./fake-mirror.ts";
+
+export const SLOT_BYTES = 512 * 1024 * 1024;
+
+/** Its manifest, a payload, and a signature's length. */
+export const bundleOf = (
+  release: Release,
+  documentSchema: Manifest["documentSchema"] = {},
+  payload = "payload",
+): Buffer => Buffer.from(`${JSON.stringify({ release, documentSchema })}\n${payload}\n${"\0".repeat(8)}`);
+
+const manifestOf = (text = ""): Manifest | undefined =>
+  text.endsWith("\0") ? (parseJson(text.split("\n")[0] ?? "") as Manifest | undefined) : undefined;
+
+const refusal = (stderr: string) => ({ exitCode: 1, stderr: `${stderr}\n` });
+
+export class SlotDisks {
+  /** By the name of each disk. */
+  readonly esps: Map<string, BootEnv>;
+  /** What its root holds whole, and the `slot.env` beside its kernel. */
+  readonly slots: Record<Slot, { root?: Release; env?: string }>;
+  booted: Slot = "A";
+  readonly #isMirrored: boolean;
+  readonly #mounts = new Map<string, string>();
+
+  constructor(installed: Release, isMirrored: boolean) {
+    this.#isMirrored = isMirrored;
+    this.esps = new Map((isMirrored ? ["vda", "vdb"] : ["vda"]).map((name) => [name, newBootEnv(INSTALLATION)]));
+    this.slots = { A: { root: installed, env: `\nroothash=${installed.digest}\n` }, B: {} };
+  }
+
+  device(kind: "root" | "boot", slot: Slot): string {
+    const number = PARTITIONS.find(({ role }) => role === `${kind}${slot}`)?.number;
+    return `/dev/${this.#isMirrored ? "md" : "vda"}${number}`;
+  }
+
+  #slotOn = (device: string | undefined, kind: "root" | "boot") =>
+    (["A", "B"] as const).filter((slot) => this.device(kind, slot) === device).map((slot) => this.slots[slot])[0];
+
+  /** The arrays as the kernel shows them. */
+  sysfs(): Record<string, string> {
+    const files = (this.#isMirrored ? MIRRORED_ROLES : []).flatMap((role) => {
+      const number = PARTITIONS.find((each) => each.role === role)?.number;
+      const members = [...this.esps.keys()].flatMap((disk) => [
+        [`/sys/block/md${number}/md/dev-${disk}${number}/state`, "in_sync"],
+        [`/sys/class/block/${disk}${number}`, ""],
+      ]);
+      return [[`/sys/block/md${number}/md/uuid`, arrayUuidOf(INSTALLATION, role)], ...members];
+    });
+    return Object.fromEntries(files) as Record<string, string>;
+  }
+
+  /** A file was made durable. */
+  written(path: string, content: Uint8Array | undefined): void {
+    const slot = this.#slotOn(this.#mounts.get(path.replace(/\/slot\.env$/, "")), "boot");
+    if (slot !== undefined && content !== undefined) slot.env = Buffer.from(content).toString();
+  }
+
+  #lsblk(): string {
+    const node = (path: string, type: string, children: readonly object[]) => {
+      const isRunning = path === this.device("root", this.booted);
+      const root = { path: "/dev/mapper/corium-root", type: "crypt" };
+      return { path, type, size: SLOT_BYTES, children: isRunning ? [root] : children };
+    };
+    const disks = [...this.esps.keys()].map((disk) => {
+      const partitions = PARTITIONS.map(({ number, name }) => {
+        const arrays = this.#isMirrored && number > 2 ? [node(`/dev/md${number}`, "raid1", [])] : [];
+        return { ...node(`/dev/${disk}${number}`, "part", arrays), partn: number, partlabel: name };
+      });
+      return node(`/dev/${disk}`, "disk", partitions);
+    });
+    return JSON.stringify({ blockdevices: disks });
+  }
+
+  /** RAUC marks the slot bad, writes the devices that its links lead to, and arms nothing. */
+  #install(path: string, fake: FakeHost): ReturnType<FakeProgram> {
+    const slot = otherSlot(this.booted);
+    for (const [disk, env] of this.esps) {
+      const marked = decide(env, { kind: "set-state", slot, verdict: "bad" }, this.booted);
+      if (!marked.ok) return refusal(`LastError: Failed marking slot ${slot} as bad`);
+      this.esps.set(disk, marked.value.next ?? env);
+    }
+    const [root, boot] = (["root", "boot"] as const).map((kind) =>
+      this.#slotOn(fake.node(slotLink(kind, slot))?.target, kind),
+    );
+    const release = manifestOf(fake.text(path))?.release;
+    if (root === undefined || boot === undefined || release === undefined) return refusal("LastError: not found");
+    delete root.root;
+    if (fake.isTearing) return "";
+    root.root = release;
+    delete boot.env;
+    return "";
+  }
+
+  programs(): Record<string, FakeProgram> {
+    const diskOf = (device = ""): string => /vd[ab]/.exec(device)?.[0] ?? "vda";
+    return {
+      lsblk: () => this.#lsblk(),
+      mkdir: () => "",
+      mount: ({ argv }, fake) => {
+        const [device = "", folder = ""] = argv.slice(-2);
+        this.#mounts.set(folder, device);
+        const [esp, slotEnv] = [this.esps.get(diskOf(device)), this.#slotOn(device, "boot")?.env];
+        if (argv.includes("vfat") && esp !== undefined) fake.put(`${folder}/corium/env`, encodeBootEnv(esp));
+        else if (slotEnv !== undefined) fake.put(`${folder}/slot.env`, slotEnv);
+        return "";
+      },
+      umount: ({ argv }, fake) => {
+        for (const path of fake.paths(`${argv.at(-1)}/`)) fake.drop(path);
+        return "";
+      },
+      dd: ({ argv, stdinText }, fake) => {
+        const [path = "", env] = [argv[1]?.slice("of=".length), decodeBootEnv(Buffer.from(stdinText))];
+        if (fake.isTearing || !env.ok) return "";
+        fake.put(path, stdinText);
+        this.esps.set(diskOf(this.#mounts.get(path.replace("/corium/env", ""))), env.value);
+        return "";
+      },
+      rauc: ({ argv }, fake) => {
+        const path = argv.at(-1) ?? "";
+        if (argv[1] === "install") return this.#install(path, fake);
+        const manifest = manifestOf(fake.text(path));
+        if (manifest === undefined) return refusal("Signature size (7306916068917079330) exceeds bundle size");
+        const bundle = { "verity-size": 0, "verity-salt": "00", "verity-hash": "00" };
+        return JSON.stringify({ update: { build: encodeManifest(manifest) }, bundle });
+      },
+      veritysetup: ({ argv }, fake) => {
+        const [path = "", hash] = argv.slice(-2);
+        const isWhole = this.#slotOn(path, "root")?.root?.digest === hash || fake.text(path)?.includes("\npayload");
+        return isWhole === true ? "" : refusal("Verification of data area failed.");
+      },
+      cp: ({ argv: [, , from = "", to = ""] }, fake) => {
+        for (const path of fake.paths(`${from}/`)) fake.put(to + path.slice(from.length), fake.text(path) ?? "");
+        return "";
+      },
+      sync: (_, fake) => (fake.sync(), ""),
+      pwrite: () => "",
+    };
+  }
+}
+
+/** What is written is not durable. Each write is a call of the machine, and so a place to die at. */
+export function largeFilesOn(fake: FakeHost, freeBytes: () => number): LargeFiles {
+  const contentOf = (path: string): Uint8Array => fake.node(path)?.content ?? new Uint8Array();
+  const change = async (path: string, sizeBytes: number, offset = 0, bytes: Uint8Array = new Uint8Array()) => {
+    if ((await fake.exec({ argv: ["pwrite", path] })).exitCode !== 0) return fail("EIO", `${path} can't be written`);
+    const content = new Uint8Array(sizeBytes);
+    content.set(contentOf(path).subarray(0, sizeBytes));
+    content.set(bytes, offset);
+    fake.put(path, content);
+    return ok(undefined);
+  };
+  return {
+    async readAt(path, offset, length) {
+      const read = await fake.files.read(path);
+      return read.ok ? ok(read.value.subarray(offset, offset + length)) : read;
+    },
+    writeAt: (path, offset, bytes) =>
+      change(path, Math.max(contentOf(path).length, offset + bytes.length), offset, bytes),
+    resize: (path, sizeBytes) => change(path, sizeBytes),
+    freeBytes: async () => ok(freeBytes()),
+  };
+}

@@ -1,0 +1,302 @@
+/**
+ * A node in service with two slots, in memory. A boot follows GRUB's rules (iso/grub.ts), and then does what the units do: the
+ * daemon's recovery, the trial where its flag is, k0s when nothing holds it. Both releases are this code; the files of the older
+ * one are made up, as if it had another renderer.
+ */
+import { RENDER_VERSION } from "../../apply/render-version.ts";
+import { rerender } from "../../apply/rerender/rerender.ts";
+import { type BootEnv, newestEnv, type Slot } from "../../boot/bootenv.ts";
+import { k0sMinorOf, type Release, RELEASE_FILE } from "../../bundle/model.ts";
+import { cutPieces } from "../../bundle/pieces.ts";
+import type { StageBody, TrialBody } from "../../contract/upgrade.ts";
+import { fail } from "../../kit/app-error.ts";
+import { type BootFacts, nodePaths } from "../../kit/paths.ts";
+import { ok } from "../../kit/result.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import { entriesIn } from "../../state/entries.ts";
+import { migrate } from "../../state/migrate.ts";
+import { type State, stateIn } from "../../state/open.ts";
+import { operationsIn } from "../../state/operations.ts";
+import { openDatabase } from "../../state/sqlite.ts";
+import { holdPath, recoverCutApplies } from "../../supervisor/operations/cut-apply.ts";
+import type { Refusal, Started, UpgradePorts, UpgradeService } from "../../supervisor/upgrade/model.ts";
+import { trialFlag } from "../../supervisor/upgrade/records.ts";
+import { createUpgradeService } from "../../supervisor/upgrade/service.ts";
+import { carryOutTrial } from "../../supervisor/upgrade/trial.ts";
+import { type FakeHost, fakeHost, MachineDied } from "./fake-host.ts";
+import { INSTALLATION } from "./fake-mirror.ts";
+import {
+  DOCUMENTS,
+  type Health,
+  HEALTHY,
+  installOld,
+  KUBELET_CONFIG,
+  nodeHttp,
+  nodePrograms,
+  parse,
+} from "./two-slots-node.ts";
+import { bundleOf, largeFilesOn, SlotDisks } from "./two-slots-tools.ts";
+
+export const releaseOf = (version: string, more: Partial<Release> = {}): Release => ({
+  version,
+  digest: sha256Of(version + JSON.stringify(more)),
+  minFrom: "1.0.0",
+  architecture: "amd64",
+  compatible: "corium-amd64",
+  k0sVersion: "v1.36.3+k0s.2",
+  renderVersion: RENDER_VERSION,
+  stateSchema: 1,
+  hashOffsetBytes: 4096,
+  rootBytes: 8192,
+  bootBytes: 4096,
+  ...more,
+});
+
+export const OLD = releaseOf("1.0.0", { renderVersion: RENDER_VERSION - 1 });
+export const NEW = releaseOf("1.1.0");
+export const NEXT_MINOR = releaseOf("1.1.0", { k0sVersion: "v1.37.0+k0s.0" });
+
+export const DATASTORE = "/var/lib/k0s/db/state.db";
+export const ASKING = { requester: { kind: "local" }, isDryRun: false } as const;
+const MOST_BOOTS = 8;
+const paths = nodePaths();
+export interface TwoSlotsOptions {
+  readonly kind?: keyof typeof DOCUMENTS;
+  readonly isMirrored?: boolean;
+  /** Each sleep takes at least so long: a gate then needs fewer looks. */
+  readonly leastSleepMs?: number;
+  /** For controls: what no real machine does. */
+  readonly flaw?: "k0s ignores its hold" | "GRUB keeps the trial";
+}
+
+export class TwoSlots {
+  readonly host: FakeHost;
+  readonly state: State;
+  readonly disks: SlotDisks;
+  readonly database = openDatabase(":memory:");
+  /** What must never happen and did. */
+  readonly violations: string[] = [];
+  /** `files`: as `files()` said then. */
+  readonly k0sStarts: { readonly release: Release; readonly files: string; readonly atMs: number }[] = [];
+  /** How the node is with this release, so long after its boot. */
+  ails: (release: Release, sinceMs: number) => Partial<Health> = () => ({});
+  onCall: (() => void) | undefined;
+  /** What is meant when the host dies. */
+  dies: "power" | "process" = "power";
+  freeBytes = 8 * 1024 ** 3;
+  running = OLD;
+  boots = 0;
+  readonly #options: TwoSlotsOptions;
+  readonly #unit: string;
+  #owner = 0;
+  #isRebooting = false;
+  #loadedUnit: string | undefined;
+
+  constructor(options: TwoSlotsOptions = {}) {
+    this.#options = options;
+    this.#unit = options.kind === "worker" ? "k0sworker.service" : "k0scontroller.service";
+    this.disks = new SlotDisks(OLD, options.isMirrored === true);
+    const health = () => this.#health();
+    this.host = fakeHost({
+      files: { ...this.disks.sysfs(), "/var/lib/k0s/kubelet.conf": KUBELET_CONFIG, [DATASTORE]: "36" },
+      programs: {
+        ...this.disks.programs(),
+        ...nodePrograms(health, () => this.running.k0sVersion),
+        systemctl: () => ((this.#isRebooting = true), ""),
+      },
+      units: {
+        [this.#unit]: { onStart: () => this.#onK0sStart() },
+        "corium-apid.service": {},
+        "var-lib-k0s.mount": {},
+      },
+      http: nodeHttp(health),
+      onCall: () => this.onCall?.(),
+      onWrite: (path, node) => this.disks.written(path, node?.content),
+    });
+    const { clock, systemd } = this.host;
+    const [sleep, reload] = [clock.sleep.bind(clock), systemd.daemonReload.bind(systemd)];
+    clock.sleep = async (ms) => {
+      await sleep(Math.max(ms, options.leastSleepMs ?? 0));
+      if (clock.monotonicMs() > 3_600_000) throw new Error(`it waits for ever: ${this.last()?.message}`);
+      this.show();
+    };
+    systemd.daemonReload = async () => {
+      const done = await reload();
+      if (done.ok) this.#loadedUnit = this.host.text(`/etc/systemd/system/${this.#unit}`);
+      return done;
+    };
+    migrate(this.database);
+    const owners = { self: "", isAlive: (owner: string) => owner === owners.self };
+    Object.defineProperty(owners, "self", { get: () => String(this.#owner) });
+    const operations = operationsIn(this.database, entriesIn(this.database, "boot"), owners);
+    this.state = { ...stateIn(this.database), operations, snapshotTo: (path) => this.host.put(path, "database") };
+    Object.defineProperty(this.state, "bootId", { get: () => `boot-${this.boots}` });
+    installOld(this.host, this.state, DOCUMENTS[options.kind ?? "sqlite"], this.#unit);
+    this.#power("A");
+    this.#startK0s();
+  }
+
+  #health = (): Health => ({ ...HEALTHY, ...this.ails(this.running, this.host.clock.monotonicMs()) });
+
+  /** Brings files and units into line with `ails`. */
+  show(): void {
+    const { host } = this;
+    const { hostname, argument, nameServer, apiRestarts, isMounted } = this.#health();
+    host.put("/proc/sys/kernel/hostname", hostname);
+    host.put("/proc/cmdline", `boot=corium corium.hashoffset=${this.running.hashOffsetBytes} ${argument}`);
+    host.put("/run/systemd/resolve/resolv.conf", nameServer);
+    host.put(RELEASE_FILE, JSON.stringify(this.running));
+    Object.assign(host.unitTable.get("corium-apid.service") ?? {}, { restarts: apiRestarts });
+    Object.assign(host.unitTable.get("var-lib-k0s.mount") ?? {}, { activeState: isMounted ? "active" : "inactive" });
+  }
+
+  /** All that is rendered, as one text. */
+  files(): string {
+    const all = ["/etc/k0s/", "/etc/systemd/", "/var/lib/k0s/manifests/"].flatMap((below) => this.host.paths(below));
+    return JSON.stringify([all.map((path) => [path, this.host.text(path)]), this.#loadedUnit]);
+  }
+
+  env = (): BootEnv => newestEnv([...this.disks.esps.values()]) as BootEnv;
+  last = () => this.state.operations.list(1)[0];
+  isK0sUp = (): boolean => this.host.unitTable.get(this.#unit)?.activeState === "active";
+
+  ports(): UpgradePorts & { readonly paths: typeof paths } {
+    const { host, state, running } = this;
+    const boot: BootFacts = {
+      mode: "disk",
+      slot: this.disks.booted,
+      installation: INSTALLATION,
+      rootHash: running.digest,
+      partUuids: { esp: "esp", boot: "", root: "", state: "", data: "" },
+      isMirrored: this.#options.isMirrored === true,
+      problems: this.#health().problems,
+    };
+    const large = largeFilesOn(host, () => this.freeBytes);
+    const renderer = { renderVersion: running.renderVersion };
+    return { host, state, paths, parse, boot, large, version: running.version, ...renderer };
+  }
+
+  service = (): UpgradeService => createUpgradeService(this.ports());
+
+  /** As cctl does it. */
+  async stage(bundle: Release | Buffer, consent: StageBody = {}): Promise<Refusal | undefined> {
+    const [service, bytes] = [this.service(), Buffer.isBuffer(bundle) ? bundle : bundleOf(bundle)];
+    return this.#request(async () => {
+      const missing = await service.offer(cutPieces(bytes, true));
+      if (!missing.ok) return missing;
+      for (const [offset, length] of missing.value) {
+        const sent = await service.receive(offset, bytes.subarray(offset, offset + length));
+        if (!sent.ok) return sent;
+      }
+      return service.stage({ ...ASKING, ...consent });
+    });
+  }
+
+  /** Ends when the machine restarts no more. */
+  start = (verb: "apply" | "rollback" = "apply", body: TrialBody = {}): Promise<Refusal | undefined> =>
+    this.#request(() => this.service()[verb]({ ...ASKING, ...body }));
+
+  upgrade = async (release: Release, consent: StageBody = { kubernetes: true }): Promise<Refusal | undefined> =>
+    (await this.stage(release, consent)) ?? this.start();
+
+  async #request(ask: () => Promise<Started>): Promise<Refusal | undefined> {
+    let refusal: Refusal | undefined = { code: "died", message: "no answer" };
+    const isAlive = await this.#survives(async () => {
+      const started = await ask();
+      if (started.ok) await started.value.ended;
+      refusal = started.ok ? undefined : started.error;
+    });
+    if (!isAlive && !this.#isRebooting) await this.#daemon();
+    if (this.#isRebooting) await this.boot();
+    return refusal;
+  }
+
+  async #survives(work: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await work();
+      return true;
+    } catch (thrown) {
+      if (!(thrown instanceof MachineDied)) throw thrown;
+      this.host.respawn();
+      this.#isRebooting ||= this.dies === "power";
+      return false;
+    }
+  }
+
+  /** Until it restarts no more. `chosen`: in the boot menu, for the first of these boots. */
+  async boot(chosen?: Slot): Promise<void> {
+    for (let boots = 1; boots <= MOST_BOOTS; boots += 1) {
+      const slot = this.#grub();
+      if (chosen !== undefined && this.env().state[chosen] !== "good" && boots === 1)
+        throw new Error("not in the menu");
+      this.#power(boots === 1 ? (chosen ?? slot) : slot);
+      if (this.#health().panics) continue;
+      const isOnTrial = this.host.text(trialFlag(paths.stateDir, this.disks.booted)) !== undefined;
+      await this.#daemon(isOnTrial);
+      if (isOnTrial && !this.#isRebooting) await this.#trial();
+      if (!this.#isRebooting) return this.#startK0s();
+    }
+    this.violations.push("it restarts without end");
+  }
+
+  #grub(): Slot {
+    const { good, try: trial } = this.env();
+    if (trial === undefined || this.#options.flaw === "GRUB keeps the trial") return trial ?? good;
+    for (const [disk, { try: _cleared, ...env }] of this.disks.esps)
+      this.disks.esps.set(disk, { ...env, tried: trial });
+    return trial;
+  }
+
+  #power(slot: Slot): void {
+    const { root, env } = this.disks.slots[slot];
+    if (root === undefined || env?.includes(root.digest) !== true)
+      throw new Error(`slot ${slot} boots, and is not whole`);
+    [this.running, this.disks.booted, this.#isRebooting] = [root, slot, false];
+    this.boots += 1;
+    this.host.boot();
+    this.#loadedUnit = this.host.text(`/etc/systemd/system/${this.#unit}`);
+    this.show();
+  }
+
+  /** systemd starts it again when it dies, and k0s waits only for the first try. */
+  async #daemon(isOnTrial = false): Promise<void> {
+    const start = async (): Promise<void> => {
+      this.#owner += 1;
+      const { waiting } = await recoverCutApplies({ ...this.ports(), say: () => {} }, new AbortController().signal);
+      if (waiting === undefined) await rerender(this.ports());
+      else if (!isOnTrial) this.#startK0s();
+      await waiting;
+    };
+    const first = this.host.calls.length + 1;
+    // Nothing could hold k0s for a daemon that dies at its very first call.
+    while (!(await this.#survives(start)) && !this.#isRebooting)
+      if (!isOnTrial && this.host.calls.length > first) this.#startK0s();
+  }
+
+  /** Its unit restarts the machine when the program fails. */
+  async #trial(): Promise<void> {
+    this.#owner += 1;
+    const ended = await this.#survives(() =>
+      carryOutTrial({ ...this.ports(), openGate: () => this.#startK0s() }),
+    ).catch((thrown: Error) => (thrown.message.startsWith("systemctl failed") ? false : Promise.reject(thrown)));
+    this.#isRebooting ||= !ended;
+  }
+
+  #startK0s(): void {
+    if (this.isK0sUp() || !this.#onK0sStart().ok) return;
+    Object.assign(this.host.unitTable.get(this.#unit) ?? {}, { activeState: "active", mainPid: this.boots });
+  }
+
+  #onK0sStart() {
+    const { host, running } = this;
+    const isHeld = host.text(holdPath(paths.runDir)) !== undefined && this.#options.flaw !== "k0s ignores its hold";
+    if (isHeld || !this.#health().isMounted) return fail("condition", "k0s is held");
+    const [own, found] = [k0sMinorOf(running.k0sVersion) ?? 0, host.text(DATASTORE)];
+    if (this.#options.kind !== "worker" && !(Number(found) <= own))
+      this.violations.push(`k0s 1.${own} meets a datastore of ${found ?? "nothing"}`);
+    host.put(DATASTORE, String(own));
+    host.sync();
+    this.k0sStarts.push({ release: running, files: this.files(), atMs: host.clock.monotonicMs() });
+    return ok(undefined);
+  }
+}
