@@ -13,7 +13,7 @@ import { ok, type Result } from "../../kit/result.ts";
 const MAX_DATASTORE_BYTES = 1024 * 1024 * 1024;
 
 const BLOCK = 512;
-const WANTED = /^(?:\.\/)?(?:[^/]+\.db|pki(?:\/.*)?)$/;
+const WANTED = /^(?:\.?\/)?(?:[^/]+\.db|pki(?:\/.*)?)$/;
 
 /** Whole entries, headers and all: k0s needs those of the folders too. */
 async function wantedIn(k0s: Uint8Array): Promise<Result<readonly Uint8Array[], AppError>> {

@@ -147,10 +147,25 @@ testNeeding(
     ]);
     expect(answer.lost[1]).toEndWith(": w2");
     for (const each of [c, a, b]) await each.switchOff();
-    expect((await askToRestore(c.api, backup)).status).toBe(202);
-    const ended = await until("it is over", async () =>
-      c.state.operations.list().find(({ kind, phase }) => kind === "restore" && isOver(phase)),
-    );
+    const restore = async () => {
+      const { operation } = (await askToRestore(c.api, backup)).answer;
+      return until("it is over", async () =>
+        c.state.operations.list().find(({ id, phase }) => id === operation && isOver(phase)),
+      );
+    };
+
+    // k0s leaves the keys in its temporary folder then, and half of its work in its own.
+    c.k0s.write("/etc/k0s/sim-faults/restore-fails", "");
+    const members = () => readFileSync(c.k0s.host("/var/lib/k0s/etcd/members.json"), "utf8");
+    const before = members();
+    expect(await restore()).toMatchObject({
+      phase: "rolled-back",
+      failureReason: expect.stringContaining("k0s restore"),
+    });
+    expect([members(), readdirSync(c.k0s.host("/run/corium")).includes("restore")]).toEqual([before, false]);
+    rmSync(c.k0s.host("/etc/k0s/sim-faults/restore-fails"));
+
+    const ended = await restore();
     expect([ended.failureReason, await own(c), await c.members()]).toEqual([undefined, ["made-before"], ["c3"]]);
     expect(await own(await joinAnew(a, "c1", c))).toEqual(["made-before"]);
   },
