@@ -1,14 +1,9 @@
 /** What `cctl restore` says before it asks, and what is left to do after it. */
 import type { RestoreAnswer } from "../contract/restore.ts";
-import { printable } from "./printable.ts";
+import { duration, printable } from "./printable.ts";
 import { listed } from "./text/listed.ts";
 
-function formatAge(ms: number): string {
-  const minutes = Math.floor(ms / 60_000);
-  if (minutes < 0) return "ahead of this machine's clock";
-  if (minutes < 120) return `${minutes} min ago`;
-  return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} h ago` : `${Math.floor(minutes / 1440)} days ago`;
-}
+const formatAge = (ms: number): string => (ms < 0 ? "ahead of this machine's clock" : `${duration(ms / 1000)} ago`);
 
 export function formatRestore(label: string, plan: RestoreAnswer, nowMs: number): string {
   const { backup, former } = plan;

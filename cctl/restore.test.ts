@@ -58,7 +58,7 @@ test("it says what is lost, asks, follows, and says how the others join anew; th
   const { peer, begun, restore } = await operator();
   const ran = await restore([], ["y"]);
   expect(ran.out).toBe(`restore of n1 (${peer.address}), over its data
-  from the backup of cluster shop that n1 made ${AT}, 3 h ago
+  from the backup of cluster shop that n1 made ${AT}, 3h30m ago
   lost:
     - every change since
   kept:

@@ -27,7 +27,7 @@ export const restoreCommand: CctlCommand = {
   summary: "take the cluster back to a backup, on its own node or on a machine that waits for a document",
   flags: [
     { name: "config", value: "FILE", help: "for a machine that waits: its document, instead of the backup's" },
-    { name: "key", value: "FILE", help: "the age key that opens it; default the store's" },
+    { name: "key", value: "FILE", help: "the age key that opens it; default: the store's" },
     { name: "dry-run", help: "show what would be lost, and what has to be switched off" },
   ],
   run: restore,
