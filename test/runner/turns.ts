@@ -33,7 +33,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   sources: { seconds: 850, turns: [1] },
   "write-logs": { seconds: 450, turns: [1] },
   "array-life": { seconds: 650, turns: [2] },
-  backup: { seconds: 450, turns: [2] },
+  backup: { seconds: 350, turns: [2] },
   "disk-boot": { seconds: 700, turns: [2] },
   luks: { seconds: 1000, turns: [2] },
   mirror: { seconds: 650, turns: [2] },
