@@ -4,6 +4,8 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Slot } from "../../boot/bootenv.ts";
 import { type BootEnv, decodeBootEnv } from "../../boot/bootenv.ts";
+import { numberOf } from "../../boot/mirror/parse.ts";
+import { arrayNameOf, arrayUuidOf, MIRRORED_ROLES } from "../../boot/uuids.ts";
 import { formatError } from "../../kit/app-error.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
@@ -12,6 +14,8 @@ import type { Medium } from "../../provision/renew/model.ts";
 import { renewExecutors } from "../../provision/renew/run-steps.ts";
 import { memoryState, openState, type State } from "../../state/open.ts";
 import { renew, type RenewalPorts } from "../../supervisor/operations/renew.ts";
+import { writeAt } from "../qemu/harness/disk.ts";
+import { type MdMember, mdSuperblock, mdSuperblockOffset } from "../qemu/harness/md-superblock.ts";
 import { releasedDatabase } from "../released/node.ts";
 import { bootFiles, errorOf, hostOn, install, inventoryOf, lookFolder, medium, MIB } from "./install-rig.ts";
 import { type LoopDevice, sh } from "./loop-device.ts";
@@ -39,8 +43,8 @@ export function withState<T>(folder: string, use: (state: State) => T): T {
 }
 
 /** Installed as 0.1.0, with the database of a node that an earlier release brought into service. Gives its k0s. */
-export async function installNode(device: LoopDevice): Promise<string> {
-  const error = errorOf(await install([device]));
+export async function installNode(device: LoopDevice, ...mirror: readonly LoopDevice[]): Promise<string> {
+  const error = errorOf(await install([device, ...mirror]));
   if (error !== "") throw new Error(error);
   return onState(device, (folder) => {
     const paths = nodePaths(folder);
@@ -49,6 +53,26 @@ export async function installNode(device: LoopDevice): Promise<string> {
     writeFileSync(paths.marker, "");
     return withState(folder, (state) => state.baseline.get()?.k0sVersion ?? "");
   });
+}
+
+/** The rig only pretends md. These are real superblocks, as a disk of a mirrored system has them. */
+export function makeMember(device: LoopDevice, installation: string, role: number, events: number): void {
+  for (const array of MIRRORED_ROLES) {
+    const path = partition(device, numberOf(array));
+    const member: MdMember = {
+      version: "1.0",
+      name: `any:${arrayNameOf(array)}`,
+      level: 1,
+      members: 2,
+      role,
+      events,
+      setUuid: Buffer.from(arrayUuidOf(installation, array).replaceAll(":", ""), "hex"),
+      deviceUuid: Buffer.from(sha256Of(path), "hex").subarray(0, 16),
+      deviceBytes: Number(sh("blockdev", "--getsize64", path)),
+    };
+    writeAt(path, mdSuperblockOffset(member), mdSuperblock(member));
+    sh("blockdev", "--flushbufs", path);
+  }
 }
 
 /** A medium, and its boot loader in the same folder; each file differs from that of any other version. */

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { Slot } from "../../boot/bootenv.ts";
 import { decodeSlotEnv } from "../../boot/bootenv.ts";
 import { k0sMinorOf } from "../../bundle/model.ts";
+import { realHost } from "../../host/real.ts";
 import type { Medium } from "../../provision/renew/model.ts";
 import { listOffers, renew } from "../../supervisor/operations/renew.ts";
 import { finishedDisk } from "../qemu/harness/cut-install.ts";
@@ -34,6 +35,7 @@ import {
   espFile,
   installNode,
   liveOn,
+  makeMember,
   mediumOf,
   onState,
   partition,
@@ -43,7 +45,7 @@ import {
   withState,
 } from "./renew-rig.ts";
 
-const reason = whyNoLoop("mkfs.ext4", "mkfs.vfat", "sfdisk", "partx", "cmp", "mount", "mcopy", "debugfs", "e2image");
+const reason = whyNoLoop("mkfs.ext4", "mkfs.vfat", "sfdisk", "partx", "cmp", "mount", "mcopy", "debugfs", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
 const LIMIT_MS = 400_000;
@@ -218,6 +220,35 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
         /can't open the document that node1 runs\n.*ofALaterRelease/,
       );
       expect(sectorsWritten(device)).toBe(before);
+    },
+    LIMIT_MS,
+  );
+
+  test(
+    "of a mirror starts the arrays of one slot, without the stale disk, and writes nothing to that",
+    async () => {
+      const [current, stale] = [blank(), blank()];
+      await installNode(current, stale);
+      const id = envOn(partition(current, 2))?.id ?? "";
+      makeMember(current, id, 0, 20);
+      makeMember(stale, id, 1, 10);
+      boot([current, stale]);
+      const { host } = hostOn([current, stale]);
+      const asked: string[] = [];
+      const exec: typeof host.exec = (request) => {
+        const { argv } = request;
+        if (argv[0] !== "mdadm") return host.exec(request);
+        if (argv[1] === "--examine") return realHost().exec(request);
+        asked.push(
+          argv[1] === "--assemble" ? `${argv[2]} of ${argv.filter((each) => /partuuid/.test(each)).length}` : "stop",
+        );
+        return host.exec({ ...request, argv: argv.filter((each) => each !== "--run") });
+      };
+      const before = [sectorsWritten(stale), ...sectorsWrittenTo(current, 3, 5, 7, 8)];
+      expect(await renewed(liveOn([current, stale], next, { ...host, exec }), "LOOP2")).toBe("renewed");
+      expect(asked).toEqual(["/dev/md/corium-boot-b of 1", "/dev/md/corium-root-b of 1", "stop", "stop"]);
+      expectToBoot(current, "B", next);
+      expect([sectorsWritten(stale), ...sectorsWrittenTo(current, 3, 5, 7, 8)]).toEqual(before);
     },
     LIMIT_MS,
   );
