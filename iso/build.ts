@@ -132,6 +132,8 @@ async function build(): Promise<void> {
   const cache = join(repository, "out/cache");
   const work = ownFolder(join(repository, "out/work"));
   const epoch = buildTime();
+  // mksquashfs refuses it beside its own options for times; the tools that need it are given it one by one.
+  delete process.env["SOURCE_DATE_EPOCH"];
   const version = values.version ?? (await versionOf(isRelease));
   const { signer, keyring } = getSigning({
     key: values["signing-key"],
