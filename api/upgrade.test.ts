@@ -43,6 +43,13 @@ test.each([
   expect([status, text.includes("s3cret")]).toEqual([400, false]);
 });
 
+test.each(["dryRun=1", "dry-run=true"])("?%s started a real upgrade", async (query) => {
+  const node = new TwoSlots();
+  await node.stage(NEW);
+  const { status } = await (await apiOf(node)).call("POST", `/v1/upgrade/apply?${query}`, { json: {} });
+  expect([status, node.last()?.kind]).toEqual([400, "stage"]);
+});
+
 test("the journals of the trial and of RAUC could not be asked for", async () => {
   const { call, fake } = await fakeApi({ programs: { journalctl: () => "" } });
   for (const unit of ["corium-trial", "rauc.service"]) await call("GET", `/v1/logs?unit=${unit}`);

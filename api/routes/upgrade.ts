@@ -5,8 +5,15 @@ import type { OfferAnswer, StageBody, UpgradeBegun } from "../../contract/upgrad
 import { includesRole } from "../../kit/operator-role.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { LARGEST_BUNDLE_BYTES } from "../../supervisor/upgrade/inbox.ts";
-import { type Refusal, SETTLE_SECONDS, type Started, type UpgradeService } from "../../supervisor/upgrade/model.ts";
+import {
+  type Asking,
+  type Refusal,
+  SETTLE_SECONDS,
+  type Started,
+  type UpgradeService,
+} from "../../supervisor/upgrade/model.ts";
 import { bodyRefusal } from "../body.ts";
+import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 import { isTrue } from "./operations.ts";
@@ -53,13 +60,15 @@ const refused = (error: Refusal): Response =>
   });
 
 const withService =
-  <B>(run: (upgrades: UpgradeService, context: RouteContext<B>) => Promise<Response>) =>
-  (context: RouteContext<B>): Response | Promise<Response> =>
-    context.services.upgrades === undefined
+  <B>(run: (upgrades: UpgradeService, context: RouteContext<B>, asking: Asking) => Promise<Response>) =>
+  (context: RouteContext<B>): Response | Promise<Response> => {
+    const { services, query, requester } = context;
+    const isDryRun = readDryRun(query);
+    if (!isDryRun.ok) return isDryRun.error;
+    return services.upgrades === undefined
       ? problem(409, "this system was not booted from an installed disk, and has no slots", { reason: "not-installed" })
-      : run(context.services.upgrades, context);
-
-const asking = ({ requester, query }: RouteContext) => ({ requester, isDryRun: isTrue(query.get("dryRun")) });
+      : run(services.upgrades, context, { requester, isDryRun: isDryRun.value });
+  };
 
 function answer({ note }: RouteContext, started: Started): Response {
   if (!started.ok) return refused(started.error);
@@ -80,8 +89,8 @@ const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
     query: [DRY_RUN],
     schema: trialSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: withService(async (upgrades, context) =>
-      answer(context, await upgrades[verb]({ ...context.body, ...asking(context) })),
+    run: withService(async (upgrades, context, asking) =>
+      answer(context, await upgrades[verb]({ ...context.body, ...asking })),
     ),
   });
 
@@ -129,17 +138,17 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     query: [DRY_RUN],
     schema: stageSchema,
     limitBytes: SMALL_BODY_BYTES,
-    run: withService(async (upgrades, context) =>
+    run: withService(async (upgrades, context, asking) =>
       context.body.url !== undefined && !includesRole(context.role, "admin")
         ? problem(403, `a url needs the role admin, and the certificate has ${context.role}`, { reason: "role" })
-        : answer(context, await upgrades.stage({ ...context.body, ...asking(context) })),
+        : answer(context, await upgrades.stage({ ...context.body, ...asking })),
     ),
   }),
   trialRoute("apply", "restart into the staged release; it stays if it passes both gates"),
   trialRoute("rollback", "restart into the previous release; it stays if it passes both gates"),
 ];
 
-async function upload(upgrades: UpgradeService, context: RouteContext): Promise<Response> {
+async function upload(upgrades: UpgradeService, context: RouteContext, asking: Asking): Promise<Response> {
   const { query, wire } = context;
   const given = query.get("offset");
   if (given !== null && !/^\d{1,15}$/.test(given)) {
@@ -167,5 +176,5 @@ async function upload(upgrades: UpgradeService, context: RouteContext): Promise<
   if (!taken.ok) return refused(taken.error);
   if (!isWhole) return json(200, { reached: offset });
   const consents: StageBody = Object.fromEntries(Object.keys(CONSENTS).map((name) => [name, isTrue(query.get(name))]));
-  return answer(context, await upgrades.stage({ ...consents, ...asking(context) }));
+  return answer(context, await upgrades.stage({ ...consents, ...asking }));
 }

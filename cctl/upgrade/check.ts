@@ -49,7 +49,7 @@ export async function readUpgrade(client: Client): Promise<Result<UpgradeAnswer,
   if (answer.ok) return ok(answer.value.json as UpgradeAnswer);
   if (answer.error.code !== "http-404") return answer;
   return fail("too-old", `${client.label} runs a release that can't upgrade itself`, {
-    hint: "renew it once from the ISO of the new release, which keeps its claim, state and data",
+    hint: "renew it once from the ISO of the new release, which keeps its claim, state and data: docs/renew.md",
   });
 }
 

@@ -230,6 +230,13 @@ describe("going back later", () => {
     expect((await node.stage(NEW))?.message).toContain("it was left by a rollback");
   });
 
+  test("the timer undid a downgrade", async () => {
+    const node = await upgraded();
+    await node.stage(releaseOf("1.0.5"), { allowDowngrade: true });
+    await node.start();
+    expect((await node.stage(NEW))?.message).toContain("it was left by a downgrade");
+  });
+
   test("a power cut in a rollback cost the previous release", async () => {
     const node = await upgraded();
     dieAfter(node, "http", () => node.running === OLD);

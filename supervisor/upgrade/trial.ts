@@ -2,6 +2,7 @@
  * The new release's share: one boot in which it passes two gates and marks its slot good. Going back needs nothing of it. GRUB
  * has cleared the trial already, so any restart boots the old slot: ours, a panic's, the watchdog's, a power cut's.
  */
+import { lt } from "semver";
 import { renderOnTrial } from "../../apply/rerender/rerender.ts";
 import { bootState } from "../../boot/run-bootstate.ts";
 import type { Document } from "../../config/document.ts";
@@ -186,11 +187,13 @@ async function stay({ ports, trial, run }: Trying, trouble: AppError | undefined
   await dropColdCopy(host, trial.operation);
   await emptyInbox(ports);
   const kept = { ...withoutFailure(readReleases(state, to), to.release), good: to.slot, isStaged: false };
-  const left = { release: from.release, atMs: host.clock.nowMs(), reason: "it was left by a rollback" };
+  const isGivenUp = isRollback || lt(to.release.version, from.release.version);
+  const reason = `it was left by a ${isRollback ? "rollback" : "downgrade"}`;
+  const left = { release: from.release, atMs: host.clock.nowMs(), reason };
   const message = `release ${to.release.version} ${trouble === undefined ? "is marked good" : `has to stay, although ${trouble.message}`}`;
   const outcome: Outcome = trouble === undefined ? { phase: "succeeded" } : { phase: "failed", failureReason: message };
   state.transaction(() => {
-    writeReleases(state, isRollback ? withFailure(kept, left) : kept);
+    writeReleases(state, isGivenUp ? withFailure(kept, left) : kept);
     state.meta.remove("trial");
     run.end(outcome, { kind: "upgraded", severity: trouble === undefined ? "info" : "error", message });
   });
