@@ -87,3 +87,7 @@ test("links and renames", async () => {
   await files.remove(join(folder, "moved"), { recursive: true });
   expect(await files.stat(join(folder, "moved"))).toEqual({ ok: true, value: null });
 });
+
+test("removing a folder failed where its parent was absent too", async () => {
+  expect((await files.remove(join(folder, "never/made"), { recursive: true })).ok).toBe(true);
+});

@@ -59,11 +59,10 @@ export function realFiles(options: FilesOptions = {}): Files {
         try {
           if (more?.recursive === true) await fs.rm(at, { recursive: true, force: true });
           else await fs.unlink(at);
+          await syncFolder(dirname(at));
         } catch (thrown) {
           if (codeOf(thrown) !== "ENOENT") throw thrown;
-          return;
         }
-        await syncFolder(dirname(at));
       }),
     async rename(from, to) {
       const keptFrom = keptCopy(from);
