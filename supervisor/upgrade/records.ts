@@ -64,7 +64,9 @@ const KEPT_FAILURES = 20;
 export function readReleases({ meta }: Store, booted: Side): Releases {
   const text = meta.get("releases");
   const stored = text === undefined ? undefined : (JSON.parse(text) as Releases);
-  if (stored?.slots[booted.slot]?.digest === booted.release.digest) return stored;
+  // No boot menu offers a staged slot: outside a trial it runs only because a renewal wrote that very release.
+  const isRenewed = stored?.isStaged === true && stored.good !== booted.slot && meta.get("trial") === undefined;
+  if (stored?.slots[booted.slot]?.digest === booted.release.digest && !isRenewed) return stored;
   const slots = { [booted.slot]: booted.release };
   return { failed: [], snapshots: [], ...stored, good: booted.slot, slots, isStaged: false };
 }
