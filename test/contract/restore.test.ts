@@ -1,5 +1,6 @@
 // budget: 600 s
 /** Three controllers, as processes of the stand-in: their backup is restored onto a fourth machine, and onto one of them. */
+import { Database } from "bun:sqlite";
 import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { clusterIdOf } from "../../backup/archive.ts";
@@ -7,6 +8,7 @@ import { isOver } from "../../state/model.ts";
 import { formerWatcher } from "../../supervisor/watches/former-watch.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { askToRestore, openedBackup } from "../support/restoring.ts";
+import { DATASTORES } from "../qemu/k0s-sim/store.ts";
 import { until } from "../support/until.ts";
 import { openControllers } from "./controllers.ts";
 import { type Machine, openMachine } from "./machine.ts";
@@ -47,6 +49,12 @@ async function names(of: Machine, ...what: readonly string[]): Promise<readonly 
 const own = async (of: Machine): Promise<readonly string[]> =>
   (await names(of, "namespaces")).filter((name) => name.startsWith("made-"));
 
+/** How many such objects are in its own datastore, which is what is backed up. Its API answers with the leader's. */
+function copiedBy({ k0s }: Machine, keyPattern: string): number {
+  using datastore = new Database(k0s.host(`/var/lib/k0s/${DATASTORES.etcd}`), { readonly: true });
+  return datastore.query("SELECT key FROM objects WHERE key LIKE ?").all(keyPattern).length;
+}
+
 /** The backup is c2's, which joined. One namespace is older than it, and one is newer. */
 async function threeWithBackup() {
   const all = [await open(1), await open(2), await open(3)] as const;
@@ -57,7 +65,7 @@ async function threeWithBackup() {
   for (const name of ["c1", "c2", "c3", "w1"]) await add(a, "Node", name);
   await add(a, "Namespace", "made-before");
   const k0s = await until("c2 has all of it", async () => {
-    const isWhole = (await names(b, "etcdmembers")).length === 3 && (await own(b)).length === 1;
+    const isWhole = copiedBy(b, "etcdmembers%") === 3 && copiedBy(b, "%|made-before") === 1;
     if (!isWhole) return undefined;
     mkdirSync(b.k0s.host("/saved"));
     await b.k0s.run(["backup", "--save-path", "/saved"]);
