@@ -36,9 +36,7 @@ export const AREAS: readonly ReportArea[] = [
       report("B008", "the disk is too small, which shows only halfway through"),
       report("B009", "after a reboot the disks have other names, and the wrong one is meant"),
       report("B010", "the disk that was shown is not the one that is written"),
-      report("B011", "an upgrade looks for its disk anew and finds another one", {
-        later: "upgrades (`cctl upgrade`)",
-      }),
+      report("B011", "an upgrade looks for its disk anew and finds another one"),
       report("B012", "wiping fails as busy: LVM stands on an array on the disk"),
       report("B014", "an array of another system is silently adopted"),
       report("B015", "old metadata that nobody looked for make another system take the disk over"),
@@ -212,10 +210,10 @@ export const AREAS: readonly ReportArea[] = [
           "k0s unpacks a program again whose size is not what it holds, since its release 1.25 (pull request 2014)",
       }),
       report("B189", "after power cuts the cluster's SQLite database is malformed, and the cluster is gone", {
-        later: "backup and restore (`cctl backup`)",
+        later: "a check of the datastore before k0s starts; `cctl restore` brings a backup back already",
       }),
       report("B190", "after certificates were renewed, new nodes and restored ones get the old ones", {
-        later: "backup and restore; what a joining node gets is the CA, which k0s never renews",
+        without: "a joining node gets the CA, which k0s never renews, and k0s makes the others anew at each start",
       }),
       report("B188", "a node that was off for a year comes back to expired certificates"),
     ],
