@@ -46,7 +46,7 @@ const MIN_FROM = "0.1.0-dev";
 
 const repository = join(import.meta.dir, "..");
 
-function buildTime(): number {
+export function buildTime(): number {
   const given = process.env["SOURCE_DATE_EPOCH"];
   if (given !== undefined && /^\d+$/.test(given)) return Number(given);
   // The day of the last commit: stable while one works, and a floor for the clock of the node.

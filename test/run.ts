@@ -174,6 +174,7 @@ async function run(choice: Choice): Promise<number> {
   mkdirSync(reports, { recursive: true });
   // For a file that shares its own cases out among the turns.
   process.env["CORIUM_TURN"] = String(turn?.number ?? "");
+  process.env["CORIUM_ROUND"] = turn === undefined ? "" : String(turn.round ?? 0);
   const total: Total = { passed: 0, failed: 0, skipped: 0, ran: [] };
   const of = (kind: TestClass): readonly TestFile[] => files.filter((file) => file.kind === kind);
   const image = of("vm").some((file) => file.needsImage) ? buildImage() : undefined;

@@ -6,6 +6,7 @@ import type { Migration } from "./model.ts";
 
 /**
  * Only ever added to. A migration adds tables, columns with a default, indexes and views; it never drops, renames or
- * retypes, so that after a rollback the older program still reads what the newer one wrote.
+ * retypes, so that after a rollback the older program still reads what the newer one wrote. The number of one that was
+ * published is never used for another: a node that came back from a trial has run it.
  */
 export const MIGRATIONS: readonly Migration[] = [first, volumes, replacements, secretFingerprints];

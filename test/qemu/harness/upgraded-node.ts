@@ -1,0 +1,87 @@
+/** A node with something to lose in an upgrade: its cluster on an array, an object in it, an overlay and sysctls. */
+import { randomBytes } from "node:crypto";
+import type { UpgradeAnswer } from "../../../contract/upgrade.ts";
+import { privateKeyFrom, publicKeyOf } from "../../../wireguard/key.ts";
+import { MIRRORED_NODE } from "./documents.ts";
+import { testImage } from "./image.ts";
+import { contentOfFiles } from "./inside.ts";
+import type { Ran } from "./node.ts";
+import { type OneNode, openOneNode } from "./one-node.ts";
+import { join } from "node:path";
+import { createQcow2 } from "./disk.ts";
+
+export const SLOW_MS = 1_200_000;
+export const SYSCTLS = "/etc/sysctl.d/90-corium.conf";
+
+const newKey = (): string => privateKeyFrom(randomBytes(32));
+const DOCUMENT = `${MIRRORED_NODE.replace("name: node1", "name: node1, sysctls: { vm.swappiness: 7 }")}wireguard:
+  - name: wg0
+    address: 10.9.0.1/24
+    listenPort: 51820
+    privateKey: "${newKey()}"
+    peers: [{ publicKey: "${publicKeyOf(newKey())}", allowedIPs: [10.9.0.2/32] }]
+`;
+
+const OBJECT = "{apiVersion: v1, kind: ConfigMap, metadata: {name: shop, namespace: default}, data: {open: daily}}";
+
+const JOURNALS =
+  "for boot in -1 0; do journalctl -b $boot -n 60 --no-pager -u corium-apid -u 'corium-trial@*' -u 'corium-upgrade*' -u rauc -u k0scontroller; done";
+
+export interface UpgradedNode {
+  readonly node: OneNode;
+  /** `more`: further blocks of its document. */
+  readonly start: (more?: string) => Promise<void>;
+  /** Also after a reboot. */
+  readonly run: (script: string) => Promise<string>;
+  readonly cctl: (verb: string, ...more: readonly string[]) => Promise<Ran>;
+  readonly status: () => Promise<UpgradeAnswer>;
+  /** All that no upgrade may change, once the node is healthy. */
+  readonly belongings: () => Promise<object>;
+  /** For the message of a failure. */
+  readonly told: (ran: Ran) => Promise<string>;
+}
+
+export async function openUpgradedNode(name: string, directory: string): Promise<UpgradedNode> {
+  const disks = ["data-a", "data-b"].map((serial) => ({
+    serial,
+    path: join(directory, serial),
+    format: "qcow2" as const,
+  }));
+  for (const { path } of disks) await createQcow2(path, { sizeMiB: 512 });
+  const node = await openOneNode(await testImage(), { name, disks });
+  const run = async (script: string): Promise<string> => {
+    await node.shell.waitReady(SLOW_MS);
+    return node.shell.must(script, SLOW_MS);
+  };
+  const cctl: UpgradedNode["cctl"] = (verb, ...more) => node.operator.cctl([verb, "node1", ...more], SLOW_MS);
+  const healthy = () =>
+    node.until("a healthy node", async () => {
+      const found = await node.operator.status("node1");
+      return found?.health.verdict === "healthy" && found.config.state === "in-sync" && found;
+    });
+  return {
+    node,
+    run,
+    cctl,
+    async start(more = "") {
+      await node.switchOn(DOCUMENT + more);
+      await healthy();
+      await run(`printf %s '${OBJECT}' | k0s kubectl apply -f - && echo stock >/var/lib/k0s/data && sync`);
+    },
+    status: () => node.until("a status", async () => (await node.operator.status("node1"))?.upgrade),
+    async belongings() {
+      const { machineID, management, storage, overlay } = await healthy();
+      return {
+        machineID,
+        management,
+        arrays: storage.arrays.map(({ name: array, state }) => [array, state]),
+        overlay: overlay.map(({ publicKey, up }) => [publicKey, up]),
+        inside: await run(
+          "k0s kubectl get configmap shop -n default -o 'jsonpath={.metadata.uid}'; cat /var/lib/k0s/data /proc/sys/vm/swappiness",
+        ),
+        files: (await contentOfFiles(node.shell)).split("\n").filter((line) => !line.endsWith(SYSCTLS)),
+      };
+    },
+    told: async ({ stdout, stderr }) => `${stdout}${stderr}\n${await run(`${JOURNALS}; true`)}`,
+  };
+}

@@ -1,0 +1,162 @@
+// budget: 5400 s
+/**
+ * Releases that are broken, each in its way, a power cut, and the node that comes back from them by itself. All of them render otherwise and
+ * add to the database. Each takes two boots, so a turn has one of them, another in each ten commits; by name the file runs all.
+ */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { shareOfRound } from "../runner/commit-turn.ts";
+import { publish } from "../../iso/publish.ts";
+import { until } from "../support/until.ts";
+import { createTestCa, startServer } from "./harness/http.ts";
+import { seeded } from "./harness/write-log.ts";
+import { type Bundle, buildRelease, type Changes, NEXT, NEXT_RENDERER, withMigrations } from "./harness/releases.ts";
+import { openUpgradedNode, SLOW_MS, SYSCTLS } from "./harness/upgraded-node.ts";
+
+setDefaultTimeout(SLOW_MS);
+
+const directory = mkdtempSync(join(tmpdir(), "corium-upgrade-faults-"));
+const { node, start, run, cctl, status, belongings, told } = await openUpgradedNode("upgrade-faults", directory);
+afterAll(async () => {
+  await node.close();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+interface Fault extends Changes {
+  readonly name: string;
+  /** Done to the node between staging and the trial. */
+  readonly afterStaging?: string;
+  readonly settle?: string;
+  readonly says: RegExp;
+}
+
+const UNITS = "/usr/lib/systemd/system";
+const NO_BOOT = /did not boot as far as its program/;
+
+const K0S_LOOPS: Fault = {
+  name: "k0s loops",
+  files: {
+    [`${UNITS}/k0scontroller.service.d/99-fault.conf`]:
+      "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo Error: no way; exit 1'\n",
+  },
+  says: /k0s ends and is started again and again: no way/,
+};
+
+const FAULTS: readonly Fault[] = [
+  { name: "the kernel panics", files: { "/usr/lib/systemd/systemd": "#!/bin/sh\nexit 1\n" }, says: NO_BOOT },
+  {
+    name: "the initramfs finds no root",
+    afterStaging: "dd if=/dev/zero of=/dev/disk/by-partlabel/corium-root-b bs=1M count=1 conv=fsync",
+    says: NO_BOOT,
+  },
+  {
+    name: "the daemon dies at its start",
+    edits: [["api/serve.main.ts", "const options = parseOptions(argv);", 'const options = JSON.parse("no options");']],
+    says: /the API ends and is started again and again: corium: internal error/,
+  },
+  {
+    name: "a migration throws",
+    edits: [withMigrations("ALTER TABLE absent ADD COLUMN n INTEGER")],
+    says: /its program failed: the database can't be opened: no such table: absent/,
+  },
+  {
+    name: "the overlay never comes up",
+    files: { "/usr/lib/modprobe.d/fault.conf": "install wireguard /bin/false\n" },
+    settle: "2m",
+    says: /gate A was not passed within 120 s of the boot: .*wg0 is not up with an address/,
+  },
+];
+
+const authority = await createTestCa();
+const source = startServer({ directory: join(directory, "0.3.0-dev/out"), tls: await authority.server() });
+afterAll(() => source.stop());
+
+let before: object = {};
+const all = async (): Promise<object> => ({ ...(await belongings()), sysctls: await run(`cat ${SYSCTLS}`) });
+
+test("a node in service", async () => {
+  await start(`upgrades: { automatic: apply, schedule: "2099-01-01 04:00", source: { url: "${source.url}" } }\n`);
+  await run(`for each in /etc /var/lib/corium/etc; do echo '${authority.cert}' >$each/corium/site-ca.pem; done; sync`);
+  before = await all();
+  expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [] });
+});
+
+function build(version: string, { edits = [], files = {} }: Changes): Promise<Bundle> {
+  const own = new Set(edits.map(([file]) => file));
+  return buildRelease(directory, version, { files, edits: [...NEXT.filter(([file]) => !own.has(file)), ...edits] });
+}
+
+async function expectBack({ release }: Bundle, says: RegExp): Promise<void> {
+  expect(await all()).toEqual(before);
+  const now = await status();
+  expect([now.running.version, now.target, now.previous]).toEqual(["0.1.0-dev", undefined, undefined]);
+  expect(now.failed[0]).toMatchObject({ digest: release.digest, reason: expect.stringMatching(says) });
+  expect(now.snapshots).toHaveLength(1);
+  expect((await node.operations())[0]).toMatchObject({ kind: "upgrade", phase: "rolled-back" });
+  const env: unknown = JSON.parse(await run("corium bootstate show"));
+  expect(env).toMatchObject({ good: "A", primary: "A", state: { B: "fail" } });
+}
+
+async function comesBack(fault: Fault): Promise<void> {
+  const bundle = await build(`0.2.${FAULTS.indexOf(fault)}-dev`, fault);
+  if (fault.afterStaging !== undefined) {
+    await node.operator.must(["upgrade", "node1", bundle.path, "--stage-only", "--yes"], SLOW_MS);
+    await run(fault.afterStaging);
+  }
+  const tried = await cctl("upgrade", bundle.path, "--yes", "--settle", fault.settle ?? "10m");
+  expect([tried.exitCode, tried.stderr], await told(tried)).toEqual([1, expect.stringMatching(fault.says)]);
+  await expectBack(bundle, fault.says);
+}
+
+async function byTheTimer(): Promise<void> {
+  const bundle = await build("0.3.0-dev", K0S_LOOPS);
+  publish([dirname(bundle.path)], Date.now());
+  await run("systemctl start corium-upgrade.service");
+  const isBack = async () => (await status()).failed.some(({ digest }) => digest === bundle.release.digest);
+  await until("the node to be back", isBack, { limitMs: SLOW_MS / 2, everyMs: 5000 }).catch(async (error: unknown) => {
+    throw new Error(await told(await cctl("status")), { cause: error });
+  });
+  expect(source.requests).toContain("GET /corium-0.3.0-dev-amd64.raucb.pieces");
+  await expectBack(bundle, K0S_LOOPS.says);
+}
+
+/** From the first byte that is sent to a little after the slot is marked good, on a host of two cores. */
+const UPGRADE_MS = 400_000;
+const CUTS = Number(process.env["CORIUM_UPGRADE_CUTS"] ?? 1);
+const random = seeded(20261225 + Number(process.env["CORIUM_ROUND"] ?? 0));
+
+async function cutAnywhere(): Promise<void> {
+  const { path, release } = await build("0.4.0-dev", {});
+  for (let cut = 0; cut < CUTS; cut += 1) {
+    const afterMs = Math.round(((cut + random()) / CUTS) * UPGRADE_MS);
+    const said = await node.operator.cctl(["upgrade", "node1", path, "--yes", "--retry-failed"], afterMs);
+    await node.cut();
+    await node.switchOn();
+    const now = await node.until("the end of the trial", async () => {
+      const found = await status();
+      return found.operation === undefined && found;
+    });
+    const [last] = await node.operations();
+    process.stdout.write(
+      `cut after ${afterMs} ms: ${now.running.version}; ${last?.kind} ${last?.phase}: ${last?.failureReason}\n`,
+    );
+    expect(await run("cat /run/corium/boot.json"), await told(said)).toContain(now.running.digest);
+    if (now.running.digest === release.digest) {
+      expect(await run(`cat ${SYSCTLS}`)).toContain(NEXT_RENDERER);
+      await node.operator.must(["rollback", "node1", "--yes"], SLOW_MS);
+    }
+    expect(await all()).toEqual(before);
+  }
+}
+
+const CASES = [
+  ["the timer finds a release whose k0s loops: the node is back by itself as it was, and says why", byTheTimer],
+  ...FAULTS.map(
+    (fault) => [`${fault.name}: the node is back by itself as it was, and says why`, () => comesBack(fault)] as const,
+  ),
+  ["power goes at a seeded moment: the node is whole on one release or the other", cutAnywhere],
+] as const;
+
+for (const [name, carryOut] of shareOfRound(CASES)) test(name, carryOut, CUTS * SLOW_MS);

@@ -1,0 +1,165 @@
+// budget: 2400 s
+/**
+ * From this tree to a release that renders otherwise and has one more migration, all that is refused, and back by a rollback.
+ * One machine, three boots; each test goes on with what the one before left.
+ */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Release } from "../../bundle/model.ts";
+import { bareDocumentSchema } from "../../config/json-schema.ts";
+import { developmentSigner } from "../../iso/build/signing.ts";
+import { buildRelease, hollowBundle, NEXT, NEXT_RENDERER } from "./harness/releases.ts";
+import { openUpgradedNode, SLOW_MS, SYSCTLS } from "./harness/upgraded-node.ts";
+
+setDefaultTimeout(SLOW_MS);
+
+const directory = mkdtempSync(join(tmpdir(), "corium-upgrade-"));
+const { node, start, run, cctl, status, belongings, told } = await openUpgradedNode("upgrade", directory);
+const next = await buildRelease(directory, "0.2.0-dev", { edits: NEXT });
+afterAll(async () => {
+  await node.close();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+/** Figures for docs/benchmarks.md; no test depends on them. */
+const say = (line: string): void => void process.stdout.write(`${line}\n`);
+
+let before: object = {};
+let oldSysctls = "";
+
+const RECEIVED = "cat /sys/class/net/e*/statistics/rx_bytes";
+
+/** By the machine's own clock, from its journal: when a unit last stopped in the boot before, and when it first ran in this one. */
+async function secondsWithout(unit: string): Promise<number> {
+  const at = (boot: number, says: string, end: string) =>
+    run(`journalctl -b ${boot} -o short-unix -u ${unit} | grep ': ${says} ' | ${end} -n 1 | cut -d' ' -f1`);
+  return Math.round(Number(await at(0, "Started", "head")) - Number(await at(-1, "Stopping", "tail")));
+}
+
+test("staging moves at most a quarter of the bundle, and changes nothing of what runs", async () => {
+  await start();
+  before = await belongings();
+  oldSysctls = await run(`cat ${SYSCTLS}`);
+  const [received, beganMs] = [Number(await run(RECEIVED)), performance.now()];
+  const staged = await cctl("upgrade", next.path, "--stage-only", "--yes");
+  const seconds = Math.round((performance.now() - beganMs) / 1000);
+  expect(staged.exitCode, await told(staged)).toBe(0);
+  const [moved, size] = [Number(await run(RECEIVED)) - received, statSync(next.path).size];
+  say(
+    `${staged.stdout}${staged.stderr}staged in ${seconds} s; the card received ${moved} bytes for a bundle of ${size}`,
+  );
+  expect(moved).toBeLessThan(size / 4);
+  expect(await status()).toMatchObject({
+    running: { version: "0.1.0-dev" },
+    target: { version: "0.2.0-dev", digest: next.release.digest, state: "staged" },
+  });
+  expect(await run("corium bootstate get-primary")).toBe("A");
+});
+
+test("the next release is marked good with everything as before, and renders its change once", async () => {
+  const beganMs = performance.now();
+  const upgraded = await cctl("upgrade", next.path, "--yes");
+  const seconds = Math.round((performance.now() - beganMs) / 1000);
+  expect(upgraded.exitCode, await told(upgraded)).toBe(0);
+  const [api, k0s] = [await secondsWithout("corium-apid"), await secondsWithout("k0scontroller")];
+  say(`${upgraded.stdout}${upgraded.stderr}good after ${seconds} s; ${api} s without the API, ${k0s} s without k0s`);
+  expect(await belongings()).toEqual(before);
+  const now = await status();
+  expect(now).toMatchObject({
+    running: { digest: next.release.digest },
+    previous: { version: "0.1.0-dev" },
+    failed: [],
+  });
+  expect([now.target, now.snapshots.length]).toEqual([undefined, 1]);
+  expect(JSON.parse(await run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B", primary: "B" });
+  expect(await run(`cat ${SYSCTLS}`)).toContain(NEXT_RENDERER);
+  await run("systemctl restart corium-apid");
+  expect((await cctl("events")).stdout.match(/rendered anew/g)).toHaveLength(1);
+});
+
+const later: Release = { ...next.release, version: "0.3.0-dev", digest: "3".repeat(64) };
+const hollow = (name: string, more: Partial<Release> = {}) =>
+  hollowBundle(join(directory, name), { release: { ...later, ...more } });
+
+async function spoiled(name: string, spoil: (bytes: Buffer) => Buffer): Promise<string> {
+  const path = await hollow(name);
+  writeFileSync(path, spoil(readFileSync(path)));
+  return path;
+}
+
+function withoutOverlays(): Promise<string> {
+  const { properties, ...schema } = bareDocumentSchema() as { properties: Record<string, unknown> };
+  const { wireguard: _gone, ...others } = properties;
+  return hollowBundle(join(directory, "schema"), { release: later, documentSchema: { ...schema, properties: others } });
+}
+
+const REFUSED: readonly (readonly [string, () => Promise<string>, RegExp])[] = [
+  ["unsigned", () => spoiled("unsigned", (bytes) => bytes.fill(0, bytes.length - 8)), /has no signature/],
+  [
+    "signed by another key",
+    () => hollowBundle(join(directory, "stranger"), { release: later }, developmentSigner(join(directory, "key"))),
+    /not signed with a key that this node trusts/,
+  ],
+  ["truncated", () => spoiled("truncated", (bytes) => bytes.subarray(0, 20_000)), /is cut off/],
+  [
+    "changed in one bit",
+    () => spoiled("bit", (bytes) => bytes.fill((bytes[9000] ?? 0) ^ 1, 9000, 9001)),
+    /changed after/,
+  ],
+  ["for another architecture", () => hollow("arm", { architecture: "arm64" }), /is for arm64/],
+  ["older", () => hollow("older", { version: "0.1.5" }), /0\.1\.5 is older than 0\.2\.0-dev/],
+  ["from too old a release", () => hollow("far", { minFrom: "0.2.5" }), /upgrades from 0\.2\.5 on/],
+  ["two minors of k0s ahead", () => hollow("leap", { k0sVersion: "v1.38.0+k0s.0" }), /more than one minor/],
+  ["a minor of k0s below", () => hollow("below", { k0sVersion: "v1.35.8+k0s.1" }), /can't be trusted with a datastore/],
+  ["too large for the slot", () => hollow("large", { rootBytes: 2 * 1024 ** 3 }), /needs 2 GiB of a root partition/],
+  ["whose schema refuses the document", withoutOverlays, /wireguard \(line 10\): it knows no such field/],
+];
+
+/** Slot A holds the previous release: its boot and root partitions. */
+const SLOT = "/dev/disk/by-partlabel/corium-boot-a /dev/disk/by-partlabel/corium-root-a";
+const slotWrites = () =>
+  run(`for each in ${SLOT}; do set -- $(cat /sys/class/block/$(basename $(readlink $each))/stat); echo $7; done`);
+const slotBytes = () => run(`md5sum ${SLOT}`);
+let slot = "";
+
+async function expectRefused(path: string, says: RegExp): Promise<void> {
+  slot ||= await slotBytes();
+  const written = await slotWrites();
+  const refused = await cctl("upgrade", path, "--yes");
+  expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringMatching(says)]);
+  expect(await slotWrites()).toBe(written);
+}
+
+test.each(REFUSED)("a bundle is refused and no sector written: %s", async (_, make, says) =>
+  expectRefused(await make(), says),
+);
+
+test("a bundle is refused while /var is full, and while a change waits to be confirmed", async () => {
+  const path = await hollow("fine");
+  await run("fallocate -l $(($(df -B1 --output=avail /var | tail -n 1) - 200000000)) /var/filler");
+  await expectRefused(path, /\/var has .* free/);
+  await run("rm /var/filler");
+  const changed = node.file(
+    "changed.yaml",
+    (await run("cat /etc/corium/config.yaml")).replace("swappiness: 7", "swappiness: 8"),
+  );
+  await node.operator.must(["apply", "node1", "--file", changed, "--yes", "--confirm-within", "1h"], SLOW_MS);
+  await expectRefused(path, /waits to be confirmed/);
+  await node.operator.must(["cancel", "node1", "--yes"], SLOW_MS);
+});
+
+test("after all refusals the slot has the bytes that it had", async () => {
+  expect(await slotBytes()).toBe(slot);
+});
+
+test("a rollback ends on the previous release with its files, and the one that was left is not taken again unasked", async () => {
+  const back = await cctl("rollback", "--yes");
+  expect(back.exitCode, await told(back)).toBe(0);
+  expect(await belongings()).toEqual(before);
+  expect(await run(`cat ${SYSCTLS}`)).toBe(oldSysctls);
+  expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [{ version: "0.2.0-dev" }] });
+  const again = await cctl("upgrade", await hollowBundle(join(directory, "again"), { release: next.release }), "--yes");
+  expect([again.exitCode, again.stderr]).toEqual([1, expect.stringMatching(/left by a rollback.*--retry-failed/s)]);
+});
