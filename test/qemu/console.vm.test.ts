@@ -8,6 +8,7 @@ import { createRaw } from "./harness/disk.ts";
 import { testImage } from "./harness/image.ts";
 import { openOperator } from "./harness/node.ts";
 import type { DiskOptions } from "./harness/options.ts";
+import { READ_MS, typist } from "./harness/typist.ts";
 import { withVm, type Vm } from "./harness/vm.ts";
 
 const image = await testImage();
@@ -19,21 +20,9 @@ const BOOT_MS = 600_000;
 /** docs/cctl.md. */
 const EXIT_UNAUTHORISED = 4;
 
-/** What is typed before the whole question stands there is no answer to it, so a person reads first. */
-const READ_MS = 3000;
-
-const typist =
-  ({ console: screen }: Vm) =>
-  async (typed: string, answer: RegExp): Promise<RegExpExecArray> => {
-    await Bun.sleep(READ_MS);
-    screen.skip();
-    screen.send(`${typed}\r`);
-    return screen.expect(answer, BOOT_MS);
-  };
-
 async function install(vm: Vm): Promise<void> {
   const { console: screen } = vm;
-  const key = typist(vm);
+  const key = typist(vm, BOOT_MS);
   // What a terminal may send by itself, and a wrong name: no harm.
   screen.send("\x1b[24;80R\r");
   const [list] = await key("i", /install Corium; disks of this machine:[^]*number of the disk to install on/);
@@ -49,7 +38,7 @@ async function install(vm: Vm): Promise<void> {
 
 async function reKey(vm: Vm): Promise<void> {
   const { console: screen } = vm;
-  const key = typist(vm);
+  const key = typist(vm, BOOT_MS);
   // Nobody knows when GRUB listens; in its menu Escape does nothing.
   const knocking = setInterval(() => screen.send("\x1b"), 400);
   try {

@@ -35,6 +35,8 @@ const special: Readonly<Record<string, () => boolean>> = {
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** Contract tests against a real k0s: K0S=/path. */
   "a real k0s": () => process.env["K0S"] !== undefined,
+  /** The renewal of a mirrored system, for which no turn has room. */
+  CORIUM_VM_MIRRORED: () => process.env["CORIUM_VM_MIRRORED"] !== undefined,
   "the stand-in": () => process.env["K0S"] === undefined,
 };
 

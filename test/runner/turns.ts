@@ -51,6 +51,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   "array-cuts": { seconds: 1000, turns: [8] },
   cuts: { seconds: 950, turns: [8] },
   raid: { seconds: 1100, turns: [8] },
+  renew: { seconds: 450, turns: [8] },
   handover: { seconds: 350, turns: [9] },
   parts: { seconds: 300, turns: [9] },
   "cluster/failover": { seconds: 1550, turns: [9], isAlone: true },

@@ -45,6 +45,12 @@ export async function testImage(document?: string): Promise<TestImage> {
   return await buildTestImage(document);
 }
 
+/** The image of an earlier release, where CORIUM_VM_EARLIER_IMAGE names the folder that it was built into. */
+export function earlierImage(): TestImage | undefined {
+  const given = process.env["CORIUM_VM_EARLIER_IMAGE"];
+  return given === undefined ? undefined : described(given);
+}
+
 /** What the build says of an image, and what its boot files say again. */
 export interface ImageFacts {
   readonly version: string;

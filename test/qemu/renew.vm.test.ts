@@ -1,0 +1,180 @@
+// budget: 2400 s
+/**
+ * Renewal from the outside. The node is installed by the image of the tests and then made unbootable; or by the image that
+ * CORIUM_VM_EARLIER_IMAGE names, and left as it is.
+ */
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { until } from "../support/until.ts";
+import { createQcow2, createRaw, readAt, runTool } from "./harness/disk.ts";
+import { MIRRORED_NODE } from "./harness/documents.ts";
+import { type GptPartition, readGpt } from "./harness/gpt.ts";
+import { earlierImage, imageFacts, liveBoot, testImage } from "./harness/image.ts";
+import { synchronizeClock } from "./harness/inside.ts";
+import { installedPair, installedSystem } from "./harness/installed.ts";
+import { openOperator } from "./harness/node.ts";
+import type { DiskOptions } from "./harness/options.ts";
+import { typist } from "./harness/typist.ts";
+import { freePort, type Vm, withVm } from "./harness/vm.ts";
+
+const BOOT_MS = 600_000;
+const RESCUE = "corium.rescue=1 systemd.unit=corium-rescue.target";
+const MIB = 1024 ** 2;
+
+const image = await testImage();
+const earlier = earlierImage();
+const directory = mkdtempSync(join(tmpdir(), "corium-renew-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+async function partitionOf({ path = "" }: DiskOptions, name: string): Promise<GptPartition> {
+  const head = join(directory, "head.raw");
+  await runTool(["qemu-img", "dd", "-O", "raw", `if=${path}`, `of=${head}`, "bs=1M", "count=1"]);
+  const found = readGpt((at, length) => readAt(head, at, length), MIB).primary?.find((each) => each.name === name);
+  if (found === undefined) throw new Error(`${path} has no ${name}`);
+  return found;
+}
+
+async function destroy(disk: DiskOptions, ...names: readonly string[]): Promise<void> {
+  for (const name of names) {
+    const { startBytes } = await partitionOf(disk, name);
+    await runTool(["qemu-io", "-c", `write -P 0x55 ${startBytes} ${MIB}`, disk.path ?? ""]);
+  }
+}
+
+/** The same disk under a new overlay, which shows afterwards what was written. */
+const overlaid = async (disk: DiskOptions): Promise<DiskOptions> => ({
+  ...disk,
+  path: await createQcow2(`${disk.path}.over`, { backing: disk.path ?? "" }),
+});
+
+async function isWritten(disk: DiskOptions, name: string): Promise<boolean> {
+  const { startBytes, sizeBytes } = await partitionOf(disk, name);
+  const map = await runTool(["qemu-img", "map", "--output=json", disk.path ?? ""]);
+  return (JSON.parse(map) as readonly { start: number; length: number; depth: number }[]).some(
+    ({ start, length, depth }) => depth === 0 && start < startBytes + sizeBytes && start + length > startBytes,
+  );
+}
+
+const writtenOf = async (disk: DiskOptions): Promise<readonly string[]> => {
+  const written: string[] = [];
+  for (const name of ["boot-a", "root-a", "boot-b", "root-b", "state", "data"])
+    if (await isWritten(disk, `corium-${name}`)) written.push(name);
+  return written;
+};
+
+/** The UID of the cluster, an object in it, files on the data partition and the array, and the node's own kernel arguments. */
+const whatItHolds = ({ shell }: Vm): Promise<string> =>
+  until(
+    "the cluster",
+    async () => {
+      const found = await shell.run(`set -e
+        k0s kubectl get namespace kube-system -o 'jsonpath={.metadata.uid}'; echo
+        k0s kubectl get configmap kept -n default -o 'jsonpath={.metadata.uid}'; echo
+        cat /etc/machine-id; sha256sum /srv/kept /var/lib/k0s/kept
+        sed 's/.*corium.part.data=[^ ]* //' /proc/cmdline`);
+      return found.exitCode === 0 && found.stdout;
+    },
+    { limitMs: BOOT_MS, everyMs: 2000 },
+  );
+
+async function renewAtTheMenu(vm: Vm): Promise<void> {
+  const key = typist(vm, BOOT_MS);
+  await vm.console.expect(/w {2}renew: [^]*a letter, then Enter:/, BOOT_MS);
+  const [question] = await key("w", /(q to go back|nothing was changed)/);
+  expect(vm.console.tail(14), question).toMatch(
+    /node: node1, [^]*disk: .*serial system[^]*from: \S+ with k0s v.* in slot A\nto: \S+ with k0s v.* in slot B\n[^]*type: renew node1\n/,
+  );
+  const [answer] = await key("renew node1", /[^]*(is renewed|Corium rescue menu)/);
+  expect(answer).toContain("node1 is renewed");
+}
+
+test(
+  "a node in service is renewed at the medium's menu, and comes back with its claim, its cluster and its data",
+  async () => {
+    const operator = await openOperator();
+    const installed = await installedSystem(earlier ?? image, directory);
+    const data = ["data-a", "data-b"].map((serial) => ({ serial, path: createRaw(join(directory, serial), 512) }));
+    const machine = { memoryMiB: 1536, forwards: [7443], hostPorts: { 7443: await freePort() } };
+    try {
+      const held = await withVm({ ...machine, name: "renew-before", disks: [installed, ...data] }, async (vm) => {
+        await operator.enroll(vm, "node1", BOOT_MS, MIRRORED_NODE);
+        await vm.shell.waitReady(BOOT_MS);
+        await synchronizeClock(vm.shell);
+        const node = await operator.waitInService("node1", BOOT_MS);
+        expect(node.os.booted.digest).toBe(imageFacts(earlier ?? image).rootHash);
+        await vm.shell.must(`set -e
+          echo '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"kept","namespace":"default"}}' | k0s kubectl apply -f -
+          head -c 1M /dev/urandom >/srv/kept; head -c 1M /dev/urandom >/var/lib/k0s/kept`);
+        const found = await whatItHolds(vm);
+        await vm.shell.must("sync");
+        await vm.kill();
+        return found;
+      });
+      if (earlier === undefined) await destroy(installed, "corium-bios", "corium-esp", "corium-root-a");
+
+      const system = await overlaid(installed);
+      const disks = [system, ...data];
+      const rescue = liveBoot(image, { append: `${RESCUE} hostname=medium` });
+      await withVm({ ...machine, name: "renew-menu", disks, ...rescue, shell: false }, async (vm) => {
+        await renewAtTheMenu(vm);
+        expect([await vm.writeCount("data-a"), await vm.writeCount("data-b")]).toEqual([0, 0]);
+      });
+      expect(await writtenOf(system)).toEqual(["boot-b", "root-b"]);
+
+      await withVm({ ...machine, name: "renew-after", disks }, async (vm) => {
+        await vm.console.expect(/phase: [a-z -]+\(slot B\)/, BOOT_MS);
+        await vm.shell.waitReady(BOOT_MS);
+        await synchronizeClock(vm.shell);
+        const node = await operator.waitInService("node1", BOOT_MS);
+        expect(node.os.booted.digest).toBe(imageFacts(image).rootHash);
+        expect(await whatItHolds(vm)).toBe(held);
+        const document = MIRRORED_NODE.replace(
+          "node: { name: node1 }",
+          "node: { name: node1, sysctls: { vm.swappiness: 7 } }",
+        );
+        writeFileSync(join(operator.directory, "next.yaml"), document);
+        await operator.must(["apply", "node1", "--file", "next.yaml", "--confirm-within", "5m", "--yes"], BOOT_MS);
+        await operator.must(["confirm", "node1"], BOOT_MS);
+        expect(await vm.shell.must("cat /proc/sys/vm/swappiness")).toBe("7");
+      });
+    } finally {
+      operator.dispose();
+    }
+  },
+  4 * BOOT_MS,
+);
+
+async function renewUnattended(name: string, disks: readonly DiskOptions[]): Promise<void> {
+  const live = liveBoot(image, { append: "corium.renew=first" });
+  await withVm({ name, memoryMiB: 1536, disks, ...live, isRebootExit: true, shell: false }, async (vm) => {
+    await vm.console.expect(/reboot: Restarting system/, BOOT_MS, { unless: /error: .*|has this \S+ already/ });
+    await vm.waitExit(120_000);
+  });
+}
+
+test.skipIf(process.env["CORIUM_VM_MIRRORED"] === undefined)(
+  "a mirrored system is renewed unattended on both disks, then on one alone; the stale one does not win [needs CORIUM_VM_MIRRORED]",
+  async () => {
+    const pair = await installedPair(earlier ?? image, join(directory, "pair"));
+    for (const disk of pair) await destroy(disk, "corium-root-a");
+    const [first, second] = [await overlaid(pair[0]), await overlaid(pair[1])];
+    await renewUnattended("renew-both", [first, second]);
+    for (const disk of [first, second]) expect(await writtenOf(disk)).toEqual(["boot-b", "root-b"]);
+
+    // Without an ESP nothing tells the generation of the disk that is away.
+    await destroy(first, "corium-esp", "corium-boot-a", "corium-root-b");
+    await renewUnattended("renew-alone", [first]);
+    const disks = [
+      { ...second, bootIndex: 0 },
+      { ...first, bootIndex: 1 },
+    ];
+    await withVm({ name: "renew-stale-first", firmware: "ovmf", disks, shell: false }, async (vm) => {
+      const [, slot] = await vm.console.expect(/phase: [a-z -]+\(slot (.)\)/, BOOT_MS, { unless: /not booting/ });
+      expect(slot).toBe("A");
+      await vm.console.expect(/array: system raid1 healthy 2\/2/, BOOT_MS);
+    });
+  },
+  4 * BOOT_MS,
+);
