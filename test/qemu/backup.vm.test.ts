@@ -1,7 +1,7 @@
 // budget: 1500 s
 /**
  * One node with SQLite: backed up by cctl and by its schedule's service, changed, and restored over its old data, once with
- * a power cut in the middle. k0s is the stand-in. Each test goes on with what the one before left.
+ * a power cut in the middle; then onto another machine. k0s is the stand-in. Each test goes on with what the one before left.
  */
 import { afterAll, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -10,10 +10,15 @@ import { testImage } from "./harness/image.ts";
 import { setFault } from "./harness/inside.ts";
 import { openOneNode } from "./harness/one-node.ts";
 
-const node = await openOneNode(await testImage(), { name: "backup" });
-const { operator, until } = node;
-afterAll(() => node.close());
+const image = await testImage();
+const first = await openOneNode(image, { name: "backup" });
+const second = await openOneNode(image, { name: "restored", disks: [{ serial: "data", sizeMiB: 512 }] });
+const { operator, until } = first;
+/** The one that is switched on. */
+let node = first;
+afterAll(() => Promise.all([first.close(), second.close()]));
 
+const DOCUMENT = "role: single\ncluster: { name: demo }\nnode: { name: node1 }\napi: { enabled: true }\n";
 const SLOW_MS = 400_000;
 const [ASKED, SCHEDULED] = [join(operator.directory, "asked.age"), join(operator.directory, "scheduled.age")];
 
@@ -40,12 +45,7 @@ async function explained(work: () => Promise<unknown>): Promise<void> {
 
 test("cctl and the schedule's service each make a backup", async () => {
   const key = (await operator.must(["backup", "key"])).trim();
-  await node.switchOn(`role: single
-cluster: { name: demo }
-node: { name: node1 }
-api: { enabled: true }
-backup: { enabled: true, recipients: [${key}], path: /var/corium/backups }
-`);
+  await node.switchOn(`${DOCUMENT}backup: { enabled: true, recipients: [${key}], path: /var/corium/backups }\n`);
   await explained(async () => {
     await put("first");
     await operator.must(["backup", "node1", "--file", ASKED], SLOW_MS);
@@ -94,4 +94,21 @@ test("restored over its old data, it has the objects of the backup, and no keys 
   expect(await node.shell.must("find /var /var/lib/corium /tmp /run -xdev -path '*pki/ca.key'")).toBe(
     "/var/lib/k0s/pki/ca.key",
   );
+}, 1_400_000);
+
+test("another machine, with another operator's CA and a disk for k0s, goes on from the backup", async () => {
+  await first.cut();
+  node = second;
+  await node.claim();
+  const disks = "disks: [{ name: k0s, device: { serial: data }, filesystem: ext4, mountPoint: /var/lib/k0s }]\n";
+  const flags = [
+    "--key",
+    join(operator.directory, "store/backups.key"),
+    "--config",
+    node.file("other.yaml", `${DOCUMENT}${disks}`),
+  ];
+  await explained(() => node.operator.must(["restore", "node1", ASKED, "--yes", ...flags], SLOW_MS));
+  expect(await stock()).toBe("first");
+  expect(await node.shell.must("findmnt -no TARGET -T /var/lib/k0s/db/state.db")).toBe("/var/lib/k0s");
+  await node.operator.must(["diff", "node1"]);
 }, 1_400_000);

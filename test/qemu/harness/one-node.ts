@@ -30,6 +30,8 @@ export interface OneNode {
   readonly console: Serial;
   /** Until it is in service; with a document it is claimed and given that one. */
   readonly switchOn: (document?: string) => Promise<NodeAnswer>;
+  /** Switches it on for the first time and claims it: it waits for a document. */
+  readonly claim: () => Promise<void>;
   /** Power off at once: what it had not yet sent to its disks is lost. */
   readonly cut: () => Promise<void>;
   /** A document in the operator's folder: its path. */
@@ -60,6 +62,13 @@ export async function openOneNode(
     if (running === undefined) throw new Error(`${name} is switched off, or did not come into service`);
     return running;
   };
+  const start = async (isClaiming: boolean, document?: string): Promise<void> => {
+    running = await startVm(machine);
+    // Nothing is typed on the shell's port before the console is up: GRUB would read it.
+    if (isClaiming) await operator.enroll(running, "node1", BOOT_MS, document);
+    await running.shell.waitReady(BOOT_MS);
+    await synchronizeClock(running.shell);
+  };
   return {
     operator,
     port: machine.hostPorts[7443],
@@ -70,13 +79,10 @@ export async function openOneNode(
       return vm().console;
     },
     switchOn: async (document) => {
-      running = await startVm(machine);
-      // Nothing is typed on the shell's port before the console is up: GRUB would read it.
-      if (document !== undefined) await operator.enroll(running, "node1", BOOT_MS, document);
-      await running.shell.waitReady(BOOT_MS);
-      await synchronizeClock(running.shell);
+      await start(document !== undefined, document);
       return operator.waitInService("node1", SERVICE_MS);
     },
+    claim: () => start(true),
     cut: async () => {
       await vm().kill();
       await vm().stop();
