@@ -6,7 +6,7 @@ import type { Operation } from "../state/model.ts";
 import { signProof } from "../pki/proof.ts";
 import type { Arguments } from "./arguments.ts";
 import { agree } from "./agree.ts";
-import { formatAddress } from "./address.ts";
+import { formatAddress } from "../kit/node-address.ts";
 import { clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { judge } from "./follow.ts";

@@ -5,14 +5,14 @@
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { API_PORT, type EnrollAnswer, type EnrollBody } from "../contract/wire.ts";
-import { type NodeAddress, formatAddress, parseAddress } from "./address.ts";
+import { type NodeAddress, formatAddress, isFingerprint, parseAddress } from "../kit/node-address.ts";
 import type { Arguments } from "./arguments.ts";
 import { type ApiAnswer, answerTimeoutMs, connectTimeoutMs, refusal } from "./client.ts";
-import { type HttpAnswer, openConnection } from "./connection.ts";
+import { type HttpAnswer, openConnection } from "../client/connection.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { readDocument } from "./document-file.ts";
 import { printAnswer } from "./answers.ts";
-import { isFingerprint, isYes, learnFingerprint } from "./fingerprint.ts";
+import { isYes, learnFingerprint } from "./fingerprint.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { newNodeSecrets, secretFlag, takesNoSecrets, tooOldForSecrets } from "./secrets.ts";
 import { parseJson } from "../kit/json.ts";

@@ -1,12 +1,10 @@
 /** A person compares the fingerprint that a node shows with its console, before anything is sent to it. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { type NodeAddress, formatAddress } from "./address.ts";
+import { type NodeAddress, formatAddress } from "../kit/node-address.ts";
 import { connectTimeoutMs } from "./client.ts";
-import { openConnection } from "./connection.ts";
+import { openConnection } from "../client/connection.ts";
 import type { Context } from "./context.ts";
-
-export const isFingerprint = (text: string): boolean => /^SHA256:[A-Za-z0-9+/]{43}$/.test(text);
 
 /**
  * Nothing has been written to the connection when this returns. Who shows one of the `known` fingerprints is that node,

@@ -8,7 +8,7 @@ import type { Clock, Files, WriteOptions } from "../kit/ports.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
 import { API_PORT } from "../contract/wire.ts";
-import { type NodeAddress, formatAddress, parseAddress } from "./address.ts";
+import { type NodeAddress, formatAddress, parseAddress } from "../kit/node-address.ts";
 
 export interface PinnedNode {
   /** `host:port`, as formatAddress writes it. */

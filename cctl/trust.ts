@@ -5,10 +5,10 @@
 import { API_PORT } from "../contract/wire.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { formatAddress, parseAddress } from "./address.ts";
+import { formatAddress, isFingerprint, parseAddress } from "../kit/node-address.ts";
 import type { Arguments } from "./arguments.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
-import { isFingerprint, learnFingerprint } from "./fingerprint.ts";
+import { learnFingerprint } from "./fingerprint.ts";
 import { printable } from "./printable.ts";
 
 export const trustCommand: CctlCommand = {

@@ -10,7 +10,7 @@ import { type AppError, appError, fail } from "../kit/app-error.ts";
 import { type Result, err, ok } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
 import { fingerprintOfDer } from "../pki/fingerprint.ts";
-import { type NodeAddress, formatAddress } from "./address.ts";
+import { type NodeAddress, formatAddress } from "../kit/node-address.ts";
 
 export interface ConnectOptions {
   readonly address: NodeAddress;

@@ -7,7 +7,7 @@ import { Secret } from "../kit/secret.ts";
 import { issueClient, mintAuthority, mintServer } from "../pki/issue.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { KeyPair } from "../pki/model.ts";
-import type { NodeAddress } from "./address.ts";
+import type { NodeAddress } from "../kit/node-address.ts";
 import { type HttpAnswer, type HttpCall, openConnection } from "./connection.ts";
 import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";

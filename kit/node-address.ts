@@ -1,11 +1,15 @@
 /** Where a node answers: `host`, `host:port`, `[v6]:port` or a bare IPv6 address. */
 import { isIPv6 } from "node:net";
-import { type Result, err, ok } from "../kit/result.ts";
+import { type Result, err, ok } from "./result.ts";
 
 export interface NodeAddress {
   readonly host: string;
   readonly port: number;
 }
+
+/** What a node is known by, at whatever address. */
+export const FINGERPRINT = /^SHA256:[A-Za-z0-9+/]{43}$/;
+export const isFingerprint = (text: string): boolean => FINGERPRINT.test(text);
 
 export function parseAddress(text: string, defaultPort: number): Result<NodeAddress, string> {
   const bracketed = /^\[([^\]]*:[^\]]*)\](?::(.*))?$/.exec(text);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { formatAddress, parseAddress } from "./address.ts";
+import { formatAddress, parseAddress } from "./node-address.ts";
 
 const read = (text: string): string => {
   const parsed = parseAddress(text, 7443);
