@@ -37,3 +37,16 @@ export function cutPieces(bytes: Uint8Array, isEnd: boolean): readonly Piece[] {
 }
 
 export const sizeOfPieces = (pieces: readonly Piece[]): number => pieces.reduce((sum, [length]) => sum + length, 0);
+
+/** The length of a list, big-endian, behind it. */
+export const LIST_LENGTH_BYTES = 4;
+const BLOCK_BYTES = 4096;
+
+/** What follows a squashfs in its image, up to the end of a block: its pieces, so that a node need not search for them. */
+export function listBehind(squashfs: Uint8Array): Uint8Array {
+  const list = Buffer.from(JSON.stringify(cutPieces(squashfs, true)));
+  const length = Buffer.alloc(LIST_LENGTH_BYTES);
+  length.writeUInt32BE(list.length);
+  const rest = (squashfs.length + list.length + length.length) % BLOCK_BYTES;
+  return Buffer.concat([Buffer.alloc((BLOCK_BYTES - rest) % BLOCK_BYTES), list, length]);
+}

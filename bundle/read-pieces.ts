@@ -1,8 +1,9 @@
 /** The pieces of a file or a device of any size, with a few MiB of it in memory. */
 import type { AppError } from "../kit/app-error.ts";
+import { parseJson } from "../kit/json.ts";
 import type { LargeFiles } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
-import { cutPieces, type Piece, sizeOfPieces } from "./pieces.ts";
+import { cutPieces, LIST_LENGTH_BYTES, MOST_PIECES_BYTES, type Piece, piecesSchema, sizeOfPieces } from "./pieces.ts";
 
 const READ_BYTES = 4 * 1024 * 1024;
 
@@ -22,4 +23,19 @@ export async function readPieces(
     if (isEnd) return ok(pieces);
     offset += sizeOfPieces(cut);
   }
+}
+
+/** Those that the build of a root image has listed in it (`listBehind`). Whether the disk still holds them is not looked at. */
+export async function readListedPieces(
+  files: LargeFiles,
+  path: string,
+  hashOffsetBytes: number,
+): Promise<readonly Piece[] | undefined> {
+  const end = hashOffsetBytes - LIST_LENGTH_BYTES;
+  const tail = await files.readAt(path, end, LIST_LENGTH_BYTES);
+  if (!tail.ok || tail.value.length < LIST_LENGTH_BYTES) return undefined;
+  const length = Buffer.from(tail.value).readUInt32BE();
+  if (length > Math.min(end, MOST_PIECES_BYTES)) return undefined;
+  const list = await files.readAt(path, end - length, length);
+  return list.ok ? piecesSchema.safeParse(parseJson(new TextDecoder().decode(list.value))).data : undefined;
 }

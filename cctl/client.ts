@@ -42,8 +42,12 @@ export interface Client {
   readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiAnswer, AppError>>;
   /** GET of a file, whole. */
   readonly download: (path: string, limitBytes: number) => Promise<Result<Uint8Array, AppError>>;
-  /** GET of NDJSON, line by line. */
-  readonly stream: (path: string, onLine: (line: string) => void) => Promise<Result<ApiAnswer, AppError>>;
+  /** GET of NDJSON, line by line. After `idleTimeoutMs` without one the node counts as unreachable. */
+  readonly stream: (
+    path: string,
+    onLine: (line: string) => void,
+    idleTimeoutMs?: number,
+  ) => Promise<Result<ApiAnswer, AppError>>;
 }
 
 /**
@@ -105,7 +109,7 @@ export async function clientFor(
       const answer = await call({ method: "GET", path, onBytes, idleTimeoutMs: answerTimeoutMs });
       return answer.ok ? ok(Buffer.concat(pieces)) : answer;
     },
-    stream: (path, onLine) => call({ method: "GET", path, onLine, idleTimeoutMs: answerTimeoutMs }),
+    stream: (path, onLine, idleTimeoutMs = answerTimeoutMs) => call({ method: "GET", path, onLine, idleTimeoutMs }),
     async post(path, body, headers = {}) {
       if (!isUpgrading) {
         // What a node of another time makes of a write is anybody's guess; reading its version harms nothing.

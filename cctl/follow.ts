@@ -179,7 +179,7 @@ async function watch(context: Context, client: Client, kind: Operation["kind"], 
   show(undefined);
 }
 
-function parseOperation(line: string): Operation | undefined {
+export function parseOperation(line: string): Operation | undefined {
   const value = parseJson(line);
   return typeof value === "object" && value !== null && "phase" in value ? (value as Operation) : undefined;
 }

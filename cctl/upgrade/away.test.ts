@@ -12,6 +12,7 @@ setDefaultTimeout(120_000);
 
 const from = { version: "1.0.0", digest: "a".repeat(64), k0sVersion: "v1.36.3+k0s.2" };
 const to = { ...from, version: "1.1.0", digest: "b".repeat(64) };
+const FOLLOW = "/v1/operations/op1?follow=true";
 const LOST: Scripted = { body: "", breaksOff: true };
 const BOOTING: Scripted = { status: 503, body: { error: "the database is not open yet", reason: "state" } };
 
@@ -30,10 +31,10 @@ async function upgrade(first: Record<string, Scripted[]>, signal = new AbortCont
   const usual = ({ path }: Received): unknown => {
     const tried = operation("succeeded", { kind: "upgrade" });
     if (path === "/v1/node") return { hostname: "node1", role: "single" };
-    if (path === "/v1/upgrade") return { running: isApplied ? to : from, failed: [], snapshots: [] };
+    if (path === "/v1/upgrade") return { running: isApplied ? to : from, target: to, failed: [], snapshots: [] };
     if (path === "/v1/upgrade/offer") return { missing: [] };
     if (path === "/v1/operations") return { operations: isApplied ? [tried] : [] };
-    if (path === "/v1/operations/op1") return tried;
+    if (path === FOLLOW) return `${JSON.stringify(tried)}\n`;
     const plan = { from, to, k0s: "same", effects: [], oneWay: [] };
     return path === "/v1/upgrade/apply" ? { plan, operation: "op1" } : { plan };
   };
@@ -70,7 +71,7 @@ test("an upload that is cut goes on with what the node still lacks", async () =>
 });
 
 test("a node that reboots before it answers, and is slow to boot, is followed to the end", async () => {
-  const ran = await upgrade({ "/v1/upgrade/apply": [LOST], "/v1/operations/op1": [LOST, BOOTING, LOST] });
+  const ran = await upgrade({ "/v1/upgrade/apply": [LOST], [FOLLOW]: [LOST, BOOTING, LOST] });
   expect(paths("POST").filter((path) => path === "/v1/upgrade/apply")).toHaveLength(1);
   expect(ran.out).toEndWith("runs 1.1.0 (bbbbbbbb), marked good\n");
   expect(ran.status).toBe(0);
@@ -82,8 +83,8 @@ test("the node's version is not asked: it is what is to change", async () => {
 });
 
 test("an operation that succeeded on another release is no success", async () => {
-  const stays = { body: { running: from, failed: [], snapshots: [] } };
-  const ran = await upgrade({ "/v1/upgrade": [stays, stays] });
+  const stays = { body: { running: from, target: to, failed: [], snapshots: [] } };
+  const ran = await upgrade({ "/v1/upgrade": [stays, stays, stays] });
   expect(ran.err).toContain("runs 1.0.0 (aaaaaaaa), not 1.1.0 (bbbbbbbb)");
   expect(ran.status).toBe(1);
 });
@@ -92,4 +93,13 @@ test("a release before upgrades is sent nothing, and is told the way", async () 
   const ran = await upgrade({ "/v1/upgrade": [{ status: 404, body: { error: "there is no such route" } }] });
   expect(ran.err).toContain("runs a release that can't upgrade itself\n  hint: renew it");
   expect([ran.status, paths("POST")]).toEqual([1, []]);
+});
+
+test.each([
+  ["once is offered again, since the node's own slot may be at fault", 1, 0],
+  ["twice is refused", 2, 1],
+])("a bundle that is found damaged %s", async (_, times, status) => {
+  const damaged = { status: 409, body: { error: "the bundle was changed after it was signed", reason: "damaged" } };
+  const ran = await upgrade({ "/v1/upgrade/stage?dryRun=true": Array.from({ length: times }, () => damaged) });
+  expect([ran.status, paths("POST").filter((path) => path.endsWith("/offer")).length]).toEqual([status, 2]);
 });

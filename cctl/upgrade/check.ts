@@ -120,14 +120,19 @@ async function bring(
     const body = { ...consent, url: bundle };
     const fetched = await runOperation(context, client, { kind: "stage", path: "/v1/upgrade/stage?dryRun=true", body });
     if (!fetched.ok) return fetched.error.code === "operation" ? refusalOf(client, fetched.error) : fetched;
-  } else {
+    return readPlan(client, "/v1/upgrade/stage", consent);
+  }
+  const sendAndCheck = async (): Promise<Result<UpgradePlan, AppError>> => {
     const sent = await upload(context, client, file);
     if (!sent.ok) return sent;
     const size = sizeOfPieces(file.pieces);
     const share = `${formatSize(sent.value)}, ${Math.round((100 * sent.value) / size)} %`;
     say(context, client, `sent ${sent.value} of ${size} bytes (${share})`);
-  }
-  return readPlan(client, "/v1/upgrade/stage", consent);
+    return readPlan(client, "/v1/upgrade/stage", consent);
+  };
+  const plan = await sendAndCheck();
+  // The fault may lie in the node's own slot, whose pieces it takes unseen the first time and hashes the second.
+  return !plan.ok && plan.error.code === "damaged" ? sendAndCheck() : plan;
 }
 
 /**

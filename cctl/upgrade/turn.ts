@@ -15,7 +15,7 @@ export async function takeTurn(
   { wish, cluster: given }: { readonly wish: Wish; readonly cluster: Cluster | undefined },
 ): Promise<{ readonly outcome: Outcome; readonly error?: AppError }> {
   const cluster = isClustered(one) ? given : undefined;
-  const staged = await stage(context, one, wish);
+  const staged = await stage(context, one, wish, cluster !== undefined);
   if (!staged.ok) return { outcome: outcomeOf(staged.error), error: staged.error };
   if (wish.isStageOnly) return { outcome: "staged" };
   const prepared = cluster === undefined ? ok(undefined) : await prepare(cluster, one);
@@ -38,8 +38,13 @@ async function prepare(cluster: Cluster, one: Planned): Promise<Result<unknown, 
   return spared.ok ? holdLease(cluster) : spared;
 }
 
-/** Afterwards the other slot has the release that was agreed to, and the node has nothing against starting it. */
-async function stage(context: Context, { client, plan }: Planned, wish: Wish): Promise<Result<void, AppError>> {
+/** Afterwards the other slot has the release that was agreed to, and a member of a cluster has nothing against starting it. */
+async function stage(
+  context: Context,
+  { client, plan }: Planned,
+  wish: Wish,
+  isInCluster: boolean,
+): Promise<Result<void, AppError>> {
   if (wish.bundle !== undefined) {
     const staged = await runOperation(context, client, {
       kind: "stage",
@@ -48,8 +53,9 @@ async function stage(context: Context, { client, plan }: Planned, wish: Wish): P
     });
     if (!staged.ok) return staged;
   }
-  // Staging alone takes a lesser role than a dry run of the start.
-  const now = wish.isStageOnly ? await readUpgrade(client) : await readPlan(client, TRIAL_ROUTES[wish.way], wish.trial);
+  // A dry run of the start spares a drain that would be in vain. Without one, the start itself refuses just as well.
+  const isTriedDry = wish.way === "rollback" || (isInCluster && !wish.isStageOnly);
+  const now = isTriedDry ? await readPlan(client, TRIAL_ROUTES[wish.way], wish.trial) : await readUpgrade(client);
   if (!now.ok) return now;
   const there = "to" in now.value ? now.value.to : now.value.target;
   if (there?.digest !== plan.to.digest) {

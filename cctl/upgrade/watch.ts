@@ -6,16 +6,18 @@ import { type Operation, isOver } from "../../state/model.ts";
 import { SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
 import type { Client } from "../client.ts";
 import type { Context } from "../context.ts";
-import { describe, judge, lostForMs, progress, runWrite } from "../follow.ts";
+import { describe, judge, lostForMs, parseOperation, progress, runWrite } from "../follow.ts";
 import type { Wish } from "./model.ts";
 
-const ASK_EVERY_MS = 1_000;
+const AGAIN_MS = 1_000;
+/** A machine that hangs or loses power does not close its connections: one that is quiet for so long is made anew. */
+const QUIET_MS = 20_000;
 
 /** How long a node may be silent: it boots, its trial runs out without an API, and it boots again. */
 export const patienceMs = ({ trial }: Wish): number =>
   (trial.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 + 2 * lostForMs;
 
-/** Asks again and again and follows no stream: a machine that hangs or loses power does not close its connections. */
+/** By a stream: a question costs the node a handshake, which a small one takes from its upgrade. */
 export async function watchOperation(
   context: Context,
   client: Client,
@@ -28,21 +30,27 @@ export async function watchOperation(
   let heardAtMs = clock.monotonicMs();
   try {
     for (;;) {
-      const answer = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
-      if (answer.ok) {
-        const operation = answer.value.json as Operation;
-        if (isOver(operation.phase)) return judge(operation);
+      let last: Operation | undefined;
+      const onLine = (line: string): void => {
+        last = parseOperation(line) ?? last;
         heardAtMs = clock.monotonicMs();
-        show(`${client.label}: ${describe(operation)}`);
-      } else if (io.signal.aborted) {
+        show(`${client.label}: ${describe(last)}`);
+      };
+      const answer = await client.stream(`/v1/operations/${encodeURIComponent(id)}?follow=true`, onLine, QUIET_MS);
+      if (last !== undefined && isOver(last.phase)) return judge(last);
+      if (io.signal.aborted) {
         return fail("interrupted", `no longer watching; ${client.label} goes on by itself`, { hint });
-      } else if (answer.error.code !== "unreachable") {
-        return answer;
-      } else if (clock.monotonicMs() - heardAtMs > silentForMs) {
+      }
+      if (!answer.ok && answer.error.code !== "unreachable") return answer;
+      if (last === undefined && clock.monotonicMs() - heardAtMs > silentForMs) {
         const message = `${client.label} has not answered for ${Math.round(silentForMs / 60_000)} min`;
-        return fail("unreachable", message, { cause: answer.error, hint: `look at its console; ${hint}` });
-      } else show(`waiting for ${client.label} to answer again`);
-      await clock.sleep(ASK_EVERY_MS, io.signal);
+        return fail("unreachable", message, {
+          ...(!answer.ok && { cause: answer.error }),
+          hint: `look at its console; ${hint}`,
+        });
+      }
+      if (last === undefined) show(`waiting for ${client.label} to answer again`);
+      await clock.sleep(AGAIN_MS, io.signal);
     }
   } finally {
     show(undefined);

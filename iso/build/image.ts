@@ -1,4 +1,4 @@
-/** The root image: the tree with `corium` and k0s in it as a squashfs, the dm-verity tree appended. */
+/** The root image: the tree with `corium` and k0s in it as a squashfs, the list of its pieces, and the dm-verity tree over both. */
 import {
   appendFileSync,
   chmodSync,
@@ -11,6 +11,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { listBehind } from "../../bundle/pieces.ts";
 import type { K0s } from "./k0s.ts";
 import { cached, hashTrees, keyOf, run, sha256File } from "./run.ts";
 import type { Rootfs } from "./rootfs.ts";
@@ -22,7 +23,7 @@ export interface RootImage {
   readonly file: string;
   readonly sha256: string;
   readonly rootHash: string;
-  /** The size of the squashfs: where the verity superblock lies. */
+  /** The size of the squashfs and its list: where the verity superblock lies. */
   readonly hashOffsetBytes: number;
 }
 
@@ -80,7 +81,7 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
     epoch: options.epoch,
     shell: options.hasDevShell && TEST_FILES,
     level: options.zstdLevel,
-    recipe: hashTrees([import.meta.path]),
+    recipe: hashTrees([import.meta.path, join(import.meta.dir, "../../bundle/pieces.ts")]),
   });
   const folder = cached(
     options.cache,
@@ -137,10 +138,8 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
         String(options.epoch),
       ]);
       run(["rm", "-rf", root]);
-      const size = statSync(image).size;
-      const padding = (4096 - (size % 4096)) % 4096;
-      appendFileSync(image, new Uint8Array(padding));
-      const hashOffsetBytes = size + padding;
+      appendFileSync(image, listBehind(readFileSync(image)));
+      const hashOffsetBytes = statSync(image).size;
       const output = run([
         "veritysetup",
         "format",

@@ -68,6 +68,7 @@ function sidesOf(node: NodeSlots, isRollback: boolean): Result<{ readonly from: 
 
 async function leave(ports: UpgradePorts, node: NodeSlots, course: Course, run: Run): Promise<void> {
   const { host, state, boot } = ports;
+  const answeredAtMs = host.clock.monotonicMs() + ANSWER_FIRST_MS;
   const recorded = await run.step(STEPS.snapshot, () => record(ports, node, course, run.id));
   if (!recorded.ok) {
     const { error } = recorded;
@@ -80,7 +81,7 @@ async function leave(ports: UpgradePorts, node: NodeSlots, course: Course, run: 
     run.onStep(STEPS.reboot, "running");
     run.report(message);
     state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-trial", severity: "info", message });
-    await host.clock.sleep(ANSWER_FIRST_MS);
+    await host.clock.sleep(Math.max(0, answeredAtMs - host.clock.monotonicMs()));
   }
   const left = armed.ok ? await tool(host, ["systemctl", "--no-block", "reboot"]) : armed;
   if (left.ok) return;

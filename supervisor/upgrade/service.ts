@@ -2,14 +2,15 @@
 import { fail } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { beginTrial } from "./begin-trial.ts";
-import { appendToInbox, INBOX, prepareInbox, sizeOfInbox } from "./inbox.ts";
+import { appendToInbox, INBOX, prepareInbox, rememberingVerdict, sizeOfInbox } from "./inbox.ts";
 import type { Refusal, UpgradePorts, UpgradeService } from "./model.ts";
 import { reportUpgrade } from "./report.ts";
 import { readBooted } from "./slots.ts";
 import { stage } from "./stage.ts";
 import { refuseWhileBusy } from "./standing.ts";
 
-export function createUpgradeService(ports: UpgradePorts): UpgradeService {
+export function createUpgradeService(given: UpgradePorts): UpgradeService {
+  const ports = rememberingVerdict(given);
   let isInUse = false;
   /** Between a bundle's check and the operation that writes it, nobody changes the inbox. */
   async function alone<T>(work: () => Promise<Result<T, Refusal>>): Promise<Result<T, Refusal>> {

@@ -4,7 +4,7 @@
  */
 import { judgeRelease } from "../../bundle/judge.ts";
 import type { Release } from "../../bundle/model.ts";
-import { checkBundle, installBundle, readRootBack } from "../../bundle/rauc.ts";
+import { installBundle, readRootBack } from "../../bundle/rauc.ts";
 import type { Slot } from "../../boot/bootenv.ts";
 import type { StageBody, UpgradePlan } from "../../contract/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
@@ -13,7 +13,7 @@ import { ok, type Result } from "../../kit/result.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import { documentRefusals } from "./document-lint.ts";
 import { download } from "./download.ts";
-import { INBOX, sizeOfInbox } from "./inbox.ts";
+import { INBOX, type InboxPorts } from "./inbox.ts";
 import type { Asking, Started, UpgradePorts } from "./model.ts";
 import { planUpgrade } from "./plan.ts";
 import { withSlot, writeReleases } from "./records.ts";
@@ -34,7 +34,7 @@ interface Checked {
   readonly isStaged: boolean;
 }
 
-export async function stage(ports: UpgradePorts, request: StageBody & Asking): Promise<Started> {
+export async function stage(ports: InboxPorts, request: StageBody & Asking): Promise<Started> {
   const node = await readNodeSlots(ports);
   if (!node.ok) return node;
   const { booted, other } = node.value;
@@ -60,7 +60,7 @@ export async function stage(ports: UpgradePorts, request: StageBody & Asking): P
 }
 
 async function fetchAndStage(
-  ports: UpgradePorts,
+  ports: InboxPorts,
   node: NodeSlots,
   request: StageBody & Asking & { readonly url: string },
   run: Run,
@@ -76,11 +76,9 @@ const failed = (run: Run, error: AppError): void =>
   run.fail(formatError(error), { kind: "stage-failed", severity: "error", message: error.message });
 
 /** Writes nothing. */
-async function check(ports: UpgradePorts, node: NodeSlots, consent: StageBody): Promise<Result<Checked, AppError>> {
+async function check(ports: InboxPorts, node: NodeSlots, consent: StageBody): Promise<Result<Checked, AppError>> {
   const { booted, other, releases, baseline, document } = node;
-  const sizeBytes = await sizeOfInbox(ports);
-  if (sizeBytes === 0) return fail("no-bundle", "no bundle was sent to this node", { hint: "cctl upgrade NODE FILE" });
-  const bundle = await checkBundle(ports.host, ports.large, { path: INBOX, sizeBytes });
+  const bundle = await ports.checkInbox();
   if (!bundle.ok) return bundle;
   const { release, documentSchema } = bundle.value;
   const fits = judgeRelease({

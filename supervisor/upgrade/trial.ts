@@ -32,7 +32,7 @@ import { readBootEnv } from "./slots.ts";
 import { type InService, readInService } from "./standing.ts";
 import { STEPS } from "./steps.ts";
 
-const LOOK_MS = 5_000;
+const PAUSE_MS = { least: 500, most: 5_000 } as const;
 /** Right after a boot the cluster still says of Node and pods what it heard before; within a minute it knows better. */
 const STEADY_MS = 60_000;
 /** A unit that ended so often since this boot loops. */
@@ -164,7 +164,9 @@ async function passGate(
 ): Promise<Result<void, AppError>> {
   const { clock } = ports.host;
   let sinceMs: number | undefined;
+  const beganMs = clock.monotonicMs();
   for (;;) {
+    const lookedMs = clock.monotonicMs();
     const lacks = await look();
     if (!lacks.ok) return lacks;
     const nowMs = clock.monotonicMs();
@@ -175,7 +177,9 @@ async function passGate(
       return fail("timeout", `gate ${gate} was not passed within ${trial.settleMs / 1000} s of the boot: ${what}`);
     }
     run.report(`gate ${gate}: ${what === "" ? `all is as before, and has to stay so for ${steadyMs / 1000} s` : what}`);
-    await clock.sleep(LOOK_MS);
+    // What lacks is mostly there in a moment; but looking takes no more than a quarter of a slow machine's time.
+    const eagerMs = Math.max(PAUSE_MS.least, 3 * (nowMs - lookedMs), (nowMs - beganMs) / 10);
+    await clock.sleep(Math.min(PAUSE_MS.most, sinceMs === undefined ? eagerMs : sinceMs + steadyMs - nowMs));
   }
 }
 

@@ -31,7 +31,7 @@ export class SlotDisks {
   /** By the name of each disk. */
   readonly esps: Map<string, BootEnv>;
   /** What its root holds whole, and the `slot.env` beside its kernel. */
-  readonly slots: Record<Slot, { root?: Release; env?: string }>;
+  readonly slots: Record<Slot, { root?: Release; env?: string; kernel?: Uint8Array }>;
   booted: Slot = "A";
   readonly #isMirrored: boolean;
   readonly #mounts = new Map<string, string>();
@@ -116,6 +116,8 @@ export class SlotDisks {
         const [esp, slotEnv] = [this.esps.get(diskOf(device)), this.#slotOn(device, "boot")?.env];
         if (argv.includes("vfat") && esp !== undefined) fake.put(`${folder}/corium/env`, encodeBootEnv(esp));
         else if (slotEnv !== undefined) fake.put(`${folder}/slot.env`, slotEnv);
+        const kernel = this.#slotOn(device, "boot")?.kernel;
+        if (kernel !== undefined) fake.put(`${folder}/vmlinuz`, kernel);
         return "";
       },
       umount: ({ argv }, fake) => {

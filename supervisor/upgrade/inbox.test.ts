@@ -1,0 +1,87 @@
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { createHash } from "node:crypto";
+import { cutPieces, listBehind, LONGEST_PIECE_BYTES } from "../../bundle/pieces.ts";
+import type { LargeFiles } from "../../kit/ports.ts";
+import { bundleOf } from "../../test/support/two-slots-tools.ts";
+import { ASKING, NEW, OLD, TwoSlots } from "../../test/support/two-slots.ts";
+import { INBOX } from "./inbox.ts";
+import { createUpgradeService } from "./service.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const noise = (seed: string, outputLength: number): Buffer =>
+  createHash("shake128", { outputLength }).update(seed).digest();
+const [SQUASHFS, KERNEL] = [noise("root", 3_000_001), noise("kernel", 2_000_000)];
+const BUNDLE = Buffer.concat([noise("head", 96), KERNEL, Buffer.alloc(2_000_000), SQUASHFS, noise("signature", 900)]);
+
+/** `send` offers the bundle and sends what is asked for; it tells how much that was, and how much was read of the root. */
+function nodeWith(image: Buffer) {
+  const node = new TwoSlots();
+  const root = node.disks.device("root", "A");
+  node.running = { ...OLD, hashOffsetBytes: image.length };
+  node.show();
+  node.host.put(root, image);
+  node.host.put("/dev/zero", Buffer.alloc(LONGEST_PIECE_BYTES));
+  node.disks.slots.A.kernel = KERNEL;
+  const ports = node.ports();
+  const send = async () => {
+    let [readBytes, sentBytes] = [0, 0];
+    const readAt: LargeFiles["readAt"] = (path, offset, length) => {
+      if (path === root) readBytes += length;
+      return ports.large.readAt(path, offset, length);
+    };
+    const service = createUpgradeService({ ...ports, large: { ...ports.large, readAt } });
+    const missing = await service.offer(cutPieces(BUNDLE, true));
+    for (const [offset, length] of missing.ok ? missing.value : []) {
+      await service.receive(offset, BUNDLE.subarray(offset, offset + length));
+      sentBytes += length;
+    }
+    return { isWhole: BUNDLE.equals(node.host.node(INBOX)?.content ?? Buffer.of()), readBytes, sentBytes };
+  };
+  return { send };
+}
+
+const listed = (): Buffer => Buffer.concat([SQUASHFS, listBehind(SQUASHFS)]);
+
+test("an image that lists its pieces is read once, to copy them; kernel and zeros are not sent either", async () => {
+  expect(listed().length % 4096).toBe(0);
+  const { isWhole, readBytes, sentBytes } = await nodeWith(listed()).send();
+  expect(isWhole).toBe(true);
+  expect(readBytes).toBeLessThan(listed().length);
+  expect(sentBytes).toBeLessThan(1_000_000);
+});
+
+test("an image without a list is searched", async () => {
+  const { isWhole, sentBytes } = await nodeWith(SQUASHFS).send();
+  expect([isWhole, sentBytes < 1_000_000]).toEqual([true, true]);
+});
+
+test.each([1, 2_000_000])("%d bytes that went wrong beneath the list are sent at the second offer", async (length) => {
+  const { send } = nodeWith(listed().fill(0xff, 500_000, 500_000 + length));
+  expect((await send()).isWhole).toBe(false);
+  const { isWhole, sentBytes } = await send();
+  expect([isWhole, sentBytes < length + 2 * LONGEST_PIECE_BYTES]).toEqual([true, true]);
+});
+
+test("a bundle is read once for its dry run and its staging, and again after any write", async () => {
+  const node = new TwoSlots();
+  const [service, bundle] = [node.service(), bundleOf(NEW)];
+  const stage = async (isDryRun: boolean) => {
+    const started = await service.stage({ ...ASKING, isDryRun });
+    if (started.ok) await started.value.ended;
+    return started.ok ? "taken" : started.error.code;
+  };
+  const checks = (): number => node.host.calls.filter((call) => /^exec veritysetup.*raucb/.test(call)).length;
+  await service.receive(0, bundle, true);
+  expect(await stage(true)).toBe("taken");
+  await service.offer(cutPieces(bundle, true));
+  expect([await stage(false), checks()]).toEqual(["taken", 1]);
+  await service.receive(bundle.indexOf("\npayload") + 1, Buffer.from("q"));
+  expect(await stage(false)).toBe("damaged");
+  await service.receive(0, bundle);
+  expect(await stage(true)).toBe("taken");
+  await node.host.clock.sleep(1);
+  await node.service().receive(bundle.indexOf("\npayload") + 1, Buffer.from("q"));
+  expect(await stage(false)).toBe("damaged");
+});
