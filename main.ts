@@ -16,6 +16,7 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   console: async () => (await import("./console/console.main.ts")).consoleCommand,
   diff: async () => (await import("./supervisor/offline/diff.main.ts")).diffCommand,
   "disk-care": async () => (await import("./supervisor/disk-care/disk-care.main.ts")).diskCareCommand,
+  greet: async () => (await import("./supervisor/restore/greet.main.ts")).greetCommand,
   install: async () => (await import("./supervisor/first-boot/install.main.ts")).installCommand,
   link: async () => (await import("./supervisor/node/link.main.ts")).linkCommand,
   render: async () => (await import("./supervisor/offline/render.main.ts")).renderCommand,

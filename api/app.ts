@@ -3,6 +3,7 @@ import { Hono } from "hono";
 import { includesRole } from "../kit/operator-role.ts";
 import { isSqliteError } from "../state/sqlite.ts";
 import { heldError } from "../supervisor/node/board-hold.ts";
+import { GREETING_PATH } from "../supervisor/restore/greeting.ts";
 import { checkBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
 import type { ErrorBody } from "../contract/wire.ts";
@@ -11,6 +12,7 @@ import { problem, sentence } from "./problem.ts";
 import type { Route } from "./route.ts";
 import { ENROLL_PATH, enroll } from "./routes/enroll.ts";
 import { ROUTES } from "./routes/all.ts";
+import { greeting } from "./routes/former.ts";
 import { isOpenOnOtherBoard } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
 
@@ -18,6 +20,8 @@ import type { ApiServices } from "./services.ts";
 export function createApi(services: ApiServices): { readonly handle: Handle } {
   const app = new Hono<{ Bindings: Wire }>();
 
+  // Before the door: its body says who sends it.
+  app.on("POST", GREETING_PATH, (context) => greeting(services, context.req.raw, context.env));
   app.use(async (context, next) => {
     const refusal = refuseCaller(context.env.caller, services, context.req.method, context.req.path);
     if (refusal === undefined) await next();
@@ -31,9 +35,11 @@ export function createApi(services: ApiServices): { readonly handle: Handle } {
     );
   }
   // After all of them: what is left of a known path is the wrong method.
-  for (const path of new Set([...ROUTES.map((route) => route.path), ENROLL_PATH])) {
-    const allowed =
-      path === ENROLL_PATH ? ["POST"] : ROUTES.filter((route) => route.path === path).map(({ method }) => method);
+  const open = [ENROLL_PATH, GREETING_PATH];
+  for (const path of new Set([...ROUTES.map((route) => route.path), ...open])) {
+    const allowed = open.includes(path)
+      ? ["POST"]
+      : ROUTES.filter((route) => route.path === path).map(({ method }) => method);
     const allow = [...allowed, ...(allowed.includes("GET") ? ["HEAD"] : [])].join(", ");
     app.all(path, () => problem(405, `this route takes ${allow}`, {}, { allow }));
   }

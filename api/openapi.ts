@@ -1,6 +1,7 @@
 /** The OpenAPI page, made from the table of routes: what it says is what is enforced. */
 import { z } from "zod";
 
+import { GREETING_BYTES, GREETING_PATH, sealedSchema } from "../supervisor/restore/greeting.ts";
 import type { Route } from "./route.ts";
 import { DOCUMENT_BODY_BYTES } from "./route.ts";
 import { ENROLL_PATH, enrollSchema } from "./routes/enroll.ts";
@@ -43,10 +44,18 @@ export function openApi(routes: readonly Route[], version: string): object {
   }
   paths[ENROLL_PATH] = {
     post: {
-      summary: "claim an unowned node; the only route that needs no certificate, and only until the node is claimed",
+      summary: "claim an unowned node; it needs no certificate, and is open only until the node is claimed",
       security: [],
       requestBody: bodyOf(enrollSchema, DOCUMENT_BODY_BYTES),
       responses: { "200": { description: "claimed", ...content({ type: "object" }) }, default: refusal },
+    },
+  };
+  paths[GREETING_PATH] = {
+    post: {
+      summary: "between controllers, about a restore; the key of their cluster's CA stands for a certificate",
+      security: [],
+      requestBody: bodyOf(sealedSchema, GREETING_BYTES),
+      responses: { "200": { description: "greeted back", ...content({ type: "object" }) }, default: refusal },
     },
   };
   return {

@@ -4,10 +4,12 @@ import type { BackupFacts } from "../backup/model.ts";
 import { fail } from "../kit/app-error.ts";
 import { ok } from "../kit/result.ts";
 import { isOver } from "../state/model.ts";
+import { readDates } from "../state/restored.ts";
 import { beginRun } from "../state/runner.ts";
 import { bootstrap } from "../supervisor/first-boot/bootstrap.ts";
 import { recoverRestore } from "../supervisor/restore/in-service.ts";
 import type { RestorePorts } from "../supervisor/restore/model.ts";
+import { stoodDownPath } from "../supervisor/restore/stand-down.ts";
 import { fakeApi, operator } from "../test/support/fake-api.ts";
 import { MachineDied } from "../test/support/fake-host.ts";
 import { paths, plain as ON_ARRAY, powerOn, services, statusOf, world } from "../test/support/first-boot.ts";
@@ -95,6 +97,25 @@ describe("a node in service", () => {
       "its log",
       "active",
     ]);
+  });
+
+  test("one that stood down takes a restore of its own: the hold comes back with the old data, or goes with it", async () => {
+    const { host, state, api, ended } = await machine(SINGLE);
+    const unit = host.unitTable.get("k0scontroller.service");
+    if (unit === undefined) throw new Error("it has k0s");
+    const holds = () => host.paths("/var/lib/corium/state/").filter((path) => path.includes("stood-down"));
+    const seen = new Set<string>();
+    unit.onStart = () => ok(void seen.add(`${host.text(DATASTORE)}: ${holds().includes(stoodDownPath(paths))}`));
+    host.put(stoodDownPath(paths), "");
+    unit.ends = () => ({ afterMs: 1, says: "kine fails" });
+    await askToRestore(api, await openedBackup());
+    await ended();
+    expect([holds(), readDates(state.meta)?.restore]).toEqual([[stoodDownPath(paths)], undefined]);
+    expect([...seen]).toEqual(["as in the backup: false", "as it was: true"]);
+    unit.ends = () => undefined;
+    await askToRestore(api, await openedBackup());
+    await ended();
+    expect([holds(), readDates(state.meta)?.restore?.backupAtMs]).toEqual([[], Date.UTC(2026, 2, 1, 1, 30)]);
   });
 
   const cutShort = async () => (await openedBackup()).subarray(0, 3000);

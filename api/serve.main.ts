@@ -244,6 +244,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     disks: watches.arrays.disks,
     arrayStarts: watches.arrays.starts,
     halfMembers: watches.halfMembers,
+    ...(isKeptEtc && stateProblem === undefined && otherBoard === undefined ? { standDown: watches.standDown } : {}),
     ...(isAdoptable ? { adopt: adoptThenRestart(gate, () => adopted.abort()) } : {}),
     ...(boot?.mode === "live"
       ? {}

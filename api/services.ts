@@ -16,6 +16,7 @@ import type { Installer } from "../supervisor/first-boot/installer.ts";
 import type { ArrayDuty } from "../supervisor/watches/array-duty.ts";
 import type { OtherBoard } from "../supervisor/node/board-hold.ts";
 import type { HalfMembers } from "../supervisor/watches/half-members.ts";
+import type { StandDownWatcher } from "../supervisor/watches/stand-down-watch.ts";
 import type { ResetService } from "../supervisor/operations/reset-service.ts";
 import type { RestoreService } from "../supervisor/restore/model.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../contract/wire.ts";
@@ -58,6 +59,8 @@ export interface ApiServices {
   readonly reset?: ResetService;
   /** Not on a live system either. */
   readonly restore?: RestoreService;
+  /** Only on a node that has its records and is on its own board. */
+  readonly standDown?: Pick<StandDownWatcher, "answer" | "overrule">;
 }
 
 export interface ParsedText {

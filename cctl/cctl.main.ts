@@ -29,6 +29,7 @@ import { coloured, plain, printable } from "./printable.ts";
 import { readingCommands } from "./reading.ts";
 import { movedCommand } from "./moved.ts";
 import { resetCommand } from "./reset.ts";
+import { overruleCommand } from "./overrule.ts";
 import { restoreCommand } from "./restore.ts";
 import { skewOf } from "./skew.ts";
 import { openStore } from "./store.ts";
@@ -105,6 +106,7 @@ export const commands: readonly CctlCommand[] = [
   movedCommand,
   resetCommand,
   restoreCommand,
+  overruleCommand,
   arrayStartCommand,
   ...luksCommands,
   versionCommand,

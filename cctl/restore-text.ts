@@ -36,8 +36,8 @@ export function formatRejoining(node: string, { former, hostname, isJoinable, is
     : [];
   const lines = isJoinable
     ? [
-        "The former controllers still have the old cluster, and go on with it when most of them are on together.",
-        "Switch on ONE at a time, and reset it before the next.",
+        "The former controllers still have the old cluster. Each stands down as soon as it and this node reach each other.",
+        "Keep this node on, switch them on, and reset them; ONE at a time if the network between them is in doubt.",
         ...disks,
         "Each one's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
         ...(former.some(({ name }) => name === hostname)

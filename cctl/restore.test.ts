@@ -66,8 +66,8 @@ test("it says what is lost, asks, follows, and says how the others join anew; th
   to be switched off first:
     - n2 (192.0.2.12) does not answer; make sure that it is off, not cut off
 restored: the cluster answers
-The former controllers still have the old cluster, and go on with it when most of them are on together.
-Switch on ONE at a time, and reset it before the next.
+The former controllers still have the old cluster. Each stands down as soon as it and this node reach each other.
+Keep this node on, switch them on, and reset them; ONE at a time if the network between them is in doubt.
 Each one's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }
   cctl join-token n1 --role controller --expiry 24h --output-file join-token
   cctl reset 192.0.2.12 --destroy-cluster

@@ -215,6 +215,12 @@ describe("frame", () => {
     );
   });
 
+  test("a controller that stood down says why, and what to type", () => {
+    const checks = [{ name: "stood down", ok: false, message: "the cluster was restored on n4" }];
+    const health = { verdict: "unhealthy", uptimeSeconds: 1, checks } as const;
+    expect(renderLines(view({ node: node({ health }) }))).toContain("problem: the cluster was restored on n4");
+  });
+
   test("B042: two holders of the virtual address, or none, can't be overlooked", () => {
     const vipLine = (ha: NonNullable<NodeAnswer["ha"]>) =>
       renderLines(view({ node: node({ ha }) })).find((line) => line.startsWith("vip:"));

@@ -41,6 +41,7 @@ export function renderLines(view: ConsoleView): readonly string[] {
   return [
     ...renderIdentity(view),
     ...(view.otherBoard === undefined ? [] : [`board: ${describeHold(view.otherBoard)}`, `go on: ${WAYS_ON}`]),
+    ...renderCheck(view.node, "stood down"),
     ...renderWork(view),
     ...renderClaim(view),
     ...renderWarnings(view),
@@ -53,7 +54,7 @@ export function renderLines(view: ConsoleView): readonly string[] {
       ? [...renderVolumes(view.node), ...renderMounts(view.node), ...renderNetwork(view.node)]
       : []),
     ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
-    ...renderLostAddress(view.node),
+    ...renderCheck(view.node, "address"),
     ...view.events.slice(-4).map((event) => `event: ${timeOf(event.atMs)} ${event.message}`),
   ].map(printable);
 }
@@ -206,11 +207,11 @@ const renderVolumes = (node: NodeAnswer | undefined): string[] =>
     .filter((volume) => volume.state !== "open")
     .map(({ name, state }) => `volume: ${name} is ${state}${state === "locked" ? "; u opens it with its key" : ""}`);
 
-/** An address that the node was bootstrapped with: without it k0s does not start. */
-const renderLostAddress = (node: NodeAnswer | undefined): string[] =>
+/** One that keeps k0s from starting, and says what to do. */
+const renderCheck = (node: NodeAnswer | undefined, check: "address" | "stood down"): string[] =>
   (node?.health.checks ?? [])
-    .filter(({ name, ok }) => name === "address" && !ok)
-    .map(({ message }) => `problem: ${message ?? "an address is gone"}`);
+    .filter(({ name, ok }) => name === check && !ok)
+    .map(({ message }) => `problem: ${message ?? check}`);
 
 const HEARD = new Set(["up", "narrow"]);
 /** Nothing is wrong with a peer that nobody sends to, or that has to call. */

@@ -1,8 +1,10 @@
 /** k0s is held back by what it can't do without: addresses that the node was bootstrapped with, overlays. The units and their waits. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { nodePaths } from "../kit/paths.ts";
+import { peersPath, stoodDownPath } from "../supervisor/restore/stand-down.ts";
 
 setDefaultTimeout(120_000);
 
@@ -69,6 +71,33 @@ describe("an address that the node was bootstrapped with", () => {
     expect(unit).toContain("\nTimeoutStartSec=infinity\n");
     expect(unit).toContain("\nExecStart=/usr/lib/corium/wait-address %i\n");
     expect(unit).not.toContain("RemainAfterExit");
+  });
+});
+
+describe("a restore elsewhere", () => {
+  const mayStart = "rootfs/usr/lib/corium/may-start";
+  const paths = nodePaths(join(folder, "corium"));
+  const [hold, peers, asked] = [stoodDownPath(paths), peersPath(paths), join(folder, "asked")];
+
+  test.each([
+    ["knows no other controller, asks nobody and starts", [], "exit 0", [0, false]],
+    ["hears of none and starts", [peers], "exit 0", [0, true]],
+    ["starts though the asking breaks", [peers], "kill -KILL $$", [0, true]],
+    ["hears of one and is held back", [peers], `touch ${hold}`, [1, true]],
+    ["has stood down before and is held back", [peers, hold], "exit 0", [1, false]],
+  ])("a node that %s", async (_, files, corium, wanted) => {
+    for (const path of [paths.stateDir, asked]) rmSync(path, { recursive: true, force: true });
+    mkdirSync(join(paths.stateDir, "state"), { recursive: true });
+    for (const path of files) writeFileSync(path, "192.0.2.1\n");
+    writeFileSync(join(paths.stateDir, "corium"), `#!/bin/sh\ntouch ${asked}\n${corium}\n`, { mode: 0o755 });
+    const status = await run(mayStart, "", paths.stateDir, { CORIUM_STATE: paths.stateDir }).exited;
+    expect([status, existsSync(asked)]).toEqual(wanted);
+  });
+
+  test("it is the condition of a controller's k0s, and can be run", () => {
+    const dropIn = join(import.meta.dir, "rootfs/usr/lib/systemd/system/k0scontroller.service.d/50-corium.conf");
+    expect(readFileSync(dropIn, "utf8")).toMatch(/\n\[Service\]\n[^[]*\nExecCondition=\/usr\/lib\/corium\/may-start\n/);
+    expect(statSync(join(import.meta.dir, mayStart)).mode & 0o100).toBe(0o100);
   });
 });
 

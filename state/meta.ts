@@ -37,6 +37,8 @@ export type MetaKey =
   | "trial"
   /** The last restore, and the controllers that were there before it (state/restored.ts). */
   | "restored"
+  /** Since when k0s's data is what it is, where a restore or an overruling made that later than the first boot. */
+  | "data-dates"
   /** The last index of releases, and how the upgrade timer's last attempt ended (supervisor/automatic/records.ts). */
   | "index"
   | "automatic"

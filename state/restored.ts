@@ -4,6 +4,8 @@ import type { HandoverDone } from "./model.ts";
 /** The last restore onto this node. A reset forgets it. */
 export interface Restored {
   readonly datastore: "etcd" | "sqlite";
+  /** When the backup was made. */
+  readonly backupAtMs?: number;
   /** The names of the controllers that the backup's data knows. */
   readonly controllers: readonly string[];
   /** The other machines among them and among later ones, where their address is known, until they have joined anew. */
@@ -19,3 +21,28 @@ export function readRestored(meta: Pick<Meta, "get">): Restored | undefined {
 
 export const recordRestored = (meta: Pick<Meta, "set">, restored: Restored): void =>
   meta.set("restored", JSON.stringify(restored));
+
+/** What decides which of two controllers with one CA gives way. */
+export interface Dates {
+  /** Its first boot, its last restore, or the overruling of another's. */
+  readonly sinceMs: number;
+  /** Only once a restore onto this node can't be taken back any more. */
+  readonly restore?: { readonly atMs: number; readonly backupAtMs: number };
+}
+
+/** Undefined until the node is in service. */
+export function readDates(meta: Pick<Meta, "get">): Dates | undefined {
+  const [inService, text] = [meta.get("in-service-at-ms"), meta.get("data-dates")];
+  if (inService === undefined) return undefined;
+  return text === undefined ? { sinceMs: Number(inService) } : (JSON.parse(text) as Dates);
+}
+
+/** After `recordRestored`. Whatever the clock says, a restore is later than its backup and than the data that it replaces. */
+export function dateRestore(meta: Pick<Meta, "get" | "set">, nowMs: number): void {
+  const backupAtMs = readRestored(meta)?.backupAtMs ?? 0;
+  const atMs = Math.max(nowMs, backupAtMs + 1, (readDates(meta)?.sinceMs ?? 0) + 1);
+  meta.set("data-dates", JSON.stringify({ sinceMs: atMs, restore: { atMs, backupAtMs } } satisfies Dates));
+}
+
+export const recordOverruling = (meta: Pick<Meta, "get" | "set">, sinceMs: number): void =>
+  meta.set("data-dates", JSON.stringify({ ...readDates(meta), sinceMs } satisfies Dates));

@@ -167,6 +167,7 @@ the ones before it: readonly, operator, admin. \`GET /v1/openapi.json\` says the
 ${MADE}
 
 An unclaimed node answers \`POST /v1/enroll\` (code, operator CA, perhaps a document) and 409 "claim first" to all else.
+Controllers tell each other of a restore by \`POST /v1/restore/greeting\`, sealed with the key of their cluster's CA instead of a certificate.
 A refusal is \`{error, reason?, problems?, refused?, operation?}\`, with 400 (wrong), 401 (certificate), 403 (role), 404, 405,
 408, 409 (not now, or never on this node), 412 (somebody applied in between), 413, 415, 429 or 503 (state, systemd).
 

@@ -8,6 +8,7 @@ import { CONFIG_ROUTES } from "./config.ts";
 import { CORDON_ROUTES } from "./cordon.ts";
 import { DISK_ROUTES } from "./disks.ts";
 import { EVENT_ROUTES } from "./events.ts";
+import { FORMER_ROUTES } from "./former.ts";
 import { HANDOVER_ROUTES } from "./handover.ts";
 import { INSTALL_ROUTES } from "./install.ts";
 import { LIFECYCLE_ROUTES } from "./lifecycle.ts";
@@ -47,6 +48,7 @@ export const ROUTES: readonly Route[] = [
   ...BACKUP_ROUTES,
   ...RESET_ROUTES,
   ...RESTORE_ROUTES,
+  ...FORMER_ROUTES,
   ...MOVED_ROUTES,
   ...INSTALL_ROUTES,
   ...VOLUME_ROUTES,

@@ -5,7 +5,7 @@ import { ok, type Result } from "../../kit/result.ts";
 import { inTurn } from "./in-turn.ts";
 import type { Executors } from "../../kit/step.ts";
 import type { State } from "../../state/open.ts";
-import { readRestored, recordRestored } from "../../state/restored.ts";
+import { dateRestore, readRestored, recordRestored } from "../../state/restored.ts";
 import { archiveFor } from "./archive.ts";
 import { forgetFormer, refuseAnswering, whoAnswers } from "./former.ts";
 import type { RestoreStep } from "./plan.ts";
@@ -58,6 +58,7 @@ export function restoreExecutors(restoring: Restoring, warn: (message: string) =
         for (const left of await forgetFormer(host, restored, hostname)) warn(left);
         const handedOver = restored.firstBoot?.handedOver;
         if (handedOver !== undefined) state.handover.finish(handedOver);
+        dateRestore(state.meta, host.clock.nowMs());
         const tidied = await inTurn([
           () => commit(restoring),
           () => discard(restoring),

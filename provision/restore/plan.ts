@@ -32,6 +32,10 @@ export function aroundK0s<S>(k0s: readonly S[], hostname: string, restored?: Res
   return [{ kind: UNPACK.id, ...UNPACK, restored }, ...k0s, { kind: TIDY.id, ...TIDY, restored, hostname }];
 }
 
+/** Then a reset leaves k0s's data where it is, unless it wipes the disks. */
+export const isOnDataDisk = (document: Document): boolean =>
+  mountPointsOf(document).some((point) => `${K0S_DATA}/`.startsWith(`${point}/`));
+
 const unfit = (path: string, message: string, hint: string): Finding => ({
   severity: "error",
   code: "restore-unfit",

@@ -52,7 +52,8 @@ async function ifThere(host: Host, path: string, work: () => Done): Done {
   return there.value ? work() : ok(undefined);
 }
 
-const move = (host: Host, from: string, to: string): Done => ifThere(host, from, () => host.files.rename(from, to));
+export const move = (host: Host, from: string, to: string): Done =>
+  ifThere(host, from, () => host.files.rename(from, to));
 const asideOf = (path: string): string => `${MOVING}${path.slice(K0S_DATA.length)}`;
 const erase = (host: Host, path: string): Done =>
   ifThere(host, path, () => host.files.remove(path, { recursive: true }));
@@ -66,7 +67,11 @@ export const isCommitted = ({ host }: Swap): Promise<Result<boolean, AppError>> 
 /** k0s has ended when this returns, and does not start until the data is whole again. */
 async function hold({ host, paths }: Swap): Done {
   const held = await host.files.write(holdPath(paths), "", { mode: 0o644 });
-  if (!held.ok) return held;
+  return held.ok ? stop(host) : held;
+}
+
+/** Nothing of k0s runs when this returns. */
+export async function stop(host: Host): Done {
   const before = await host.systemd.status(service(UNIT));
   if (!before.ok || before.value.loadState === "not-found") return before.ok ? ok(undefined) : before;
   const stopped = await host.systemd.stop(service(UNIT));
@@ -79,6 +84,12 @@ async function hold({ host, paths }: Swap): Done {
   const after = await host.systemd.status(service(UNIT));
   if (!after.ok) return after;
   return isUp(after.value) ? fail("not-stopped", `${UNIT} was told to stop and still runs`) : ok(undefined);
+}
+
+/** Without waiting: at a boot k0s is ordered after the daemon that asks. */
+export async function start({ systemd }: Host): Done {
+  await systemd.resetFailed(service(UNIT));
+  return systemd.start(service(UNIT), { noBlock: true });
 }
 
 const moveBack = ({ host }: Swap): Done =>

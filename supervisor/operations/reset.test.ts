@@ -5,10 +5,12 @@ import { nodePaths } from "../../kit/paths.ts";
 import { err, ok } from "../../kit/result.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
 import { memoryErasable } from "../../state/erase.ts";
+import { recordOverruling } from "../../state/restored.ts";
 import { machine } from "../../test/machines/machines.ts";
 import type { FakeHost, FakeProgram } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
+import { peersPath, stoodDownPath } from "../restore/stand-down.ts";
 import { carryOutReset } from "./reset.ts";
 import { isResetting, readResetIntent, writeResetIntent } from "../node/reset-files.ts";
 
@@ -120,6 +122,19 @@ describe("a reset", () => {
     expect(await isResetting(host, paths)).toBe(false);
     expect(said.at(-1)).toContain("waits for a claim together with a document");
     expect(await run()).toBe(0);
+  });
+
+  test("of a controller that stood down needs no k0s that runs, and leaves nothing of the hold", async () => {
+    const k0s = (argv: string) => (argv === "reset" ? "" : { exitCode: 1 });
+    const { run, host, state } = await resetting({ role: "controller", k0s }, { mayDestroyCluster: true });
+    await host.systemd.stop("k0scontroller.service");
+    for (const path of [stoodDownPath(paths), peersPath(paths)]) host.put(path, "");
+    recordOverruling(state.meta, 5);
+    expect([await run(), host.paths(`${paths.stateDir}/state`), state.meta.get("data-dates")]).toEqual([
+      0,
+      [],
+      undefined,
+    ]);
   });
 
   test("stops the care of disks, whose trim would keep a filesystem busy", async () => {

@@ -3,7 +3,7 @@ import { missingMount, NOT_MOUNTED } from "../../apply/undo/undo.ts";
 import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { K0S_CONFIG } from "../../k0s/paths.ts";
-import { service, waitUntilReady } from "../../k0s/service/control.ts";
+import { waitUntilReady } from "../../k0s/service/control.ts";
 import { type AppError, appError, fail, formatError } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
@@ -18,17 +18,19 @@ import {
   isHeld,
   putBack,
   setAside,
+  start,
   type Swap,
   UNIT,
   unpack,
 } from "../../provision/restore/swap.ts";
 import type { Requester } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
-import { recordRestored } from "../../state/restored.ts";
+import { dateRestore, recordRestored } from "../../state/restored.ts";
 import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../state/runner.ts";
 import { documentReader } from "../node/known-document.ts";
 import { tell } from "../watches/watch.ts";
 import type { PlannedRestore } from "./model.ts";
+import { dropHoldAside, putHoldBack, setHoldAside } from "./stand-down.ts";
 
 const STEPS = {
   aside: { id: "restore:aside", title: `stop ${UNIT} and set its data aside` },
@@ -63,7 +65,7 @@ async function carryOut(node: Node, run: Run, { backup, restored, hostname }: Pl
     return commit(node);
   };
   const done = await inTurn([
-    () => run.step(STEPS.aside, () => setAside(node)),
+    () => run.step(STEPS.aside, () => inTurn([() => setAside(node), () => setHoldAside(node)])),
     () => run.step(STEPS.unpack, () => unpack(node, archive.value)),
     () =>
       run.step(STEPS.start, () =>
@@ -76,14 +78,9 @@ async function carryOut(node: Node, run: Run, { backup, restored, hostname }: Pl
   await takeBack(node, run, done.error);
 }
 
-/** Without waiting: at a boot k0s is ordered after the daemon that asks. */
-async function start({ systemd }: Host): Promise<Result<void, AppError>> {
-  await systemd.resetFailed(service(UNIT));
-  return systemd.start(service(UNIT), { noBlock: true });
-}
-
 async function finish(node: Node, run: Run): Promise<void> {
-  const discarded = await run.step(STEPS.discard, () => discard(node));
+  dateRestore(node.state.meta, node.host.clock.nowMs());
+  const discarded = await run.step(STEPS.discard, () => inTurn([() => dropHoldAside(node), () => discard(node)]));
   if (!discarded.ok) {
     const message = `the data from before the restore takes up room until the next one: ${discarded.error.message}`;
     tell(node, { kind: "restore", severity: "warning", message });
@@ -92,7 +89,7 @@ async function finish(node: Node, run: Run): Promise<void> {
 }
 
 async function takeBack(node: Node, run: Run | undefined, why: AppError): Promise<void> {
-  const back = await inTurn([() => putBack(node), () => start(node.host)]);
+  const back = await inTurn([() => putHoldBack(node), () => putBack(node), () => start(node.host)]);
   const error = back.ok
     ? why
     : appError("stuck", `${why.message}, and k0s could not be started with its old data`, {

@@ -124,8 +124,9 @@ async function lookBeforeFirstBoot(ports: RestorePorts, { manifest, database }: 
   });
 }
 
-const recordOf = ({ datastore, controllers }: Manifest): Omit<Restored, "former"> => ({
+const recordOf = ({ datastore, controllers, at }: Manifest): Omit<Restored, "former"> => ({
   datastore,
+  backupAtMs: Date.parse(at),
   controllers: controllers.map(({ name }) => name),
 });
 

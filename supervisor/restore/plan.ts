@@ -1,8 +1,8 @@
 /** What a restore will do, in words. Pure. */
-import { mountPointsOf } from "../../config/mount-points.ts";
 import type { RestoreAnswer } from "../../contract/restore.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { formatFinding } from "../../kit/finding.ts";
+import { isOnDataDisk } from "../../provision/restore/plan.ts";
 import type { PlannedRestore } from "./model.ts";
 
 export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
@@ -49,10 +49,14 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
         !isInService && manifest.controllers.some(({ address }) => address === undefined),
         `the backup does not say where ${manifest.hostname} was, so it was not asked: make sure that it is off`,
       ),
+      ...when(
+        !isInService,
+        "the controllers that the backup is of stand down once they reach this machine: after a rehearsal, reset it before it leaves its own network",
+      ),
       ...findings.map(formatFinding),
     ],
     former: restored.former.map((each) => ({ ...each, isAnswering: answering.includes(each) })),
     isJoinable: restored.datastore === "etcd" && document.role !== "single",
-    isOnDataDisk: mountPointsOf(document).some((point) => `${K0S_DATA}/`.startsWith(`${point}/`)),
+    isOnDataDisk: isOnDataDisk(document),
   };
 }

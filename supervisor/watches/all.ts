@@ -19,6 +19,8 @@ import { manifestWatcher } from "./manifest-watch.ts";
 import { membershipWatcher } from "./membership-watch.ts";
 import { mirrorWatcher } from "./mirror-watch.ts";
 import { overlayWatcher } from "./overlay-watch.ts";
+import { peersWatcher } from "./peers-watch.ts";
+import { standDownWatcher } from "./stand-down-watch.ts";
 import { vipWatcher } from "./vip-watch.ts";
 import { tell } from "./watch.ts";
 
@@ -61,7 +63,9 @@ export function daemonWatches(daemon: Daemon) {
     membership: membershipWatcher({ ...ports("membership.json"), node }),
     addons: addonWatcher({ ...ports("addons.json"), isController }),
     halfMembers: halfMembers({ ...ports("half-members.json"), isAsked: mayHavePeers }),
-    former: formerWatcher(ports("former.json")),
+    former: formerWatcher({ ...ports("former.json"), paths }),
+    peers: peersWatcher({ host, paths, say, document: serving }),
+    standDown: standDownWatcher({ host, paths, state, say, document: serving }),
     balancer: balancerWatcher({ ...ports("balancer.json"), node }),
     manifests: manifestWatcher({ ...ports("manifests.json"), stateDir: paths.stateDir, stacks }),
   };

@@ -1,6 +1,6 @@
 /**
- * A controller of the cluster from before a restore that is switched on again: with one more of them it would go on as a second
- * cluster. It is told, and nothing is done to it (docs/adr/0603-restore.md). Who has joined anew is not asked for any more.
+ * Tells of a controller from before a restore that runs and has not stood down: its API is off, its release is older, or the
+ * restore was overruled there. Who has joined anew is not asked for any more.
  */
 import { readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
 import { peerAddressOf } from "../../k0s/cluster/members.ts";
@@ -8,7 +8,9 @@ import { K0S_DATA } from "../../k0s/paths.ts";
 import { Secret } from "../../kit/secret.ts";
 import { isSameAddress } from "../../provision/addresses.ts";
 import { doorOf } from "../../provision/restore/former.ts";
+import type { Swap } from "../../provision/restore/swap.ts";
 import { readRestored, recordRestored, type Restored } from "../../state/restored.ts";
+import { readStoodDown } from "../restore/stand-down.ts";
 import type { Trouble } from "../status/health.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
@@ -25,7 +27,7 @@ const describe = ({ name, address }: Former[number]): string =>
   `${name} (${address}) is running with the cluster's data from before the restore, and may go on as a second cluster: \`cctl reset ${address} --destroy-cluster\` it, or switch it off`;
 
 export function formerWatcher(
-  watch: WatchPorts<"meta" | "operations">,
+  watch: WatchPorts<"meta" | "operations"> & Pick<Swap, "paths">,
 ): Watcher & { readonly troubles: () => readonly Trouble[] } {
   const { host, state } = watch;
   const memory = remembered<Former>(watch, []);
@@ -60,7 +62,9 @@ export function formerWatcher(
   async function look(): Promise<void> {
     const restored = readRestored(state.meta);
     if (restored === undefined || state.operations.running() !== undefined) return;
-    const answering = restored.former.length === 0 ? [] : await whoHasOurKeys(restored);
+    // After a later restore this node is a former one itself, and must not advise resetting the others.
+    const isAsking = restored.former.length > 0 && (await readStoodDown(watch)) === undefined;
+    const answering = isAsking ? await whoHasOurKeys(restored) : [];
     const found = answering.length > 0 && restored.datastore === "etcd" ? await strangersAmong(answering) : answering;
     if (found === undefined) return;
     for (const one of found.filter(({ address }) => !memory.value.some((told) => told.address === address))) {

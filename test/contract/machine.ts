@@ -2,18 +2,21 @@
  * A whole machine on the loopback, from before its first boot: bootstrap, routes and database are the program's own, files
  * and the stand-in for k0s are real below the folder that stands for `/`, and systemd and the network card are this process.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { findDocument } from "../../config/find-document.ts";
 import { realHost } from "../../host/real.ts";
 import { K0S_BINARY, unitFile } from "../../k0s/paths.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
 import { storageExecutors } from "../../provision/run-storage.ts";
 import { nodeExecutors } from "../../provision/steps.ts";
 import { memoryState, type State } from "../../state/open.ts";
 import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { createReporter } from "../../supervisor/first-boot/reporter.ts";
+import { greetPeers } from "../../supervisor/restore/greet.ts";
+import { peersPath, stoodDownPath } from "../../supervisor/restore/stand-down.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
 import { type FakeApi, fakeApi } from "../support/fake-api.ts";
 import { restoreService } from "../support/restoring.ts";
@@ -47,10 +50,15 @@ export async function openMachine(controller: Controller): Promise<Machine> {
     addr_info: [{ family: "inet", local: address, prefixlen: 8, scope: "global" }],
   };
   const unit = k0s.host(unitFile("k0scontroller"));
-  const { systemd } = unitOf(
-    k0s,
-    () => /^ExecStart=\S+ (.*)$/m.exec(readFileSync(unit, "utf8"))?.[1]?.split(" ") ?? [],
-  );
+  const own = unitOf(k0s, () => /^ExecStart=\S+ (.*)$/m.exec(readFileSync(unit, "utf8"))?.[1]?.split(" ") ?? []);
+  /** With the condition that its unit has (iso/rootfs/usr/lib/corium/may-start). */
+  const start: Host["systemd"]["start"] = async (name) => {
+    const isThere = (path: string): boolean => existsSync(k0s.host(path));
+    if (isThere(peersPath(paths))) await greetPeers({ host, paths, state });
+    return isThere(stoodDownPath(paths)) ? ok(undefined) : own.systemd.start(name);
+  };
+  const restart: typeof start = async (name) => (name === UNIT ? own.systemd.restart(name) : ok(undefined));
+  const systemd = { ...own.systemd, start, restart };
   const exec: Host["exec"] = async (request) => {
     const { argv, env } = request;
     if (argv[0] === K0S_BINARY) {

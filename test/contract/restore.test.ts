@@ -1,11 +1,21 @@
-// budget: 600 s
+// budget: 900 s
 /** Three controllers, as processes of the stand-in: their backup is restored onto a fourth machine, and onto one of them. */
 import { Database } from "bun:sqlite";
 import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { createApi } from "../../api/app.ts";
+import { createDoor } from "../../api/caller.ts";
+import { type Listener, listenOnTls } from "../../api/listener.ts";
 import { clusterIdOf } from "../../backup/archive.ts";
+import { API_PORT } from "../../contract/wire.ts";
+import { isUp } from "../../k0s/service/control.ts";
+import { nodePaths } from "../../kit/paths.ts";
 import { isOver } from "../../state/model.ts";
+import { documentReader } from "../../supervisor/node/known-document.ts";
+import { openServerIdentity } from "../../supervisor/node/server-identity.ts";
 import { formerWatcher } from "../../supervisor/watches/former-watch.ts";
+import { peersWatcher } from "../../supervisor/watches/peers-watch.ts";
+import { type StandDownWatcher, standDownWatcher } from "../../supervisor/watches/stand-down-watch.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { askToRestore, openedBackup } from "../support/restoring.ts";
 import { DATASTORES } from "../qemu/k0s-sim/store.ts";
@@ -15,7 +25,11 @@ import { type Machine, openMachine } from "./machine.ts";
 
 const NEEDS = ["the stand-in"];
 const controllers = openControllers(22);
-afterEach(() => controllers.dispose());
+const listeners: Listener[] = [];
+afterEach(async () => {
+  for (const each of listeners.splice(0)) await each.close();
+  await controllers.dispose();
+});
 
 /** On one host each has to be told its address and its name in etcd. */
 const documentOf = (name: string, { address }: Machine, token?: string): string =>
@@ -35,6 +49,35 @@ const documentOf = (name: string, { address }: Machine, token?: string): string 
   });
 
 const open = async (index: number): Promise<Machine> => openMachine(await controllers.open(index));
+
+const portsOf = ({ host, state }: Machine) => ({
+  host,
+  state,
+  paths: nodePaths(),
+  say: () => {},
+  document: () => documentReader(state)()?.document,
+});
+
+/** Its API on its own address, and the watch that makes it and others stand down. */
+async function serve(machine: Machine): Promise<StandDownWatcher> {
+  const { host, state, api, address } = machine;
+  const standDown = standDownWatcher(portsOf(machine));
+  const identity = await openServerIdentity(host, nodePaths(), "corium");
+  if (!identity.ok) throw new Error(identity.error.message);
+  const { handle } = createApi({ ...api.services, standDown });
+  listeners.push(
+    await listenOnTls({ ...identity.value, address, port: API_PORT, door: createDoor(state, host.clock), handle }),
+  );
+  return standDown;
+}
+
+async function isRunning({ host }: Machine): Promise<boolean> {
+  const status = await host.systemd.status("k0scontroller.service");
+  return status.ok && isUp(status.value);
+}
+
+const untilItAnswers = (machine: Machine) =>
+  until("its cluster answers", async () => (await machine.kubectl("get", "nodes")).exitCode === 0);
 
 async function add(to: Machine, kind: "Namespace" | "Node", name: string): Promise<void> {
   to.k0s.write("/object.yaml", JSON.stringify({ apiVersion: "v1", kind, metadata: { name } }));
@@ -120,7 +163,7 @@ testNeeding(
     expect(readdirSync(d.k0s.host("/run/corium"))).not.toContain("restore");
     expect(readdirSync(d.k0s.directory)).not.toContain("tmp");
 
-    const watch = formerWatcher({ host: d.host, state: d.state, memoryPath: "/run/corium/former.json", say: () => {} });
+    const watch = formerWatcher({ ...portsOf(d), memoryPath: "/run/corium/former.json" });
     const troubles = async () => watch.round().then(() => watch.troubles().map(({ message }) => message));
     expect(await troubles()).toEqual([]);
     await b.switchOn();
@@ -132,10 +175,7 @@ testNeeding(
     expect([await d.members(), await troubles()]).toEqual([["c2", "c3", "c4"], []]);
     await d.switchOff();
     for (const each of joined) {
-      await until(
-        "it goes on without the restored one",
-        async () => (await each.kubectl("get", "nodes")).exitCode === 0,
-      );
+      await untilItAnswers(each);
       expect(await own(each)).toEqual(["made-before"]);
     }
   },
@@ -144,7 +184,7 @@ testNeeding(
 
 testNeeding(
   NEEDS,
-  "onto one of them, over its data and with the token that it joined by",
+  "onto one of them, over its data: the other two, switched on together, start no k0s, and one joins anew",
   async () => {
     const { a, b, c, backup } = await threeWithBackup();
     await until("c3 has all of it", async () => (await names(c, "nodes")).includes("w2"));
@@ -154,6 +194,7 @@ testNeeding(
       ["c2", true],
     ]);
     expect(answer.lost[1]).toEndWith(": w2");
+    for (const each of [c, a, b]) await peersWatcher(portsOf(each)).round();
     for (const each of [c, a, b]) await each.switchOff();
     const restore = async () => {
       const { operation } = (await askToRestore(c.api, backup)).answer;
@@ -175,7 +216,50 @@ testNeeding(
 
     const ended = await restore();
     expect([ended.failureReason, await own(c), await c.members()]).toEqual([undefined, ["made-before"], ["c3"]]);
-    expect(await own(await joinAnew(a, "c1", c))).toEqual(["made-before"]);
+
+    const restored = await serve(c);
+    await Promise.all([a.switchOn(), b.switchOn()]);
+    expect([await isRunning(a), await isRunning(b)]).toEqual([false, false]);
+
+    const anew = await joinAnew(a, "c1", c);
+    const joined = await serve(anew);
+    await peersWatcher(portsOf(anew)).round();
+    await restored.round();
+    await joined.round();
+    await anew.switchOff();
+    await anew.switchOn();
+    await untilItAnswers(anew);
+    expect([await own(anew), joined.troubles()]).toEqual([["made-before"], []]);
+  },
+  280_000,
+);
+
+testNeeding(
+  NEEDS,
+  "an old cluster that runs when the restored node comes, from an address that it does not know, ends, and can be had back",
+  async () => {
+    const { a, b, c, backup } = await threeWithBackup();
+    await until("both have all of it", async () => [b, c].every((each) => copiedBy(each, "%|made-after") === 1));
+    for (const each of [a, b, c]) await each.switchOff();
+    const d = await open(4);
+    await askToRestore(d.api, backup, { document: documentOf("c4", d) });
+    await d.firstBoot();
+    const former = [await serve(b), await serve(c)];
+    const switchOnBoth = () => Promise.all([b.switchOn(), c.switchOn()]);
+    await switchOnBoth();
+    await untilItAnswers(b);
+
+    const restored = await serve(d);
+    await restored.round();
+    await Promise.all(former.map((each) => each.round()));
+    expect([await isRunning(b), await isRunning(c), await own(d)]).toEqual([false, false, ["made-before"]]);
+    await switchOnBoth();
+    expect([await isRunning(b), await isRunning(c)]).toEqual([false, false]);
+
+    for (const each of former) expect((await each.overrule("ann")).ok).toBe(true);
+    for (const each of [restored, ...former]) await each.round();
+    await untilItAnswers(b);
+    expect((await own(b)).toSorted()).toEqual(["made-after", "made-before"]);
   },
   280_000,
 );

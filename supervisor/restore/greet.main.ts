@@ -1,0 +1,22 @@
+/** `corium greet`: before k0s starts, a controller asks the others whether its cluster was restored. Composition root. */
+import { realHost } from "../../host/real.ts";
+import { formatError } from "../../kit/app-error.ts";
+import type { Command } from "../../kit/command.ts";
+import { nodePaths } from "../../kit/paths.ts";
+import { openState } from "../../state/open.ts";
+import { greetPeers } from "./greet.ts";
+
+export const greetCommand: Command = async (argv, io) => {
+  if (argv.length > 0) {
+    io.err("usage: corium greet\n");
+    return 2;
+  }
+  const paths = nodePaths();
+  const opened = openState(paths);
+  if (!opened.ok) {
+    io.err(`corium greet: ${formatError(opened.error)}\n`);
+    return 1;
+  }
+  await greetPeers({ host: realHost(), paths, state: opened.value }).finally(() => opened.value.close());
+  return 0;
+};
