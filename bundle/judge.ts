@@ -1,5 +1,5 @@
 /** Which release may follow which. */
-import { lt } from "semver";
+import { lt, valid } from "semver";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { type Installed, k0sMinorOf, k0sStep } from "./model.ts";
@@ -24,11 +24,9 @@ export function judgeRelease(succession: Succession): Result<void, AppError> {
   const { running, offered, failed, consent } = succession;
   const fits = judgeFit(succession);
   if (!fits.ok) return fits;
-  if (lt(offered.version, running.version) && consent.allowDowngrade !== true) {
-    return fail("older", `release ${offered.version} is older than ${running.version}, which runs`, {
-      hint: "`cctl rollback` goes to the previous release; --allow-downgrade takes this one",
-    });
-  }
+  const hint = "`cctl rollback` goes to the previous release; --allow-downgrade takes this one";
+  const isLater = judgeOrder(offered.version, running.version, hint);
+  if (!isLater.ok && consent.allowDowngrade !== true) return isLater;
   const before = failed.find(({ digest }) => digest === offered.digest);
   if (before !== undefined && consent.retryFailed !== true) {
     return fail("failed-before", `release ${offered.version} was tried on this node before: ${before.reason}`, {
@@ -46,7 +44,7 @@ export function judgeRelease(succession: Succession): Result<void, AppError> {
 }
 
 function judgeFit({ running, offered, datastoreK0s }: Succession): Result<void, AppError> {
-  const { version, k0sVersion } = offered;
+  const { version } = offered;
   if (offered.architecture !== running.architecture) {
     return fail("architecture", `the bundle is for ${offered.architecture}, and this node is ${running.architecture}`, {
       hint: `take corium-${version}-${running.architecture}.raucb`,
@@ -63,16 +61,35 @@ function judgeFit({ running, offered, datastoreK0s }: Succession): Result<void, 
       hint: `upgrade to ${offered.minFrom} first`,
     });
   }
-  if (k0sStep(running, offered) > 1) {
-    const next = (k0sMinorOf(running.k0sVersion) ?? 0) + 1;
-    return fail("k0s-leap", `k0s ${k0sVersion} is more than one minor version ahead of ${running.k0sVersion}`, {
-      hint: `upgrade to a release with k0s v1.${next} first`,
+  return judgeK0s(offered, running, datastoreK0s === undefined ? undefined : { what: "a datastore", by: datastoreK0s });
+}
+
+/** What is no version is neither older nor newer. */
+export function isOlder(a: string | undefined, b: string | undefined): boolean {
+  const [first, second] = [valid(a), valid(b)];
+  return first !== null && second !== null && lt(first, second);
+}
+
+/** For a bundle and for a medium alike. `has`: the node's release, where that is known. */
+export const judgeOrder = (version: string, has: string | undefined, hint: string): Result<void, AppError> =>
+  isOlder(version, has)
+    ? fail("older", `release ${version} is older than ${has}, which the node has`, { hint })
+    : ok(undefined);
+
+/** For a bundle and for a medium alike. `written`: what no older k0s may open, and the k0s that wrote it. */
+export function judgeK0s(
+  offered: Pick<Installed, "k0sVersion">,
+  has: Pick<Installed, "k0sVersion">,
+  written: { readonly what: string; readonly by: string } | undefined,
+): Result<void, AppError> {
+  const { k0sVersion } = offered;
+  if (k0sStep(has, offered) > 1) {
+    return fail("k0s-leap", `k0s ${k0sVersion} is more than one minor version ahead of ${has.k0sVersion}`, {
+      hint: `take a release with k0s v1.${(k0sMinorOf(has.k0sVersion) ?? 0) + 1} first`,
     });
   }
-  if (datastoreK0s !== undefined && k0sStep({ k0sVersion: datastoreK0s }, offered) < 0) {
-    return fail("k0s-older", `k0s ${k0sVersion} can't be trusted with a datastore that ${datastoreK0s} has written`, {
-      hint: "the way back over a minor version is a new installation, and a backup from before the upgrade",
-    });
-  }
-  return ok(undefined);
+  if (written === undefined || k0sStep({ k0sVersion: written.by }, offered) >= 0) return ok(undefined);
+  return fail("k0s-older", `k0s ${k0sVersion} can't be trusted with ${written.what} that ${written.by} has written`, {
+    hint: `take a release with k0s v1.${k0sMinorOf(written.by)}; the way back over a minor version is a new installation, and a backup from before the upgrade`,
+  });
 }

@@ -1,12 +1,11 @@
 /** What an installation that was cut short left behind, on disks and in this boot. */
+import { mountRoot } from "../../disks/with-mount.ts";
 import type { Inventory } from "../../kit/disk.ts";
 import type { Host } from "../../kit/ports.ts";
 import { findMounts } from "../../disks/read-inventory.ts";
 import { ESP_FOLDER } from "../../boot/esp.ts";
+import { minuteMs } from "../../disks/tool.ts";
 import { hasTornTable, readMark } from "./mark.ts";
-
-const minuteMs = 60_000;
-export const mountRoot = "/run/corium/install";
 
 /** By path: installation ids on disks whose table was being written. */
 export async function readMarks(host: Host, inventory: Inventory): Promise<ReadonlyMap<string, string>> {

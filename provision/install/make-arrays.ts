@@ -3,11 +3,12 @@ import type { AppError } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import { minuteMs, tool } from "../../disks/tool.ts";
 import type { ArraysStep, SystemArray } from "./model.ts";
 import { arrayPath } from "../../raid/argv.ts";
 import { parseDetailExport, parseExamineUuid } from "../../raid/parse.ts";
 import { ok } from "../../kit/result.ts";
-import { minuteMs, partitionPath, settle, tool } from "./block-tools.ts";
+import { partitionPath, settle } from "./block-tools.ts";
 
 export const arraysExecutor: StepExecutor<ArraysStep> = {
   argv: ({ arrays }) => arrays.flatMap((array) => createPrograms(array)),

@@ -3,9 +3,9 @@ import type { AppError } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import { minuteMs, tool } from "../../disks/tool.ts";
 import type { StateFilesystem, StateStep } from "./model.ts";
 import { ok } from "../../kit/result.ts";
-import { minuteMs, tool } from "./block-tools.ts";
 
 export const stateExecutor: StepExecutor<StateStep> = {
   argv: ({ filesystems }) => filesystems.map(stateMkfs),

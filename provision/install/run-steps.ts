@@ -1,4 +1,5 @@
 /** Writes Corium to a disk. Each check reads the disk, not the page cache: buffers are flushed after each write. */
+import { withMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import type { Executors } from "../../kit/step.ts";
@@ -6,7 +7,6 @@ import type { DiskWipeStep } from "../../disks/model.ts";
 import type { DocumentStep, InstallStep } from "./model.ts";
 import { ok } from "../../kit/result.ts";
 import { arraysExecutor } from "./make-arrays.ts";
-import { withMount } from "./block-tools.ts";
 import { loaderExecutor } from "./write-loader.ts";
 import { slotExecutor } from "./write-slot.ts";
 import { stateExecutor } from "./make-filesystems.ts";

@@ -1,11 +1,13 @@
 /** A slot: the root image as it is, kernel and initramfs in a filesystem that GRUB reads. */
+import { withMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import { minuteMs, tool } from "../../disks/tool.ts";
 import type { SlotStep } from "./model.ts";
 import { GRUB_EXT4 } from "../../boot/layout.ts";
 import { ok } from "../../kit/result.ts";
-import { isEqual, minuteMs, tool, whenMounted, withMount } from "./block-tools.ts";
+import { isEqual, whenMounted } from "./block-tools.ts";
 
 export const slotExecutor: StepExecutor<SlotStep> = {
   argv: (step) => [ddArgv(`${step.image.directory}/root.img`, step.rootPath), bootMkfs(step)],

@@ -3,12 +3,13 @@ import type { AppError } from "../../kit/app-error.ts";
 import type { ExecResult, Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import { minuteMs, tool } from "../../disks/tool.ts";
 import type { BootStep, PartitionStep } from "./model.ts";
 import { confirmDevices } from "../../disks/run-steps.ts";
 import { BOOT_ENV_PATH, decodeBootEnv, newBootEnv } from "../../boot/bootenv.ts";
 import { writeEnv } from "../../boot/esp.ts";
 import { ok } from "../../kit/result.ts";
-import { ddStdinArgv, minuteMs, partitionPath, settle, tool, whenMounted } from "./block-tools.ts";
+import { ddStdinArgv, partitionPath, settle, whenMounted } from "./block-tools.ts";
 import { installingMark } from "./mark.ts";
 import { installingScript, isTable, STATE_NAME, STATE_NUMBER, stateName } from "./table.ts";
 

@@ -10,9 +10,10 @@ import { withEspLock } from "../../boot/esp.ts";
 import { readMirror } from "../../boot/mirror/read.ts";
 import { copyLoader, isBootEqual } from "../../boot/mirror/loader.ts";
 import type { MirrorDisk } from "../../boot/mirror/model.ts";
+import { minuteMs, tool } from "../../disks/tool.ts";
 import { arrayPath } from "../../raid/argv.ts";
 import { parseDetailExport, parseExamineUuid } from "../../raid/parse.ts";
-import { minuteMs, partitionPath, tool } from "../install/block-tools.ts";
+import { partitionPath } from "../install/block-tools.ts";
 import { finishTable, partitionExecutor } from "../install/write-table.ts";
 import type { MirrorJoinStep, MirrorRebuildStep, ReplacementStep } from "./model.ts";
 

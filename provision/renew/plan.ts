@@ -10,6 +10,7 @@ import { encodeSlotEnv, FIRST_GENERATION, newestEnv, otherSlot } from "../../boo
 import { ALIGNMENT_BYTES, SLOT_ROLES } from "../../boot/layout.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import { arrayNameOf, arrayUuidOf, partUuidsOf } from "../../boot/uuids.ts";
+import { isOlder } from "../../bundle/judge.ts";
 import { k0sStep } from "../../bundle/model.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { stepDevice } from "../../disks/plan.ts";
@@ -20,7 +21,7 @@ import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
 import { arrayPath } from "../../raid/argv.ts";
 import type { ImageSource, LoaderStep, SlotStep } from "../install/model.ts";
-import { isOlder, judgeMedium } from "./judge.ts";
+import { judgeMedium } from "./judge.ts";
 import type { EnvStep, Medium, RenewalPlan, RenewSlotStep, RenewStep, Seen } from "./model.ts";
 import { describeDisks, partitionOn } from "./select.ts";
 

@@ -2,6 +2,7 @@
 import { syncArgv, wipeArgv } from "../../disks/argv.ts";
 import { probeSignatures } from "../../disks/probe.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
+import { unmount } from "../../disks/with-mount.ts";
 import { callK0s } from "../../k0s/call.ts";
 import { shownK0s, unitFile } from "../../k0s/paths.ts";
 import { failureOf, isUp, service } from "../../k0s/service/control.ts";
@@ -14,7 +15,6 @@ import { ok } from "../../kit/result.ts";
 import type { Executors, StepContext, StepState } from "../../kit/step.ts";
 import { closeArgv, mappingName } from "../../luks/argv.ts";
 import { isOpen } from "../../luks/volumes.ts";
-import { unmount } from "../install/block-tools.ts";
 import type { EraseStep, ResetPorts, ResetScrubStep } from "./model.ts";
 import type { MountUnit } from "./mounts.ts";
 import { K0S_FOLDERS, mountPoints, pointsToFree, readMountUnit } from "./mounts.ts";

@@ -2,6 +2,7 @@
  * What the state partition of a node that does not run says of it. It is read from a copy in memory, so that its journal
  * is replayed and its database opened as at the next boot, and not a byte of it changes.
  */
+import { isOlder } from "../../bundle/judge.ts";
 import { type Installed, k0sStep } from "../../bundle/model.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import { fail } from "../../kit/app-error.ts";
@@ -11,8 +12,7 @@ import { nodePaths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
-import { minuteMs, tool } from "../../provision/install/block-tools.ts";
-import { isOlder } from "../../provision/renew/judge.ts";
+import { minuteMs, tool } from "../../disks/tool.ts";
 import type { NodeRecord } from "../../provision/renew/model.ts";
 import type { Baseline } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";

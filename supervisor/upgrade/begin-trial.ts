@@ -4,7 +4,7 @@ import { judgeRelease } from "../../bundle/judge.ts";
 import type { TrialBody } from "../../contract/upgrade.ts";
 import { type AppError, fail, formatError } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import { tool } from "../../provision/install/block-tools.ts";
+import { tool } from "../../disks/tool.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import { readCluster, readGround } from "./look.ts";
 import { type Asking, SETTLE_SECONDS, type Started, type UpgradePorts } from "./model.ts";

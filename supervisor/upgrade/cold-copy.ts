@@ -3,7 +3,7 @@ import { K0S_DATA } from "../../k0s/paths.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import { minuteMs, tool } from "../../provision/install/block-tools.ts";
+import { minuteMs, tool } from "../../disks/tool.ts";
 
 const DATASTORE = `${K0S_DATA}/db`;
 /** Beside it, so that going back is two renames. Named by the operation: no later trial takes it for its own. */

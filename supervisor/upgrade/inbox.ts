@@ -6,11 +6,11 @@ import { checkBundle } from "../../bundle/rauc.ts";
 import { readListedPieces, readPieces } from "../../bundle/read-pieces.ts";
 import { argumentValue, parseCmdline } from "../../config/cmdline.ts";
 import { formatSize } from "../../disks/describe.ts";
+import { withMount } from "../../disks/with-mount.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { UPGRADE_FOLDER } from "../../kit/paths.ts";
 import type { FileStat, LargeFiles } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import { withMount } from "../../provision/install/block-tools.ts";
 import type { UpgradePorts } from "./model.ts";
 import { findSlots, type SlotDevices } from "./slots.ts";
 

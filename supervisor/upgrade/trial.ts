@@ -10,7 +10,7 @@ import { unitOf } from "../../k0s/argv.ts";
 import { readLastError, readStatus, service } from "../../k0s/service/control.ts";
 import { type AppError, fail, formatError } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import { tool } from "../../provision/install/block-tools.ts";
+import { tool } from "../../disks/tool.ts";
 import type { Outcome } from "../../state/operations.ts";
 import { type Run, takeOver } from "../../state/runner.ts";
 import { dropColdCopy, makeColdCopy } from "./cold-copy.ts";

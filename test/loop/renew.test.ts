@@ -178,8 +178,10 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       expect(await refusal({ ...next, image: { ...next.image, rootBytes: 8 * MIB + 1 } })).toMatch(
         /slot B of .* has 8388608 bytes, 8388609 are needed/,
       );
-      expect(await refusal({ ...next, version: "0.0.9" })).toContain("older than the 0.1.0 that node1 ran");
-      expect(await refusal({ ...next, k0sVersion: k0sAhead(-1) })).toContain(`older than the ${k0s} that node1 ran`);
+      expect(await refusal({ ...next, version: "0.0.9" })).toContain("0.0.9 is older than 0.1.0, which the node has");
+      expect(await refusal({ ...next, k0sVersion: k0sAhead(-1) })).toContain(
+        `the data of node1 that ${k0s} has written`,
+      );
       expect(await refusal({ ...next, k0sVersion: k0sAhead(2) })).toContain("more than one minor version ahead");
 
       const offers = await listOffers(liveOn([device], next));
@@ -191,7 +193,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
 
       const upgraded = { good: "B", slots: { B: { version: "0.1.0", k0sVersion: k0sAhead(1) } } };
       onState(device, (folder) => withState(folder, ({ meta }) => meta.set("releases", JSON.stringify(upgraded))));
-      expect(await refusal(next)).toContain(`older than the ${k0sAhead(1)} that node1 ran`);
+      expect(await refusal(next)).toContain(`the data of node1 that ${k0sAhead(1)} has written`);
 
       onState(device, (folder) => writeFileSync(join(folder, "corium.db"), "rubble"));
       expect(await refusal(next)).toContain("does not say what the node ran: the database is damaged");
