@@ -10,8 +10,10 @@ export interface ReleaseAnswer {
 
 /** GET /v1/upgrade, and `upgrade` of GET /v1/node. */
 export interface UpgradeAnswer {
-  /** The release that the node keeps to. During a trial that is still the old one. */
+  /** The release that was booted. During a trial it is still the old one, and the booted one is the `target`. */
   readonly running: ReleaseAnswer;
+  /** Where `running` was chosen in the boot menu, for this one boot: the release that the next one starts. */
+  readonly kept?: ReleaseAnswer;
   /** Written to the other slot; on `trial` from the moment that it is armed until it is good or the node is back. */
   readonly target?: ReleaseAnswer & { readonly state: "staged" | "trial" };
   /** In the other slot, where a rollback goes. */

@@ -8,7 +8,8 @@ import { recoverApplies } from "../../apply/recover.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { NOT_MOUNTED } from "../../apply/undo/undo.ts";
 import { type AppError, formatError } from "../../kit/app-error.ts";
-import { refuseOlderK0s } from "../upgrade/standing.ts";
+import { noteRenewal, refuseOlderK0s } from "../upgrade/standing.ts";
+import { endKeptTrial } from "../upgrade/stay.ts";
 import { isToBePutBack, leftTrial, recoverTrial } from "../upgrade/way-back.ts";
 import type { BootFacts, Paths } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
@@ -86,6 +87,10 @@ async function release({ host, paths, say }: CutApply): Promise<Result<void, App
 
 async function recover(cut: CutApply): Promise<Result<void, AppError>> {
   const applies = await recoverApplies(cut);
+  if (cut.boot !== undefined) {
+    await endKeptTrial({ ...cut, boot: cut.boot });
+    await noteRenewal({ ...cut, boot: cut.boot });
+  }
   if (cut.boot !== undefined && trialOf(cut) !== undefined) {
     // No waiting mends a damaged undo record, and the trial's snapshot does without.
     return applies.ok || applies.error.code === "undo-record" ? recoverTrial({ ...cut, boot: cut.boot }) : applies;

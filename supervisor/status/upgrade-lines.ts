@@ -4,11 +4,12 @@ import type { ReleaseAnswer, UpgradeAnswer } from "../../contract/upgrade.ts";
 /** With the beginning of its digest, which tells two builds of one version apart. */
 export const describeRelease = ({ version, digest }: ReleaseAnswer): string => `${version} (${digest.slice(0, 8)})`;
 
-export type ReleaseLine = readonly [label: "running" | "target" | "previous" | "failed", text: string];
+export type ReleaseLine = readonly [label: "running" | "kept" | "target" | "previous" | "failed", text: string];
 
-export function releaseLines({ running, target, previous, failed }: UpgradeAnswer): readonly ReleaseLine[] {
+export function releaseLines({ running, kept, target, previous, failed }: UpgradeAnswer): readonly ReleaseLine[] {
   const withK0s = (release: ReleaseAnswer): string => `${describeRelease(release)}, k0s ${release.k0sVersion}`;
   const lines: ReleaseLine[] = [["running", withK0s(running)]];
+  if (kept !== undefined) lines.push(["kept", `${withK0s(kept)}, which the next boot starts`]);
   if (target !== undefined) {
     lines.push(["target", `${withK0s(target)}, ${target.state === "trial" ? "on trial" : "staged"}`]);
   }

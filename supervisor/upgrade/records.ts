@@ -4,6 +4,7 @@
  */
 import type { Slot } from "../../boot/bootenv.ts";
 import type { Installed } from "../../bundle/model.ts";
+import type { BootFacts } from "../../kit/paths.ts";
 import type { State } from "../../state/open.ts";
 import type { Outlook } from "./judge.ts";
 
@@ -35,6 +36,9 @@ export interface Side {
   readonly slot: Slot;
   readonly release: Installed;
 }
+
+export const runs = ({ boot }: { readonly boot: BootFacts }, { slot, release }: Side): boolean =>
+  boot.slot === slot && boot.rootHash === release.digest;
 
 export interface Trial {
   readonly operation: string;
@@ -99,6 +103,6 @@ export const writeTrial = ({ meta }: Store, trial: Trial): void => meta.set("tri
 
 /**
  * While it is there, `corium-trial@SLOT.service` runs at a boot of that slot. A release that can't open the database writes
- * into it why.
+ * into it why. The flag goes as soon as the slot is good.
  */
 export const trialFlag = (stateDir: string, slot: Slot): string => `${stateDir}/state/trial-${slot}`;

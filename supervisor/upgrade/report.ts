@@ -10,12 +10,16 @@ const isoOf = (ms: number): string => new Date(ms).toISOString();
 export function reportUpgrade(state: State, booted: Side): UpgradeAnswer {
   const { good, slots, isStaged, failed, snapshots } = readReleases(state, booted);
   const trial = readTrial(state);
-  const other = slots[otherSlot(good)];
+  const [kept, other] = [slots[good], slots[otherSlot(good)]];
   const open = state.operations.running();
+  const isOnTrial = trial?.to.slot === booted.slot && trial.askedIn !== state.bootId;
+  const isFromMenu = booted.slot !== good && !isOnTrial;
   return {
-    running: answerOf(slots[good] ?? booted.release),
+    running: answerOf(isOnTrial ? trial.from.release : booted.release),
+    ...(isFromMenu && kept !== undefined && { kept: answerOf(kept) }),
     ...(trial !== undefined && { target: { ...answerOf(trial.to.release), state: "trial" } }),
     ...(trial === undefined &&
+      !isFromMenu &&
       other !== undefined &&
       (isStaged ? { target: { ...answerOf(other), state: "staged" } } : { previous: answerOf(other) })),
     failed: failed.map(({ release, atMs, reason }) => ({ ...answerOf(release), at: isoOf(atMs), reason })),

@@ -7,7 +7,7 @@ import { type AppError, fail } from "../../kit/app-error.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import { type Baseline, inTheWay, type Operation } from "../../state/model.ts";
 import type { NodePorts, Refusal, UpgradePorts } from "./model.ts";
-import { readReleases, type Releases, type Side } from "./records.ts";
+import { readReleases, readTrial, type Releases, type Side, writeReleases } from "./records.ts";
 import { readBooted, readBootEnv } from "./slots.ts";
 
 export interface InService {
@@ -71,4 +71,20 @@ export async function refuseOlderK0s(ports: NodePorts): Promise<Result<void, App
   if (node.ok && node.value.document.role === "worker") return ok(undefined);
   const message = `k0s ${booted.value.release.k0sVersion} is not started on a datastore that ${baseline.k0sVersion} has written`;
   return fail("k0s-older", message, { hint: "start the newer release: restart the machine, or upgrade it" });
+}
+
+/**
+ * At the daemon's start. The previous release runs because somebody chose it in the boot menu, or because a renewal wrote that very
+ * release and made it good; only the boot environment tells which.
+ */
+export async function noteRenewal(ports: NodePorts): Promise<void> {
+  const { state } = ports;
+  if (state.meta.get("releases") === undefined || readTrial(state) !== undefined) return;
+  const booted = await readBooted(ports);
+  if (!booted.ok) return;
+  const { slot, release } = booted.value;
+  const releases = readReleases(state, booted.value);
+  if (releases.good === slot) return;
+  const env = await readBootEnv(ports);
+  if (env.ok && env.value.good === slot) writeReleases(state, { ...releases, good: slot, slots: { [slot]: release } });
 }

@@ -97,6 +97,19 @@ describe("the gates", () => {
     expect([node.env().good, node.violations]).toEqual(["B", []]);
   });
 
+  test("an etcd controller whose trial crashed after it was marked good restarted without end", async () => {
+    const node = new TwoSlots({ ...QUICK, kind: "etcd" });
+    // In each boot, and only the trial's program asks for the health.
+    node.onCall = () => {
+      const isAsking = node.host.calls.at(-1)?.endsWith("/v1/health") === true;
+      if (isAsking && node.env().good === "B") node.host.dieAt(1);
+    };
+    await Object.assign(node, { dies: "process" }).upgrade(NEXT_MINOR);
+    expect([node.boots, node.violations, node.isK0sUp()]).toEqual([3, [], true]);
+    expect(endOf(node)).toStartWith("failed: release 1.1.0 has to stay, although gate B was cut off");
+    expect(await statusOf(node)).toMatchObject({ running: { version: "1.1.0" }, previous: { version: "1.0.0" } });
+  });
+
   test("an etcd controller that could not read its ESP any more restarted without end", async () => {
     const node = new TwoSlots({ ...QUICK, kind: "etcd" });
     node.ails = () => {
@@ -252,6 +265,24 @@ describe("going back later", () => {
     expect((await node.stage(releaseOf("1.2.0")))?.code).toBe("not-good-slot");
     await node.start("rollback");
     expect([node.running, node.env().good]).toEqual([OLD, "A"]);
+  });
+
+  test("there the status named the kept release as running", async () => {
+    const node = await upgraded();
+    await node.boot("A");
+    const { running, kept, previous } = await statusOf(node);
+    expect([running.version, kept?.version, previous]).toEqual(["1.0.0", "1.1.0", undefined]);
+    await node.boot();
+    expect(await statusOf(node)).toMatchObject({ running: { version: "1.1.0" }, previous: { version: "1.0.0" } });
+    expect(await statusOf(node)).not.toHaveProperty("kept");
+  });
+
+  test("a renewal with the previous release is not taken for a boot from the menu", async () => {
+    const node = await upgraded();
+    node.disks.esps.set("vda", newBootEnv(INSTALLATION));
+    await node.boot();
+    const { running, kept, previous } = await statusOf(node);
+    expect([running.version, kept, previous]).toEqual(["1.0.0", undefined, undefined]);
   });
 
   test("there a daemon that died before the restart left the node busy", async () => {

@@ -2,7 +2,6 @@
  * The new release's share: one boot in which it passes two gates and marks its slot good. Going back needs nothing of it. GRUB
  * has cleared the trial already, so any restart boots the old slot: ours, a panic's, the watchdog's, a power cut's.
  */
-import { lt } from "semver";
 import { renderOnTrial } from "../../apply/rerender/rerender.ts";
 import { bootState } from "../../boot/run-bootstate.ts";
 import type { Document } from "../../config/document.ts";
@@ -11,25 +10,15 @@ import { readLastError, readStatus, service } from "../../k0s/service/control.ts
 import { type AppError, fail, formatError } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { tool } from "../../disks/tool.ts";
-import type { Outcome } from "../../state/operations.ts";
 import { type Run, takeOver } from "../../state/runner.ts";
-import { dropColdCopy, makeColdCopy } from "./cold-copy.ts";
-import { emptyInbox } from "./inbox.ts";
+import { makeColdCopy } from "./cold-copy.ts";
 import { clusterLacks, groundLacks } from "./judge.ts";
 import { readCluster, readGround } from "./look.ts";
 import type { NodePorts } from "./model.ts";
-import {
-  readReleases,
-  readTrial,
-  type Trial,
-  trialFlag,
-  withFailure,
-  withoutFailure,
-  writeReleases,
-  writeTrial,
-} from "./records.ts";
+import { readTrial, runs, type Trial, trialFlag, writeTrial } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
 import { type InService, readInService } from "./standing.ts";
+import { stay } from "./stay.ts";
 import { STEPS } from "./steps.ts";
 
 const PAUSE_MS = { least: 500, most: 5_000 } as const;
@@ -56,7 +45,7 @@ interface Trying {
 export async function carryOutTrial(ports: TrialPorts): Promise<"over" | "going-back"> {
   const { host, state, boot } = ports;
   const trial = readTrial(state);
-  if (trial === undefined || trial.to.slot !== boot.slot || trial.to.release.digest !== boot.rootHash) {
+  if (trial === undefined || !runs(ports, trial.to)) {
     if (boot.slot !== undefined) await host.files.remove(trialFlag(ports.paths.stateDir, boot.slot));
     return "over";
   }
@@ -64,7 +53,8 @@ export async function carryOutTrial(ports: TrialPorts): Promise<"over" | "going-
   trying.run.onStep(STEPS.reboot, "done");
   const passed = await tryOut(trying);
   if (passed.ok || (await isKept(trying))) {
-    await stay(trying, passed.ok ? undefined : passed.error);
+    ports.openGate();
+    await stay(ports, trial, trying.run, passed.ok ? undefined : passed.error);
     return "over";
   }
   const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === OUTSIDE };
@@ -100,6 +90,8 @@ async function tryOut(trying: Trying): Promise<Result<unknown, AppError>> {
     if (!kept.ok) return kept;
   }
   writeTrial(state, { ...trial, reached: "k0s" });
+  // A restart would lead to this slot from here on: with the flag, a program that crashes would bring one after another.
+  if (isGood || trial.converts === "etcd") await host.files.remove(trialFlag(ports.paths.stateDir, trial.to.slot));
   ports.openGate();
   const steady = await run.step(STEPS.gateB, () => passGateB(trying, document));
   return steady.ok ? markGood() : steady;
@@ -181,25 +173,4 @@ async function passGate(
     const eagerMs = Math.max(PAUSE_MS.least, 3 * (nowMs - lookedMs), (nowMs - beganMs) / 10);
     await clock.sleep(Math.min(PAUSE_MS.most, sinceMs === undefined ? eagerMs : sinceMs + steadyMs - nowMs));
   }
-}
-
-/** The slot is marked good. `trouble`: it had to be before gate B, which it then did not pass. */
-async function stay({ ports, trial, run }: Trying, trouble: AppError | undefined): Promise<void> {
-  const { host, paths, state } = ports;
-  const { from, to, isRollback } = trial;
-  ports.openGate();
-  await dropColdCopy(host, trial.operation);
-  await emptyInbox(ports);
-  const kept = { ...withoutFailure(readReleases(state, to), to.release), good: to.slot, isStaged: false };
-  const isGivenUp = isRollback || lt(to.release.version, from.release.version);
-  const reason = `it was left by a ${isRollback ? "rollback" : "downgrade"}`;
-  const left = { release: from.release, atMs: host.clock.nowMs(), reason };
-  const message = `release ${to.release.version} ${trouble === undefined ? "is marked good" : `has to stay, although ${trouble.message}`}`;
-  const outcome: Outcome = trouble === undefined ? { phase: "succeeded" } : { phase: "failed", failureReason: message };
-  state.transaction(() => {
-    writeReleases(state, isGivenUp ? withFailure(kept, left) : kept);
-    state.meta.remove("trial");
-    run.end(outcome, { kind: "upgraded", severity: trouble === undefined ? "info" : "error", message });
-  });
-  await host.files.remove(trialFlag(paths.stateDir, to.slot));
 }

@@ -10,7 +10,7 @@ import type { NodePorts } from "./model.ts";
 import {
   readReleases,
   readTrial,
-  type Side,
+  runs,
   type Trial,
   trialFlag,
   withFailure,
@@ -25,9 +25,6 @@ import { readInService } from "./standing.ts";
 type Judged = Trial & Required<Pick<Trial, "verdict">>;
 
 const RESTARTS = "a panic, a hang or a power cut";
-
-const runs = ({ boot }: Pick<NodePorts, "boot">, { slot, release }: Side): boolean =>
-  boot.slot === slot && boot.rootHash === release.digest;
 
 /** The trial that nobody goes on with. In a boot of its slot its unit does; not so in the boot that asked for it. */
 export function leftTrial(ports: Pick<NodePorts, "state" | "boot">): Trial | undefined {
