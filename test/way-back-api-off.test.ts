@@ -1,0 +1,111 @@
+/**
+ * The compiled daemon of a node whose document turns the API off, in the boot after a failed trial, with a data disk that is late.
+ * It runs in a mount namespace with folders of the test at /run and /var/lib, where systemctl and mount are scripts.
+ */
+import { afterAll, beforeAll, expect } from "bun:test";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { encodeBootEnv, newBootEnv } from "../boot/bootenv.ts";
+import { nodePaths } from "../kit/paths.ts";
+import { sha256Of } from "../kit/sha256.ts";
+import { openState } from "../state/open.ts";
+import { beginRun } from "../state/runner.ts";
+import { holdPath } from "../supervisor/operations/cut-apply.ts";
+import { type Trial, writeTrial } from "../supervisor/upgrade/records.ts";
+import { testNeeding } from "./runner/needs.ts";
+import { daemonProgram, putInService } from "./support/daemon.ts";
+import { INSTALLATION } from "./support/fake-mirror.ts";
+import { NEW, OLD } from "./support/two-slots.ts";
+import { until } from "./support/until.ts";
+
+const program = daemonProgram();
+beforeAll(program.build, 300_000);
+afterAll(program.dispose);
+
+const DOCUMENT = `role: single
+api: {enabled: false}
+disks: [{name: data, device: {serial: A1}, mountPoint: /var/lib/k0s}]
+`;
+const MANIFEST = "/var/lib/k0s/manifests/site/a.yaml";
+const OWN_FOLDERS = "/run /var/lib /usr/local/sbin";
+
+/** The disk is there once /run/disk is. A start of k0s notes what it would read, unless it is held. */
+const SYSTEMCTL = `#!/bin/sh
+case "$*" in
+  *show*var-lib-k0s.mount) echo look >>/run/looks; [ -e /run/disk ] && echo ActiveState=active || echo ActiveState=inactive ;;
+  *show*) echo ActiveState=inactive ;;
+  *start*k0scontroller.service) [ -e ${holdPath("/var/lib/corium/run")} ] || cat ${MANIFEST} >/run/k0s-read ;;
+esac
+`;
+
+function afterFailedTrial() {
+  const root = program.newStateDir();
+  const at = (path: string): string => join(root, path);
+  const put = (path: string, content: string | Uint8Array): void => {
+    mkdirSync(dirname(at(path)), { recursive: true });
+    writeFileSync(at(path), content, { mode: 0o755 });
+  };
+  put("/usr/local/sbin/systemctl", SYSTEMCTL);
+  for (const name of ["mount", "umount"]) put(`/usr/local/sbin/${name}`, "#!/bin/sh\n");
+  put("/run/corium/esp/corium/env", encodeBootEnv({ ...newBootEnv(INSTALLATION), tried: "B" }));
+  const partUuids = { esp: "esp", boot: "", root: "", state: "", data: "" };
+  const boot = { mode: "disk", slot: "A", installation: INSTALLATION, rootHash: OLD.digest, partUuids };
+  put("/var/lib/corium/run/boot.json", JSON.stringify(boot));
+  put(MANIFEST, "of the new release");
+  putInService(at("/var/lib/corium"), DOCUMENT, {
+    rendered: { [MANIFEST]: sha256Of("of the new release") },
+    also(state) {
+      const ports = { host: { clock: { nowMs: Date.now } }, state, version: OLD.version };
+      const run = beginRun(ports, "upgrade", { kind: "local" });
+      if (!run.ok) throw new Error("the node is busy");
+      const baseline = { ...state.baseline.get(), rendered: { [MANIFEST]: sha256Of("of the old release") } };
+      const files = [{ path: MANIFEST, mode: 0o600, content: btoa("of the old release") }];
+      put("/var/lib/corium/snapshot/files.json", JSON.stringify({ baseline, files }));
+      writeTrial(state, {
+        operation: run.value.id,
+        isRollback: false,
+        from: { slot: "A", release: OLD },
+        to: { slot: "B", release: NEW },
+        settleMs: 60_000,
+        before: {} as Trial["before"],
+        snapshot: "/var/lib/corium/snapshot",
+        reached: "k0s",
+      });
+    },
+  });
+  const read = (path: string): string | undefined =>
+    existsSync(at(path)) ? readFileSync(at(path), "utf8") : undefined;
+  // In a namespace of processes of its own, the owner of the operation is gone as after a restart.
+  const script = `for each in ${OWN_FOLDERS}; do /bin/mount --bind "$0$each" $each; done; exec "$@"`;
+  const serve = [program.corium, "serve", "--state-dir", "/var/lib/corium", "--address", "127.0.0.1", "--port", "0"];
+  const start = () =>
+    Bun.spawn(["unshare", "--mount", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", script, root, ...serve], {
+      env: { PATH: process.env["PATH"] ?? "", TMPDIR: program.folder },
+      stderr: "pipe",
+    });
+  return { at, put, read, start };
+}
+
+testNeeding(
+  ["root", "unshare"],
+  "with the API off the daemon stays until a late data disk has its files back, and starts k0s",
+  async () => {
+    const { at, put, read, start } = afterFailedTrial();
+    await using daemon = start();
+    const looks = (): number => read("/run/looks")?.split("\n").length ?? 0;
+    await until("three looks for the disk", async () => looks() > 3 || daemon.exitCode !== null);
+    expect([daemon.exitCode, read(holdPath("/var/lib/corium/run")), read("/run/k0s-read")]).toEqual([
+      null,
+      "",
+      undefined,
+    ]);
+    put("/run/disk", "");
+    expect(await daemon.exited).toBe(78);
+    expect(await daemon.stderr.text()).toMatch(/\/var\/lib\/k0s is not mounted.*the document turns the API off/s);
+    expect([read("/run/k0s-read"), existsSync(at("/var/lib/corium/api"))]).toEqual(["of the old release", false]);
+    const state = openState(nodePaths(at("/var/lib/corium")));
+    expect(state.ok && state.value.operations.list()).toMatchObject([{ kind: "upgrade", phase: "rolled-back" }]);
+    if (state.ok) state.value.close();
+  },
+  120_000,
+);
