@@ -181,9 +181,10 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     },
   });
   wakeWatches = watches.wake;
+  const backups = { host, state, paths, version, openBucket: realBucket };
   const upgrades =
     options.isNode && boot?.mode === "disk"
-      ? createUpgradeService({ ...gate, boot, large: realLargeFiles })
+      ? createUpgradeService({ ...gate, boot, backups, large: realLargeFiles })
       : undefined;
   const status = createStatus({
     upgrades,
@@ -238,7 +239,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
       : {}),
     otherBoard,
     upgrades,
-    ...(isKeptEtc ? { backups: { host, state, paths, version, openBucket: realBucket } } : {}),
+    ...(isKeptEtc ? { backups } : {}),
     caChallenge: caChallenge(host),
     volumes,
     disks: watches.arrays.disks,

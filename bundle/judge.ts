@@ -37,7 +37,7 @@ export function judgeRelease(succession: Succession): Result<void, AppError> {
     return fail(
       "k0s-minor",
       `release ${offered.version} takes Kubernetes from ${running.k0sVersion} to ${offered.k0sVersion}`,
-      { hint: "read what Kubernetes removes in that version, make a backup, and agree with --kubernetes" },
+      { hint: "read what Kubernetes removes in that version, and agree with --kubernetes" },
     );
   }
   return ok(undefined);

@@ -22,6 +22,8 @@ export interface UpgradeAnswer {
   readonly failed: readonly (ReleaseAnswer & { readonly at: string; readonly reason: string })[];
   /** What the node was before its last upgrades, the newest first. */
   readonly snapshots: readonly { readonly path: string; readonly at: string; readonly version: string }[];
+  /** Made before another minor version of k0s, by the release `version`; for as long as the file is there. */
+  readonly backup?: UpgradeAnswer["snapshots"][number];
   /** The operation that stages or upgrades right now; `message` is what it waits for. */
   readonly operation?: { readonly id: string; readonly kind: string; readonly message?: string };
 }
@@ -31,6 +33,8 @@ export interface UpgradePlan {
   readonly from: ReleaseAnswer;
   readonly to: ReleaseAnswer;
   readonly k0s: "same" | "patch" | "minor";
+  /** Where a backup is made first, unless `skipBackup` is given: on a controller, before another minor version of k0s. */
+  readonly backupFolder?: string;
   /** In words: what restarts, and what is rendered anew. */
   readonly effects: readonly string[];
   /** In words: what can't be taken back. */
@@ -58,6 +62,9 @@ export interface StageBody {
 export interface TrialBody {
   /** How long the release may take to pass both gates, from its boot. Default 900. */
   readonly settleSeconds?: number;
+  /** Public keys of age that the backup of `backupFolder` is encrypted to, beside those of the document. */
+  readonly backupRecipients?: readonly string[];
+  readonly skipBackup?: boolean;
 }
 
 /**

@@ -14,12 +14,15 @@ import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
+export const recipientsSchema = z
+  .array(z.string().refine(isRecipient, "wanted a public key of age, `age1…`"))
+  .max(MAX_RECIPIENTS)
+  .exactOptional();
+
 const backupSchema = z.strictObject({
-  recipients: z
-    .array(z.string().refine(isRecipient, "wanted a public key of age, `age1…`"))
-    .max(MAX_RECIPIENTS)
-    .exactOptional()
-    .meta({ description: "public keys of age that it is encrypted to, beside those of the document" }),
+  recipients: recipientsSchema.meta({
+    description: "public keys of age that it is encrypted to, beside those of the document",
+  }),
   scheduled: z
     .boolean()
     .exactOptional()

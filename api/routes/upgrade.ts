@@ -16,6 +16,7 @@ import { bodyRefusal } from "../body.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { recipientsSchema } from "./backup.ts";
 import { isTrue } from "./operations.ts";
 
 const LARGEST_PART_BYTES = 16 * 1024 * 1024;
@@ -49,6 +50,11 @@ const trialSchema = z.strictObject({
     .meta({
       description: `from its boot until it has to be as good as the release before; default ${SETTLE_SECONDS.usual}`,
     }),
+  backupRecipients: recipientsSchema.meta({
+    description:
+      "before another minor version of k0s a controller makes a backup: for these keys of age and the document's",
+  }),
+  skipBackup: z.boolean().exactOptional().meta({ description: "true: it makes none" }),
 });
 
 const DRY_RUN = { name: "dryRun", description: "true: check, and answer with the plan; no slot is written or booted" };

@@ -7,14 +7,20 @@ import { isLeader } from "../several/controllers.ts";
 import type { Planned, Wish } from "../upgrade/model.ts";
 import { drainOf, isClustered, isController } from "../upgrade/plan.ts";
 
-/** `order`: as they have their turns. The same plan is shown once, with the names of all whose it is. */
+/** `order`: as they have their turns. `makers`: of backups. The same plan is shown once, with the names of all whose it is. */
 export function rolloutText(
   order: readonly Planned[],
   {
     wish,
+    makers,
     cluster,
     paint,
-  }: { readonly wish: Wish; readonly cluster: UpgradeClusterAnswer | undefined; readonly paint: Paint },
+  }: {
+    readonly wish: Wish;
+    readonly makers: readonly Planned[];
+    readonly cluster: UpgradeClusterAnswer | undefined;
+    readonly paint: Paint;
+  },
 ): string {
   const groups = Map.groupBy(order, (one) =>
     planText(one.plan, wish.isStageOnly ? [] : clusterLines(one, cluster, wish), paint),
@@ -26,7 +32,16 @@ export function rolloutText(
   const names = order.map(({ node: { hostname } }) =>
     isLeader(hostname, cluster?.controlPlane.leader) ? `${hostname} (leads)` : hostname,
   );
-  return `${plans.join("")}${order.length === 1 ? "" : `one at a time: ${printable(names.join(", "))}\n`}`;
+  const backups = makers.map(
+    ({ node, plan }) =>
+      `${node.hostname} makes a backup first, into ${plan.backupFolder}, for your key and the document's`,
+  );
+  if (makers.length === 0 && order.some(({ plan }) => plan.backupFolder !== undefined)) {
+    const why = wish.trial.skipBackup === true ? "as was asked for" : "a controller has that minor version already";
+    backups.push(`no backup is made: ${why}`);
+  }
+  const lines = [...plans, ...backups.map((line) => `${printable(line)}\n`)];
+  return `${lines.join("")}${order.length === 1 ? "" : `one at a time: ${printable(names.join(", "))}\n`}`;
 }
 
 function planText({ from, to, k0s, effects, oneWay }: UpgradePlan, more: readonly string[], paint: Paint): string {
@@ -55,11 +70,12 @@ function clusterLines(one: Planned, cluster: UpgradeClusterAnswer | undefined, w
 }
 
 export function upgradeStatusText(answer: UpgradeAnswer, label: string): string {
-  const { operation, snapshots } = answer;
+  const { operation, snapshots, backup } = answer;
   const rows = [
     ["node", label],
     ...releaseLines(answer),
     ...snapshots.map(({ path, at, version }) => ["snapshot", `of ${version}, ${at}: ${path}`]),
+    ...(backup === undefined ? [] : [["backup", `of ${backup.version}, ${backup.at}: ${backup.path}`]]),
     ...(operation === undefined
       ? []
       : [["operation", [operation.kind, operation.message, operation.id].filter(Boolean).join(", ")]]),

@@ -39,6 +39,7 @@ export const upgradeCommands: readonly CctlCommand[] = [
     flags: [
       ...TRIAL_FLAGS,
       ...STAGE_FLAGS,
+      { name: "no-backup", help: "make no backup before the next minor version of Kubernetes" },
       { name: "status", help: "show the running, staged, previous and failed releases" },
     ],
     run: (context, given) => (given.flags.has("status") ? status(context, given) : move(context, given, "apply")),
@@ -88,7 +89,7 @@ function wishOf({ positionals, flags, repeated }: Arguments, way: Wish["way"]): 
       ...(flags.has("retry-failed") ? { retryFailed: true } : {}),
       ...(flags.has("allow-downgrade") ? { allowDowngrade: true } : {}),
     },
-    trial: settle === undefined ? {} : { settleSeconds },
+    trial: { ...(settle !== undefined && { settleSeconds }), ...(flags.has("no-backup") && { skipBackup: true }) },
     isDryRun: flags.has("dry-run"),
     isStageOnly: flags.has("stage-only"),
     mayDrain: !flags.has("no-drain"),

@@ -1,11 +1,12 @@
 /** What the nodes' places in their cluster mean for an upgrade: the order, who is drained, and what may not be. */
 import semver from "semver";
+import { k0sStep } from "../../bundle/model.ts";
 import type { UpgradeClusterAnswer } from "../../contract/upgrade-cluster.ts";
 import type { NodeAnswer } from "../../contract/wire.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
 import { isLeader } from "../several/controllers.ts";
-import type { Checked, Planned, Wish } from "./model.ts";
+import type { Checked, Named, Planned, Wish } from "./model.ts";
 
 type Placed = { readonly node: Pick<NodeAnswer, "role" | "hostname"> };
 
@@ -75,4 +76,20 @@ export function checkWorkers(
 function isNewer(version: string, than: string): boolean {
   const [a, b] = [semver.coerce(version), semver.coerce(than)];
   return a === null || b === null ? version !== than : semver.gt(a, b);
+}
+
+/**
+ * Who makes a backup before its turn: each single node, and the first controller of a cluster. Where one of `controllers` has the
+ * new minor version already, none does: the cluster is mixed, and its way back is the backup from before that one.
+ */
+export function backupMakers(
+  order: readonly Planned[],
+  controllers: readonly Named[],
+  wish: Pick<Wish, "trial" | "isStageOnly">,
+): readonly Planned[] {
+  if (wish.trial.skipBackup === true || wish.isStageOnly) return [];
+  const all = order.filter(({ plan }) => plan.backupFolder !== undefined);
+  const first = all.find(isController);
+  const isMixed = first !== undefined && controllers.some(({ status }) => k0sStep(status.running, first.plan.to) <= 0);
+  return all.filter((one) => !isController(one) || (one === first && !isMixed));
 }

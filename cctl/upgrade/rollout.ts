@@ -9,6 +9,7 @@ import { printValue } from "../answers.ts";
 import type { Context } from "../context.ts";
 import { printable } from "../printable.ts";
 import { rolloutText } from "../text/upgrade.ts";
+import { tellOfBackup, withBackup, withoutBackup } from "./backup.ts";
 import { awaitRunning, checkAll, isUrl, reachAll, say } from "./check.ts";
 import {
   type Cluster,
@@ -22,7 +23,7 @@ import {
   uncordon,
 } from "./cluster.ts";
 import type { Checked, Named, Outcome, Planned, Wish } from "./model.ts";
-import { checkWorkers, inOrder, isController, isWorker } from "./plan.ts";
+import { backupMakers, checkWorkers, inOrder, isController, isWorker } from "./plan.ts";
 import { outcomeOf, takeTurn } from "./turn.ts";
 import { type BundleFile, readBundleFile } from "./upload.ts";
 
@@ -119,7 +120,8 @@ async function checkAndGo(
   given: { readonly file: BundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const { context, wish, cluster, progress } = rollout;
-  const checked = await checkAll(context, progress.nodes, { wish, ...given });
+  // No key is made before the operator has agreed.
+  const checked = await checkAll(context, progress.nodes, { wish: withoutBackup(wish), ...given });
   if (!checked.ok) return checked;
   progress.nodes = checked.value;
   for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
@@ -132,13 +134,14 @@ async function checkAndGo(
   const fits = wish.isStageOnly || wish.isClusterIgnored ? ok(undefined) : await checkCluster(rollout, order);
   if (!fits.ok) return fits;
 
-  const text = rolloutText(order, { wish, cluster: cluster?.first, paint: context.paint });
+  const makers = backupMakers(order, cluster?.controllers ?? [], wish);
+  const text = rolloutText(order, { wish, makers, cluster: cluster?.first, paint: context.paint });
   if (context.output === "text") context.io.out(text);
   else if (context.io.ask !== undefined && !context.isAgreed && !wish.isDryRun) context.io.err(text);
   if (wish.isDryRun) return ok(undefined);
   const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this on" : "Upgrade";
   const agreed = await agree(context, `${verb} ${order.map(({ client }) => client.label).join(", ")}`);
-  return agreed.ok ? goThrough(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order) : agreed;
+  return agreed.ok ? goThrough(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order, makers) : agreed;
 }
 
 async function checkCluster(
@@ -157,6 +160,7 @@ async function checkCluster(
 async function goThrough(
   { context, wish, cluster, progress }: Rollout,
   order: readonly Planned[],
+  makers: readonly Planned[],
 ): Promise<Result<void, AppError>> {
   let left = order;
   if (cluster !== undefined && hasLeftovers(cluster)) {
@@ -168,10 +172,14 @@ async function goThrough(
   for (;;) {
     const [next, ...rest] = left;
     if (next === undefined) return ok(undefined);
+    const isMaker = makers.includes(next);
+    const own = isMaker ? await withBackup(context, wish) : ok(withoutBackup(wish));
+    if (!own.ok) return own;
     const held = cluster === undefined ? ok(undefined) : await holdLease(cluster);
     if (!held.ok) return held;
     progress.hasHold ||= cluster !== undefined;
-    const { outcome, error } = await takeTurn(context, next, { wish, cluster });
+    const { outcome, error } = await takeTurn(context, next, { wish: own.value, cluster });
+    if (isMaker && outcome !== "unknown") await tellOfBackup(context, next);
     progress.outcomes.set(next.client.label, outcome);
     if (error !== undefined) return err(error);
     left = rest;

@@ -1,4 +1,4 @@
-/** The old release's share of an upgrade or a rollback: snapshot, record, one boot of the other slot. */
+/** The old release's share of an upgrade or a rollback: backup, snapshot, record, one boot of the other slot. */
 import { bootState } from "../../boot/run-bootstate.ts";
 import { judgeRelease } from "../../bundle/judge.ts";
 import type { TrialBody } from "../../contract/upgrade.ts";
@@ -6,6 +6,7 @@ import { type AppError, fail, formatError } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { tool } from "../../disks/tool.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
+import { backUpFirst, checkBackup } from "./backup-first.ts";
 import { readCluster, readGround } from "./look.ts";
 import { type Asking, SETTLE_SECONDS, type Started, type UpgradePorts } from "./model.ts";
 import { convertedBy, planUpgrade } from "./plan.ts";
@@ -35,13 +36,24 @@ export async function beginTrial(
   const holds = await checkSlotHolds(ports, to.slot, to.release);
   if (!holds.ok) return holds;
   const plan = planUpgrade({ document: node.value.document, from: from.release, to: to.release });
+  const isBackedUp = plan.backupFolder !== undefined && request.skipBackup !== true;
+  const ready = isBackedUp ? await checkBackup(ports, request) : ok(undefined);
+  if (!ready.ok) return ready;
   if (request.isDryRun) return ok({ plan, ended: Promise.resolve() });
-  const run = beginRun(ports, "upgrade", request.requester, ALL_STEPS);
+  const run = beginRun(ports, "upgrade", request.requester, isBackedUp ? [STEPS.backup, ...ALL_STEPS] : ALL_STEPS);
   if (!run.ok) return busy(run.error);
-  const settleMs = (request.settleSeconds ?? SETTLE_SECONDS.usual) * 1000;
-  const ended = leave(ports, node.value, { isRollback, from, to, settleMs }, run.value);
-  return ok({ plan, operation: run.value.id, ended });
+  const course = { isRollback, from, to, settleMs: (request.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 };
+  const go = async (): Promise<void> => {
+    const backUp = () => backUpFirst(ports, node.value, request, run.value);
+    const releases = isBackedUp ? await run.value.step(STEPS.backup, backUp) : ok(node.value.releases);
+    if (!releases.ok) return failed(run.value, releases.error);
+    return leave(ports, { ...node.value, releases: releases.value }, course, run.value);
+  };
+  return ok({ plan, operation: run.value.id, ended: go() });
 }
+
+const failed = (run: Run, error: AppError): void =>
+  run.fail(formatError(error), { kind: "upgrade-failed", severity: "error", message: error.message });
 
 function sidesOf(node: NodeSlots, isRollback: boolean): Result<{ readonly from: Side; readonly to: Side }, AppError> {
   const { releases, other } = node;
@@ -70,10 +82,7 @@ async function leave(ports: UpgradePorts, node: NodeSlots, course: Course, run: 
   const { host, state, boot } = ports;
   const answeredAtMs = host.clock.monotonicMs() + ANSWER_FIRST_MS;
   const recorded = await run.step(STEPS.snapshot, () => record(ports, node, course, run.id));
-  if (!recorded.ok) {
-    const { error } = recorded;
-    return run.fail(formatError(error), { kind: "upgrade-failed", severity: "error", message: error.message });
-  }
+  if (!recorded.ok) return failed(run, recorded.error);
   const { slot, release } = course.to;
   const armed = await run.step(STEPS.arm, () => bootState(host, boot, { kind: "set-primary", slot }));
   if (armed.ok) {

@@ -7,6 +7,7 @@ import type { Range, StageBody, TrialBody, UpgradeAnswer, UpgradeBegun } from ".
 import type { AppError } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import type { Requester } from "../../state/model.ts";
+import type { BackupPorts } from "../backup/model.ts";
 
 export interface NodePorts extends ApplyDependencies {
   readonly boot: BootFacts;
@@ -15,6 +16,8 @@ export interface NodePorts extends ApplyDependencies {
 export interface UpgradePorts extends NodePorts {
   readonly paths: NodePorts["paths"] & Pick<Paths, "database">;
   readonly large: LargeFiles;
+  /** The timer has none: it takes no other minor version of k0s. */
+  readonly backups?: BackupPorts;
 }
 
 /** The time from its boot in which a release has to be as good as the one before. */

@@ -2,6 +2,7 @@
 import { type Installed, k0sStep } from "../../bundle/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { ReleaseAnswer, UpgradePlan } from "../../contract/upgrade.ts";
+import { ASKED_FOLDER } from "../backup/model.ts";
 import type { Trial } from "./records.ts";
 
 export const answerOf = ({ version, digest, k0sVersion }: Installed): ReleaseAnswer => ({
@@ -16,7 +17,7 @@ export const convertedBy = (document: Document, from: Installed, to: Installed):
 
 const ONE_WAY = {
   sqlite: "once the release is marked good, Kubernetes can't go back to its older minor version",
-  etcd: "once the newer k0s has started, this controller can't go back, by itself or by a rollback: make a backup first",
+  etcd: "once the newer k0s has started, this controller can't go back, by itself or by a rollback",
 } as const;
 
 interface PlanInput {
@@ -44,6 +45,7 @@ export function planUpgrade({ document, from, to, overwritten }: PlanInput): Upg
     from: answerOf(from),
     to: answerOf(to),
     k0s: k0sStep(from, to) !== 0 ? "minor" : from.k0sVersion === to.k0sVersion ? "same" : "patch",
+    ...(converts !== undefined && { backupFolder: ASKED_FOLDER }),
     effects: effects.filter((line) => line !== false),
     oneWay: oneWay.filter((line) => line !== false),
   };

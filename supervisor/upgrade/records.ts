@@ -30,6 +30,8 @@ export interface Releases {
   /** The newest first, as the snapshots are. */
   readonly failed: readonly Failed[];
   readonly snapshots: readonly Snapshot[];
+  /** The last one that was made before another minor version of k0s. */
+  readonly backup?: Snapshot;
 }
 
 export interface Side {

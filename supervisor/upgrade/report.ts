@@ -3,12 +3,13 @@ import { otherSlot } from "../../boot/bootenv.ts";
 import type { UpgradeAnswer } from "../../contract/upgrade.ts";
 import type { State } from "../../state/open.ts";
 import { answerOf } from "./plan.ts";
-import { readReleases, readTrial, type Side } from "./records.ts";
+import { readReleases, readTrial, type Side, type Snapshot } from "./records.ts";
 
 const isoOf = (ms: number): string => new Date(ms).toISOString();
+const savedOf = ({ path, atMs, version }: Snapshot) => ({ path, at: isoOf(atMs), version });
 
 export function reportUpgrade(state: State, booted: Side): UpgradeAnswer {
-  const { good, slots, isStaged, failed, snapshots } = readReleases(state, booted);
+  const { good, slots, isStaged, failed, snapshots, backup } = readReleases(state, booted);
   const trial = readTrial(state);
   const [kept, other] = [slots[good], slots[otherSlot(good)]];
   const open = state.operations.running();
@@ -23,7 +24,8 @@ export function reportUpgrade(state: State, booted: Side): UpgradeAnswer {
       other !== undefined &&
       (isStaged ? { target: { ...answerOf(other), state: "staged" } } : { previous: answerOf(other) })),
     failed: failed.map(({ release, atMs, reason }) => ({ ...answerOf(release), at: isoOf(atMs), reason })),
-    snapshots: snapshots.map(({ path, atMs, version }) => ({ path, at: isoOf(atMs), version })),
+    snapshots: snapshots.map(savedOf),
+    ...(backup !== undefined && { backup: savedOf(backup) }),
     ...((open?.kind === "stage" || open?.kind === "upgrade") && {
       operation: { id: open.id, kind: open.kind, ...(open.message !== undefined && { message: open.message }) },
     }),

@@ -27,7 +27,12 @@ export function createUpgradeService(given: UpgradePorts): UpgradeService {
   return {
     async status() {
       const booted = await readBooted(ports);
-      return booted.ok ? ok(reportUpgrade(ports.state, booted.value)) : booted;
+      if (!booted.ok) return booted;
+      const { backup, ...answer } = reportUpgrade(ports.state, booted.value);
+      if (backup === undefined) return ok(answer);
+      // Later backups push it out of its folder.
+      const file = await ports.host.files.stat(backup.path);
+      return ok(file.ok && file.value === null ? answer : { ...answer, backup });
     },
     offer: (pieces) =>
       alone(async () => {

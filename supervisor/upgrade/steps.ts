@@ -1,7 +1,8 @@
 import { RENDER_STEPS } from "../../apply/rerender/model.ts";
 
-/** The steps of an operation `upgrade`: the first three are taken by the release that runs, the rest by the one on trial. */
+/** The steps of an operation `upgrade`: those up to the restart are taken by the release that runs, the rest by the one on trial. */
 export const STEPS = {
+  backup: { id: "upgrade:backup", title: "make a backup, the way back over a minor version of k0s" },
   snapshot: { id: "upgrade:snapshot", title: "keep what the other release may change" },
   arm: { id: "upgrade:arm", title: "have the other slot boot once" },
   reboot: { id: "upgrade:reboot", title: "restart" },
@@ -12,4 +13,5 @@ export const STEPS = {
 
 const { snapshot, arm, reboot, gateA, gateB, good } = STEPS;
 
+/** Without the backup, which few upgrades begin with. */
 export const ALL_STEPS = [snapshot, arm, reboot, gateA, ...RENDER_STEPS, gateB, good];

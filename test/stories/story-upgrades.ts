@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { nameOfPiece, sizeOfPieces } from "../../bundle/pieces.ts";
-import type { Range, ReleaseAnswer, UpgradeAnswer, UpgradePlan } from "../../contract/upgrade.ts";
+import type { Range, ReleaseAnswer, TrialBody, UpgradeAnswer, UpgradePlan } from "../../contract/upgrade.ts";
 import { fail } from "../../kit/app-error.ts";
 import type { ExecResult } from "../../kit/ports.ts";
 import { ok } from "../../kit/result.ts";
@@ -37,6 +37,8 @@ export interface FakeSlots {
   is: UpgradeAnswer;
   /** Runs in place of the boot, and gives the reason for which the release fails. */
   onTrial: () => string | undefined | Promise<string | undefined>;
+  /** The keys of the backup that it has made before a trial. */
+  backedUpFor?: readonly string[];
   /** What any URL leads to. */
   download: ReleaseAnswer;
 }
@@ -47,7 +49,16 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
   const planTo = (to: ReleaseAnswer): UpgradePlan => {
     const from = slots.is.running;
     const k0s = from.k0sVersion === to.k0sVersion ? "same" : "minor";
-    return { from, to, k0s, effects: ["the node reboots"], oneWay: k0s === "minor" ? ["the datastore"] : [] };
+    const isWorker = state.baseline.get()?.document.text.startsWith("role: worker") === true;
+    const backup = k0s === "minor" && !isWorker && { backupFolder: "/backups" };
+    return {
+      from,
+      to,
+      k0s,
+      ...backup,
+      effects: ["the node reboots"],
+      oneWay: k0s === "minor" ? ["the datastore"] : [],
+    };
   };
   const begin = (kind: "stage" | "upgrade", { requester }: Asking, work: (run: Run) => unknown): Started => {
     const run = beginRun(services, kind, requester);
@@ -66,13 +77,15 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
       ? fail("failed-before", "it was tried before", { hint: "--retry-failed" })
       : ok(release);
   };
-  const start = async (to: ReleaseAnswer | undefined, request: Asking): Promise<Started> => {
+  const start = async (to: ReleaseAnswer | undefined, request: TrialBody & Asking): Promise<Started> => {
     const other = state.operations.running();
     if (other !== undefined) return fail("busy", inTheWay(other));
     if (to === undefined) return fail("nothing-staged", "the other slot has no such release");
     if (request.isDryRun) return planned(to);
     return begin("upgrade", request, async (run) => {
       const { running, failed, snapshots } = slots.is;
+      if (planTo(to).backupFolder !== undefined && request.skipBackup !== true)
+        slots.backedUpFor = request.backupRecipients ?? [];
       const { version, digest, k0sVersion } = to;
       const release = { version, digest, k0sVersion };
       slots.is = { running, failed, snapshots, target: { ...release, state: "trial" } };
@@ -88,7 +101,9 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
   const upgrades: UpgradeService = {
     async status() {
       const open = state.operations.running();
-      if (open?.kind !== "upgrade" && open?.kind !== "stage") return ok(slots.is);
+      const backup = { path: "/backups/before.tar.age", at: "2026-01-31T12:00:00Z", version: OLD.version };
+      if (open?.kind !== "upgrade" && open?.kind !== "stage")
+        return ok({ ...slots.is, ...(slots.backedUpFor && { backup }) });
       const { id, kind, message } = open;
       return ok({ ...slots.is, operation: { id, kind, ...(message === undefined ? {} : { message }) } });
     },

@@ -163,6 +163,25 @@ test("a worker gets no newer k0s than its controllers, all of which must be know
   expect((await cctl(`upgrade c1 c2 c3 w1 ${minor} --yes`)).status).toBe(0);
 });
 
+test("before another minor version the first controller makes the one backup, for the operator's key", async () => {
+  const backups = () => NAMES.flatMap((name) => nodes[name].slots.backedUpFor?.map((key) => `${name} ${key}\n`) ?? []);
+  const all = `upgrade c1 c2 c3 ${minor}`;
+  expect((await cctl(`${all} --dry-run --no-backup`)).out).toContain("no backup is made: as was asked for\n");
+  const dry = await cctl(`${all} --dry-run`);
+  expect([dry.out, dry.err]).toEqual([expect.stringContaining("c2 makes a backup first, into /backups"), ""]);
+  during.c3 = () => "it fails once";
+  expect((await cctl(`${all} --yes`)).out).toContain(
+    "c2: has a backup of 1.0.0; keep it elsewhere: cctl backup fetch ADDR before.tar.age\n",
+  );
+  during = {};
+  const rest = await cctl(`${all} --yes --retry-failed`);
+  expect([rest.status, rest.out]).toEqual([
+    0,
+    expect.stringContaining("no backup is made: a controller has that minor"),
+  ]);
+  expect(backups()).toEqual([`c2 ${(await cctl("backup key")).out}`]);
+});
+
 test("a worker alone says what it goes without; one of another cluster is refused", async () => {
   expect((await cctl("upgrade w1 FILE --dry-run")).out).toContain("it is not drained: no controller is named");
   cluster.kube.nodes.delete("w2");

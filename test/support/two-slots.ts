@@ -18,6 +18,7 @@ import { migrate } from "../../state/migrate.ts";
 import { type State, stateIn } from "../../state/open.ts";
 import { operationsIn } from "../../state/operations.ts";
 import { openDatabase } from "../../state/sqlite.ts";
+import type { BackupPorts } from "../../supervisor/backup/model.ts";
 import { holdPath, recoverCutApplies } from "../../supervisor/operations/cut-apply.ts";
 import type { Refusal, Started, UpgradePorts, UpgradeService } from "../../supervisor/upgrade/model.ts";
 import { trialFlag } from "../../supervisor/upgrade/records.ts";
@@ -84,6 +85,7 @@ export class TwoSlots {
   /** What is meant when the host dies. */
   dies: "power" | "process" = "power";
   freeBytes = 8 * 1024 ** 3;
+  backups: BackupPorts | undefined;
   running = OLD;
   boots = 0;
   readonly #options: TwoSlotsOptions;
@@ -161,7 +163,7 @@ export class TwoSlots {
   isK0sUp = (): boolean => this.host.unitTable.get(this.#unit)?.activeState === "active";
 
   ports(): UpgradePorts & { readonly paths: typeof paths } {
-    const { host, state, running } = this;
+    const { host, state, running, backups } = this;
     const boot: BootFacts = {
       mode: "disk",
       slot: this.disks.booted,
@@ -173,7 +175,18 @@ export class TwoSlots {
     };
     const large = largeFilesOn(host, () => this.freeBytes);
     const renderer = { renderVersion: running.renderVersion };
-    return { host, state, paths, parse, boot, large, version: running.version, ...renderer };
+    const { version } = running;
+    return {
+      host,
+      state,
+      paths,
+      parse,
+      boot,
+      large,
+      version,
+      ...renderer,
+      ...(backups && { backups: { ...backups, version } }),
+    };
   }
 
   service = (): UpgradeService => createUpgradeService(this.ports());
@@ -192,9 +205,9 @@ export class TwoSlots {
     });
   }
 
-  /** Ends when the machine restarts no more. */
+  /** Ends when the machine restarts no more. Without `backups` it goes without one. */
   start = (verb: "apply" | "rollback" = "apply", body: TrialBody = {}): Promise<Refusal | undefined> =>
-    this.#request(() => this.service()[verb]({ ...ASKING, ...body }));
+    this.#request(() => this.service()[verb]({ ...ASKING, skipBackup: this.backups === undefined, ...body }));
 
   upgrade = async (release: Release, consent: StageBody = { kubernetes: true }): Promise<Refusal | undefined> =>
     (await this.stage(release, consent)) ?? this.start();
