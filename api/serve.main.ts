@@ -51,6 +51,7 @@ import type { ConfigStatus } from "../supervisor/status/config-status.ts";
 import { steadyState } from "../supervisor/node/steady-state.ts";
 import { removeTemporaries } from "../supervisor/node/temporary-files.ts";
 import { daemonWatches } from "../supervisor/watches/all.ts";
+import { GRANT_TIMER } from "../supervisor/watches/turn-watch.ts";
 import { nodeVolumes, remindOfRecovery } from "../supervisor/node/volumes.ts";
 import { createApi } from "./app.ts";
 import { createDoor } from "./caller.ts";
@@ -86,7 +87,10 @@ export const serveCommand: Command = async (argv, io) => {
     );
     return 1;
   }
-  return serve(options, io);
+  const status = await serve(options, io);
+  // Without the daemon nobody else would notice a worker that asks for its turn to upgrade.
+  if (status === EXIT_DISABLED && options.isNode) await realHost().systemd.start(GRANT_TIMER, { noBlock: true });
+  return status;
 };
 
 async function serve(options: ServeOptions, io: CommandIo): Promise<number> {

@@ -16,7 +16,8 @@ export interface Choice {
   readonly withheld?: { readonly version: string; readonly reason: string };
 }
 
-const compareK0s = (a: string, b: string): number => (valid(a) && valid(b) ? compareBuild(a, b) : a.localeCompare(b));
+export const compareK0s = (a: string, b: string): number =>
+  valid(a) && valid(b) ? compareBuild(a, b) : a.localeCompare(b);
 
 /** The newest first, in an order that does not depend on that of the index. */
 export function newerReleases(listed: readonly Listed[], running: Installed): readonly Listed[] {

@@ -13,8 +13,11 @@ export type PostponedFor =
   /** Somebody has staged another release. */
   | "other-staged"
   | "stage"
-  | "worker"
-  /** Kubernetes does not answer, or the cluster could not do without this controller. */
+  /** No controller gives this worker a turn: none answers, or one has an older k0s than the release. */
+  | "controllers"
+  /** The release has failed its trial on another node of the cluster. */
+  | "failed-elsewhere"
+  /** Kubernetes does not answer, or the cluster could not do without this controller, or this worker is not Ready. */
   | "cluster"
   /** Another node or an operator is upgrading. */
   | "lease"

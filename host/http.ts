@@ -70,10 +70,11 @@ async function fetchOnce(
   const { range } = request;
   if (range !== undefined) headers.set("range", `bytes=${range.offset}-${range.offset + range.length - 1}`);
   if (request.bearer !== undefined && isSameOrigin) headers.set("authorization", `Bearer ${request.bearer.reveal()}`);
-  if (request.post !== undefined) headers.set("content-type", "application/json");
+  const [method, type] = request.isPatch === true ? ["PATCH", "merge-patch+json"] : ["POST", "json"];
+  if (request.post !== undefined) headers.set("content-type", `application/${type}`);
   try {
     const response = await fetch(url, {
-      ...(request.post === undefined ? {} : { method: "POST", body: request.post }),
+      ...(request.post === undefined ? {} : { method, body: request.post }),
       headers,
       redirect: "manual",
       keepalive: false,

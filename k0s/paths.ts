@@ -6,6 +6,9 @@ export const K0S_CONFIG = "/etc/k0s/k0s.yaml";
 export const K0S_JOIN_TOKEN = "/etc/k0s/join-token";
 export const K0S_DATA = "/var/lib/k0s";
 export const K0S_MANIFESTS = `${K0S_DATA}/manifests`;
+export const KUBELET_KUBECONFIG = `${K0S_DATA}/kubelet.conf`;
+/** Only a controller has it. */
+export const ADMIN_KUBECONFIG = `${K0S_DATA}/pki/admin.conf`;
 export const UNIT_FOLDER = "/etc/systemd/system";
 
 export type K0sUnit = "k0scontroller" | "k0sworker";

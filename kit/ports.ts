@@ -170,12 +170,14 @@ export interface HttpRequest {
   readonly identity?: { readonly certificate: string; readonly privateKey: Secret };
   /** JSON: then it is a POST, and goes nowhere but to `url`. */
   readonly post?: string;
+  /** `post` is a JSON merge patch (RFC 7386), and is sent as a PATCH. */
+  readonly isPatch?: true;
   /** The caller pins the content by hash, or trusts nothing in it, so neither chain nor scheme decides. */
   readonly isPinned?: boolean;
 }
 
 /**
- * GET, or POST. Redirects only to https (any scheme when pinned). `error.code`: `dns`, `refused`, `timeout`, `tls`,
+ * GET, POST or PATCH. Redirects only to https (any scheme when pinned). `error.code`: `dns`, `refused`, `timeout`, `tls`,
  * `tls-not-yet-valid`, `tls-expired`, `too-large`, `redirect`, `protocol`. Any HTTP status is a success here.
  */
 export type Http = (

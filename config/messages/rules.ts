@@ -148,12 +148,6 @@ export const ruleSays = {
       `${automatic} does nothing with mode external: the node only says what it would take`,
       "take one of the two out",
     ),
-  automaticOnWorker: (): Problem =>
-    problem(
-      "no-effect",
-      "a worker stages a release and does not start it: it has no way to take turns with the other nodes",
-      "say download, and start it with cctl upgrade",
-    ),
   claimedTwice: (device: string, other: string): Problem =>
     problem("conflict", `${device} is claimed by ${other} already`, "one disk, one purpose"),
   mountTwice: (mount: string, other: string): Problem =>

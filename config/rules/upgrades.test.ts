@@ -28,9 +28,8 @@ describe("upgrades", () =>
     ],
     ["a mode that there is not", "role: single\nupgrades: {mode: flux, schedule: weekly}\n", "value upgrades.mode"],
     [
-      "a worker does not start a release by itself",
+      "a worker may start releases too",
       `role: worker\njoin: {tokenFrom: {file: /etc/corium/secrets/t}}\nupgrades: {automatic: apply, ${SOURCE}}\n`,
-      "no-effect upgrades.automatic",
     ],
     ["a source alone waits for a mode", "role: single\nupgrades: {source: {url: 'https://u.example/'}}\n"],
     ["a source by http", "role: single\nupgrades: {source: {url: 'http://u.example/'}}\n", "value upgrades.source.url"],

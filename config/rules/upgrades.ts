@@ -3,7 +3,7 @@ import { DEFAULT_SCHEDULE } from "../schema/upgrades.ts";
 import type { RuleContext } from "./rule.ts";
 
 export function checkUpgrades(context: RuleContext): void {
-  const { upgrades, role } = context.draft;
+  const { upgrades } = context.draft;
   if (upgrades === undefined || !["automatic", "mode"].every((key) => context.isSound(["upgrades", key]))) return;
   const { automatic = "none", mode, schedule } = upgrades;
   const isExternal = mode === "external";
@@ -18,7 +18,5 @@ export function checkUpgrades(context: RuleContext): void {
   }
   if (isExternal && automatic !== "none") {
     context.report(["upgrades", "automatic"], ruleSays.automaticWhileExternal(automatic));
-  } else if (role === "worker" && automatic === "apply") {
-    context.report(["upgrades", "automatic"], ruleSays.automaticOnWorker());
   }
 }

@@ -10,6 +10,7 @@ import { ok, type Result } from "../../kit/result.ts";
 import { callK0s } from "../call.ts";
 import { valueAt } from "../merge.ts";
 import { failureOf } from "../service/control.ts";
+import type { NodeTrial, LeaseRecord, UpgradeLease } from "./model.ts";
 
 const NAME = "corium-upgrade";
 const NAMESPACE = "kube-system";
@@ -17,40 +18,47 @@ const NAMESPACE = "kube-system";
 const TRIES = 3;
 const LOST_RACE = /\((?:Conflict|AlreadyExists|NotFound)\)/;
 
-export interface UpgradeLease {
-  /** In words, for people: `operator ann`. Whoever comes with the same words is the same holder. */
-  readonly holder: string;
-  readonly untilMs: number;
-}
+const LAST_HOLDER = "corium/last-holder";
+const FAILED_ON = { controller: "corium/failed-on-controller", worker: "corium/failed-on-worker" } as const;
 
-type Asker = Pick<Host, "exec" | "clock">;
+type Caller = Pick<Host, "exec" | "clock">;
 
-interface Found {
+interface Found extends LeaseRecord {
   /** Absent where there is no such object. */
   readonly resourceVersion?: string;
-  /** Absent where it was given back or has run out. */
-  readonly lease?: UpgradeLease;
+}
+
+interface Change {
+  readonly annotations: Readonly<Record<string, string>>;
+  /** Absent: it is given back. */
+  readonly spec?: object;
 }
 
 /** Who holds it now. */
-export async function readLease(host: Asker): Promise<Result<UpgradeLease | undefined, AppError>> {
-  const found = await find(host);
+export async function readLease(host: Caller): Promise<Result<UpgradeLease | undefined, AppError>> {
+  const found = await readLeaseRecord(host);
   return found.ok ? ok(found.value.lease) : found;
 }
 
 /** Takes it, or renews it for its holder, until `seconds` from now. `code`: `lease-held`, or `kubernetes`. */
-export async function takeLease(host: Asker, holder: string, seconds: number): Promise<Result<UpgradeLease, AppError>> {
+export async function takeLease(
+  host: Caller,
+  holder: string,
+  seconds: number,
+): Promise<Result<UpgradeLease, AppError>> {
   const nowMs = host.clock.nowMs();
   // Kubernetes takes this time with six decimals only.
   const renewTime = new Date(nowMs).toISOString().replace("Z", "000Z");
-  const other = await swap(host, holder, { holderIdentity: holder, leaseDurationSeconds: seconds, renewTime });
+  const spec = { holderIdentity: holder, leaseDurationSeconds: seconds, renewTime };
+  const other = await swap(host, holder, { annotations: { [LAST_HOLDER]: holder }, spec });
   if (!other.ok) return other;
   return other.value === undefined ? ok({ holder, untilMs: nowMs + seconds * 1000 }) : heldBy(other.value);
 }
 
-/** Nothing happens to one that somebody else holds. */
-export async function releaseLease(host: Asker, holder: string): Promise<Result<void, AppError>> {
-  const other = await swap(host, holder, undefined);
+/** Nothing happens to one that somebody else holds. `failed` is noted in the same write, so whoever is next sees it. */
+export async function releaseLease(host: Caller, holder: string, failed?: NodeTrial): Promise<Result<void, AppError>> {
+  const annotations = failed === undefined ? {} : { [FAILED_ON[failed.role]]: `${failed.version} ${failed.node}` };
+  const other = await swap(host, holder, { annotations });
   return other.ok ? ok(undefined) : other;
 }
 
@@ -61,18 +69,14 @@ export function heldBy({ holder, untilMs }: UpgradeLease): Result<never, AppErro
   });
 }
 
-/** Writes `spec`, or no holder, unless the Lease has changed since it was read. Gives the other one who holds it. */
-async function swap(
-  host: Asker,
-  holder: string,
-  spec: object | undefined,
-): Promise<Result<UpgradeLease | undefined, AppError>> {
+/** Writes the change, unless the Lease has changed since it was read. Gives the other one who holds it. */
+async function swap(host: Caller, holder: string, change: Change): Promise<Result<UpgradeLease | undefined, AppError>> {
   for (let tried = 1; ; tried += 1) {
-    const found = await find(host);
+    const found = await readLeaseRecord(host);
     if (!found.ok) return found;
     const { resourceVersion, lease } = found.value;
-    if (lease === undefined ? spec === undefined : lease.holder !== holder) return ok(lease);
-    const ran = await write(host, resourceVersion, spec ?? { holderIdentity: "" });
+    if (lease === undefined ? change.spec === undefined : lease.holder !== holder) return ok(lease);
+    const ran = await write(host, resourceVersion, change);
     if (ran.exitCode === 0) return ok(undefined);
     if (tried === TRIES || !LOST_RACE.test(ran.stderr)) {
       return fail("kubernetes", `the Lease ${NAME} can't be written: ${failureOf(ran)}`);
@@ -81,28 +85,42 @@ async function swap(
 }
 
 /** The API server refuses to create what is there, and a patch that names another version than the object has. */
-function write(host: Asker, resourceVersion: string | undefined, spec: object): Promise<ExecResult> {
+function write(host: Caller, resourceVersion: string | undefined, change: Change): Promise<ExecResult> {
+  const { annotations, spec = { holderIdentity: "" } } = change;
   if (resourceVersion === undefined) {
-    const metadata = { name: NAME, namespace: NAMESPACE };
+    const metadata = { name: NAME, namespace: NAMESPACE, annotations };
     const stdin = JSON.stringify({ apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata, spec });
     return callK0s(host, ["kubectl", "create", "-f", "-"], { stdin });
   }
-  const patch = JSON.stringify({ metadata: { resourceVersion }, spec });
+  const patch = JSON.stringify({ metadata: { resourceVersion, annotations }, spec });
   return callK0s(host, ["kubectl", "patch", "lease", NAME, "-n", NAMESPACE, "--type", "merge", "-p", patch]);
 }
 
-async function find(host: Asker): Promise<Result<Found, AppError>> {
+export async function readLeaseRecord(host: Caller): Promise<Result<Found, AppError>> {
   const ran = await callK0s(host, ["kubectl", "get", "lease", NAME, "-n", NAMESPACE, "-o", "json"]);
   if (ran.exitCode !== 0) {
     const isAbsent = ran.stderr.includes(`"${NAME}" not found`);
-    return isAbsent ? ok({}) : fail("kubernetes", `the Lease ${NAME} can't be read: ${failureOf(ran)}`);
+    return isAbsent ? ok({ failed: [] }) : fail("kubernetes", `the Lease ${NAME} can't be read: ${failureOf(ran)}`);
   }
   const object = parseJson(ran.stdout);
   const resourceVersion = valueAt(object, ["metadata", "resourceVersion"]);
   if (typeof resourceVersion !== "string") return fail("kubernetes", "k0s kubectl get lease printed something else");
   const spec = (key: string): unknown => valueAt(object, ["spec", key]);
   const holder = spec("holderIdentity");
-  const untilMs = Date.parse(String(spec("renewTime"))) + Number(spec("leaseDurationSeconds")) * 1000;
+  const note = (key: string): unknown => valueAt(object, ["metadata", "annotations", key]);
+  const renewedMs = Date.parse(String(spec("renewTime")));
+  const untilMs = renewedMs + Number(spec("leaseDurationSeconds")) * 1000;
   const isHeld = typeof holder === "string" && holder !== "" && untilMs > host.clock.nowMs();
-  return ok({ resourceVersion, ...(isHeld ? { lease: { holder, untilMs } } : {}) });
+  const last = note(LAST_HOLDER);
+  const failed = (["controller", "worker"] as const).flatMap((role) => {
+    const text = note(FAILED_ON[role]);
+    const [version, node] = typeof text === "string" ? text.split(" ") : [];
+    return version === undefined || node === undefined ? [] : { role, version, node };
+  });
+  return ok({
+    resourceVersion,
+    failed,
+    ...(isHeld ? { lease: { holder, untilMs } } : {}),
+    ...(typeof last === "string" ? { last: { holder: last, renewedMs } } : {}),
+  });
 }

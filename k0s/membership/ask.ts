@@ -1,7 +1,7 @@
 /** Asks the cluster as this node's kubelet does: for its own Node, and what else it may read. One request; no program is started. */
-import type { Host, Http } from "../../kit/ports.ts";
+import type { Host, Http, HttpRequest } from "../../kit/ports.ts";
 import { Secret } from "../../kit/secret.ts";
-import { K0S_DATA } from "../paths.ts";
+import { KUBELET_KUBECONFIG } from "../paths.ts";
 import {
   type Membership,
   parseKubeletConfig,
@@ -45,8 +45,17 @@ export async function askWaitingPods(host: Host, node: string): Promise<readonly
 const nodePath = (node: string): string => `/api/v1/nodes/${node}`;
 
 /** Undefined: there is no kubelet here that has joined. */
-export async function askAsKubelet(host: Host, path: string, timeoutMs: number): Promise<Answer | undefined> {
-  const text = await host.files.readText(`${K0S_DATA}/kubelet.conf`, { maxBytes: 65_536 });
+export const askAsKubelet = (host: Host, path: string, timeoutMs: number): Promise<Answer | undefined> =>
+  askAs(host, KUBELET_KUBECONFIG, path, { timeoutMs });
+
+/** Undefined: there is no such kubeconfig, or it has no certificate. */
+export async function askAs(
+  host: Host,
+  kubeconfig: string,
+  path: string,
+  request: Pick<HttpRequest, "timeoutMs" | "post" | "isPatch"> & { readonly maxBytes?: number },
+): Promise<Answer | undefined> {
+  const text = await host.files.readText(kubeconfig, { maxBytes: 65_536 });
   const config = text.ok ? parseKubeletConfig(text.value) : undefined;
   if (config === undefined) return undefined;
   const read = async (pem: Pem): Promise<string> => {
@@ -64,8 +73,8 @@ export async function askAsKubelet(host: Host, path: string, timeoutMs: number):
   if (identity.certificate === "" || authority === undefined || authority === "") return undefined;
   return host.http({
     url: `${config.server}${path}`,
-    timeoutMs,
     maxBytes: 1024 * 1024,
+    ...request,
     trust: authority,
     isTrustAlone: true,
     identity,

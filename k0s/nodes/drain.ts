@@ -9,7 +9,7 @@ import { CORDONED_BY, parseBudgets, parseDrain, parseNodes, parsePods, selects }
 
 const ASK_TIMEOUT_MS = 15_000;
 /** A Node lists the images that are there, in 20 kB and more: enough for a few thousand nodes. */
-const NODES_BYTES = 128 * 1024 * 1024;
+export const NODES_BYTES = 128 * 1024 * 1024;
 /** One run of kubectl's drain: short, so that what it waits for can be said. */
 const RUN_SECONDS = 20;
 const DRAIN_TIMEOUT_MS = 10 * 60_000;

@@ -26,15 +26,19 @@ const nameOf = (item: unknown): PodName => ({
   name: textAt(item, ["metadata", "name"]),
 });
 
+export function isNodeReady(item: unknown): boolean {
+  const conditions = valueAt(item, ["status", "conditions"]);
+  const ready = (Array.isArray(conditions) ? conditions : []).find((one) => textAt(one, ["type"]) === "Ready");
+  return textAt(ready, ["status"]) === "True";
+}
+
 /** `kubectl get nodes -o json`; undefined for anything else. */
 export function parseNodes(stdout: string): readonly ClusterNode[] | undefined {
   return itemsOf(stdout)?.map((item) => {
-    const conditions = valueAt(item, ["status", "conditions"]);
-    const ready = (Array.isArray(conditions) ? conditions : []).find((one) => textAt(one, ["type"]) === "Ready");
     const by = textAt(item, ["metadata", "annotations", CORDONED_BY]);
     return {
       name: nameOf(item).name,
-      isReady: textAt(ready, ["status"]) === "True",
+      isReady: isNodeReady(item),
       isCordoned: valueAt(item, ["spec", "unschedulable"]) === true,
       isOurs: by !== "",
       ...(by.endsWith(FOR_UPGRADE) ? { isForUpgrade: true } : {}),

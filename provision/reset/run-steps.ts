@@ -28,7 +28,12 @@ const BOOTSTRAP_UNIT = "corium-bootstrap.service";
 /** A trim keeps its filesystem busy, and results would be written into the erased state. */
 const CARE_UNIT = "corium-disk-care.service";
 /** They may be waiting for hours, and would write into the erased state too. */
-const WAITING_UNITS = ["corium-backup.service", "corium-upgrade.service", "corium-upgrade-finish.service"];
+const WAITING_UNITS = [
+  "corium-backup.service",
+  "corium-upgrade.service",
+  "corium-upgrade-finish.service",
+  "corium-upgrade-grant.service",
+];
 const STOPPED_FIRST = [BOOTSTRAP_UNIT, CARE_UNIT, ...WAITING_UNITS, ...UNITS.map(service)];
 /** Emptied by us beside what `k0s reset` takes: it leaves them, and another CNI would be started with them (B131). */
 const LEFT_BY_K0S = [

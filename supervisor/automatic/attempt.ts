@@ -9,6 +9,7 @@ import { type AppError, appError } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { inTheWay } from "../../state/model.ts";
 import type { Started } from "../upgrade/model.ts";
+import { askForTurn } from "./ask-for-turn.ts";
 import { lookAtSource } from "./look.ts";
 import { type Automatic, type Obstacle, postpone, TIMER } from "./model.ts";
 import { changeRecord, readRecord } from "./records.ts";
@@ -77,19 +78,11 @@ async function stage(
   return postpone("stage", appError("swapped", message, { hint: "publish the folder again" }));
 }
 
-const ON_A_WORKER: AppError = {
-  code: "worker",
-  message:
-    "it is staged, but a worker can't take turns with other nodes: its credentials allow no Lease in kube-system",
-  hint: "start it with cctl upgrade",
-};
-
 const TOO_LATE: AppError = { code: "late", message: "it is staged, and it is too long after the schedule to restart" };
 
 async function start(automatic: Automatic, occasion: Occasion, release: Listed): Promise<Outcome> {
   const { upgrades } = automatic;
   const { document, hostname, isLate } = occasion;
-  if (document.role === "worker") return postpone("worker", ON_A_WORKER);
   if (isLate) return postpone("late", TOO_LATE);
   // The dry run spares a drain for nothing. After the drain it tells whether the slot still holds what was chosen.
   const apply = async (isDryRun: boolean): Promise<Outcome> => {
@@ -103,11 +96,15 @@ async function start(automatic: Automatic, occasion: Occasion, release: Listed):
   };
   const checked = await apply(true);
   if (!checked.ok) return checked;
-  if (document.role !== "controller" && document.role !== "controller+worker") return apply(false);
+  if (document.role === "single") return apply(false);
   if ((await handOverTurn(automatic)) === "ending") {
     return postpone("busy", appError("turn", "this node's last turn is not given back yet"));
   }
-  const turn = await takeTurn(automatic, document, hostname.toLowerCase());
+  const name = hostname.toLowerCase();
+  const turn =
+    document.role === "worker"
+      ? await askForTurn(automatic, name, release)
+      : await takeTurn(automatic, document, name, release.version);
   const ready = turn.ok ? await apply(true) : turn;
   const outcome = ready.ok ? await apply(false) : ready;
   await handOverTurn(automatic);

@@ -1,6 +1,6 @@
 /**
- * `corium auto-upgrade`: what corium-upgrade.timer starts. `stopped` runs after it, and `finish` is
- * corium-upgrade-finish.service. Composition root.
+ * `corium auto-upgrade`: what corium-upgrade.timer starts. `stopped` runs after it, `finish` is
+ * corium-upgrade-finish.service, and `grant` is corium-upgrade-grant.service. Composition root.
  */
 import { parseDocument } from "../../config/load.ts";
 import { realLargeFiles } from "../../host/large-files.ts";
@@ -15,14 +15,19 @@ import { openState } from "../../state/open.ts";
 import { readBootFacts } from "../node/machine.ts";
 import { createUpgradeService } from "../upgrade/service.ts";
 import { readBooted } from "../upgrade/slots.ts";
+import { grantTurns } from "./grant.ts";
 import { readRecord } from "./records.ts";
 import { afterTimer, runTimer } from "./run.ts";
 import { finishTurn } from "./turn.ts";
 
+const VERBS = ["", "stopped", "finish", "grant"] as const;
+
 export const autoUpgradeCommand: Command = async (argv, io) => {
-  const verb = argv.join(" ");
-  if (verb !== "" && verb !== "stopped" && verb !== "finish") {
-    io.err("usage: corium auto-upgrade [stopped|finish] (started by systemd, as `upgrades` of the document says)\n");
+  const verb = VERBS.find((known) => known === argv.join(" "));
+  if (verb === undefined) {
+    io.err(
+      "usage: corium auto-upgrade [stopped|finish|grant] (started by systemd, as `upgrades` of the document says)\n",
+    );
     return 2;
   }
   const say = (text: string): void => io.err(`corium auto-upgrade: ${text}\n`);
@@ -32,7 +37,7 @@ export const autoUpgradeCommand: Command = async (argv, io) => {
 };
 
 async function carryOut(
-  verb: "" | "stopped" | "finish",
+  verb: (typeof VERBS)[number],
   signal: AbortSignal,
   say: (text: string) => void,
 ): Promise<Result<void, AppError>> {
@@ -44,12 +49,13 @@ async function carryOut(
   if (!opened.ok) return opened;
   const ports = { host, paths, state: opened.value, version, signal };
   try {
-    if (verb === "finish") return await finishTurn(ports);
     if (verb === "stopped") return ok(await afterTimer(ports));
-    const booted = await readBooted({ host, boot });
-    if (!booted.ok) return booted;
     const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs });
     const upgrades = createUpgradeService({ ...ports, boot, parse, large: realLargeFiles });
+    if (verb === "finish") return await finishTurn({ ...ports, upgrades });
+    const booted = await readBooted({ host, boot });
+    if (!booted.ok) return booted;
+    if (verb === "grant") return await grantTurns({ ...ports, running: booted.value.release });
     await runTimer({ ...ports, running: booted.value.release, upgrades });
     // With the API off, the journal is all there is to read.
     const { postponed } = readRecord(ports.state);

@@ -4,9 +4,10 @@ import { selectRelease, type Standing } from "../../bundle/index-select.ts";
 import type { Document } from "../../config/document.ts";
 import { upgradeDutyOf } from "../../config/upgrade-duty.ts";
 import type { AutomaticAnswer } from "../../contract/automatic.ts";
-import { type AppError, formatError } from "../../kit/app-error.ts";
+import type { AppError } from "../../kit/app-error.ts";
 import type { State } from "../../state/open.ts";
 import { answerOf } from "../upgrade/plan.ts";
+import { inOneLine } from "./model.ts";
 import { keptIndex, readRecord } from "./records.ts";
 
 export const NO_SOURCE: AppError = {
@@ -14,8 +15,6 @@ export const NO_SOURCE: AppError = {
   message: "neither the document nor the image names a source",
   hint: "set upgrades.source.url",
 };
-
-export const inOneLine = (error: AppError): string => formatError(error).replace(/\n\s*(?:hint: )?/g, "; ");
 
 /** `standing` is undefined where the running release can't be read. */
 export function reportAutomatic(

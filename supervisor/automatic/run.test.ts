@@ -52,16 +52,6 @@ describe("the timer goes as far as the document says", () => {
     expect([node.host.calls, node.report()]).toEqual([[], undefined]);
   });
 
-  test("a worker stages, and says why it goes no further", async () => {
-    const node = timerNode(documentWith("automatic: apply", "worker"));
-    await runTimer(node.automatic);
-    expect(node.slots.target?.state).toBe("staged");
-    expect(node.report()?.postponed).toMatchObject({
-      reason: "worker",
-      message: expect.stringContaining("cctl upgrade"),
-    });
-  });
-
   test("a release that needs consent is named, and not taken", async () => {
     const node = timerNode(APPLY, [listed("2.0.0", { k0sVersion: "v1.37.0+k0s.0" })]);
     await runTimer(node.automatic);

@@ -18,6 +18,7 @@ const RETRY_MINUTES: Readonly<Record<PostponedFor, number | undefined>> = {
   busy: 2,
   lease: 2,
   cluster: 10,
+  controllers: 10,
   source: 15,
   index: 60,
   stage: 60,
@@ -25,7 +26,7 @@ const RETRY_MINUTES: Readonly<Record<PostponedFor, number | undefined>> = {
   start: 60,
   "no-source": undefined,
   "other-staged": undefined,
-  worker: undefined,
+  "failed-elsewhere": undefined,
   late: undefined,
 };
 

@@ -2,9 +2,8 @@
 import type { Listed } from "../../bundle/index-model.ts";
 import type { Choice } from "../../bundle/index-select.ts";
 import type { NewEvent } from "../../state/model.ts";
-import type { Obstacle, TimerPorts } from "./model.ts";
+import { inOneLine, type Obstacle, type TimerPorts } from "./model.ts";
 import { type AutomaticRecord, changeRecord, readRecord } from "./records.ts";
-import { inOneLine } from "./report.ts";
 
 type Teller = Pick<TimerPorts, "host" | "state">;
 

@@ -3,7 +3,14 @@ import { takeLease } from "../../k0s/cluster/lease.ts";
 import { closeCutOff } from "../../state/runner.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { listed } from "../../test/support/releases.ts";
-import { documentWith, type TimerNode, timerNode, whenWaiting } from "../../test/support/timer-node.ts";
+import {
+  documentWith,
+  failTrial,
+  fakeControllers,
+  type TimerNode,
+  timerNode,
+  whenWaiting,
+} from "../../test/support/timer-node.ts";
 import { runTimer } from "./run.ts";
 import { FINISH_UNIT, finishTurn, turnFile } from "./turn.ts";
 
@@ -132,6 +139,24 @@ describe("a controller", () => {
     node.slots.trial?.succeed();
     await finishTurn(node.automatic);
     expect(heldOf(node)).toEqual({ ...NOTHING, isCordoned });
+  });
+
+  test("does not try what has failed on another one, but the release after it", async () => {
+    const shared = fakeControllers();
+    const document = documentWith("automatic: apply", "controller+worker");
+    const [first, second] = [timerNode(document, undefined, shared, "n2"), timerNode(document, undefined, shared)];
+    await runTimer(first.automatic);
+    failTrial(first);
+    await finishTurn(first.automatic);
+    await runWithUnit(second);
+    expect([second.slots.trial, heldOf(second)]).toEqual([undefined, NOTHING]);
+    expect(second.report()?.postponed).toMatchObject({
+      reason: "failed-elsewhere",
+      message: "release 1.1.0 has failed its trial on n2; cctl upgrade starts it all the same",
+    });
+    second.publish([listed("1.1.1")]);
+    await runWithUnit(second);
+    expect(second.slots.target).toMatchObject({ version: "1.1.1", state: "trial" });
   });
 
   test("whose Kubernetes is slow to answer after the trial says so once, and goes on trying", async () => {

@@ -1,10 +1,12 @@
 /**
- * A controller's turn in its cluster: the Lease and its own cordon. Both outlast the reboot, so a file says beforehand that they
- * may be there, and `corium-upgrade-finish.service` runs for as long as that file is, in whichever slot boots.
+ * A node's turn in its cluster: a controller's Lease and cordon, or a worker's request. They outlast the reboot, so a file says
+ * beforehand that they may be there, and `corium-upgrade-finish.service` runs for as long as that file is, in whichever slot boots.
  */
 import { mayBeSeveral } from "../../apply/cluster-content.ts";
 import type { Document } from "../../config/document.ts";
-import { heldBy, readLease, releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
+import { heldBy, readLeaseRecord, releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
+import type { NodeTrial } from "../../k0s/cluster/model.ts";
+import { withdrawRequest } from "../../k0s/cluster/requests.ts";
 import { maySpareController } from "../../k0s/cluster/spare.ts";
 import { readNodes, setCordon } from "../../k0s/nodes/drain.ts";
 import { FOR_UPGRADE } from "../../k0s/nodes/parse.ts";
@@ -12,7 +14,9 @@ import { type AppError, appError } from "../../kit/app-error.ts";
 import { parseJson } from "../../kit/json.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { beginDrain } from "../operations/drain.ts";
+import type { UpgradeService } from "../upgrade/model.ts";
 import { type Obstacle, postpone, TIMER, type TimerPorts } from "./model.ts";
+import { failedElsewhere } from "./plan.ts";
 
 export const FINISH_UNIT = "corium-upgrade-finish.service";
 
@@ -27,11 +31,13 @@ interface Turn {
   readonly holder: string;
   /** The Node, where it is the timer that cordons it. */
   readonly cordoned?: string;
+  /** What is tried in this turn, and where. On a worker it is a controller that holds and gives back. */
+  readonly trial?: NodeTrial;
 }
 
 export const turnFile = ({ paths }: Pick<TimerPorts, "paths">): string => `${paths.stateDir}/state/upgrade-turn.json`;
 
-const writeTurn = (ports: TimerPorts, turn: Turn): Promise<Result<void, AppError>> =>
+export const writeTurn = (ports: TimerPorts, turn: Turn): Promise<Result<void, AppError>> =>
   ports.host.files.write(turnFile(ports), JSON.stringify(turn), { mode: 0o600 });
 
 /** Has the turn ended, if there is one, as soon as no trial needs it. During a shutdown that is left to the next boot. */
@@ -42,23 +48,32 @@ export async function handOverTurn(ports: TimerPorts): Promise<"none" | "ending"
   return "ending";
 }
 
-const asObstacle = (asked: Result<unknown, AppError>): Result<void, Obstacle> =>
+export const asObstacle = (asked: Result<unknown, AppError>): Result<void, Obstacle> =>
   asked.ok ? ok(undefined) : postpone(asked.error.code === "lease-held" ? "lease" : "cluster", asked.error);
 
 /** Afterwards the cluster can do without this controller. However it ends, `handOverTurn` has to follow. */
-export async function takeTurn(ports: TimerPorts, document: Document, name: string): Promise<Result<void, Obstacle>> {
+export async function takeTurn(
+  ports: TimerPorts,
+  document: Document,
+  name: string,
+  version: string,
+): Promise<Result<void, Obstacle>> {
   const { host } = ports;
-  const turn = { holder: `the timer of ${name}` };
+  const turn: Turn = { holder: `the timer of ${name}`, trial: { role: "controller", node: name, version } };
   const lease = async () => asObstacle(await takeLease(host, turn.holder, LEASE_SECONDS));
   const spare = async () => asObstacle(mayBeSeveral(document) ? await maySpareController(host, name) : ok(undefined));
   // Waiting for the others leaves nothing that would have to be given back.
-  const found = await readLease(host);
+  const found = await readLeaseRecord(host);
   if (!found.ok) return postpone("cluster", found.error);
-  if (found.value !== undefined && found.value.holder !== turn.holder) return asObstacle(heldBy(found.value));
+  const failed = failedElsewhere(found.value, "controller", version);
+  if (failed !== undefined) return postpone("failed-elsewhere", failed);
+  const held = found.value.lease;
+  if (held !== undefined && held.holder !== turn.holder) return asObstacle(heldBy(held));
   const noted = await writeTurn(ports, turn);
   if (!noted.ok) return postpone("start", noted.error);
+  const drain = () => drainForTurn(ports, name, turn.holder, () => writeTurn(ports, { ...turn, cordoned: name }));
   // A drain may take ten minutes, after which neither answer is certain any more.
-  for (const step of [lease, spare, () => drainOwnNode(ports, turn, name), lease, spare]) {
+  for (const step of [lease, spare, drain, lease, spare]) {
     const done = await step();
     if (!done.ok) return done;
   }
@@ -66,7 +81,12 @@ export async function takeTurn(ports: TimerPorts, document: Document, name: stri
 }
 
 /** Not where the node runs no pods, or no other node could take them. */
-async function drainOwnNode(ports: TimerPorts, turn: Turn, name: string): Promise<Result<void, Obstacle>> {
+export async function drainForTurn(
+  ports: TimerPorts,
+  name: string,
+  holder: string,
+  beforeCordon: () => Promise<Result<void, AppError>> = async () => ok(undefined),
+): Promise<Result<void, Obstacle>> {
   const nodes = await readNodes(ports.host);
   if (!nodes.ok) return postpone("cluster", nodes.error);
   const own = nodes.value.find((node) => node.name === name);
@@ -74,9 +94,9 @@ async function drainOwnNode(ports: TimerPorts, turn: Turn, name: string): Promis
   if (own === undefined || !hasRoom) return ok(undefined);
   // Who holds the Lease takes over the cordon that an earlier upgrade has left.
   if (!own.isCordoned || own.isForUpgrade === true) {
-    const noted = await writeTurn(ports, { ...turn, cordoned: name });
+    const noted = await beforeCordon();
     if (!noted.ok) return postpone("start", noted.error);
-    const cordoned = await setCordon(ports.host, name, `${turn.holder}${FOR_UPGRADE}`);
+    const cordoned = await setCordon(ports.host, name, `${holder}${FOR_UPGRADE}`);
     if (!cordoned.ok) return postpone("cluster", cordoned.error);
   }
   const begun = beginDrain(ports, { ...own, isCordoned: true }, TIMER);
@@ -86,8 +106,10 @@ async function drainOwnNode(ports: TimerPorts, turn: Turn, name: string): Promis
   return failure === undefined ? ok(undefined) : postpone("drain", appError("drain", failure));
 }
 
-/** Waits for the end of the trial, then uncordons and gives the Lease back; it goes on trying until Kubernetes answers. */
-export async function finishTurn(ports: TimerPorts): Promise<Result<void, AppError>> {
+type Finishing = TimerPorts & { readonly upgrades: Pick<UpgradeService, "status"> };
+
+/** Waits for the end of the trial, then gives the turn back; it goes on trying until Kubernetes answers. */
+export async function finishTurn(ports: Finishing): Promise<Result<void, AppError>> {
   const { host, state, signal } = ports;
   const text = await host.files.readText(turnFile(ports));
   if (!text.ok) return text.error.code === "ENOENT" ? ok(undefined) : text;
@@ -108,7 +130,14 @@ export async function finishTurn(ports: TimerPorts): Promise<Result<void, AppErr
 }
 
 /** The Lease last: the next node drains into this one. */
-async function giveBack({ host }: TimerPorts, { holder, cordoned }: Turn): Promise<Result<void, AppError>> {
+async function giveBack(
+  { host, upgrades }: Finishing,
+  { holder, cordoned, trial }: Turn,
+): Promise<Result<void, AppError>> {
+  const status = await upgrades.status();
+  // The timer takes no version that had failed here before.
+  const failed = status.ok && status.value.failed.some(({ version }) => version === trial?.version) ? trial : undefined;
+  if (trial?.role === "worker") return withdrawRequest(host, trial.node, failed?.version);
   if (cordoned !== undefined) {
     const nodes = await readNodes(host);
     if (!nodes.ok) return nodes;
@@ -116,5 +145,5 @@ async function giveBack({ host }: TimerPorts, { holder, cordoned }: Turn): Promi
     const opened = isOurs ? await setCordon(host, cordoned, undefined) : ok(undefined);
     if (!opened.ok) return opened;
   }
-  return releaseLease(host, holder);
+  return releaseLease(host, holder, failed);
 }

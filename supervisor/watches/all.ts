@@ -21,6 +21,7 @@ import { mirrorWatcher } from "./mirror-watch.ts";
 import { overlayWatcher } from "./overlay-watch.ts";
 import { peersWatcher } from "./peers-watch.ts";
 import { standDownWatcher } from "./stand-down-watch.ts";
+import { turnWatcher } from "./turn-watch.ts";
 import { vipWatcher } from "./vip-watch.ts";
 import { tell } from "./watch.ts";
 
@@ -66,6 +67,7 @@ export function daemonWatches(daemon: Daemon) {
     former: formerWatcher({ ...ports("former.json"), paths }),
     peers: peersWatcher({ host, paths, say, document: serving }),
     standDown: standDownWatcher({ host, paths, state, say, document: serving }),
+    turns: turnWatcher({ host, say, mayHaveWorkers: () => isController() && serving()?.role !== "single" }),
     balancer: balancerWatcher({ ...ports("balancer.json"), node }),
     manifests: manifestWatcher({ ...ports("manifests.json"), stateDir: paths.stateDir, stacks }),
   };

@@ -1,17 +1,23 @@
-// budget: 180 s
+// budget: 300 s
 /** The turns of upgrade timers, against a real API server. */
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readLease, takeLease } from "../../k0s/cluster/lease.ts";
+import { readLease, readLeaseRecord, takeLease } from "../../k0s/cluster/lease.ts";
+import { postRequest, readAnswer, readAskers, withdrawRequest } from "../../k0s/cluster/requests.ts";
 import { readNodes } from "../../k0s/nodes/drain.ts";
+import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../../k0s/paths.ts";
+import type { Host } from "../../kit/ports.ts";
 import { ok } from "../../kit/result.ts";
-import { memoryState } from "../../state/open.ts";
-import type { TimerPorts } from "../../supervisor/automatic/model.ts";
+import { askForTurn } from "../../supervisor/automatic/ask-for-turn.ts";
+import type { Automatic } from "../../supervisor/automatic/model.ts";
+import { grantTurns } from "../../supervisor/automatic/grant.ts";
 import { finishTurn, takeTurn } from "../../supervisor/automatic/turn.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
 import { makeDocument } from "../support/document-fixture.ts";
+import { listed } from "../support/releases.ts";
+import { documentWith, timerNode } from "../support/timer-node.ts";
 import { until } from "../support/until.ts";
 import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
 import { namespace, NAMESPACE, node, runPod } from "./objects.ts";
@@ -38,6 +44,27 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
+/** A node whose slots and database are in memory, with this cluster. */
+function timerOn(name: string, role: string, host: Host): Automatic & Pick<ReturnType<typeof timerNode>, "slots"> {
+  const { automatic, slots } = timerNode(documentWith("automatic: apply", role), undefined, undefined, name);
+  return { ...automatic, slots, host, paths: { stateDir: join(folder, name) } };
+}
+
+/** It has one kubeconfig, a kubelet's or the admin's. */
+async function hostOf(kubelet?: string): Promise<Host> {
+  const { host } = cluster;
+  const [path, subject] =
+    kubelet === undefined
+      ? [ADMIN_KUBECONFIG, { commonName: "admin", organization: "system:masters" }]
+      : [KUBELET_KUBECONFIG, { commonName: `system:node:${kubelet}`, organization: "system:nodes" }];
+  const text = await cluster.kubeconfig(subject);
+  return {
+    ...(kubelet === undefined ? host : cluster.hostWith(text)),
+    files: { ...host.files, readText: async (at, more) => (at === path ? ok(text) : host.files.readText(at, more)) },
+    clock: { ...host.clock, sleep: (ms, signal) => host.clock.sleep(Math.min(ms, 300), signal) },
+  };
+}
+
 async function cordoned(): Promise<readonly string[]> {
   const nodes = await readNodes(cluster.host);
   if (!nodes.ok) throw new Error(nodes.error.message);
@@ -49,20 +76,10 @@ testNeeding(
   "of three timers that fire at once, one at a time is drained, and each gets its turn",
   async () => {
     const document = makeDocument({ role: "controller+worker" });
-    const { signal } = new AbortController();
-    const portsOf = (name: string): TimerPorts => {
-      return {
-        host: cluster.host,
-        state: memoryState(),
-        paths: { stateDir: join(folder, name) },
-        version: "1",
-        signal,
-      };
-    };
-    const waiting = new Map(NAMES.map((name) => [name, portsOf(name)]));
+    const waiting = new Map(NAMES.map((name) => [name, timerOn(name, "controller+worker", cluster.host)]));
     while (waiting.size > 0) {
       const timers = [...waiting];
-      const turns = await Promise.all(timers.map(([name, ports]) => takeTurn(ports, document, name)));
+      const turns = await Promise.all(timers.map(([name, ports]) => takeTurn(ports, document, name, "1.1.0")));
       const ends = turns.map((turn) => (turn.ok ? "goes" : turn.error.reason));
       expect(ends.toSorted()).toEqual(["goes", ...timers.slice(1).map(() => "lease" as const)]);
       const [name = "", ports] = timers[ends.indexOf("goes")] ?? [];
@@ -79,7 +96,64 @@ testNeeding(
   },
 );
 
-testNeeding(KUBERNETES, "no role would let a worker take the Lease, which is why it starts no release", async () => {
+testNeeding(KUBERNETES, "of two workers that ask three controllers at once, one at a time gets its turn", async () => {
+  const names = ["w1", "w2"];
+  await cluster.apply(...names.map(node));
+  const waiting = new Map<string, ReturnType<typeof timerOn>>();
+  for (const name of names) {
+    await cluster.patchStatus("node", name, { conditions: [{ type: "Ready", status: "True" }] });
+    await runPod(cluster, { name: `web-${name}`, on: name, app: "web" }, { owner: "ReplicaSet" });
+    waiting.set(name, timerOn(name, "worker", await hostOf(name)));
+  }
+  const admin = await hostOf();
+  const controllers = NAMES.map((name) => timerOn(name, "controller", admin));
+  const grant = async () =>
+    expect(await Promise.all(controllers.map(grantTurns))).toEqual(NAMES.map(() => ok(undefined)));
+  const release = listed("1.1.0");
+  while (waiting.size > 0) {
+    const timers = [...waiting];
+    const asking = Promise.all(timers.map(([name, ports]) => askForTurn(ports, name, release)));
+    await until("all are answered", async () => {
+      await grant();
+      return Bun.peek.status(asking) !== "pending";
+    });
+    const ends = (await asking).map((turn) => (turn.ok ? "goes" : turn.error.reason));
+    expect(ends.toSorted()).toEqual(["goes", ...timers.slice(1).map(() => "lease" as const)]);
+    const [name = "", ports] = timers[ends.indexOf("goes")] ?? [];
+    waiting.delete(name);
+    for (const other of waiting.values()) await finishTurn(other);
+    await grant();
+    expect(await readLease(admin)).toMatchObject({ value: { holder: expect.stringContaining(`timer of ${name} `) } });
+    expect(await cordoned()).toEqual([name]);
+    const pods = await cluster.kubectl("get", "pods", "-n", NAMESPACE, "-o", "jsonpath={.items[*].spec.nodeName}");
+    expect(pods.stdout).toBe([...waiting.keys()].join(" "));
+    if (ports === undefined) throw new Error("nobody goes");
+    // The last one fails its trial.
+    const failed = waiting.size > 0 ? [] : [{ role: "worker" as const, node: name, version: release.version }];
+    ports.slots.failed = failed.map(() => ({ ...release, at: "", reason: "a panic" }));
+    await finishTurn(ports);
+    await grant();
+    expect([await cordoned(), await readLease(admin), await readAskers(admin)]).toEqual([[], ok(undefined), ok([])]);
+    expect(await readLeaseRecord(admin)).toMatchObject({ value: { failed } });
+  }
+});
+
+testNeeding(KUBERNETES, "a worker can ask for no turn but its own", async () => {
+  const worker = await hostOf("c1");
+  const request = { id: "1", version: "1.1.0" };
+  expect(await postRequest(worker, "c2", request)).toMatchObject({
+    error: { message: expect.stringContaining("403") },
+  });
+  expect(await withdrawRequest(worker, "c2")).toMatchObject({ error: { message: expect.stringContaining("403") } });
+  expect(await readAnswer(worker, "c1")).toEqual(ok(undefined));
+  expect(await readAskers(await hostOf())).toEqual(ok([]));
+});
+
+testNeeding(KUBERNETES, "a worker whose Node was deleted has nothing to take back", async () => {
+  expect(await withdrawRequest(await hostOf("gone"), "gone")).toEqual(ok(undefined));
+});
+
+testNeeding(KUBERNETES, "no role would let a worker take the Lease, which is why it has to ask", async () => {
   const worker = cluster.hostWith(
     await cluster.kubeconfig({ commonName: "system:node:c1", organization: "system:nodes" }),
   );

@@ -22,6 +22,7 @@ interface FakeNode {
   isReady: boolean;
   unschedulable?: boolean;
   annotations: Record<string, string>;
+  labels?: Record<string, string>;
 }
 
 export interface FakeKube {

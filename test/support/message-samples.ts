@@ -174,7 +174,6 @@ const ruleSamples: Samples<typeof ruleSays> = {
   scheduleWithoutMode: [[]],
   upgradesWithoutSource: [[]],
   automaticWhileExternal: [["apply"]],
-  automaticOnWorker: [[]],
   claimedTwice: [["/dev/disk/by-id/ata-EXAMPLE_0001", "install.disk"]],
   mountTwice: [["/srv/data", "disks[0]"]],
   mountWithoutFilesystem: [[]],

@@ -4,6 +4,7 @@ import { signIndex } from "../../bundle/index-signature.ts";
 import { KEYRING_FILE } from "../../bundle/model.ts";
 import type { AutomaticAnswer } from "../../contract/automatic.ts";
 import type { UpgradeAnswer } from "../../contract/upgrade.ts";
+import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../../k0s/paths.ts";
 import { fail } from "../../kit/app-error.ts";
 import type { ExecResult } from "../../kit/ports.ts";
 import { ok } from "../../kit/result.ts";
@@ -14,6 +15,7 @@ import { reportAutomatic } from "../../supervisor/automatic/report.ts";
 import { documentReader } from "../../supervisor/node/known-document.ts";
 import { fakeHost, type FakeProgram } from "./fake-host.ts";
 import { fakeKube } from "./fake-kube.ts";
+import { fakeNodesApi, KUBECONFIG } from "./fake-nodes-api.ts";
 import { recordBaseline } from "./in-service.ts";
 import { indexOf, listed, mintSigner } from "./releases.ts";
 
@@ -24,15 +26,19 @@ export const documentWith = (upgrades: string, role = "single"): string =>
   `role: ${role}\nupgrades: {${upgrades}, source: {url: "${SOURCE}"}}\n` +
   (role === "worker" ? "join: {tokenFrom: {file: /etc/corium/secrets/token}}\n" : "");
 
-/** The controllers n1 (this one), n2 and n3, and the Lease of upgrades. */
-function fakeControllers() {
+/** The controllers n1, n2 and n3, and the Lease of upgrades. */
+export function fakeControllers() {
   const kube = fakeKube("n1", "n2", "n3");
-  const cluster = { kube, alive: ["n2", "n3"], lease: undefined as Record<string, unknown> | undefined };
+  const cluster = {
+    kube,
+    alive: ["n2", "n3"],
+    lease: undefined as Record<string, unknown> | undefined,
+    leaseNotes: {},
+  };
   let beat = 0;
   const program: FakeProgram = (request, fake): ReturnType<FakeProgram> => {
     const { argv, stdinText } = request;
     if (kube.failure !== undefined) return kube.failure;
-    const specIn = (text = ""): Record<string, unknown> => (JSON.parse(text) as { spec: Record<string, unknown> }).spec;
     if (argv[1] === "etcd") {
       return JSON.stringify({ members: Object.fromEntries(["n1", "n2", "n3"].map((n) => [n, `https://${n}:2380`])) });
     }
@@ -45,11 +51,19 @@ function fakeControllers() {
       return JSON.stringify({ items });
     }
     if (argv[2] !== "create" && argv[3] !== "lease") return kube.program(request, fake);
-    if (argv[2] !== "get") cluster.lease = { ...cluster.lease, ...specIn(stdinText || argv.at(-1)) };
+    if (argv[2] !== "get") {
+      const written = JSON.parse(stdinText || (argv.at(-1) ?? "")) as {
+        spec: object;
+        metadata: { annotations: object };
+      };
+      cluster.lease = { ...cluster.lease, ...written.spec };
+      Object.assign(cluster.leaseNotes, written.metadata.annotations);
+    }
+    const metadata = { resourceVersion: "1", annotations: cluster.leaseNotes };
     const absent: Partial<ExecResult> = { exitCode: 1, stderr: 'leases "corium-upgrade" not found' };
-    return cluster.lease ? JSON.stringify({ metadata: { resourceVersion: "1" }, spec: cluster.lease }) : absent;
+    return cluster.lease ? JSON.stringify({ metadata, spec: cluster.lease }) : absent;
   };
-  return { cluster, program };
+  return { cluster, program, api: fakeNodesApi(kube) };
 }
 
 interface Slots {
@@ -65,15 +79,21 @@ interface Slots {
   trial?: Run;
 }
 
-export function timerNode(document: string, releases: readonly Listed[] = [listed("1.1.0")]) {
-  const { cluster, program } = fakeControllers();
+export function timerNode(
+  document: string,
+  releases: readonly Listed[] = [listed("1.1.0")],
+  { cluster, program, api } = fakeControllers(),
+  hostname = "n1",
+) {
   const host = fakeHost({
-    files: { [KEYRING_FILE]: signer.certificate },
+    files: { [KEYRING_FILE]: signer.certificate, [KUBELET_KUBECONFIG]: KUBECONFIG, [ADMIN_KUBECONFIG]: KUBECONFIG },
     programs: { k0s: program },
-    units: { "corium-upgrade-finish.service": {} },
+    units: { "corium-upgrade-finish.service": {}, "corium-upgrade-grant.service": {} },
   });
   const state = memoryState();
   recordBaseline(state, document);
+  const baseline = state.baseline.get();
+  if (baseline !== undefined) state.baseline.set({ ...baseline, hostname });
   const running = listed("1.0.0");
   const slots: Slots = { failed: [], bundles: new Map(), stagedUrls: [] };
   const ports = { host, state, version: running.version };
@@ -112,7 +132,11 @@ export function timerNode(document: string, releases: readonly Listed[] = [liste
     },
   };
   const serve = (text: string): void =>
-    host.setHttp(async ({ url }) => ok({ status: 200, body: new TextEncoder().encode(text), url }));
+    host.setHttp(async (request) =>
+      request.url.startsWith(SOURCE)
+        ? ok({ status: 200, body: new TextEncoder().encode(text), url: request.url })
+        : api(request),
+    );
   const publish = (offered: readonly Listed[]): void => {
     for (const release of offered) slots.bundles.set(`${SOURCE}/${release.file}`, release);
     serve(signIndex(indexOf(offered, host.clock.nowMs()), signer.privateKey));
@@ -148,4 +172,12 @@ export function whenWaiting({ host }: TimerNode, then: (waits: number) => unknow
     if (ms >= 120_000) await then((waits += 1));
     return sleep(ms, signal);
   };
+}
+
+/** The node is back on its old release. */
+export function failTrial({ slots }: TimerNode): void {
+  if (slots.target === undefined || slots.trial === undefined) throw new Error("no release is on trial");
+  slots.trial.end({ phase: "rolled-back", failureReason: "a panic" });
+  slots.failed = [{ ...slots.target, at: "2026-01-01T00:00:00.000Z", reason: "a panic" }];
+  slots.target = undefined;
 }
