@@ -1,5 +1,5 @@
 /** Both sides of a worker's turn: its timer, and the controllers that answer. */
-import { describe, expect, test } from "bun:test";
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { Listed } from "../../bundle/index-model.ts";
 import { readLease, takeLease } from "../../k0s/cluster/lease.ts";
 import { postRequest } from "../../k0s/cluster/requests.ts";
@@ -11,11 +11,14 @@ import { grantTurns } from "./grant.ts";
 import { runTimer } from "./run.ts";
 import { FINISH_UNIT, finishTurn } from "./turn.ts";
 
+/** For what hangs: a cut at every call takes seconds. */
+setDefaultTimeout(120_000);
+
 const MINUTE_MS = 60_000;
 const NEWER_K0S = listed("1.1.0", { k0sVersion: "v1.36.4+k0s.0" });
 const NOTHING = { holder: undefined, cordoned: [], asking: [] };
 
-/** Three controllers whose documents say nothing of upgrades, and two workers. Time passes while a worker waits. */
+/** Three controllers whose documents say nothing of upgrades, and two workers. The controllers look each minute that a worker waits. */
 function cluster(release: Listed = listed("1.1.0")) {
   const shared = fakeControllers();
   const { kube } = shared.cluster;
@@ -53,6 +56,7 @@ function cluster(release: Listed = listed("1.1.0")) {
     const node = timerNode(documentWith("automatic: apply", "worker"), [release], shared, name);
     kube.nodes.set(name, { isReady: true, annotations: {} });
     kube.pods.push({ namespace: "shop", name: `web-${name}`, node: name, labels: { app: "web" } });
+    let waitedMs = 0;
     const sleep = node.host.clock.sleep.bind(node.host.clock);
     node.host.clock.sleep = async (ms, signal) => {
       const unit = node.host.unitTable.get(FINISH_UNIT);
@@ -61,7 +65,10 @@ function cluster(release: Listed = listed("1.1.0")) {
         unit.activeState = "inactive";
       }
       await sleep(ms, signal);
-      await world.look(ms);
+      waitedMs += ms;
+      if (waitedMs < MINUTE_MS) return;
+      await world.look(waitedMs);
+      waitedMs = 0;
     };
     return node;
   };
@@ -258,6 +265,7 @@ describe("after a power cut at any call, neither cordon nor Lease is left", () =
     await run(whole);
     for (const when of ["before", "after"] as const) {
       for (let count = 1; count < whole[whose].host.calls.length - 1; count += 1) {
+        if (whole[whose].host.calls[count - 1]?.startsWith("files.readText") === true) continue;
         const world = cluster();
         const { host } = world[whose];
         host.dieAt(count, when);

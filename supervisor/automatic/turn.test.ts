@@ -143,6 +143,7 @@ describe("a controller", () => {
 
   test("does not try what has failed on another one, but the release after it", async () => {
     const shared = fakeControllers();
+    shared.cluster.alive = ["n1", "n2", "n3"];
     const document = documentWith("automatic: apply", "controller+worker");
     const [first, second] = [timerNode(document, undefined, shared, "n2"), timerNode(document, undefined, shared)];
     await runTimer(first.automatic);

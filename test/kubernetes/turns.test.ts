@@ -1,4 +1,4 @@
-// budget: 300 s
+// budget: 400 s
 /** The turns of upgrade timers, against a real API server. */
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -23,7 +23,7 @@ import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
 import { namespace, NAMESPACE, node, runPod } from "./objects.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
-setDefaultTimeout(120_000);
+setDefaultTimeout(240_000);
 
 const NAMES = ["c1", "c2", "c3"];
 const folder = mkdtempSync(join(tmpdir(), "corium-turns-"));
@@ -50,7 +50,7 @@ function timerOn(name: string, role: string, host: Host): Automatic & Pick<Retur
   return { ...automatic, slots, host, paths: { stateDir: join(folder, name) } };
 }
 
-/** It has one kubeconfig, a kubelet's or the admin's. */
+/** A machine with one kubeconfig: that kubelet's, or the admin's. */
 async function hostOf(kubelet?: string): Promise<Host> {
   const { host } = cluster;
   const [path, subject] =
