@@ -4,7 +4,9 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXIT_DISABLED, WATCHDOG_MS } from "../api/serve.main.ts";
+import { ADMIN_KUBECONFIG } from "../k0s/paths.ts";
 import { nodePaths } from "../kit/paths.ts";
+import { GRANT_TIMER, GRANT_UNIT } from "../supervisor/watches/turn-watch.ts";
 import { installedGrubConfig, mediumGrubConfig } from "./grub.ts";
 import { IMAGE_PACKAGES, PRUNED } from "./packages.ts";
 
@@ -170,4 +172,10 @@ describe("the API", () => {
     expect(valuesOf(apid, "RestartPreventExitStatus")).toEqual([String(EXIT_DISABLED)]);
     expect(valuesOf(apid, "SuccessExitStatus")).toEqual([String(EXIT_DISABLED)]);
   });
+});
+
+test("the units that answer workers are those that the daemon starts, and run on controllers only", () => {
+  expect(GRANT_TIMER.replace(/timer$/, "service")).toBe(GRANT_UNIT);
+  expect(valuesOf(unit(GRANT_TIMER), "OnCalendar")).toHaveLength(1);
+  expect(valuesOf(unit(GRANT_UNIT), "ConditionPathExists")).toContain(ADMIN_KUBECONFIG);
 });
