@@ -6,12 +6,13 @@ import { heldError } from "../supervisor/node/board-hold.ts";
 import { GREETING_PATH } from "../supervisor/restore/greeting.ts";
 import { checkBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
+import { STORE_PATH } from "../contract/backup.ts";
 import type { ErrorBody } from "../contract/wire.ts";
 import type { Handle, Wire } from "./http-server.ts";
 import { problem, sentence } from "./problem.ts";
-import type { Route } from "./route.ts";
+import type { Route, SenderRoute } from "./route.ts";
 import { ENROLL_PATH, enroll } from "./routes/enroll.ts";
-import { ROUTES } from "./routes/all.ts";
+import { ALL_ROUTES } from "./routes/all.ts";
 import { greeting } from "./routes/former.ts";
 import { isOpenOnOtherBoard } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
@@ -29,17 +30,19 @@ export function createApi(services: ApiServices): { readonly handle: Handle } {
   });
 
   app.on("POST", ENROLL_PATH, (context) => enroll(services, context.req.raw, context.env));
-  for (const route of ROUTES) {
-    app.on(route.method, route.path, (context) =>
-      runRoute(services, route, context.req.raw, context.env, context.req.param()),
+  for (const route of ALL_ROUTES) {
+    app.on(route.method, route.path, ({ req, env }) =>
+      route.role === "sender"
+        ? runForSender(services, route, req.raw, env, req.param())
+        : runRoute(services, route, req.raw, env, req.param()),
     );
   }
   // After all of them: what is left of a known path is the wrong method.
   const open = [ENROLL_PATH, GREETING_PATH];
-  for (const path of new Set([...ROUTES.map((route) => route.path), ...open])) {
+  for (const path of new Set([...ALL_ROUTES.map((route) => route.path), ...open])) {
     const allowed = open.includes(path)
       ? ["POST"]
-      : ROUTES.filter((route) => route.path === path).map(({ method }) => method);
+      : ALL_ROUTES.filter((route) => route.path === path).map(({ method }) => method);
     const allow = [...allowed, ...(allowed.includes("GET") ? ["HEAD"] : [])].join(", ");
     app.all(path, () => problem(405, `this route takes ${allow}`, {}, { allow }));
   }
@@ -91,6 +94,9 @@ function refuseCaller(caller: Caller, services: ApiServices, method: string, pat
     case "local":
     case "operator":
       return undefined;
+    case "sender":
+      if (`${path}/`.startsWith(`${STORE_PATH}/`)) return undefined;
+      return problem(403, `a sender of backups may use ${STORE_PATH}, and nothing else`, { reason: "role" });
     case "unclaimed":
       if (services.stateProblem !== undefined) {
         return problem(503, `${sentence(services.stateProblem)}; nobody can be let in until then`, {
@@ -114,6 +120,31 @@ function refuseCaller(caller: Caller, services: ApiServices, method: string, pat
   }
 }
 
+/** What the node can't do now, for anybody. */
+function refuseUnfit(services: ApiServices, route: Route | SenderRoute): Response | undefined {
+  if (services.stateProblem !== undefined && route.needsNoState !== true) {
+    return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
+  }
+  if (services.otherBoard !== undefined && !isOpenOnOtherBoard(route)) {
+    return problem(409, sentence(heldError(services.otherBoard)), { reason: "other-board" });
+  }
+  return undefined;
+}
+
+/** Not in the audit, with which another node could fill the state partition. */
+async function runForSender(
+  services: ApiServices,
+  route: SenderRoute,
+  { headers }: Request,
+  wire: Wire,
+  params: Readonly<Record<string, string>>,
+): Promise<Response> {
+  if (wire.caller.kind !== "sender") {
+    return problem(403, "this is for nodes that send their backups; operators have /v1/backup", { reason: "role" });
+  }
+  return refuseUnfit(services, route) ?? route.run({ services, params, headers, wire, sender: wire.caller.name });
+}
+
 async function runRoute(
   services: ApiServices,
   route: Route,
@@ -135,12 +166,8 @@ async function runRoute(
         reason: "role",
       });
     }
-    if (services.stateProblem !== undefined && route.needsNoState !== true) {
-      return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
-    }
-    if (services.otherBoard !== undefined && !isOpenOnOtherBoard(route)) {
-      return problem(409, sentence(heldError(services.otherBoard)), { reason: "other-board" });
-    }
+    const unfit = refuseUnfit(services, route);
+    if (unfit !== undefined) return unfit;
     let body: unknown;
     if (route.body !== undefined) {
       const read = await readJsonBody(request, wire, route.body.limitBytes);

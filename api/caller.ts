@@ -7,11 +7,13 @@ import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
 import type { Authority } from "../pki/authority.ts";
 import { parseAuthority } from "../pki/authority.ts";
+import { fingerprintOfDer } from "../pki/fingerprint.ts";
 import type { ClientIdentity } from "../pki/model.ts";
 import { checkStanding, readClient } from "../pki/verify.ts";
 import type { Requester } from "../state/model.ts";
 import type { State } from "../state/open.ts";
 import { isSqliteError } from "../state/sqlite.ts";
+import { documentReader } from "../supervisor/node/known-document.ts";
 
 export type Caller =
   /** The Unix socket: root. */
@@ -23,6 +25,8 @@ export type Caller =
       /** The certificate is of the CA that waits to take the place of the pinned one. */
       readonly isOfNewCa?: true;
     }
+  /** Another node that the running document keeps backups for, by its name there. */
+  | { readonly kind: "sender"; readonly name: string }
   /** A good certificate whose subject names no role. */
   | { readonly kind: "no-role"; readonly name: string; readonly fingerprint: string }
   /** Claimed node, bad or no certificate. */
@@ -74,13 +78,21 @@ export function createDoor(state: State, clock: Clock, newCa: () => string | und
     return last;
   };
 
+  const known = documentReader(state);
+  const senderOf = ({ certificate }: Credentials): Caller | undefined => {
+    if (certificate === undefined || state.baseline.get() === undefined) return undefined;
+    const shown = fingerprintOfDer(certificate);
+    const sender = known()?.document.backupStore?.senders.find(({ fingerprint }) => fingerprint === shown);
+    return sender && { kind: "sender", name: sender.name };
+  };
+
   const decide = (credentials: Credentials): Caller => {
     const cas = obeyed();
     if (cas === undefined) return { kind: "unclaimed" };
     const verdict = verdictOn(credentials, cas);
     if (!verdict.ok) return { kind: "refused", error: verdict.error };
     const { authority, identity } = verdict.value;
-    if (!identity.ok) return { kind: "refused", error: identity.error };
+    if (!identity.ok) return senderOf(credentials) ?? { kind: "refused", error: identity.error };
     const standing = checkStanding(identity.value, authority, {
       nowMs: Math.max(clock.nowMs(), state.meta.timeFloorMs()),
       isRevoked: (issuer, serial) => state.claim.isRevoked(issuer, serial),

@@ -11,10 +11,15 @@ export interface OnController {
   readonly baseline: Baseline;
 }
 
+/** That of the baseline, whatever the role. */
+export function runningDocument({ state, config }: ApiServices): Document | undefined {
+  const text = state.baseline.get()?.document.text;
+  return text === undefined ? undefined : config.parse(text, ANY_TIME).document;
+}
+
 /** The refusal says why not, and whom to ask instead. */
-export function onController({ state, config }: ApiServices): Result<OnController, Response> {
-  const baseline = state.baseline.get();
-  const document = baseline === undefined ? undefined : config.parse(baseline.document.text, ANY_TIME).document;
+export function onController(services: ApiServices): Result<OnController, Response> {
+  const [baseline, document] = [services.state.baseline.get(), runningDocument(services)];
   if (baseline === undefined || document?.role === undefined) {
     return err(problem(409, "this node is in no cluster yet", { reason: "not-in-service" }));
   }

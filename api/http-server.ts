@@ -65,7 +65,6 @@ async function answer(
   incoming.on("error", () => gone.abort());
   let response: Response;
   let isBodyRead = false;
-  let isStreamed = false;
   try {
     const request = toRequest(incoming);
     if (request === undefined) response = problem(400, "this request line or a header can't be read");
@@ -81,7 +80,7 @@ async function answer(
           return readBody(incoming, limit, limits.bodyTimeoutMs);
         },
         readBytes: (limit, take) => {
-          isBodyRead = isStreamed = true;
+          isBodyRead = true;
           return readBytes(incoming, limit, limits.bodyTimeoutMs, take);
         },
       });
@@ -94,7 +93,7 @@ async function answer(
     incoming.headers["transfer-encoding"] !== undefined || Number(incoming.headers["content-length"] ?? 0) > 0;
   // An unread body would be taken for the next request, and reading a refused one costs what the refusal saved.
   const mustClose = hasBody && (!isBodyRead || !incoming.complete);
-  if (mustClose && isStreamed) response = lingering(response, incoming);
+  if (mustClose && incoming.method === "PUT") response = lingering(response, incoming);
   await send(response, outgoing, incoming.method === "HEAD", mustClose, gone.signal, limits.slowReaderMs);
   if (mustClose) setTimeout(() => incoming.socket.destroy(), 500).unref();
 }

@@ -2,7 +2,7 @@
 import { z } from "zod";
 
 import { GREETING_BYTES, GREETING_PATH, sealedSchema } from "../supervisor/restore/greeting.ts";
-import type { Route } from "./route.ts";
+import type { Route, SenderRoute } from "./route.ts";
 import { DOCUMENT_BODY_BYTES } from "./route.ts";
 import { ENROLL_PATH, enrollSchema } from "./routes/enroll.ts";
 
@@ -36,7 +36,7 @@ const errorSchema = {
 const content = (schema: object, type = "application/json"): object => ({ content: { [type]: { schema } } });
 const refusal = { description: "a refusal", ...content({ $ref: "#/components/schemas/Error" }) };
 
-export function openApi(routes: readonly Route[], version: string): object {
+export function openApi(routes: readonly (Route | SenderRoute)[], version: string): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const route of routes) {
     const path = route.path.replaceAll(/:(\w+)/g, "{$1}");
@@ -74,13 +74,17 @@ export function openApi(routes: readonly Route[], version: string): object {
           type: "mutualTLS",
           description: "role in Subject O: corium:readonly, corium:operator, corium:admin",
         },
+        sender: {
+          type: "mutualTLS",
+          description: "the certificate of another node's API, whose fingerprint is in backupStore.senders",
+        },
       },
       schemas: { Error: errorSchema },
     },
   };
 }
 
-function operationOf(route: Route): object {
+function operationOf(route: Route | SenderRoute): object {
   const parameters = [
     ...[...route.path.matchAll(/:(\w+)/g)].map(([, name]) => ({
       name,
@@ -100,6 +104,7 @@ function operationOf(route: Route): object {
   return {
     summary: route.summary,
     "x-corium-role": route.role,
+    ...(route.role === "sender" ? { security: [{ sender: [] }] } : {}),
     ...(parameters.length === 0 ? {} : { parameters }),
     ...(route.body === undefined ? {} : { requestBody: bodyOf(route.body.schema, route.body.limitBytes) }),
     ...(route.bytes === undefined

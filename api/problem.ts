@@ -37,3 +37,15 @@ export function json(status: number, body: unknown, headers: Readonly<Record<str
     },
   });
 }
+
+/** The server gives a reader a limited time for each piece. */
+const PIECE_BYTES = 64 * 1024;
+
+export function file(bytes: Uint8Array): Response {
+  let at = 0;
+  const pieces = new ReadableStream<Uint8Array>({
+    pull: (stream) => (at < bytes.length ? stream.enqueue(bytes.subarray(at, (at += PIECE_BYTES))) : stream.close()),
+  });
+  const headers = { "content-type": "application/octet-stream", "cache-control": "no-store" };
+  return new Response(pieces, { headers: { ...headers, "content-length": String(bytes.length) } });
+}

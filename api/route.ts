@@ -41,6 +41,17 @@ export interface Route {
   readonly run: (context: RouteContext) => Response | Promise<Response>;
 }
 
+export interface SenderContext extends Pick<RouteContext, "services" | "params" | "headers" | "wire"> {
+  /** Its name in `backupStore.senders`. */
+  readonly sender: string;
+}
+
+/** A route for another node. `sender` is no operator's role: it includes none, and none includes it. */
+export interface SenderRoute extends Omit<Route, "role" | "run"> {
+  readonly role: "sender";
+  readonly run: (context: SenderContext) => Promise<Response>;
+}
+
 export const SMALL_BODY_BYTES = 64 * 1024;
 export const DOCUMENT_BODY_BYTES = 1024 * 1024;
 

@@ -64,11 +64,21 @@ function describeBackups(running: Document, { backup }: Document): readonly stri
   if (backup === undefined) return ["no more backups are made; those that are there stay"];
   const { length } = usableRecipients(backup.recipients);
   if (length === 0) return ["no backup is made: backup.recipients has no operator's key"];
-  const places = backup.s3 === undefined ? backup.path : `${backup.path} and the bucket ${backup.s3.bucket}`;
+  const { path, s3, receiver } = backup;
+  const places = [path, s3 && `the bucket ${s3.bucket}`, receiver && `the node ${receiver.address}`]
+    .filter(Boolean)
+    .join(" and ");
   const keys = length === 1 ? "1 key" : `${length} keys`;
   return [
     `backups for ${keys} go to ${places} at "${backup.schedule}", and all but the newest ${backup.keep} are removed`,
   ];
+}
+
+function describeStore(running: Document, { backupStore }: Document): readonly string[] {
+  if (isSame(running.backupStore, backupStore)) return [];
+  const senders = backupStore?.senders.map(({ name }) => name).join(", ") ?? "";
+  if (senders === "") return ["no other node may keep backups here; those that are there stay"];
+  return [`backups of ${senders} are taken and kept in ${backupStore?.path}`];
 }
 
 /** What a person would notice of a difference that is not refused. */
@@ -92,7 +102,7 @@ export function describeConsequences(running: Document, proposal: Document, diff
     if (!isSame(stack, named(running.manifests, stack.name))) lines.push(`k0s applies the manifests of ${stack.name}`);
   }
   lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));
-  lines.push(...describeBackups(running, proposal));
+  lines.push(...describeBackups(running, proposal), ...describeStore(running, proposal));
   for (const override of diff.overrides) {
     lines.push(`k0s.patch now decides ${override}: what becomes of the running cluster is yours to know`);
   }

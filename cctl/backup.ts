@@ -22,6 +22,11 @@ type Ended = Promise<Result<number, AppError>>;
 
 const FILE = { name: "file", short: "f", value: "FILE", help: "where it is put; default: under its own name, here" };
 const KEY = { name: "key", value: "FILE", help: "the age key that opens it; default: the store's" };
+const SENDER = {
+  name: "sender",
+  value: "NAME",
+  help: "one that it keeps for this other node; default: one of its own",
+};
 const RECIPIENT = {
   name: "recipient",
   value: "KEY",
@@ -48,7 +53,7 @@ export const backupCommands: readonly CctlCommand[] = [
   {
     words: ["backup", "list"],
     operands: "ADDR",
-    summary: "the backups in a node's folders and its bucket",
+    summary: "the backups in a node's places, and those that it keeps for other nodes",
     flags: [],
     run: list,
   },
@@ -56,7 +61,7 @@ export const backupCommands: readonly CctlCommand[] = [
     words: ["backup", "fetch"],
     operands: "ADDR [NAME]",
     summary: "fetch one of those, by default the newest, and check it",
-    flags: [FILE, KEY],
+    flags: [FILE, KEY, SENDER],
     run: fetchStored,
   },
   {
@@ -132,12 +137,17 @@ async function list(context: Context, { positionals: [node = ""] }: Arguments): 
   return ok((answer.value.json as BackupsAnswer).problems.length === 0 ? exitStatus.done : exitStatus.failed);
 }
 
-async function newest(client: Client): Promise<Result<string, AppError>> {
+async function newest(client: Client, sender: string | undefined): Promise<Result<string, AppError>> {
   const answer = await client.get("/v1/backup");
   if (!answer.ok) return answer;
   const { backups, problems } = answer.value.json as BackupsAnswer;
-  if (backups[0] !== undefined) return ok(backups[0].name);
-  return fail("no-backup", `${client.label} has no backup`, { details: problems });
+  const found = backups.find((each) => each.sender === sender);
+  if (found !== undefined) return ok(found.name);
+  const senders = [...new Set(backups.flatMap((each) => each.sender ?? []))].map((name) => printable(name));
+  return fail("no-backup", `${client.label} has no backup of ${sender ?? "its own"}`, {
+    details: problems,
+    ...(senders.length === 0 ? {} : { hint: `it keeps some for other nodes: give --sender ${senders.join(" or ")}` }),
+  });
 }
 
 /** A machine that only collects backups needs no key to them. */
@@ -146,8 +156,9 @@ async function fetchStored(context: Context, { positionals: [node = "", wanted],
   if (!key.ok && flags.has("key")) return key;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  const name = wanted === undefined ? await newest(client.value) : ok(wanted);
-  const saved = name.ok ? await save(context, client.value, name.value, flags.get("file")) : name;
+  const sender = flags.get("sender");
+  const name = wanted === undefined ? await newest(client.value, sender) : ok(wanted);
+  const saved = name.ok ? await save(context, client.value, name.value, flags.get("file"), sender) : name;
   if (!saved.ok) return saved;
   if (key.ok) return check(context, saved.value, key.value);
   context.io.err(`cctl: warning: it was not checked: ${key.error.message}\n`);
@@ -165,15 +176,22 @@ async function refuseTaken({ files }: Context, file: string): Promise<Result<voi
 }
 
 /** The value is the file. */
-async function save(context: Context, client: Client, name: string, given?: string): Promise<Result<string, AppError>> {
+async function save(
+  context: Context,
+  client: Client,
+  name: string,
+  given?: string,
+  sender?: string,
+): Promise<Result<string, AppError>> {
   // A node's word becomes a path here.
   if (parseName(name) === undefined) return fail("no-backup", `'${name}' is not the name of a backup`);
   const file = given ?? name;
   const free = await refuseTaken(context, file);
   if (!free.ok) return free;
-  const bytes = await client.download(`/v1/backup/${name}`, MAX_BACKUP_BYTES);
+  const query = sender === undefined ? "" : `?sender=${encodeURIComponent(sender)}`;
+  const bytes = await client.download(`/v1/backup/${name}${query}`, MAX_BACKUP_BYTES);
   if (!bytes.ok) {
-    const hint = `\`cctl backup fetch NODE ${name}\` tries again`;
+    const hint = `\`cctl backup fetch NODE ${name}${sender === undefined ? "" : ` --sender ${sender}`}\` tries again`;
     return bytes.error.code === "unreachable" ? { ok: false, error: { ...bytes.error, hint } } : bytes;
   }
   const written = await context.files.write(file, bytes.value, { mode: 0o600 });

@@ -1,5 +1,8 @@
 /** Backups, as they go over the wire. */
 
+/** The routes for other nodes that keep their backups here. */
+export const STORE_PATH = "/v1/backup-store";
+
 /** POST /v1/backup. */
 export interface BackupBody {
   /** Public keys of age that it is encrypted to, beside those of the document. */
@@ -18,8 +21,10 @@ export interface StoredBackup {
   readonly name: string;
   readonly at: string;
   readonly sizeBytes: number;
-  /** A folder of the node, or `s3://BUCKET/FOLDER`. */
+  /** A folder of the node, `s3://BUCKET/FOLDER`, or `node ADDRESS`. */
   readonly place: string;
+  /** The other node that it is kept for, by its name in `backupStore.senders`. */
+  readonly sender?: string;
 }
 
 /** GET /v1/backup. */

@@ -26,6 +26,7 @@ const fields = schemaFields(documentSchema);
 const EVERY_BLOCK = `
 role: controller
 backup: {enabled: true}
+backupStore: {senders: []}
 api: {awaitConfig: false}
 addons: [{name: a, chart: oci://r.example/a}]
 disks: [{name: a, device: /dev/disk/by-id/a}]

@@ -5,7 +5,7 @@ import { API_PORT } from "../contract/wire.ts";
 import { FREE_TRIES, SLOW_TRY_MS } from "../api/enrolment.ts";
 import { LIMITS } from "../api/listener.ts";
 import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES } from "../api/route.ts";
-import { ROUTES } from "../api/routes/all.ts";
+import { ALL_ROUTES } from "../api/routes/all.ts";
 import { explainAll, type Explanation } from "../config/explain.ts";
 import { CODES } from "../config/messages/codes.ts";
 import { PLANNING_CODES } from "../provision/finding-codes.ts";
@@ -142,7 +142,7 @@ anything is changed. For this release that is: ${NOT_IN_RELEASE.map((kind) => `\
 }
 
 function apiPage(): string {
-  const rows = ROUTES.map((route) => [
+  const rows = ALL_ROUTES.map((route) => [
     `${route.method} \`${route.path.replaceAll(/:(\w+)/g, "{$1}")}\``,
     route.role,
     route.summary,
@@ -163,7 +163,8 @@ function apiPage(): string {
   return `# The API
 
 HTTPS with TLS 1.3 on port ${API_PORT}, and the same routes on the root-only socket \`/run/corium/api.sock\`. A role includes
-the ones before it: readonly, operator, admin. \`GET /v1/openapi.json\` says the same for programs.
+the ones before it: readonly, operator, admin. A \`sender\` is [another node](../backup.md#another-node), and has its own routes alone.
+\`GET /v1/openapi.json\` says the same for programs.
 ${MADE}
 
 An unclaimed node answers \`POST /v1/enroll\` (code, operator CA, perhaps a document) and 409 "claim first" to all else.

@@ -1,7 +1,8 @@
-import type { Route } from "../route.ts";
+import type { Route, SenderRoute } from "../route.ts";
 import { ACCESS_ROUTES } from "./access.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
+import { SENDER_ROUTES } from "./backup-store.ts";
 import { BASELINE_ROUTES } from "./baseline.ts";
 import { CA_ROUTES } from "./ca.ts";
 import { CONFIG_ROUTES } from "./config.ts";
@@ -27,7 +28,7 @@ import { UPGRADE_ROUTES } from "./upgrade.ts";
 import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
 import { VOLUME_ROUTES } from "./volumes.ts";
 
-/** All but enrolment, which is for strangers. */
+/** Those for operators. */
 export const ROUTES: readonly Route[] = [
   ...STATUS_ROUTES,
   ...CONFIG_ROUTES,
@@ -55,5 +56,8 @@ export const ROUTES: readonly Route[] = [
   ...DISK_ROUTES,
   ...ARRAY_START_ROUTES,
   ...METRICS_ROUTES,
-  openApiRoute(() => ROUTES),
+  openApiRoute(() => ALL_ROUTES),
 ];
+
+/** All but enrolment, which is for strangers. */
+export const ALL_ROUTES: readonly (Route | SenderRoute)[] = [...ROUTES, ...SENDER_ROUTES];

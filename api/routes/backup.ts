@@ -7,9 +7,10 @@ import { err, ok, type Result } from "../../kit/result.ts";
 import { planBackup } from "../../supervisor/backup/make.ts";
 import type { BackupPorts } from "../../supervisor/backup/model.ts";
 import { beginBackup } from "../../supervisor/backup/operation.ts";
+import { hasStore } from "../../supervisor/backup/store.ts";
 import { listBackups, readStored } from "../../supervisor/backup/stored.ts";
-import { onController } from "../controller.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { onController, runningDocument } from "../controller.ts";
+import { file, json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -34,9 +35,9 @@ export const BACKUP_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/backup",
     role: "readonly",
-    summary: "on a controller: the backups in its folders and its bucket",
+    summary: "the backups in a controller's places, and those that a node keeps for others",
     async run({ services }) {
-      const node = backedUp(services);
+      const node = keeping(services);
       return node.ok ? json(200, await listBackups(...node.value)) : node.error;
     },
   },
@@ -53,7 +54,8 @@ export const BACKUP_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/backup/:name",
     role: "admin",
-    summary: "on a controller: one backup, as the encrypted file that it is",
+    summary: "one of those backups, as the encrypted file that it is",
+    query: [{ name: "sender", description: "the other node that it is kept for; without it, one of the node's own" }],
     isFile: true,
     run: send,
   },
@@ -64,6 +66,12 @@ function backedUp(services: ApiServices): Result<readonly [BackupPorts, Document
   if (!controller.ok) return controller;
   if (services.backups === undefined) return err(problem(409, "this is no installed node", { reason: "not-a-node" }));
   return ok([services.backups, controller.value.document]);
+}
+
+/** A worker has no backups but those of others. */
+function keeping(services: ApiServices): ReturnType<typeof backedUp> {
+  const document = runningDocument(services);
+  return services.backups !== undefined && hasStore(document) ? ok([services.backups, document]) : backedUp(services);
 }
 
 async function make({ services, body, query, requester, note }: RouteContext<BackupBody>): Promise<Response> {
@@ -83,21 +91,10 @@ async function make({ services, body, query, requester, note }: RouteContext<Bac
   return json(202, { operation: begun.operation, name } satisfies BackupBegun);
 }
 
-/** The server gives a reader a limited time for each piece. */
-const PIECE_BYTES = 64 * 1024;
-
-async function send({ services, params }: RouteContext): Promise<Response> {
-  const node = backedUp(services);
+async function send({ services, params, query }: RouteContext): Promise<Response> {
+  const node = keeping(services);
   if (!node.ok) return node.error;
-  const read = await readStored(...node.value, params["name"] ?? "");
-  if (!read.ok) {
-    return problem(read.error.code === "no-backup" ? 404 : 503, sentence(read.error), { reason: read.error.code });
-  }
-  const bytes = read.value;
-  let at = 0;
-  const pieces = new ReadableStream<Uint8Array>({
-    pull: (stream) => (at < bytes.length ? stream.enqueue(bytes.subarray(at, (at += PIECE_BYTES))) : stream.close()),
-  });
-  const headers = { "content-type": "application/octet-stream", "cache-control": "no-store" };
-  return new Response(pieces, { headers: { ...headers, "content-length": String(bytes.length) } });
+  const read = await readStored(...node.value, params["name"] ?? "", query.get("sender") ?? undefined);
+  if (read.ok) return file(read.value);
+  return problem(read.error.code === "no-backup" ? 404 : 503, sentence(read.error), { reason: read.error.code });
 }

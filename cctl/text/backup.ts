@@ -6,8 +6,12 @@ import { printable, table } from "../printable.ts";
 import { time } from "./lists.ts";
 
 export function backupsText({ backups, problems }: BackupsAnswer): string {
-  const rows = backups.map(({ name, sizeBytes, place }) => [name, formatSize(sizeBytes), place]);
-  const listed = rows.length === 0 ? "no backups\n" : table(["NAME", "SIZE", "PLACE"], rows);
+  const hasSenders = backups.some(({ sender }) => sender !== undefined);
+  const row = (...cells: string[]): string[] => (hasSenders ? cells : cells.slice(0, -1));
+  const rows = backups.map(({ name, sizeBytes, place, sender = "-" }) =>
+    row(name, formatSize(sizeBytes), place, sender),
+  );
+  const listed = rows.length === 0 ? "no backups\n" : table(row("NAME", "SIZE", "PLACE", "SENDER"), rows);
   return listed + problems.map((problem) => `not looked at: ${printable(problem)}\n`).join("");
 }
 

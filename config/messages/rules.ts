@@ -60,6 +60,10 @@ export const ruleSays = {
     ),
   manyRecipients: (count: number, most: number): Problem =>
     problem("value", `wanted at most ${most} recipients, got ${count}`, "several operators may share one key"),
+  manySenders: (count: number, most: number): Problem =>
+    problem("value", `wanted at most ${most} senders, got ${count}`, "let another node keep the backups of some"),
+  duplicateSender: (): Problem =>
+    problem("conflict", "a second sender with the same fingerprint", "a fingerprint is one node: keep one of them"),
   haEndpointMissing: (): Problem => problem("missing", "HA needs cluster.endpoint", "the HA address, or a name for it"),
   haBoundary: (address: string): Problem =>
     problem(

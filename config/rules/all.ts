@@ -1,6 +1,6 @@
 import { checkAddons, checkRepositories } from "./addons.ts";
 import { checkApi } from "./api.ts";
-import { checkBackup } from "./backup.ts";
+import { checkBackup, checkBackupStore } from "./backup.ts";
 import { checkClaims } from "./claims.ts";
 import { checkDisks } from "./disks.ts";
 import { checkHa } from "./ha.ts";
@@ -32,6 +32,7 @@ export const RULES: readonly Rule[] = [
   checkHa,
   checkStorage,
   checkBackup,
+  checkBackupStore,
   checkUpgrades,
   checkNotYet,
   checkJoin,

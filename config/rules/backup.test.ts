@@ -7,6 +7,12 @@ const keys = (...all: string[]): string => `role: single\nbackup: {enabled: true
 const s3 = (more: string): string =>
   keys(KEY).replace("]}", `], s3: {endpoint: "http://s3.lan:9000", accessKeyId: a, ${more}}}`);
 
+const print = (number: number): string => `"SHA256:${String(number).padStart(43, "A")}"`;
+const sending = (address: string, fingerprint = print(1)): string =>
+  keys(KEY).replace("]}", `], receiver: {address: "${address}", fingerprint: ${fingerprint}}}`);
+const receiving = (...senders: (readonly [string, number])[]): string =>
+  `role: worker\njoin: {tokenFrom: {file: /t}}\nbackupStore: {senders: [${senders.map(([name, number]) => `{name: "${name}", fingerprint: ${print(number)}}`).join(", ")}]}\n`;
+
 test("a private key among the recipients is not shown again", () => {
   const { findings } = parseDocument(keys("AGE-SECRET-KEY-1QQQ"), { nowMs: 0 });
   expect(findings).toMatchObject([{ code: "compromised", path: "backup.recipients[0]" }]);
@@ -35,6 +41,26 @@ describe("backup", () =>
       s3("bucket: a/b, folder: ../a, secretAccessKey: x"),
       "value backup.s3.bucket",
       "value backup.s3.folder",
+    ],
+    ["another node", sending("[2001:db8::2]:7443")],
+    [
+      "a URL for it, and a fingerprint that was cut",
+      sending("https://vault", "SHA256:abc"),
+      "value backup.receiver.address",
+      "value backup.receiver.fingerprint",
+    ],
+    ["a worker keeps backups for others", receiving(["shop", 1], ["ship", 2])],
+    ["a sender's name is no path", receiving(["../shop", 1]), "value backupStore.senders[0].name"],
+    [
+      "one sender twice",
+      receiving(["shop", 1], ["shop", 1]),
+      "conflict backupStore.senders[1].name",
+      "conflict backupStore.senders[1].fingerprint",
+    ],
+    [
+      "too many senders",
+      receiving(...Array.from({ length: 65 }, (_, at) => [`s${at}`, at] as const)),
+      "value backupStore.senders",
     ],
     ["not on a worker", "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: true}\n", "role backup"],
     ["off on a worker is fine", "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: false}\n"],

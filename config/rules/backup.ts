@@ -1,8 +1,9 @@
 import { MAX_RECIPIENTS } from "../age-key.ts";
 import { ruleSays } from "../messages/rules.ts";
-import { checkExclusive, checkSource, type RuleContext } from "./rule.ts";
+import { MAX_SENDERS } from "../schema/backup-store.ts";
+import { checkExclusive, checkSource, entries, type RuleContext, uniqueNames } from "./rule.ts";
 
-const FIELDS = ["recipients", "schedule", "path", "s3", "keep"];
+const FIELDS = ["recipients", "schedule", "path", "s3", "receiver", "keep"];
 const S3 = ["backup", "s3"];
 
 export function checkBackup(context: RuleContext): void {
@@ -27,5 +28,18 @@ export function checkBackup(context: RuleContext): void {
   const secret = ["secretAccessKey", "secretAccessKeyFrom"] as const;
   if (checkExclusive(context, S3, ...secret) && !secret.some((field) => context.given([...S3, field]))) {
     context.report([...S3, secret[0]], ruleSays.secretMissing(...secret));
+  }
+}
+
+export function checkBackupStore(context: RuleContext): void {
+  const path = ["backupStore", "senders"];
+  const senders = context.draft.backupStore?.senders ?? [];
+  if (senders.length > MAX_SENDERS) context.report(path, ruleSays.manySenders(senders.length, MAX_SENDERS));
+  uniqueNames(context, path, senders, "senders");
+  const seen = new Set<string>();
+  for (const [index, { fingerprint }] of entries(senders)) {
+    if (fingerprint === undefined) continue;
+    if (seen.has(fingerprint)) context.report([...path, index, "fingerprint"], ruleSays.duplicateSender());
+    seen.add(fingerprint);
   }
 }

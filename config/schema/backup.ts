@@ -1,7 +1,18 @@
 import * as z from "zod";
+import { parseAddress } from "../../kit/node-address.ts";
 import { EXAMPLE_RECIPIENT, isRecipient, MAX_RECIPIENTS, RECIPIENT_PATTERN } from "../age-key.ts";
 import { valueSays } from "../messages/values.ts";
-import { absolutePath, anyText, calendar, secretSource, text, webUrl, wholeNumber } from "./fields.ts";
+import {
+  absolutePath,
+  anyText,
+  calendar,
+  FINGERPRINT_EXAMPLE,
+  fingerprint,
+  secretSource,
+  text,
+  webUrl,
+  wholeNumber,
+} from "./fields.ts";
 
 const recipient = text(
   (value) => {
@@ -72,6 +83,27 @@ const s3 = z
     ],
   });
 
+const receiver = z
+  .strictObject({
+    address: text((value) => (parseAddress(value, 1).ok ? undefined : valueSays.nodeAddress())).meta({
+      class: "host",
+      description: "Where its API answers.",
+      rule: "host, host:port or [IPv6]:port; the port is 7443 unless given",
+      examples: ["192.0.2.12", "vault.example.net:7443"],
+    }),
+    fingerprint: fingerprint.meta({
+      class: "host",
+      description: "The fingerprint of that node. Whoever shows another is sent nothing.",
+      rule: "as `cctl pki show` lists it",
+      examples: [FINGERPRINT_EXAMPLE],
+    }),
+  })
+  .optional()
+  .meta({
+    description: "Another node that gets each backup too. Its own document names this one in backupStore.senders.",
+    examples: [{ address: "192.0.2.12", fingerprint: FINGERPRINT_EXAMPLE }],
+  });
+
 const backupFields = z.strictObject({
   enabled: z
     .boolean()
@@ -105,6 +137,7 @@ const backupFields = z.strictObject({
     examples: ["/srv/data/backups"],
   }),
   s3,
+  receiver,
   keep: wholeNumber(1, 10_000)
     .default(7)
     .meta({

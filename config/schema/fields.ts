@@ -1,4 +1,5 @@
 import * as z from "zod";
+import { FINGERPRINT, isFingerprint } from "../../kit/node-address.ts";
 import { calendarProblem } from "../calendar.ts";
 import { cronToCalendar, isCron } from "../cron.ts";
 import { parseDuration } from "../duration.ts";
@@ -51,6 +52,12 @@ export const host = text(
   (value) => (parseIp(value) !== undefined || isDnsName(value) ? undefined : valueSays.host(value)),
   { pattern: "^[A-Za-z0-9:][A-Za-z0-9.:-]*$", maxLength: 253 },
 );
+
+export const FINGERPRINT_EXAMPLE = "SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU";
+/** What a node is known by. */
+export const fingerprint = text((value) => (isFingerprint(value) ? undefined : valueSays.fingerprint(value)), {
+  pattern: FINGERPRINT.source,
+});
 
 export const calendar = text((value) => {
   const why = calendarProblem(value);

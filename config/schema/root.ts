@@ -1,5 +1,6 @@
 import * as z from "zod";
 import { backup } from "./backup.ts";
+import { backupStore } from "./backup-store.ts";
 import { cluster, join, network, role, storage } from "./cluster.ts";
 import { node } from "./node.ts";
 import { api, ha } from "./service.ts";
@@ -24,6 +25,7 @@ export const documentSchema = z.strictObject({
   ha: ha.prefault({}),
   upgrades: upgrades.prefault({}),
   backup: backup.optional(),
+  backupStore: backupStore.optional(),
   raid,
   luks,
   disks,

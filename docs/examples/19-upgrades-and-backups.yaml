@@ -16,4 +16,10 @@ backup:
     bucket: branch-backups
     accessKeyId: branch-office
     secretAccessKeyFrom: { file: /etc/corium/secrets/s3 }
+  receiver: # and one at the next branch, whose backupStore names this node
+    address: harbour.example.net
+    fingerprint: SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU # cctl pki show lists it
   keep: 14
+backupStore: # the same favour in return; this node can open none of them
+  senders:
+    - { name: harbour, fingerprint: "SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU" }

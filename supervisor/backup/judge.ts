@@ -16,7 +16,8 @@ export interface FolderFacts {
 }
 
 const GIB = 1024 ** 3;
-const ELSEWHERE = "set backup.path to a folder of a data disk, or to /var/corium/backups";
+const ELSEWHERE =
+  "set backup.path (on a receiver backupStore.path) to a folder of a data disk, or to /var/corium/backups";
 
 const isWithin = (path: string, folder: string): boolean => folder === "/" || `${path}/`.startsWith(`${folder}/`);
 
@@ -57,10 +58,17 @@ export function judgeRoom(holder: MountedFilesystem, stateDir: string, wantedByt
 /** Sealing and reading back hold so many more copies of it at their peak. */
 const COPIES = 5;
 
+export const judgeMemory = (meminfo: string, sizeBytes: number): Result<void, AppError> =>
+  judgeSpare(meminfo, COPIES * sizeBytes, "encrypting it takes");
+
+/** Backups of other nodes that come or go now. Each is there in pieces and as a whole. */
+export const judgeTransfers = (meminfo: string, sizesBytes: readonly number[]): Result<void, AppError> =>
+  judgeSpare(meminfo, 2 * sizesBytes.reduce((sum, size) => sum + size, 0), "the backups on their way take");
+
 /** The daemon is the last process that the kernel ends for want of memory: pods would go first. */
-export function judgeMemory(meminfo: string, sizeBytes: number): Result<void, AppError> {
+function judgeSpare(meminfo: string, wantedBytes: number, what: string): Result<void, AppError> {
   const availableBytes = Number(/^MemAvailable: +(\d+) kB$/m.exec(meminfo)?.[1] ?? Number.POSITIVE_INFINITY) * 1024;
-  if (availableBytes >= COPIES * sizeBytes) return ok(undefined);
-  const [wanted, available] = [COPIES * sizeBytes, availableBytes].map(formatSize);
-  return fail("backup-memory", `encrypting it takes ${wanted} of memory, and the node has ${available} to spare`);
+  if (availableBytes >= wantedBytes) return ok(undefined);
+  const [wanted, available] = [wantedBytes, availableBytes].map(formatSize);
+  return fail("backup-memory", `${what} ${wanted} of memory, and the node has ${available} to spare`);
 }

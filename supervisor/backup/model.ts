@@ -8,7 +8,7 @@ import type { State } from "../../state/open.ts";
 export interface BackupPorts {
   readonly host: Host;
   readonly state: State;
-  readonly paths: Pick<Paths, "stateDir" | "keptEtc">;
+  readonly paths: Pick<Paths, "stateDir" | "keptEtc" | "apiDir">;
   readonly version: string;
   readonly openBucket: OpenBucket;
 }
@@ -27,10 +27,16 @@ export interface BackupOrder {
 export const ASKED_FOLDER = "/var/corium/asked-backups";
 export const ASKED_KEEP = 3;
 
+/** For places on the network. */
+export const ASK_TIMEOUT_MS = 30_000;
+export const TRANSFER_TIMEOUT_MS = 20 * 60_000;
+
 /** Where backups are kept. */
 export interface Place {
   /** As it is shown. */
   readonly name: string;
+  /** The other node whose backups these are. */
+  readonly sender?: string;
   /** What may be a backup. */
   list(): Promise<Result<readonly { readonly name: string; readonly sizeBytes: number }[], AppError>>;
   /** Whole or not at all. */

@@ -1,4 +1,4 @@
-/** The places where backups are kept: folders of the node, and a bucket. */
+/** The places where backups are kept: folders of the node, a bucket, and another node. */
 import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
 import { parseName } from "../../backup/names.ts";
 import type { Document } from "../../config/document.ts";
@@ -11,13 +11,12 @@ import { ok, type Result } from "../../kit/result.ts";
 import { temporaryWriter } from "../../kit/temporary.ts";
 import { resolveSecrets } from "../../provision/gather.ts";
 import { judgeFolder, judgeRoom } from "./judge.ts";
-import { ASKED_FOLDER, type BackupPorts, type Place } from "./model.ts";
+import { ASK_TIMEOUT_MS, ASKED_FOLDER, type BackupPorts, type Place, TRANSFER_TIMEOUT_MS } from "./model.ts";
+import { nodePlace } from "./node-place.ts";
 
 type S3 = NonNullable<NonNullable<Document["backup"]>["s3"]>;
 
 const S3_SECRET = "backup.s3.secretAccessKey";
-const ASK_TIMEOUT_MS = 30_000;
-const TRANSFER_TIMEOUT_MS = 20 * 60_000;
 
 export const askedPlace = (ports: BackupPorts, document: Document): Place => folderPlace(ports, document, ASKED_FOLDER);
 
@@ -25,18 +24,28 @@ export function scheduledPlaces(ports: BackupPorts, document: Document): readonl
   const { backup } = document;
   if (backup === undefined) return [];
   const bucket = backup.s3 === undefined ? [] : [bucketPlace(ports, document, backup.s3)];
-  return [folderPlace(ports, document, backup.path), ...bucket];
+  const node = backup.receiver === undefined ? [] : [nodePlace(ports, backup.receiver)];
+  return [folderPlace(ports, document, backup.path), ...bucket, ...node];
 }
 
-function folderPlace({ host, paths: { stateDir } }: BackupPorts, document: Document, folder: string): Place {
+const holderOf = async ({ host, paths: { stateDir } }: BackupPorts, document: Document, folder: string) =>
+  judgeFolder({ folder, stateDir, declared: mountPointsOf(document), mounts: await findMounts(host) });
+
+/** What is in a folder that may hold backups; one that is not there yet is empty. */
+export async function namesIn(
+  ports: BackupPorts,
+  document: Document,
+  folder: string,
+): Promise<Result<readonly string[], AppError>> {
+  const there = await holderOf(ports, document, folder);
+  const listed = there.ok ? await ports.host.files.list(folder) : there;
+  return !listed.ok && listed.error.code === "ENOENT" ? ok([]) : listed;
+}
+
+export function folderPlace(ports: BackupPorts, document: Document, folder: string): Place {
+  const { host, paths } = ports;
   const { files } = host;
-  const holder = async () =>
-    judgeFolder({ folder, stateDir, declared: mountPointsOf(document), mounts: await findMounts(host) });
-  const names = async (): Promise<Result<readonly string[], AppError>> => {
-    const there = await holder();
-    const listed = there.ok ? await files.list(folder) : there;
-    return !listed.ok && listed.error.code === "ENOENT" ? ok([]) : listed;
-  };
+  const names = () => namesIn(ports, document, folder);
   return {
     name: folder,
     async list() {
@@ -53,10 +62,10 @@ function folderPlace({ host, paths: { stateDir } }: BackupPorts, document: Docum
     async put(name, bytes) {
       const listed = await names();
       if (!listed.ok) return listed;
-      // Only one backup is made at a time, so each of these is what a power cut left.
+      // Only one backup is written here at a time, so each of these is what a power cut left.
       for (const half of listed.value.filter(isHalfWritten)) await files.remove(`${folder}/${half}`);
-      const there = await holder();
-      const room = there.ok ? judgeRoom(there.value, stateDir, bytes.length) : there;
+      const there = await holderOf(ports, document, folder);
+      const room = there.ok ? judgeRoom(there.value, paths.stateDir, bytes.length) : there;
       if (!room.ok) return room;
       const path = `${folder}/${name}`;
       const written = await files.write(path, bytes, { mode: 0o600 });
@@ -70,7 +79,7 @@ function folderPlace({ host, paths: { stateDir } }: BackupPorts, document: Docum
 }
 
 const isHalfWritten = (name: string): boolean =>
-  temporaryWriter(name) !== undefined && parseName(name.slice(1, name.indexOf(".tar.age") + 8)) !== undefined;
+  temporaryWriter(name) !== undefined && parseName(name.slice(1, name.lastIndexOf(".tar.age") + 8)) !== undefined;
 
 function bucketPlace({ host, openBucket }: BackupPorts, document: Document, s3: S3): Place {
   const prefix = s3.folder === undefined ? "" : `${s3.folder}/`;

@@ -3,45 +3,53 @@ import { tooLarge } from "../../backup/archive.ts";
 import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
 import { parseName } from "../../backup/names.ts";
 import type { Document } from "../../config/document.ts";
+import { isLabel } from "../../config/names.ts";
 import type { BackupsAnswer, StoredBackup } from "../../contract/backup.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import { inOneLine } from "./make.ts";
 import type { BackupPorts, Place } from "./model.ts";
 import { askedPlace, scheduledPlaces } from "./places.ts";
+import { hasStore, senderPlace, senderPlaces } from "./store.ts";
 
-/** The nearest first. */
-const placesOf = (ports: BackupPorts, document: Document): readonly Place[] => [
-  askedPlace(ports, document),
-  ...scheduledPlaces(ports, document),
-];
+/** Its own, the nearest first, or the one of a sender. */
+function placesOf(ports: BackupPorts, document: Document, sender?: string): readonly Place[] {
+  if (sender === undefined) return [askedPlace(ports, document), ...scheduledPlaces(ports, document)];
+  return hasStore(document) && isLabel(sender) ? [senderPlace(ports, document, sender)] : [];
+}
 
 async function lookAt(place: Place): Promise<BackupsAnswer> {
   const listed = await place.list();
   if (!listed.ok) return { backups: [], problems: [`${place.name}: ${inOneLine(listed.error)}`] };
+  const { sender } = place;
   const backups = listed.value.flatMap(({ name, sizeBytes }): StoredBackup[] => {
     const at = parseName(name)?.at;
-    return at === undefined ? [] : [{ name, at, sizeBytes, place: place.name }];
+    return at === undefined ? [] : [{ name, at, sizeBytes, place: place.name, ...(sender && { sender }) }];
   });
   return { backups, problems: [] };
 }
 
 export async function listBackups(ports: BackupPorts, document: Document): Promise<BackupsAnswer> {
-  const all = await Promise.all(placesOf(ports, document).map(lookAt));
+  const others = hasStore(document) ? await senderPlaces(ports, document) : [];
+  const all = await Promise.all([...placesOf(ports, document), ...others].map(lookAt));
   return {
     backups: all.flatMap(({ backups }) => backups).toSorted((a, b) => b.at.localeCompare(a.at)),
     problems: all.flatMap(({ problems }) => problems),
   };
 }
 
-/** Only what a place lists is read, so a name leads nowhere else. `error.code` is `no-backup` where every place says no. */
+/**
+ * Only what a place lists is read, so a name leads nowhere else. A sender chooses its names, so what it sent is given only to
+ * those who ask for that `sender`. `error.code` is `no-backup` where every place says no.
+ */
 export async function readStored(
   ports: BackupPorts,
   document: Document,
   name: string,
+  sender?: string,
 ): Promise<Result<Uint8Array, AppError>> {
   const details: string[] = [];
-  for (const place of placesOf(ports, document)) {
+  for (const place of placesOf(ports, document, sender)) {
     const { backups, problems } = await lookAt(place);
     details.push(...problems);
     const found = backups.find((each) => each.name === name);
@@ -51,5 +59,7 @@ export async function readStored(
     details.push(`${place.name}: ${inOneLine(read.error)}`);
   }
   if (details.length > 0) return fail("backup-unread", "no place gives that backup", { details });
-  return fail("no-backup", "there is no backup of that name", { hint: "`cctl backup list NODE` says which there are" });
+  return fail("no-backup", "there is no backup of that name", {
+    hint: "`cctl backup list NODE` says which there are; one that has a sender there takes --sender",
+  });
 }

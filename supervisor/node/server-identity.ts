@@ -23,10 +23,9 @@ export async function openServerIdentity(
   paths: Pick<Paths, "apiDir">,
   hostname: string,
 ): Promise<Result<ServerIdentity, AppError>> {
-  const path = `${paths.apiDir}/server.pem`;
-  const old = await host.files.readText(path, { maxBytes: 65_536 });
-  if (old.ok) return parseIdentity(old.value, path);
-  if (old.error.code !== "ENOENT") return old;
+  const path = fileOf(paths);
+  const old = await readServerIdentity(host, paths);
+  if (old.ok || old.error.code !== "ENOENT") return old;
   const made = await mintServer({ hostname, nowMs: host.clock.nowMs(), random: host.random });
   const folder = await host.files.mkdir(paths.apiDir, { mode: 0o700 });
   if (!folder.ok) return folder;
@@ -34,6 +33,16 @@ export async function openServerIdentity(
   const written = await host.files.write(path, text, { mode: 0o600 });
   return written.ok ? parseIdentity(text, path) : written;
 }
+
+export async function readServerIdentity(
+  host: Host,
+  paths: Pick<Paths, "apiDir">,
+): Promise<Result<ServerIdentity, AppError>> {
+  const text = await host.files.readText(fileOf(paths), { maxBytes: 65_536 });
+  return text.ok ? parseIdentity(text.value, fileOf(paths)) : text;
+}
+
+const fileOf = ({ apiDir }: Pick<Paths, "apiDir">): string => `${apiDir}/server.pem`;
 
 function parseIdentity(text: string, path: string): Result<ServerIdentity, AppError> {
   const certificate = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----\n?/.exec(text)?.[0];

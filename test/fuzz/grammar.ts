@@ -1,4 +1,5 @@
 /** Documents out of the schema's own fields: whole ones, which validate, with secrets wherever one may stand. */
+import { FINGERPRINT_EXAMPLE } from "../../config/schema/fields.ts";
 import { AUTHORITY, CONTROLLER_TOKEN, key32, passphrase, password, pick, WORKER_TOKEN, type Draw } from "./secrets.ts";
 
 export type Plain = Record<string, unknown>;
@@ -211,6 +212,15 @@ function workloads(garden: Garden): Plain {
         ...maybe(garden, "folder", () => "sites/harbour"),
         ...secretOrSource(garden, "secretAccessKey", password),
       })),
+      ...maybe(garden, "receiver", () => ({
+        address: pick(garden.draw, ["vault.lan", "[2001:db8::2]:7443"]),
+        fingerprint: FINGERPRINT_EXAMPLE,
+      })),
+    })),
+    ...seldom(garden, "backupStore", () => ({
+      senders: [{ name: "shop", fingerprint: FINGERPRINT_EXAMPLE }],
+      ...maybe(garden, "path", () => "/srv/a b"),
+      ...maybe(garden, "maxPerSender", () => pick(garden.draw, [2, 20_000])),
     })),
   };
 }

@@ -79,6 +79,7 @@ export async function startStoryNode(): Promise<StoryNode> {
   const paths = nodePaths();
   const server = await mintServer({ hostname: "corium", nowMs: Date.now(), random: realRandom });
   const fingerprint = fingerprintOfPem(server.certificate) ?? "";
+  machine.put(`${paths.apiDir}/server.pem`, server.privateKey + server.certificate, { mode: 0o600 });
   const enrolment = await openEnrolment(machine, paths.enrolment, fingerprint);
   if (!enrolment.ok) throw new Error(enrolment.error.message);
   const parse = (text: string): ReturnType<ApiServices["config"]["parse"]> =>

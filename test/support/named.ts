@@ -1,5 +1,5 @@
 /** What texts name: commands, fields of the document, pages. Found in messages of the program and in pages. */
-import { ROUTES } from "../../api/routes/all.ts";
+import { ALL_ROUTES } from "../../api/routes/all.ts";
 import { ENROLL_PATH } from "../../api/routes/enroll.ts";
 import { GREETING_PATH } from "../../supervisor/restore/greeting.ts";
 import { globalFlags } from "../../cctl/context.ts";
@@ -82,7 +82,7 @@ export const wrongFields = (text: string): readonly string[] =>
     .map((path) => path.replace(/X$/, ""))
     .filter((path) => !other.test(path) && "near" in explain(path));
 
-const routes = [...ROUTES.map(({ path }) => path), ENROLL_PATH, GREETING_PATH].map((path) => path.split("/"));
+const routes = [...ALL_ROUTES.map(({ path }) => path), ENROLL_PATH, GREETING_PATH].map((path) => path.split("/"));
 /** `:id`, `{id}`, `ID` and what a template puts in. */
 const isOpen = (part: string): boolean => /^(?::\w+|\{\w+\}|[A-Z]+)$/.test(part);
 

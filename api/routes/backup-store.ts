@@ -1,0 +1,105 @@
+/** All that another node may do here, if the document names it among `backupStore.senders`. */
+import { STORE_PATH } from "../../contract/backup.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { giveBack, hasStore, judgeName, noTransfers, receive, senderPlace } from "../../supervisor/backup/store.ts";
+import type { Transfers, Visit } from "../../supervisor/backup/store.ts";
+import type { Wire } from "../http-server.ts";
+import { file, type FailureStatus, json, problem, sentence } from "../problem.ts";
+import type { SenderContext, SenderRoute } from "../route.ts";
+import { runningDocument } from "../controller.ts";
+import type { ApiServices } from "../services.ts";
+
+export const SENDER_ROUTES: readonly SenderRoute[] = [
+  {
+    method: "GET",
+    path: STORE_PATH,
+    role: "sender",
+    summary: "the backups that are kept here for the node that asks",
+    run: visiting(async ({ ports, document, sender }) => {
+      const listed = await senderPlace(ports, document, sender).list();
+      return listed.ok ? ok(json(200, { backups: listed.value })) : listed;
+    }),
+  },
+  {
+    method: "PUT",
+    path: `${STORE_PATH}/:name`,
+    role: "sender",
+    summary: "keep one more of them",
+    bytes: "a backup of at most 256 MiB, with Content-Length",
+    run: visiting(async (visit, name, { headers, wire }) => {
+      const sizeBytes = Number(headers.get("content-length"));
+      if (!(sizeBytes > 0)) return fail("body", "say by Content-Length how large the backup is");
+      const kept = await receive(visit, { name, sizeBytes }, () => readWhole(wire, sizeBytes));
+      return kept.ok ? ok(json(200, { name, sizeBytes })) : kept;
+    }),
+  },
+  {
+    method: "GET",
+    path: `${STORE_PATH}/:name`,
+    role: "sender",
+    summary: "one of them, as it was sent",
+    isFile: true,
+    run: visiting(async (visit, name, { wire }) => {
+      const bytes = await giveBack(visit, name, wire.signal);
+      return bytes.ok ? ok(file(bytes.value)) : bytes;
+    }),
+  },
+  {
+    method: "DELETE",
+    path: `${STORE_PATH}/:name`,
+    role: "sender",
+    summary: "remove one of them",
+    run: visiting(async ({ ports, document, sender }, name) => {
+      const place = senderPlace(ports, document, sender);
+      // Refuses a folder whose disk is away.
+      const listed = await place.list();
+      const removed = listed.ok ? await place.remove(name) : listed;
+      return removed.ok ? ok(json(200, { name })) : removed;
+    }),
+  },
+];
+
+/** Any other is the receiver's trouble: 503. */
+const STATUS: Readonly<Record<string, FailureStatus>> = {
+  "backup-name": 400,
+  body: 400,
+  "not-a-sender": 401,
+  "no-backup": 404,
+  "backup-count": 409,
+  "backup-too-large": 413,
+  busy: 429,
+};
+
+const transfersOf = new WeakMap<ApiServices, Transfers>();
+
+function visiting(
+  work: (visit: Visit, name: string, context: SenderContext) => Promise<Result<Response, AppError>>,
+): SenderRoute["run"] {
+  return async (context) => {
+    const { services, params, sender } = context;
+    const [ports, document] = [services.backups, runningDocument(services)];
+    if (ports === undefined || !hasStore(document)) {
+      return problem(409, "this is no installed node", { reason: "not-a-node" });
+    }
+    const transfers = transfersOf.getOrInsertComputed(services, noTransfers);
+    const { name } = params;
+    const named = name === undefined ? ok(undefined) : judgeName(name);
+    const visit = { ports, document, sender, transfers };
+    const done = named.ok ? await work(visit, name ?? "", context) : named;
+    if (done.ok) return done.value;
+    return problem(STATUS[done.error.code] ?? 503, sentence(done.error), { reason: done.error.code });
+  };
+}
+
+async function readWhole(wire: Wire, sizeBytes: number): Promise<Result<Uint8Array, AppError>> {
+  const bytes = new Uint8Array(sizeBytes);
+  let filled = 0;
+  const read = await wire.readBytes(sizeBytes, async (piece) => {
+    bytes.set(piece, filled);
+    filled += piece.length;
+    return true;
+  });
+  if (!read.ok || filled < sizeBytes) return fail("body", "the backup did not arrive whole");
+  return wire.recheck().kind === "sender" ? ok(bytes) : fail("not-a-sender", "this sender was taken out meanwhile");
+}

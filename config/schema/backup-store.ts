@@ -1,0 +1,48 @@
+import * as z from "zod";
+import { absolutePath, FINGERPRINT_EXAMPLE, fingerprint, label, wholeNumber } from "./fields.ts";
+
+export const MAX_SENDERS = 64;
+
+const SENDER_EXAMPLE = { name: "shop", fingerprint: FINGERPRINT_EXAMPLE };
+
+const sender = z.strictObject({
+  name: label.meta({
+    description: "What it is called here. Its backups belong to this name, also when the fingerprint is changed.",
+    rule: "a-z, 0-9 and hyphens, at most 63; unique",
+    examples: ["shop"],
+  }),
+  fingerprint: fingerprint.meta({
+    description: "The fingerprint of that node.",
+    rule: "as `cctl pki show` lists it; unique",
+    examples: [FINGERPRINT_EXAMPLE],
+  }),
+});
+
+export const backupStore = z
+  .strictObject({
+    senders: z.array(sender).meta({
+      class: "host",
+      isSet: true,
+      description: "The nodes that may put, list, get and delete their own backups here, and nothing else.",
+      rule: `at most ${MAX_SENDERS}`,
+      examples: [[SENDER_EXAMPLE]],
+    }),
+    path: absolutePath.default("/var/corium/received-backups").meta({
+      class: "host",
+      description: "Where they are kept, each sender's in a folder `from-NAME`. The default is on the data partition.",
+      rule: "an absolute path",
+      examples: ["/srv/data/received"],
+    }),
+    maxPerSender: wholeNumber(2, 20_000)
+      .default(100)
+      .meta({
+        class: "host",
+        description: "How many backups one sender may have here. It needs one more than it keeps.",
+        rule: "2 to 20000",
+        examples: [15],
+      }),
+  })
+  .meta({
+    description: "Backups that this node keeps for other nodes, of any cluster. It can open none of them.",
+    examples: [{ senders: [SENDER_EXAMPLE], path: "/srv/data/received" }],
+  });

@@ -1,0 +1,256 @@
+/** A controller sends its backups to a worker of another cluster: two listeners, APIs and databases, and TLS between them. */
+import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { connect } from "node:tls";
+import { ROUTES } from "../../api/routes/all.ts";
+import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
+import { type HttpCall, openConnection } from "../../client/connection.ts";
+import { STORE_PATH } from "../../contract/backup.ts";
+import { realRandom } from "../../host/random.ts";
+import { Secret } from "../../kit/secret.ts";
+import { temporaryName } from "../../kit/temporary.ts";
+import { fingerprintOfPem } from "../../pki/fingerprint.ts";
+import { mintServer } from "../../pki/issue.ts";
+import type { KeyPair } from "../../pki/model.ts";
+import { CLEAR, DAY_MS, type FakeBackups, fitBackups } from "../support/fake-backups.ts";
+import { type FakeHost, fakeHost } from "../support/fake-host.ts";
+import { type Ran, runCctl } from "../support/run-cctl.ts";
+import { scriptedNode } from "../support/scripted-node.ts";
+import { until } from "../support/until.ts";
+import { type StoryNode, startStoryNode } from "./story-node.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const DOCUMENTS = {
+  n1: "role: single\ncluster: {name: shop}\nnode: {name: n1}\n",
+  vault: "role: worker\nnode: {name: vault}\njoin: {tokenFrom: {file: /var/token}}\n",
+};
+const KEPT = "/var/corium/received-backups";
+const nameOf = (day: number): string => `corium-n1-00000000-2099010${day}T000000.000Z.tar.age`;
+
+const mint = (): Promise<KeyPair> => mintServer({ hostname: "corium", nowMs: Date.now(), random: realRandom });
+const [eve, bob, stranger] = [await mint(), await mint(), await mint()];
+
+let operator: FakeHost;
+let n1: StoryNode & FakeBackups;
+let vault: StoryNode & FakeBackups;
+let open: StoryNode[];
+const cctl = (...argv: string[]): Promise<Ran> => runCctl(operator, ["--yes", ...argv]);
+
+async function start(document: string): Promise<StoryNode & FakeBackups> {
+  const node = await startStoryNode();
+  open.push(node);
+  operator.put("/node.yaml", document);
+  await cctl(
+    "enroll",
+    node.address,
+    "--code",
+    node.code(),
+    "--fingerprint",
+    node.fingerprint,
+    "--config",
+    "/node.yaml",
+  );
+  node.bootstrap(document);
+  const backups = fitBackups(node.machine, node.state);
+  Object.assign(node.services, { backups: backups.ports });
+  return Object.assign(backups, node);
+}
+
+beforeEach(async () => {
+  open = [];
+  operator = fakeHost({ nowMs: Date.now() });
+  await cctl("pki", "init");
+  n1 = await start(DOCUMENTS.n1);
+  vault = await start(DOCUMENTS.vault);
+});
+afterEach(() => Promise.all(open.map((node) => node.close())));
+
+async function apply(node: keyof typeof DOCUMENTS, block: object): Promise<void> {
+  const lines = Object.entries(block).map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`);
+  operator.put("/node.yaml", DOCUMENTS[node] + lines.join(""));
+  const ran = await cctl("apply", node, "--file", "/node.yaml");
+  expect(ran).toMatchObject({ status: 0, all: expect.stringContaining("applied: nothing restarted") });
+}
+
+async function sendTo({ address, fingerprint }: Pick<StoryNode, "address" | "fingerprint">): Promise<void> {
+  const recipients = [(await cctl("backup", "key")).out.trim()];
+  await apply("n1", { backup: { enabled: true, recipients, keep: 2, receiver: { address, fingerprint } } });
+}
+
+function admit(more: object = {}): Promise<void> {
+  const others = Object.entries({ eve, bob }).map(([name, keys]) => ({
+    name,
+    fingerprint: fingerprintOfPem(keys.certificate),
+  }));
+  return apply("vault", {
+    backupStore: { senders: [{ name: "shop", fingerprint: n1.fingerprint }, ...others], ...more },
+  });
+}
+
+function runNextDay(): Promise<Ran> {
+  n1.machine.setNow(n1.machine.clock.nowMs() + DAY_MS);
+  return cctl("backup", "run", "n1");
+}
+
+const port = (): number => Number(vault.address.split(":")[1]);
+
+/** The status, and the reason of a refusal or else the body. */
+async function ask(as: KeyPair, method: HttpCall["method"], path: string, body?: string): Promise<[number, string]> {
+  const credentials = { certificate: as.certificate, key: new Secret("key", as.privateKey) };
+  const opened = await openConnection({ address: { host: "127.0.0.1", port: port() }, credentials, timeoutMs: 60_000 });
+  const answer = opened.ok
+    ? await opened.value.call({ method, path, idleTimeoutMs: 60_000, ...(body && { body }) })
+    : opened;
+  if (!answer.ok) throw new Error(answer.error.message);
+  const { status, body: text } = answer.value;
+  return [status, status < 300 ? text : ((JSON.parse(text) as { reason?: string }).reason ?? "")];
+}
+
+const put = (as: KeyPair, name: string, body = "sealed") => ask(as, "PUT", `${STORE_PATH}/${name}`, body);
+
+/** An upload that has sent one byte. */
+function begin(as: KeyPair, sizeBytes: number) {
+  const socket = connect({
+    host: "127.0.0.1",
+    port: port(),
+    rejectUnauthorized: false,
+    cert: as.certificate,
+    key: as.privateKey,
+  });
+  socket.on("error", () => socket.destroy());
+  socket.write(`PUT ${STORE_PATH}/${nameOf(1)} HTTP/1.1\r\nhost: vault\r\ncontent-length: ${sizeBytes}\r\n\r\nx`);
+  const status = new Promise<string>((resolve) => socket.once("data", (head) => resolve(String(head).slice(9, 12))));
+  return { socket, status };
+}
+
+async function beginWelcome(as: KeyPair, sizeBytes: number): Promise<ReturnType<typeof begin>> {
+  const from = vault.machine.calls.length;
+  const upload = begin(as, sizeBytes);
+  await until("its folder is looked at", async () =>
+    vault.machine.calls.slice(from).some((call) => call.includes(KEPT)),
+  );
+  return upload;
+}
+
+test("the newest are kept there unreadable, and come home when the sender is dead", async () => {
+  const shown = (await cctl("pki", "show")).out;
+  for (const { fingerprint, address } of [n1, vault]) expect(shown).toContain(`${fingerprint}  ${address}`);
+  await admit();
+  await sendTo(vault);
+  n1.archive += "more than one piece of the wire".repeat(100_000);
+  const names: string[] = [];
+  for (let day = 0; day < 3; day += 1) names.push((await runNextDay()).out.split(" ")[0] ?? "");
+  const kept = names.slice(1).map((name) => `${KEPT}/from-shop/${name}`);
+  expect((await cctl("backup", "list", "n1")).out).toContain(`node ${vault.address}`);
+  vault.machine.boot();
+  expect(vault.machine.paths(KEPT)).toEqual(kept);
+  expect(vault.machine.paths().filter((path) => vault.machine.text(path)?.includes(CLEAR))).toEqual([]);
+
+  await open.shift()?.close();
+  // Another sender passes a file off as the newest of them, and the dead one is taken out of the document.
+  for (const name of [names[2] ?? "", nameOf(1)]) expect((await put(eve, name))[0]).toBe(200);
+  await apply("vault", { backupStore: { senders: [] } });
+  expect((await cctl("backup", "list", "vault")).out).toMatch(/SENDER\n[^]*from-eve +eve\n[^]*from-shop +shop\n/);
+  expect((await cctl("backup", "fetch", "vault")).err).toContain("give --sender eve or shop");
+  expect((await cctl("backup", "fetch", "vault", nameOf(1))).err).toContain("takes --sender");
+  expect((await cctl("backup", "fetch", "vault", nameOf(1), "--sender", "shop/../from-eve")).err).toContain("404");
+  const fetched = await cctl("backup", "fetch", "vault", "--sender", "shop");
+  expect(fetched.out).toStartWith(`${names[2]} (`);
+  expect(fetched.out).toMatch(/is good\n.* by n1 /);
+});
+
+test("each wrong fingerprint is told with its cure, and the folder gets the backup all the same", async () => {
+  // So large that the refusal comes while it is still being sent.
+  n1.archive += "x".repeat(12 * 1024 * 1024);
+  await sendTo({ ...vault, fingerprint: n1.fingerprint });
+  const other = (await runNextDay()).err;
+  expect(other).toContain("shows another fingerprint; nothing was sent to it");
+  expect(other).toContain(vault.fingerprint);
+  expect(other).toContain("set backup.receiver.fingerprint to what `cctl pki show` lists");
+  await sendTo(vault);
+  expect((await runNextDay()).err).toContain(`put the fingerprint ${n1.fingerprint} among backupStore.senders`);
+  expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*keeps\s+no\s+backups\s+for\s+this\s+node/);
+  expect([n1.machine.paths("/var/lib/corium/backups").length, vault.machine.paths(KEPT)]).toEqual([2, []]);
+  await admit();
+  expect(await runNextDay()).toMatchObject({ status: 0 });
+});
+
+test("a receiver that gives back something else does not count as having it", async () => {
+  const liar = await scriptedNode(() => ({ body: { backups: "all of them" } }));
+  try {
+    await sendTo(liar);
+    expect(await runNextDay()).toMatchObject({ status: 1, err: expect.stringContaining("what was read back") });
+    expect((await cctl("backup", "list", "n1")).out).toContain("its answer is no list of backups");
+  } finally {
+    await liar.close();
+  }
+});
+
+test("a sender has its own backups and nothing else, and nobody else has its routes", async () => {
+  await admit();
+  await put(bob, nameOf(1));
+  for (const { method, path } of [...ROUTES, { method: "POST", path: "/v1/enroll" } as const]) {
+    expect([path, ...(await ask(eve, method, path))]).toEqual([path, 403, "role"]);
+  }
+  expect(await ask(eve, "GET", `${STORE_PATH}/../health`)).toEqual([403, "role"]);
+  expect(await ask(eve, "GET", STORE_PATH)).toEqual([200, '{"backups":[]}\n']);
+  expect(await ask(eve, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([404, "no-backup"]);
+  await ask(eve, "DELETE", `${STORE_PATH}/${nameOf(1)}`);
+  const bad = [
+    `..%2Ffrom-bob%2F${nameOf(1)}`,
+    `${nameOf(1)}%0A`,
+    `${nameOf(1)}%00`,
+    "corium.db",
+    nameOf(1).replace("n1", "n".repeat(200)),
+  ];
+  for (const name of bad) {
+    for (const method of ["PUT", "GET", "DELETE"] as const) {
+      expect(await ask(eve, method, `${STORE_PATH}/${name}`, method === "PUT" ? "x" : "")).toEqual([
+        400,
+        "backup-name",
+      ]);
+    }
+  }
+  const stored = (file: string): string => operator.text(`/home/ann/.corium/${file}`) ?? "";
+  const admin = { certificate: stored("client.crt"), privateKey: stored("client.key") };
+  expect([await put(admin, nameOf(2)), (await put(stranger, nameOf(2)))[0]]).toEqual([[403, "role"], 401]);
+  expect(vault.machine.paths(KEPT)).toEqual([`${KEPT}/from-bob/${nameOf(1)}`]);
+  expect(await ask(bob, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([200, "sealed"]);
+});
+
+test("size, count, room and memory have their limits", async () => {
+  await admit({ maxPerSender: 2 });
+  expect(await begin(eve, MAX_BACKUP_BYTES + 1).status).toBe("413");
+  expect(await put(eve, nameOf(1), "")).toEqual([400, "body"]);
+  for (const day of [1, 2, 2]) expect((await put(eve, nameOf(day)))[0]).toBe(200);
+  expect(await put(eve, nameOf(3))).toEqual([409, "backup-count"]);
+
+  vault.machine.put("/proc/meminfo", "MemAvailable:   3 kB\n");
+  const slow = await beginWelcome(eve, 1000);
+  expect(await put(bob, nameOf(1), "x".repeat(1000))).toEqual([503, "backup-memory"]);
+  slow.socket.destroy();
+  vault.free.set("/var", Math.floor(1024 ** 3 / 10) + 5);
+  expect(await put(bob, nameOf(1))).toEqual([503, "backup-room"]);
+  await admit({ path: "/run/backups" });
+  expect(await put(bob, nameOf(1))).toEqual([503, "backup-folder"]);
+  expect((await cctl("backup", "list", "vault")).out).toContain("not looked at: /run/backups: it lies on no disk");
+  expect([vault.machine.paths(KEPT).length, vault.machine.paths("/run/backups")]).toEqual([2, []]);
+});
+
+test("an upload that is cut, or whose sender is taken out meanwhile, leaves nothing; one that stalls holds up no other", async () => {
+  await admit();
+  const cut = await beginWelcome(eve, 2);
+  expect([await put(eve, nameOf(2)), (await put(bob, nameOf(2)))[0]]).toEqual([[429, "busy"], 200]);
+  cut.socket.destroy();
+  // What a power cut leaves of a file that was being written.
+  vault.machine.put(`${KEPT}/from-eve/${temporaryName(nameOf(1), 7, 1)}`, "half");
+  expect(await ask(eve, "GET", STORE_PATH)).toEqual([200, '{"backups":[]}\n']);
+  await until("it may send again", async () => (await put(eve, nameOf(2)))[0] === 200);
+
+  const late = await beginWelcome(eve, 2);
+  await apply("vault", {});
+  late.socket.write("x");
+  expect(await late.status).toBe("401");
+  expect(vault.machine.paths(KEPT)).toEqual(["bob", "eve"].map((name) => `${KEPT}/from-${name}/${nameOf(2)}`));
+});
