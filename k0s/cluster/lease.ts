@@ -10,7 +10,7 @@ import { ok, type Result } from "../../kit/result.ts";
 import { callK0s } from "../call.ts";
 import { valueAt } from "../merge.ts";
 import { failureOf } from "../service/control.ts";
-import type { NodeTrial, LeaseRecord, UpgradeLease } from "./model.ts";
+import type { LeaseRecord, NodeTrial, UpgradeLease } from "./model.ts";
 
 const NAME = "corium-upgrade";
 const NAMESPACE = "kube-system";

@@ -48,7 +48,7 @@ export async function handOverTurn(ports: TimerPorts): Promise<"none" | "ending"
   return "ending";
 }
 
-export const asObstacle = (asked: Result<unknown, AppError>): Result<void, Obstacle> =>
+const asObstacle = (asked: Result<unknown, AppError>): Result<void, Obstacle> =>
   asked.ok ? ok(undefined) : postpone(asked.error.code === "lease-held" ? "lease" : "cluster", asked.error);
 
 /** Afterwards the cluster can do without this controller. However it ends, `handOverTurn` has to follow. */
