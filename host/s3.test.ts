@@ -13,7 +13,7 @@ const bucketOf = (bucket: string) =>
     secretAccessKey: new Secret("s", S3_KEY.secret),
   });
 
-test("an object larger than a part of an upload comes back whole", async () => {
+test("a large object comes back whole", async () => {
   const bytes = Buffer.alloc(12 * 1024 * 1024, "backup");
   expect(await bucketOf("shop").put("a/big", bytes, 60_000)).toMatchObject({ ok: true });
   const back = await bucketOf("shop").get("a/big", 60_000);
@@ -26,6 +26,6 @@ test("a store's refusal is told by its name, and one that never answers is given
   });
   s3.fault = "hangs";
   expect(await bucketOf("shop").list("", 50)).toMatchObject({
-    error: { message: expect.stringContaining("no answer within") },
+    error: { message: expect.stringContaining("did not answer in time") },
   });
 });

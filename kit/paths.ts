@@ -107,7 +107,7 @@ export interface BootFacts {
 /** On the data partition: the upgrade bundle that is on its way. */
 export const UPGRADE_FOLDER = "/var/corium/upgrade";
 
-/** Certificates of the site, PEM: trusted beside the system's when a secret is fetched. Kept over boots. */
+/** Certificates of the site, PEM: trusted beside the system's for secrets, releases and the bucket of backups. Kept over boots. */
 export const SITE_AUTHORITY = "/etc/corium/site-ca.pem";
 
 /** `kept`: files, and folders that end in a slash. */

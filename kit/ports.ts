@@ -104,6 +104,8 @@ export type OpenBucket = (where: {
   readonly bucket: string;
   readonly accessKeyId: string;
   readonly secretAccessKey: Secret;
+  /** PEM certificates trusted beside the system's. */
+  readonly trust?: string;
 }) => Bucket;
 
 export interface Clock {

@@ -1,8 +1,12 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { openBackup } from "../../backup/archive.ts";
 import { EXAMPLE_RECIPIENT } from "../../config/age-key.ts";
+import { realRandom } from "../../host/random.ts";
 import { BACKUP_FOLDER, BACKUP_UNIT } from "../../k0s/backup.ts";
 import { formatError } from "../../kit/app-error.ts";
+import { SITE_AUTHORITY } from "../../kit/paths.ts";
+import { mintServer } from "../../pki/issue.ts";
+import type { KeyPair } from "../../pki/model.ts";
 import { beginRun } from "../../state/runner.ts";
 import { backupNode, CLEAR, DAY_MS, type FakeBackups } from "../../test/support/fake-backups.ts";
 import { S3_KEY, type S3Server, startS3 } from "../../test/support/s3-server.ts";
@@ -184,8 +188,8 @@ describe("a folder is not written to", () => {
 describe("a bucket", () => {
   let s3: S3Server;
   afterEach(() => s3.close());
-  function withBucket(secret = "secretAccessKeyFrom: {file: /etc/corium/secrets/s3}"): FakeBackups {
-    s3 = startS3();
+  function withBucket(secret = "secretAccessKeyFrom: {file: /etc/corium/secrets/s3}", keys?: KeyPair): FakeBackups {
+    s3 = startS3(keys);
     const store = `{endpoint: "${s3.endpoint}", bucket: shop, folder: a/b, accessKeyId: ${S3_KEY.id}, ${secret}}`;
     const node = nodeWith(`path: ${FOLDER}, keep: 3, s3: ${store}`);
     node.host.put("/etc/corium/secrets/s3", `${S3_KEY.secret}\n`);
@@ -209,6 +213,18 @@ describe("a bucket", () => {
     expect(daysIn(s3.objects.keys())).toEqual(["0102"]);
   });
 
+  test("behind https is trusted by the site's CA, and by no other", async () => {
+    const mint = () => mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
+    const keys = await mint();
+    const node = withBucket(undefined, keys);
+    expect(await nextRun(node)).toContain("is not trusted");
+    node.host.put(SITE_AUTHORITY, keys.certificate);
+    expect(await nextRun(node)).toBe("good");
+    node.host.put(SITE_AUTHORITY, (await mint()).certificate);
+    expect(await nextRun(node)).toContain("is not trusted");
+    expect(daysIn(s3.objects.keys())).toEqual(["0103"]);
+  });
+
   test("that refuses the key, spoils the file or is off fails the run, and no secret is told", async () => {
     const node = withBucket();
     s3.fault = "spoils";
@@ -217,7 +233,7 @@ describe("a bucket", () => {
     node.host.put("/etc/corium/secrets/s3", "a-wrong-secret");
     expect(await nextRun(node)).toContain("SignatureDoesNotMatch");
     await s3.close();
-    expect(await nextRun(node)).toStartWith(`s3://shop/a/b: ${s3.endpoint}: `);
+    expect(await nextRun(node)).toStartWith(`s3://shop/a/b: ${s3.endpoint}/ refused the connection`);
     node.host.drop("/etc/corium/secrets/s3");
     expect(await nextRun(node)).toContain("--secret s3=FILE");
     expect(days(node)).toHaveLength(3);

@@ -6,6 +6,7 @@ import { mountPointsOf } from "../../config/mount-points.ts";
 import { inlineSecrets } from "../../config/secrets.ts";
 import { findMounts } from "../../disks/read-inventory.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
+import { SITE_AUTHORITY } from "../../kit/paths.ts";
 import type { Bucket } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { temporaryWriter } from "../../kit/temporary.ts";
@@ -92,7 +93,8 @@ function bucketPlace({ host, openBucket }: BackupPorts, document: Document, s3: 
     if (!fetched.ok) return fetched;
     const secretAccessKey = fetched.value.get(source === undefined ? S3_SECRET : `${S3_SECRET}From`);
     if (secretAccessKey === undefined) return fail("secret", `no value for ${S3_SECRET}`);
-    return ok(openBucket({ ...s3, secretAccessKey }));
+    const authority = await host.files.readText(SITE_AUTHORITY, { maxBytes: 1_048_576 });
+    return ok(openBucket({ ...s3, secretAccessKey, ...(authority.ok && { trust: authority.value }) }));
   };
   let opened: ReturnType<typeof open> | undefined;
   const use = async <T>(work: (bucket: Bucket) => Promise<Result<T, AppError>>): Promise<Result<T, AppError>> => {

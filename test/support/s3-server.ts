@@ -1,6 +1,7 @@
 /** An S3-compatible store on loopback, in memory: one bucket and one key, with signatures checked as Signature Version 4 has them. */
 import { createHmac } from "node:crypto";
 import { sha256Of } from "../../kit/sha256.ts";
+import type { KeyPair } from "../../pki/model.ts";
 
 export const S3_KEY = { id: "corium", secret: "s3-secret-of-the-test" };
 const BUCKET = "shop";
@@ -40,7 +41,8 @@ function isSigned(request: Request): boolean {
 const refusal = (status: number, code: string): Response =>
   new Response(`<Error><Code>${code}</Code><Message>the store says no</Message></Error>`, { status });
 
-export function startS3(): S3Server {
+/** With `keys`, which name `localhost`, it speaks https. */
+export function startS3(keys?: KeyPair): S3Server {
   const objects = new Map<string, Uint8Array>();
   function list(query: URLSearchParams): Response {
     const keys = [...objects.keys()].filter((key) => key.startsWith(query.get("prefix") ?? "")).toSorted();
@@ -57,6 +59,7 @@ export function startS3(): S3Server {
   const server = Bun.serve({
     hostname: "127.0.0.1",
     port: 0,
+    ...(keys && { tls: { cert: keys.certificate, key: keys.privateKey } }),
     async fetch(request) {
       if (s3.fault === "hangs") await new Promise((gone) => request.signal.addEventListener("abort", gone));
       if (!isSigned(request)) return refusal(403, "SignatureDoesNotMatch");
@@ -76,7 +79,7 @@ export function startS3(): S3Server {
     },
   });
   const s3: S3Server = {
-    endpoint: `http://127.0.0.1:${server.port}`,
+    endpoint: `${keys === undefined ? "http://127.0.0.1" : "https://localhost"}:${server.port}`,
     objects,
     fault: undefined,
     close: () => server.stop(true),
