@@ -107,7 +107,11 @@ async function fetchOnce(
   }
 }
 
-async function readCapped(response: Response, { maxBytes, take }: HttpRequest): Promise<Uint8Array | undefined> {
+/** Undefined where there is more than `maxBytes`. */
+export async function readCapped(
+  response: Response,
+  { maxBytes, take }: Pick<HttpRequest, "maxBytes" | "take">,
+): Promise<Uint8Array | undefined> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   // The limit is that of a file which is not held in memory.

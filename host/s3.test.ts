@@ -16,9 +16,16 @@ const bucketOf = (bucket: string) =>
 test("a large object comes back whole", async () => {
   const bytes = Buffer.alloc(12 * 1024 * 1024, "backup");
   expect(await bucketOf("shop").put("a/big", bytes, 60_000)).toMatchObject({ ok: true });
-  const back = await bucketOf("shop").get("a/big", 60_000);
+  const back = await bucketOf("shop").get("a/big", bytes.length, 60_000);
   expect(back.ok && bytes.equals(back.value)).toBe(true);
 }, 60_000);
+
+test("an answer without end does not fill the memory", async () => {
+  s3.objects.set("a/swollen", new Uint8Array(1_001));
+  expect(await bucketOf("shop").get("a/swollen", 1_000, 60_000)).toMatchObject({
+    error: { message: expect.stringContaining("larger than 1000 bytes") },
+  });
+});
 
 test("a store's refusal is told by its name, and one that never answers is given up", async () => {
   expect(await bucketOf("other").list("", 60_000)).toMatchObject({

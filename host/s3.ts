@@ -1,9 +1,9 @@
 /**
- * A bucket of an S3-compatible store: four requests, signed as Signature Version 4 has it, with the bucket in the path. Bun's own
- * client takes no certificate authority but the system's. Address and key are always given: none comes from the environment.
+ * A bucket of an S3-compatible store: four requests, with the bucket in the path. Bun's own client takes no certificate authority
+ * but the system's. Address and key are always given: none comes from the environment.
  */
+import { AwsV4Signer } from "aws4fetch";
 import { XML } from "bun";
-import { createHmac } from "node:crypto";
 import { rootCertificates } from "node:tls";
 import { z } from "zod";
 
@@ -11,7 +11,7 @@ import { type AppError, fail } from "../kit/app-error.ts";
 import type { OpenBucket } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { sha256Of } from "../kit/sha256.ts";
-import { fetchError } from "./http.ts";
+import { fetchError, readCapped } from "./http.ts";
 
 type Where = Parameters<OpenBucket>[0];
 
@@ -20,9 +20,13 @@ interface Call {
   readonly key?: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
+  /** The most that the answer may have. */
+  readonly maxBytes?: number;
 }
 
 const MAX_PAGES = 100;
+/** A page has a thousand keys of at most 1 KiB. */
+const PAGE_BYTES = 4 * 1024 * 1024;
 
 const objectSchema = z.object({ Key: z.string(), Size: z.coerce.number() });
 const pageSchema = z.object({
@@ -58,7 +62,7 @@ export const realBucket: OpenBucket = (where) => {
       return fail("s3", `${where.endpoint}: its list has more than ${MAX_PAGES} pages`);
     },
     put: (key, body, timeoutMs) => change({ method: "PUT", key, body }, timeoutMs),
-    get: (key, timeoutMs) => ask(where, { method: "GET", key }, AbortSignal.timeout(timeoutMs)),
+    get: (key, maxBytes, timeoutMs) => ask(where, { method: "GET", key, maxBytes }, AbortSignal.timeout(timeoutMs)),
     remove: (key, timeoutMs) => change({ method: "DELETE", key }, timeoutMs),
   };
 };
@@ -70,14 +74,16 @@ async function ask(where: Where, call: Call, signal: AbortSignal): Promise<Resul
   try {
     const response = await fetch(url, {
       method: call.method,
-      headers: signedHeaders(where, call, url),
+      headers: await signedHeaders(where, call, url),
       ...(call.body && { body: call.body }),
       redirect: "manual",
       keepalive: false,
       signal,
       tls: { rejectUnauthorized: true, ...(trust && { ca: [...rootCertificates, trust] }) },
     });
-    const body = await response.bytes();
+    const { maxBytes = PAGE_BYTES } = call;
+    const body = await readCapped(response, { maxBytes });
+    if (body === undefined) return fail("s3", `${endpoint}: its answer is larger than ${maxBytes} bytes`);
     if (response.ok) return ok(body);
     const said = refusalSchema.safeParse(parseXml(body)).data?.Error;
     const why = said === undefined ? `it answers ${response.status}` : `${said.Code}: ${said.Message}`;
@@ -87,36 +93,23 @@ async function ask(where: Where, call: Call, signal: AbortSignal): Promise<Resul
   }
 }
 
-/** All but letters, digits and `-._~`, which is more than `encodeURIComponent` takes. */
-const encode = (text: string): string =>
-  encodeURIComponent(text).replaceAll(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
-
-/** In the very form that is signed. */
-function urlOf({ endpoint, bucket }: Where, { key, query = {} }: Call): URL {
+/** A store decodes address and query before it checks the signature, and not every one takes `+` for a space. */
+function urlOf({ endpoint, bucket }: Where, { key, query = {} }: Call): string {
   const url = new URL(endpoint);
-  url.pathname = [url.pathname.replace(/\/+$/, ""), bucket, ...(key?.split("/").map(encode) ?? [])].join("/");
+  const path = key?.split("/").map(encodeURIComponent) ?? [];
+  url.pathname = [url.pathname.replace(/\/+$/, ""), bucket, ...path].join("/");
   url.search = Object.entries(query)
-    .map(([name, value]) => `${name}=${encode(value)}`)
-    .toSorted()
+    .map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
     .join("&");
-  return url;
+  return url.href;
 }
 
-function signedHeaders(where: Where, { method, body }: Call, url: URL): Record<string, string> {
-  const at = new Date().toISOString().replaceAll(/[-:]|\.\d+/g, "");
-  const digest = sha256Of(body ?? "");
-  const headers = { host: url.host, "x-amz-content-sha256": digest, "x-amz-date": at };
-  const names = Object.keys(headers).join(";");
-  const lines = Object.entries(headers).map(([name, value]) => `${name}:${value}`);
-  const request = [method, url.pathname, url.search.slice(1), ...lines, "", names, digest].join("\n");
-  const scope = [at.slice(0, 8), where.region ?? "us-east-1", "s3", "aws4_request"];
-  const signature = [...scope, ["AWS4-HMAC-SHA256", at, scope.join("/"), sha256Of(request)].join("\n")].reduce(
-    (key: Buffer, part) => createHmac("sha256", key).update(part).digest(),
-    Buffer.from(`AWS4${where.secretAccessKey.reveal()}`),
-  );
-  const credential = [where.accessKeyId, ...scope].join("/");
-  const authorization = `AWS4-HMAC-SHA256 Credential=${credential}, SignedHeaders=${names}, Signature=${signature.toString("hex")}`;
-  return { ...headers, authorization };
+async function signedHeaders(where: Where, { method, body }: Call, url: string): Promise<Headers> {
+  const { accessKeyId, region = "us-east-1" } = where;
+  // Without this header the signature would not cover the content, which over http anybody could then replace.
+  const headers = { "x-amz-content-sha256": sha256Of(body ?? "") };
+  const key = { accessKeyId, secretAccessKey: where.secretAccessKey.reveal() };
+  return (await new AwsV4Signer({ ...key, service: "s3", region, method, url, headers }).sign()).headers;
 }
 
 function parseXml(bytes: Uint8Array): unknown {

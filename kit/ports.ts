@@ -94,7 +94,7 @@ export interface Bucket {
     timeoutMs: number,
   ): Promise<Result<readonly { readonly key: string; readonly sizeBytes: number }[], AppError>>;
   put(key: string, bytes: Uint8Array, timeoutMs: number): Promise<Result<void, AppError>>;
-  get(key: string, timeoutMs: number): Promise<Result<Uint8Array, AppError>>;
+  get(key: string, maxBytes: number, timeoutMs: number): Promise<Result<Uint8Array, AppError>>;
   remove(key: string, timeoutMs: number): Promise<Result<void, AppError>>;
 }
 

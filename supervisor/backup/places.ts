@@ -109,7 +109,7 @@ function bucketPlace({ host, openBucket }: BackupPorts, document: Document, s3: 
       return ok(listed.value.map(({ key, sizeBytes }) => ({ name: key.slice(prefix.length), sizeBytes })));
     },
     put: (name, bytes) => use((bucket) => bucket.put(prefix + name, bytes, TRANSFER_TIMEOUT_MS)),
-    get: (name) => use((bucket) => bucket.get(prefix + name, TRANSFER_TIMEOUT_MS)),
+    get: (name) => use((bucket) => bucket.get(prefix + name, MAX_BACKUP_BYTES, TRANSFER_TIMEOUT_MS)),
     remove: (name) => use((bucket) => bucket.remove(prefix + name, ASK_TIMEOUT_MS)),
   };
 }
