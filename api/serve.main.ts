@@ -48,6 +48,7 @@ import { newUpload } from "../supervisor/restore/upload.ts";
 import { openServerIdentity } from "../supervisor/node/server-identity.ts";
 import { createStatus } from "../supervisor/status/status.ts";
 import type { ConfigStatus } from "../supervisor/status/config-status.ts";
+import { withDeadline } from "../supervisor/node/deadline.ts";
 import { steadyState } from "../supervisor/node/steady-state.ts";
 import { removeTemporaries } from "../supervisor/node/temporary-files.ts";
 import { daemonWatches } from "../supervisor/watches/all.ts";
@@ -147,6 +148,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const mode = await withDeadline(
     findOwn().then((own) => readApiMode(host, own, { isClaimed: isDecided(state), signal: io.signal })),
     FIRST_LOOK_MS,
+    undefined,
   );
   if (mode?.isEnabled === false) {
     say("the document turns the API off");
@@ -355,16 +357,4 @@ function redactForReaders(text: string, key: string): string {
   const mark = (_path: string, value: unknown): string =>
     fingerprint(key, typeof value === "string" ? value : JSON.stringify(value));
   return stringify(redactPlain(raw, { isForReaders: true, mark }));
-}
-
-async function withDeadline<T>(work: Promise<T>, timeoutMs: number): Promise<T | undefined> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), timeoutMs);
-  });
-  try {
-    return await Promise.race([work, late]);
-  } finally {
-    clearTimeout(timer);
-  }
 }
