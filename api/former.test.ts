@@ -198,6 +198,15 @@ describe("nobody stands down", () => {
     expect([former, anew, restored].map((each) => each.isHeld())).toEqual([true, false, false]);
   });
 
+  test("that has joined anew at its old address with a clock from before the backup", async () => {
+    const { machine, restoredOn } = site();
+    const [anew, restored] = [await machine(2, { sinceMs: BACKED_UP - 1 }), await restoredOn(1)];
+    restored.etcd.members = [1, 2];
+    await restored.watch.round();
+    await anew.boot();
+    expect(anew.isHeld()).toBe(false);
+  });
+
   test("while it is being restored itself", async () => {
     const { machine, restoredOn } = site();
     const second = await machine(2);

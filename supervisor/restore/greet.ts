@@ -8,6 +8,7 @@ import { Secret } from "../../kit/secret.ts";
 import { isSameAddress } from "../../provision/addresses.ts";
 import { readNetwork } from "../../provision/gather.ts";
 import { readDates, readRestored } from "../../state/restored.ts";
+import { withDeadline } from "../node/deadline.ts";
 import {
   type Card,
   type Greeting,
@@ -22,6 +23,8 @@ import { type Controller, peersPath, readStoodDown, standDown } from "./stand-do
 
 /** All are asked at once, so this is what a controller that is off adds to the start of another's k0s. */
 const TIMEOUT_MS = 5_000;
+/** For one that looks like a controller of the backup: the answer has to reach it before its k0s starts. */
+const ETCD_PATIENCE_MS = 2_000;
 
 export interface Greeter {
   /** Whoever is not there, or has not this cluster's key, is passed over. */
@@ -60,10 +63,15 @@ export function greeter(node: Controller): Greeter {
     if (restore === undefined || restored === undefined || sinceMs >= restore.atMs) return false;
     if (restoredAtMs !== undefined || restored.datastore === "sqlite") return true;
     const isAt = (address: string): boolean => addresses.some((each) => isSameAddress(each, address));
-    if (sinceMs <= restore.backupAtMs && restored.former.some(({ address }) => isAt(address))) return true;
-    // The other may have joined anew with a clock that is behind. Only etcd knows, and without its word nobody is stopped.
-    const members = await (listing ??= readMembers(host).finally(() => (listing = undefined)));
-    return members.ok && !members.value.some(({ url }) => isAt(peerAddressOf(url)));
+    // The other may have joined anew with a clock that is behind, which only etcd knows.
+    const asked = (listing ??= readMembers(host).finally(() => (listing = undefined)));
+    const known = sinceMs <= restore.backupAtMs ? restored.former.filter(({ address }) => isAt(address)) : [];
+    const members = await (known.length > 0 ? withDeadline(asked, ETCD_PATIENCE_MS, undefined) : asked);
+    if (members?.ok !== true) return known.length > 0;
+    const peers = members.value.map(({ url }) => peerAddressOf(url));
+    if (known.length === 0) return !peers.some(isAt);
+    // Its other addresses say nothing: that of an overlay may be this node's by now.
+    return !known.some(({ address }) => peers.some((peer) => isSameAddress(peer, address)));
   }
 
   async function hear(own: Card, heard: Greeting): Promise<Greeting> {
