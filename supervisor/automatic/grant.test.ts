@@ -7,6 +7,7 @@ import { beginRun } from "../../state/runner.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { listed } from "../../test/support/releases.ts";
 import { documentWith, failTrial, fakeControllers, type TimerNode, timerNode } from "../../test/support/timer-node.ts";
+import { GRANT_TIMER } from "../watches/turn-watch.ts";
 import { grantTurns } from "./grant.ts";
 import { runTimer } from "./run.ts";
 import { FINISH_UNIT, finishTurn } from "./turn.ts";
@@ -295,4 +296,10 @@ describe("after a power cut at any call, neither cordon nor Lease is left", () =
     }));
 
   test("of a controller that never returns", () => everyCut("n1", isClean, true));
+});
+
+test("a single node with its API off does not start the program every two minutes for ever", async () => {
+  const { automatic, host } = timerNode("role: single\n", []);
+  await grantTurns(automatic);
+  expect(host.calls).toContain(`systemd.stop ${GRANT_TIMER}`);
 });

@@ -8,6 +8,7 @@ import type { AppError } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { closeCutOff } from "../../state/runner.ts";
 import { documentReader } from "../node/known-document.ts";
+import { GRANT_TIMER } from "../watches/turn-watch.ts";
 import { type Automatic, inOneLine, TIMER } from "./model.ts";
 import { type GrantStep, nextStep, refused, TURN_MS } from "./plan.ts";
 import { drainForTurn } from "./turn.ts";
@@ -22,7 +23,9 @@ const OVERTAKEN = new Set(["changed", "no-node", "lease-held"]);
 export async function grantTurns(ports: Granting): Promise<Result<void, AppError>> {
   const { host, state, running, signal } = ports;
   const [baseline, document] = [state.baseline.get(), documentReader(state)()?.document];
-  if (baseline === undefined || document === undefined || document.role === "single") return ok(undefined);
+  if (baseline === undefined || document === undefined) return ok(undefined);
+  // The daemon starts that timer before the role may be known, and no worker will ever ask here.
+  if (document.role === "single") return host.systemd.stop(GRANT_TIMER);
   // The drain of a run that was killed would be in the way of every operation.
   closeCutOff(state, host.clock.nowMs(), {
     isResetting: false,
