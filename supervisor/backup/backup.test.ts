@@ -176,6 +176,8 @@ describe("a folder is not written to", () => {
     ],
     ["in memory", "/run/backups", "/", 0, "it lies on no disk"],
     ["that goes into each backup", "/var/lib/corium/api/b", "/", 0, "/var/lib/corium/api has another use"],
+    ["that a restore would erase", "/var/lib/k0s/db/b", "/", 0, "/var/lib/k0s/db has another use"],
+    ["that a reset would erase with the bundles", "/var/corium/upgrade", "/", 0, "upgrade has another use"],
   ])("%s", async (_, folder, point, freeBytes, said) => {
     const node = nodeWith(`path: ${folder}`);
     if (freeBytes === undefined) node.free.delete(point);

@@ -3,7 +3,7 @@ import { formatSize } from "../../disks/describe.ts";
 import type { MountedFilesystem } from "../../disks/mounts.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
-import { STATE_FOLDERS } from "../../kit/paths.ts";
+import { STATE_FOLDERS, UPGRADE_FOLDER } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
 
 export interface FolderFacts {
@@ -27,10 +27,11 @@ export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppEr
   if (mounts.length === 0) return fail("backup-folder", "what is mounted can't be read");
   const absent = declared.find((point) => isWithin(folder, point) && !mounts.some((mount) => mount.point === point));
   if (absent !== undefined) return fail("backup-folder", `its disk is not mounted at ${absent}`);
-  // These are emptied at boot, or packed into each backup.
+  // These are emptied by a boot, a restore or a reset, or packed into each backup.
   const taken = [
     ...STATE_FOLDERS.map((name) => `${stateDir}/${name}`),
-    ...["pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
+    UPGRADE_FOLDER,
+    ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
   ].find((own) => isWithin(folder, own));
   if (taken !== undefined) return fail("backup-folder", `${taken} has another use`, { hint: ELSEWHERE });
   const [holder] = mounts
