@@ -64,6 +64,8 @@ export const ruleSays = {
     problem("value", `wanted at most ${most} senders, got ${count}`, "let another node keep the backups of some"),
   duplicateSender: (): Problem =>
     problem("conflict", "a second sender with the same fingerprint", "a fingerprint is one node: keep one of them"),
+  sendersWithoutApi: (): Problem =>
+    problem("overruled", "no backup is received: they come over the API, which is off", "take one of the two out"),
   haEndpointMissing: (): Problem => problem("missing", "HA needs cluster.endpoint", "the HA address, or a name for it"),
   haBoundary: (address: string): Problem =>
     problem(

@@ -45,12 +45,8 @@ export const valueSays = {
       `${quote(text)} is no folder of a bucket`,
       "names of letters, digits, dots, dashes and underscores, with / only between them",
     ),
-  fingerprint: (text: string): Problem =>
-    problem(
-      "value",
-      `${quote(text)} is no fingerprint of a node`,
-      "SHA256: and 43 characters, as `cctl pki show` lists them",
-    ),
+  fingerprint: (): Problem =>
+    problem("value", "it is no fingerprint of a node", "SHA256: and 43 characters, as `cctl pki show` lists them"),
   nodeAddress: (): Problem =>
     problem("value", "it is no address of a node", "host, host:port or [IPv6]:port, without https://"),
   releaseName: (text: string): Problem =>

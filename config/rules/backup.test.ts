@@ -49,6 +49,13 @@ describe("backup", () =>
       "value backup.receiver.address",
       "value backup.receiver.fingerprint",
     ],
+    ["a slip in its address is not taken for a name", sending("10.0.0.256"), "value backup.receiver.address"],
+    ["nor a leading zero for octal", sending("010.0.0.1:7443"), "value backup.receiver.address"],
+    [
+      "a receiver whose API is off is told that nothing arrives",
+      `${receiving(["shop", 1])}api: {enabled: false}\n`,
+      "overruled backupStore.senders",
+    ],
     ["a worker keeps backups for others", receiving(["shop", 1], ["ship", 2])],
     ["a sender's name is no path", receiving(["../shop", 1]), "value backupStore.senders[0].name"],
     [

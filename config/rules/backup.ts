@@ -35,6 +35,7 @@ export function checkBackupStore(context: RuleContext): void {
   const path = ["backupStore", "senders"];
   const senders = context.draft.backupStore?.senders ?? [];
   if (senders.length > MAX_SENDERS) context.report(path, ruleSays.manySenders(senders.length, MAX_SENDERS));
+  if (senders.length > 0 && context.draft.api?.enabled === false) context.report(path, ruleSays.sendersWithoutApi());
   uniqueNames(context, path, senders, "senders");
   const seen = new Set<string>();
   for (const [index, { fingerprint }] of entries(senders)) {

@@ -8,6 +8,7 @@ import {
   calendar,
   FINGERPRINT_EXAMPLE,
   fingerprint,
+  host,
   secretSource,
   text,
   webUrl,
@@ -83,9 +84,15 @@ const s3 = z
     ],
   });
 
+/** A resolver takes `010.0.0.1` for 8.0.0.1, and `10.0.0.256` for a name. */
+function isNodeAddress(value: string): boolean {
+  const address = parseAddress(value, 1);
+  return address.ok && host.safeParse(address.value.host).success;
+}
+
 const receiver = z
   .strictObject({
-    address: text((value) => (parseAddress(value, 1).ok ? undefined : valueSays.nodeAddress())).meta({
+    address: text((value) => (isNodeAddress(value) ? undefined : valueSays.nodeAddress())).meta({
       class: "host",
       description: "Where its API answers.",
       rule: "host, host:port or [IPv6]:port; the port is 7443 unless given",

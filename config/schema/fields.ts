@@ -55,7 +55,7 @@ export const host = text(
 
 export const FINGERPRINT_EXAMPLE = "SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU";
 /** What a node is known by. */
-export const fingerprint = text((value) => (isFingerprint(value) ? undefined : valueSays.fingerprint(value)), {
+export const fingerprint = text((value) => (isFingerprint(value) ? undefined : valueSays.fingerprint()), {
   pattern: FINGERPRINT.source,
 });
 
