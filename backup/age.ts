@@ -26,7 +26,12 @@ export async function makeIdentity(): Promise<Secret> {
   return new Secret("backup key", `# public key: ${await identityToRecipient(identity)}\n${identity}\n`);
 }
 
-const identitiesIn = (keyFile: Secret): readonly string[] => keyFile.reveal().match(/^AGE-SECRET-KEY-1\w+/gm) ?? [];
+/** A key that comes back from a password manager or an editor may be indented, or follow a byte order mark. */
+const identitiesIn = (keyFile: Secret): readonly string[] =>
+  keyFile
+    .reveal()
+    .split("\n")
+    .flatMap((line) => /^AGE-SECRET-KEY-1\w+/.exec(line.trim())?.[0] ?? []);
 
 /** The public keys, `age1…`, of a key file. */
 export async function recipientsOf(keyFile: Secret): Promise<Result<readonly string[], AppError>> {

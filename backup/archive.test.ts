@@ -7,7 +7,7 @@ import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
 import { operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "../test/support/sample-backup.ts";
-import { decrypt, encrypt, type Opener } from "./age.ts";
+import { decrypt, encrypt, makeIdentity, type Opener, recipientsOf } from "./age.ts";
 import { openBackup, sealBackup } from "./archive.ts";
 import type { Reader } from "./judge.ts";
 import { type Member, packTar, unpackTar } from "./tar.ts";
@@ -129,4 +129,11 @@ describe("refused by name", () => {
     const manifest = { name: "manifest.json", mode: 0o600, content: Buffer.from('{"format":2,"release":"9.0.0"}') };
     expect(await verdict(await edited(() => [manifest]))).toContain("a newer release, 9.0.0: it has format 2");
   });
+});
+
+test.each(["\uFEFF", "  "])("a key that was pasted behind %j is still a key", async (before) => {
+  const key = await makeIdentity();
+  const pasted = new Secret("key", `${before}${/^AGE-.*/m.exec(key.reveal())?.[0]}\r\n`);
+  const found = await recipientsOf(pasted);
+  expect([found.ok, found]).toEqual([true, await recipientsOf(key)]);
 });
