@@ -21,6 +21,9 @@ const ELSEWHERE =
 
 const isWithin = (path: string, folder: string): boolean => folder === "/" || `${path}/`.startsWith(`${folder}/`);
 
+const holderOf = (folder: string, mounts: FolderFacts["mounts"]): MountedFilesystem | undefined =>
+  mounts.filter(({ point }) => isWithin(folder, point)).toSorted((a, b) => b.point.length - a.point.length)[0];
+
 /** The filesystem that holds it. What lies under an absent disk's mount point is neither read nor written. */
 export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppError> {
   const { folder, stateDir, declared, mounts } = facts;
@@ -34,9 +37,7 @@ export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppEr
     ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
   ].find((own) => isWithin(folder, own));
   if (taken !== undefined) return fail("backup-folder", `${taken} has another use`, { hint: ELSEWHERE });
-  const [holder] = mounts
-    .filter(({ point }) => isWithin(folder, point))
-    .toSorted((a, b) => b.point.length - a.point.length);
+  const holder = holderOf(folder, mounts);
   // The root is the image, and what is writable below it without a disk of its own is in memory.
   if (holder === undefined || holder.point === "/") {
     return fail("backup-folder", "it lies on no disk, and would be gone with the next boot", { hint: ELSEWHERE });
@@ -44,11 +45,20 @@ export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppEr
   return ok(holder);
 }
 
-/** Half of the state partition stays free, and of any other filesystem a tenth, up to 1 GiB. */
-export function judgeRoom(holder: MountedFilesystem, stateDir: string, wantedBytes: number): Result<void, AppError> {
-  const { point, sizeBytes = 0, availableBytes = 0 } = holder;
-  const isState = point === stateDir;
-  const reserve = Math.floor(isState ? sizeBytes / 2 : Math.min(sizeBytes / 10, GIB));
+/**
+ * Half of the state partition stays free, and of any other filesystem a tenth, up to 1 GiB. Another node must not be able to bring
+ * k0s's filesystem below the 15 % at which a kubelet evicts pods, so it leaves a fifth of that.
+ */
+export function judgeRoom(
+  facts: FolderFacts & { readonly isForOther: boolean },
+  wantedBytes: number,
+): Result<void, AppError> {
+  const holder = judgeFolder(facts);
+  if (!holder.ok) return holder;
+  const { point, sizeBytes = 0, availableBytes = 0 } = holder.value;
+  const isState = point === facts.stateDir;
+  const isBesidePods = facts.isForOther && holder.value === holderOf(K0S_DATA, facts.mounts);
+  const reserve = Math.floor(isState ? sizeBytes / 2 : isBesidePods ? sizeBytes / 5 : Math.min(sizeBytes / 10, GIB));
   if (availableBytes - wantedBytes >= reserve) return ok(undefined);
   const [wanted, free, kept] = [wantedBytes, availableBytes, reserve].map(formatSize);
   return fail("backup-room", `${wanted} do not fit: ${point} has ${free} free, and ${kept} must stay so`, {

@@ -29,8 +29,12 @@ export function scheduledPlaces(ports: BackupPorts, document: Document): readonl
   return [folderPlace(ports, document, backup.path), ...bucket, ...node];
 }
 
-const holderOf = async ({ host, paths: { stateDir } }: BackupPorts, document: Document, folder: string) =>
-  judgeFolder({ folder, stateDir, declared: mountPointsOf(document), mounts: await findMounts(host) });
+const factsOf = async ({ host, paths: { stateDir } }: BackupPorts, document: Document, folder: string) => ({
+  folder,
+  stateDir,
+  declared: mountPointsOf(document),
+  mounts: await findMounts(host),
+});
 
 /** What is in a folder that may hold backups; one that is not there yet is empty. */
 export async function namesIn(
@@ -38,17 +42,19 @@ export async function namesIn(
   document: Document,
   folder: string,
 ): Promise<Result<readonly string[], AppError>> {
-  const there = await holderOf(ports, document, folder);
+  const there = judgeFolder(await factsOf(ports, document, folder));
   const listed = there.ok ? await ports.host.files.list(folder) : there;
   return !listed.ok && listed.error.code === "ENOENT" ? ok([]) : listed;
 }
 
-export function folderPlace(ports: BackupPorts, document: Document, folder: string): Place {
-  const { host, paths } = ports;
+/** `sender`: the other node that it is kept for. */
+export function folderPlace(ports: BackupPorts, document: Document, folder: string, sender?: string): Place {
+  const { host } = ports;
   const { files } = host;
   const names = () => namesIn(ports, document, folder);
   return {
     name: folder,
+    ...(sender !== undefined && { sender }),
     async list() {
       const listed = await names();
       if (!listed.ok) return listed;
@@ -65,8 +71,8 @@ export function folderPlace(ports: BackupPorts, document: Document, folder: stri
       if (!listed.ok) return listed;
       // Only one backup is written here at a time, so each of these is what a power cut left.
       for (const half of listed.value.filter(isHalfWritten)) await files.remove(`${folder}/${half}`);
-      const there = await holderOf(ports, document, folder);
-      const room = there.ok ? judgeRoom(there.value, paths.stateDir, bytes.length) : there;
+      const facts = await factsOf(ports, document, folder);
+      const room = judgeRoom({ ...facts, isForOther: sender !== undefined }, bytes.length);
       if (!room.ok) return room;
       const path = `${folder}/${name}`;
       const written = await files.write(path, bytes, { mode: 0o600 });

@@ -19,10 +19,8 @@ const PREFIX = "from-";
 /** The longest hostname fits, and so does the name of the half-written file. */
 const MAX_NAME_LENGTH = 128;
 
-export const senderPlace = (ports: BackupPorts, document: StoreDocument, sender: string): Place => ({
-  ...folderPlace(ports, document, `${document.backupStore.path}/${PREFIX}${sender}`),
-  sender,
-});
+export const senderPlace = (ports: BackupPorts, document: StoreDocument, sender: string): Place =>
+  folderPlace(ports, document, `${document.backupStore.path}/${PREFIX}${sender}`, sender);
 
 /** Also of senders that the document names no more: a dead node's backups are wanted most. */
 export async function senderPlaces(ports: BackupPorts, document: StoreDocument): Promise<readonly Place[]> {

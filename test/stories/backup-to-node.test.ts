@@ -238,6 +238,14 @@ test("size, count, room and memory have their limits", async () => {
   expect([vault.machine.paths(KEPT).length, vault.machine.paths("/run/backups")]).toEqual([2, []]);
 });
 
+test("a sender can't fill k0s's filesystem until the kubelet evicts pods; a disk of its own it may fill further", async () => {
+  for (const point of ["/var", "/srv/data"]) vault.free.set(point, Math.floor(1024 ** 3 * 0.15));
+  await admit();
+  expect(await put(bob, nameOf(1))).toEqual([503, "backup-room"]);
+  await admit({ path: "/srv/data/received" });
+  expect((await put(bob, nameOf(1)))[0]).toBe(200);
+});
+
 test("an upload that is cut, or whose sender is taken out meanwhile, leaves nothing; one that stalls holds up no other", async () => {
   await admit();
   const cut = await beginWelcome(eve, 2);
