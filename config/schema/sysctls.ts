@@ -7,8 +7,9 @@ const NAME = /^(?:abi|debug|dev|fs|kernel|net|sunrpc|user|vm)\.[\w-]+(?:[./][\w-
 /** The kubelet, k0s or the hostname part set these at each start, over whatever a document says. */
 const TAKEN =
   /^(?:kernel\.(?:hostname|panic|panic_on_oops|keys\.root_max(?:keys|bytes))|vm\.(?:overcommit_memory|panic_on_oom)|net\.ipv4\.ip_forward|net\.ipv[46]\.conf\.(?:all|default)\.forwarding|net\.bridge\.bridge-nf-call-ip6?tables)$/;
-/** The kernel does not let these be set back; matched against `NAME=VALUE`. */
-const ONE_WAY = /^kernel\.(?:(?:modules|kexec_load)_disabled=|unprivileged_bpf_disabled=1$|yama\.ptrace_scope=3$)/;
+/** The kernel does not let these be set back; matched against `NAME=VALUE`. It reads octal and hex too, and stops at a space. */
+const ONE_WAY =
+  /^kernel\.(?:(?:modules|kexec_load)_disabled=|(?:unprivileged_bpf_disabled=(?:0[xX])?0*1|yama\.ptrace_scope=(?:0[xX])?0*3)(?: |$))/;
 
 const TWINS = [
   ["vm.dirty_bytes", "vm.dirty_ratio"],

@@ -95,8 +95,11 @@ test("of two parameters that clear each other one was lost in silence", () => {
 
 test.each([
   ["kernel.yama.ptrace_scope", 3],
+  ["kernel.yama.ptrace_scope", '"0x3"'],
   ["kernel.unprivileged_bpf_disabled", 1],
-])("%s: %d was accepted although no undo takes it back", (name, value) => {
+  ["kernel.unprivileged_bpf_disabled", '"01"'],
+  ["kernel.unprivileged_bpf_disabled", '"1 0"'],
+])("%s: %p was accepted although no undo takes it back", (name, value) => {
   expect(parse(documentWith(`${name}: ${value}`)).document).toBeUndefined();
   expect(parse(documentWith(`${name}: 2`)).findings).toEqual([]);
 });
