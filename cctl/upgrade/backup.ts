@@ -14,7 +14,11 @@ export async function withBackup(context: Context, wish: Wish): Promise<Result<W
   return own.ok ? ok({ ...wish, trial: { ...wish.trial, backupRecipients: own.value } }) : own;
 }
 
-export const withoutBackup = (wish: Wish): Wish => ({ ...wish, trial: { ...wish.trial, skipBackup: true } });
+/** Said only to a node that would make one: cctl is often newer than the node, which refuses a field that it does not know. */
+export function withoutBackup(wish: Wish, { plan }: Planned): Wish {
+  const { skipBackup: _asked, ...trial } = wish.trial;
+  return { ...wish, trial: plan.backupFolder === undefined ? trial : { ...trial, skipBackup: true } };
+}
 
 /** Also after a trial that failed. A node that does not answer names it in its status later. */
 export async function tellOfBackup(context: Context, { client, status: before }: Planned): Promise<void> {

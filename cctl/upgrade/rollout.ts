@@ -120,8 +120,7 @@ async function checkAndGo(
   given: { readonly file: BundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const { context, wish, cluster, progress } = rollout;
-  // No key is made before the operator has agreed.
-  const checked = await checkAll(context, progress.nodes, { wish: withoutBackup(wish), ...given });
+  const checked = await checkAll(context, progress.nodes, { wish, ...given });
   if (!checked.ok) return checked;
   progress.nodes = checked.value;
   for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
@@ -173,7 +172,7 @@ async function goThrough(
     const [next, ...rest] = left;
     if (next === undefined) return ok(undefined);
     const isMaker = makers.includes(next);
-    const own = isMaker ? await withBackup(context, wish) : ok(withoutBackup(wish));
+    const own = isMaker ? await withBackup(context, wish) : ok(withoutBackup(wish, next));
     if (!own.ok) return own;
     const held = cluster === undefined ? ok(undefined) : await holdLease(cluster);
     if (!held.ok) return held;

@@ -39,12 +39,19 @@ export interface FakeSlots {
   onTrial: () => string | undefined | Promise<string | undefined>;
   /** The keys of the backup that it has made before a trial. */
   backedUpFor?: readonly string[];
+  /** The fields of all requests to start a trial. */
+  readonly told: string[];
   /** What any URL leads to. */
   download: ReleaseAnswer;
 }
 
 export function fakeSlots({ services, state }: StoryNode): FakeSlots {
-  const slots: FakeSlots = { is: { running: OLD, failed: [], snapshots: [] }, onTrial: () => undefined, download: NEW };
+  const slots: FakeSlots = {
+    is: { running: OLD, failed: [], snapshots: [] },
+    onTrial: () => undefined,
+    download: NEW,
+    told: [],
+  };
   let bundle: Buffer = Buffer.alloc(0);
   const planTo = (to: ReleaseAnswer): UpgradePlan => {
     const from = slots.is.running;
@@ -79,8 +86,11 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
   };
   const start = async (to: ReleaseAnswer | undefined, request: TrialBody & Asking): Promise<Started> => {
     const other = state.operations.running();
+    slots.told.push(...Object.keys(request));
     if (other !== undefined) return fail("busy", inTheWay(other));
     if (to === undefined) return fail("nothing-staged", "the other slot has no such release");
+    const hasNoKey = request.skipBackup !== true && request.backupRecipients === undefined;
+    if (planTo(to).backupFolder !== undefined && hasNoKey) return fail("backup", "there is no key to encrypt it to");
     if (request.isDryRun) return planned(to);
     return begin("upgrade", request, async (run) => {
       const { running, failed, snapshots } = slots.is;

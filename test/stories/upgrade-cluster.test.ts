@@ -182,6 +182,19 @@ test("before another minor version the first controller makes the one backup, fo
   expect(backups()).toEqual([`c2 ${(await cctl("backup key")).out}`]);
 });
 
+test("a newer cctl named a field that the node had no use for, and was refused after staging", async () => {
+  expect((await cctl("upgrade c1 FILE --yes --stage-only")).status).toBe(0);
+  expect((await cctl("upgrade c1 --yes --no-backup")).status).toBe(0);
+  expect((await cctl("upgrade c2 c3 FILE --yes")).status).toBe(0);
+  expect(NAMES.flatMap((name) => nodes[name].slots.told).filter((field) => /backup/i.test(field))).toEqual([]);
+});
+
+test("a staged minor version is started with a backup, although the node has no key before", async () => {
+  expect((await cctl(`upgrade c1 c2 c3 ${minor} --yes --stage-only`)).status).toBe(0);
+  expect((await cctl("upgrade c1 c2 c3 --yes")).status).toBe(0);
+  expect(nodes.c2.slots.backedUpFor).toHaveLength(1);
+});
+
 test("a worker alone says what it goes without; one of another cluster is refused", async () => {
   expect((await cctl("upgrade w1 FILE --dry-run")).out).toContain("it is not drained: no controller is named");
   cluster.kube.nodes.delete("w2");
