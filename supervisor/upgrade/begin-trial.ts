@@ -2,6 +2,7 @@
 import { bootState } from "../../boot/run-bootstate.ts";
 import { judgeRelease } from "../../bundle/judge.ts";
 import type { TrialBody } from "../../contract/upgrade.ts";
+import { waitForHelm } from "../../k0s/charts/ask.ts";
 import { type AppError, fail, formatError } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { tool } from "../../disks/tool.ts";
@@ -81,7 +82,10 @@ function sidesOf(node: NodeSlots, isRollback: boolean): Result<{ readonly from: 
 async function leave(ports: UpgradePorts, node: NodeSlots, course: Course, run: Run): Promise<void> {
   const { host, state, boot } = ports;
   const answeredAtMs = host.clock.monotonicMs() + ANSWER_FIRST_MS;
-  const recorded = await run.step(STEPS.snapshot, () => record(ports, node, course, run.id));
+  const recorded = await run.step(STEPS.snapshot, async () => {
+    if (node.document.role !== "worker") await waitForHelm({ host, report: run.report });
+    return record(ports, node, course, run.id);
+  });
   if (!recorded.ok) return failed(run, recorded.error);
   const { slot, release } = course.to;
   const armed = await run.step(STEPS.arm, () => bootState(host, boot, { kind: "set-primary", slot }));
