@@ -3,7 +3,7 @@
  * Releases that are broken, each in its way, a power cut, and the node that comes back from them by itself. All of them render otherwise and
  * add to the database. Each takes two boots, so a turn has one of them, another in each ten commits; by name the file runs all.
  */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -11,8 +11,17 @@ import { shareOfRound } from "../runner/commit-turn.ts";
 import { publish } from "../../iso/publish.ts";
 import { until } from "../support/until.ts";
 import { createTestCa, startServer } from "./harness/http.ts";
+import { mirroredToNextMinor } from "./harness/mirrored-upgrade.ts";
 import { seeded } from "./harness/write-log.ts";
-import { type Bundle, buildRelease, type Changes, NEXT, NEXT_RENDERER, withMigrations } from "./harness/releases.ts";
+import {
+  type Bundle,
+  buildRelease,
+  type Changes,
+  NEXT,
+  NEXT_K0S,
+  NEXT_RENDERER,
+  withMigrations,
+} from "./harness/releases.ts";
 import { openUpgradedNode, SLOW_MS, SYSCTLS } from "./harness/upgraded-node.ts";
 
 setDefaultTimeout(SLOW_MS);
@@ -67,6 +76,30 @@ const FAULTS: readonly Fault[] = [
     settle: "2m",
     says: /gate A was not passed within 120 s of the boot: .*wg0 is not up with an address/,
   },
+  {
+    name: "the machine hangs half a minute after k0s has started",
+    files: {
+      [`${UNITS}/k0scontroller.service.d/99-fault.conf`]:
+        "[Service]\nExecStartPre=/usr/bin/systemd-run --on-active=30 --timer-property=AccuracySec=1 /usr/lib/corium/hang\n",
+      // All that could take the node back: the trial, the daemon and process 1.
+      "/usr/lib/corium/hang": `#!/bin/sh
+cd /sys/fs/cgroup
+for each in system.slice/system-corium*trial.slice system.slice/corium-apid.service init.scope; do
+  echo 1 >"$each/cgroup.freeze"
+done
+`,
+    },
+    says: /the machine restarted during the trial .* at gate B/,
+  },
+  {
+    name: "the next minor version of k0s spoils its datastore",
+    edits: NEXT_K0S,
+    files: {
+      [`${UNITS}/k0scontroller.service.d/99-fault.conf`]:
+        "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo spoilt >/var/lib/k0s/db/state.db; exit 1'\n",
+    },
+    says: /k0s ends and is started again and again/,
+  },
 ];
 
 const authority = await createTestCa();
@@ -76,12 +109,12 @@ afterAll(() => source.stop());
 let before: object = {};
 const all = async (): Promise<object> => ({ ...(await belongings()), sysctls: await run(`cat ${SYSCTLS}`) });
 
-test("a node in service", async () => {
+async function bringIntoService(): Promise<void> {
   await start(`upgrades: { automatic: apply, schedule: "2099-01-01 04:00", source: { url: "${source.url}" } }\n`);
   await run(`for each in /etc /var/lib/corium/etc; do echo '${authority.cert}' >$each/corium/site-ca.pem; done; sync`);
   before = await all();
   expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [] });
-});
+}
 
 function build(version: string, { edits = [], files = {} }: Changes): Promise<Bundle> {
   const own = new Set(edits.map(([file]) => file));
@@ -105,7 +138,7 @@ async function comesBack(fault: Fault): Promise<void> {
     await node.operator.must(["upgrade", "node1", bundle.path, "--stage-only", "--yes"], SLOW_MS);
     await run(fault.afterStaging);
   }
-  const tried = await cctl("upgrade", bundle.path, "--yes", "--settle", fault.settle ?? "10m");
+  const tried = await cctl("upgrade", bundle.path, "--yes", "--kubernetes", "--settle", fault.settle ?? "10m");
   expect([tried.exitCode, tried.stderr], await told(tried)).toEqual([1, expect.stringMatching(fault.says)]);
   await expectBack(bundle, fault.says);
 }
@@ -159,4 +192,20 @@ const CASES = [
   ["power goes at a seeded moment: the node is whole on one release or the other", cutAnywhere],
 ] as const;
 
-for (const [name, carryOut] of shareOfRound(CASES)) test(name, carryOut, CUTS * SLOW_MS);
+/** Each has a node of its own. */
+const APART = [
+  [
+    "a mirrored system takes the next minor version of k0s after a backup, and its second disk boots it alone",
+    () => mirroredToNextMinor(directory),
+  ],
+] as const;
+
+const due = new Set(shareOfRound([...CASES, ...APART]));
+const [cases, apart] = [CASES.filter((each) => due.has(each)), APART.filter((each) => due.has(each))];
+
+describe.skipIf(cases.length === 0)("one node", () => {
+  beforeAll(bringIntoService, SLOW_MS);
+  afterAll(node.close);
+  for (const [name, carryOut] of cases) test(name, carryOut, (CUTS + 1) * SLOW_MS);
+});
+for (const [name, carryOut] of apart) test(name, carryOut, 2 * SLOW_MS);

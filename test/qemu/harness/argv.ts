@@ -151,6 +151,7 @@ export function qemuArgv(options: VmOptions, wiring: Wiring): string[] {
   argv.push("-serial", "chardev:tty0");
   if (options.shell !== false)
     argv.push("-chardev", `socket,id=tty1,path=${at("tty1")},server=on,wait=off`, "-serial", "chardev:tty1");
+  if (options.canWatchdogReset === true) argv.push("-global", "ICH9-LPC.noreboot=off");
   if (options.isRebootExit === true) argv.push("-no-reboot");
   if (wiring.firmwareCode !== undefined && wiring.firmwareVars !== undefined)
     argv.push(

@@ -2,8 +2,7 @@
  * One machine through its life as a node: an overlay of the installed disk, claimed as `node1` when it is first switched on,
  * cut and switched on again off the same disks.
  */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../../contract/wire.ts";
 import type { Operation } from "../../../state/model.ts";
@@ -12,7 +11,7 @@ import type { TestImage } from "./image.ts";
 import { synchronizeClock } from "./inside.ts";
 import { installedSystem } from "./installed.ts";
 import { openOperator, type Operator } from "./node.ts";
-import type { DiskOptions } from "./options.ts";
+import type { VmOptions } from "./options.ts";
 import type { Serial } from "./serial.ts";
 import type { Shell } from "./shell.ts";
 import { freePort, startVm, type Vm } from "./vm.ts";
@@ -43,17 +42,20 @@ export interface OneNode {
   readonly close: () => Promise<void>;
 }
 
+type Machine = Pick<VmOptions, "name" | "disks" | "canWatchdogReset">;
+
 /** A node that is not switched on yet. `disks`: beside the system's. */
-export async function openOneNode(
-  image: TestImage,
-  { name, disks = [] }: { readonly name: string; readonly disks?: readonly DiskOptions[] },
-): Promise<OneNode> {
+export async function openOneNode(image: TestImage, { disks = [], ...options }: Machine): Promise<OneNode> {
   const operator = await openOperator();
-  const directory = mkdtempSync(join(tmpdir(), `corium-${name}-`));
+  return openNodeOn({ ...options, disks: [await installedSystem(image, operator.directory), ...disks] }, operator);
+}
+
+/** The same on disks that have a system already. Closing it disposes of the operator. */
+export async function openNodeOn(options: Machine, operator: Operator): Promise<OneNode> {
+  const { name } = options;
   const machine = {
-    name,
+    ...options,
     memoryMiB: 1536,
-    disks: [await installedSystem(image, directory), ...disks],
     forwards: [7443],
     hostPorts: { 7443: await freePort() },
   };
@@ -102,7 +104,6 @@ export async function openOneNode(
     close: async () => {
       await running?.stop();
       operator.dispose();
-      rmSync(directory, { recursive: true, force: true });
     },
   };
 }

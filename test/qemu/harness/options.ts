@@ -83,5 +83,7 @@ export interface VmOptions {
   readonly oemStrings?: readonly string[];
   /** A TPM 2 whose state is in this folder, made when absent: another folder is another TPM. */
   readonly tpm?: string;
+  /** Up to QEMU 7.2 the chipset is wired so that its watchdog runs out and nothing happens. */
+  readonly canWatchdogReset?: boolean;
   readonly extraArgs?: readonly string[];
 }

@@ -42,6 +42,12 @@ export const NEXT = [
   withMigrations(),
 ] as const;
 
+/** A release whose stand-in says that it is the next minor version of k0s. */
+export const NEXT_K0S = [
+  ["k0s/k0s.lock.json", "v1.36.", "v1.37."],
+  ["test/qemu/k0s-sim/stand-in.ts", "v1.36.", "v1.37."],
+] as const;
+
 export async function buildRelease(directory: string, version: string, changes: Changes): Promise<Bundle> {
   const [source, added, out] = ["source", "added", "out"].map((name) => join(directory, version, name)) as [
     string,
@@ -57,7 +63,7 @@ export async function buildRelease(directory: string, version: string, changes: 
   for (const [file, text, instead] of changes.edits ?? []) {
     const before = readFileSync(join(source, file), "utf8");
     if (!before.includes(text)) throw new Error(`${file} does not hold "${text}" any more`);
-    writeFileSync(join(source, file), before.replace(text, instead));
+    writeFileSync(join(source, file), before.replaceAll(text, instead));
   }
   mkdirSync(added, { mode: 0o755 });
   for (const [path, text] of Object.entries(changes.files ?? {})) {

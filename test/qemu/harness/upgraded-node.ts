@@ -7,11 +7,13 @@ import { testImage } from "./image.ts";
 import { contentOfFiles } from "./inside.ts";
 import type { Ran } from "./node.ts";
 import { type OneNode, openOneNode } from "./one-node.ts";
+import type { DiskOptions } from "./options.ts";
 import { join } from "node:path";
 import { createQcow2 } from "./disk.ts";
 
 export const SLOW_MS = 1_200_000;
 export const SYSCTLS = "/etc/sysctl.d/90-corium.conf";
+const DATA_DISKS = ["data-a", "data-b"].map((serial) => ({ serial, sizeMiB: 512 }));
 
 const newKey = (): string => privateKeyFrom(randomBytes(32));
 const DOCUMENT = `${MIRRORED_NODE.replace("name: node1", "name: node1, sysctls: { vm.swappiness: 7 }")}wireguard:
@@ -41,14 +43,27 @@ export interface UpgradedNode {
   readonly told: (ran: Ran) => Promise<string>;
 }
 
-export async function openUpgradedNode(name: string, directory: string): Promise<UpgradedNode> {
-  const disks = ["data-a", "data-b"].map((serial) => ({
-    serial,
-    path: join(directory, serial),
-    format: "qcow2" as const,
-  }));
-  for (const { path } of disks) await createQcow2(path, { sizeMiB: 512 });
-  const node = await openOneNode(await testImage(), { name, disks });
+export async function dataDisks(directory: string): Promise<readonly DiskOptions[]> {
+  const disks = DATA_DISKS.map((disk) => ({ ...disk, path: join(directory, disk.serial), format: "qcow2" as const }));
+  for (const { path, sizeMiB } of disks) await createQcow2(path, { sizeMiB });
+  return disks;
+}
+
+export const openUpgradedNode = async (
+  name: string,
+  directory: string,
+  more: readonly DiskOptions[] = [],
+): Promise<UpgradedNode> =>
+  upgradedNode(
+    await openOneNode(await testImage(), {
+      name,
+      disks: [...(await dataDisks(directory)), ...more],
+      canWatchdogReset: true,
+    }),
+  );
+
+/** `node` has the `DATA_DISKS`. */
+export function upgradedNode(node: OneNode): UpgradedNode {
   const run = async (script: string): Promise<string> => {
     await node.shell.waitReady(SLOW_MS);
     return node.shell.must(script, SLOW_MS);
@@ -57,7 +72,9 @@ export async function openUpgradedNode(name: string, directory: string): Promise
   const healthy = () =>
     node.until("a healthy node", async () => {
       const found = await node.operator.status("node1");
-      return found?.health.verdict === "healthy" && found.config.state === "in-sync" && found;
+      // An array is healthy while it resyncs, as it does when it is new and after a power cut.
+      const isAtRest = found?.storage.arrays.every(({ state }) => state !== "resyncing");
+      return found?.health.verdict === "healthy" && found.config.state === "in-sync" && isAtRest && found;
     });
   return {
     node,
