@@ -15,8 +15,11 @@ import { openUpgradedNode, SLOW_MS, SYSCTLS } from "./harness/upgraded-node.ts";
 
 setDefaultTimeout(SLOW_MS);
 
+const SPARE = "data-c";
 const directory = mkdtempSync(join(tmpdir(), "corium-upgrade-"));
-const { node, start, run, cctl, status, belongings, told } = await openUpgradedNode("upgrade", directory);
+const { node, start, run, cctl, status, belongings, told } = await openUpgradedNode("upgrade", directory, [
+  { serial: SPARE, sizeMiB: 512 },
+]);
 const next = await buildRelease(directory, "0.2.0-dev", { edits: NEXT });
 afterAll(async () => {
   await node.close();
@@ -150,11 +153,25 @@ test("a bundle is refused while /var is full, and while a change waits to be con
   await node.operator.must(["cancel", "node1", "--yes"], SLOW_MS);
 });
 
+test("a bundle is refused while a disk is being replaced", async () => {
+  const speed = "/proc/sys/dev/raid/speed_limit";
+  await run(`echo 1 >${speed}_min; echo 1 >${speed}_max`);
+  const replacing = node.operator.must(
+    ["disk", "replace", "node1", "data", "--old", "data-b", "--new", SPARE, "--yes"],
+    SLOW_MS,
+  );
+  await node.until("the replacement", async () => (await node.operations())[0]?.kind.includes("replace"));
+  await expectRefused(await hollow("meanwhile"), /replace\S*\) is running/);
+  await run(`echo 200000 >${speed}_max; echo 200000 >${speed}_min`);
+  await replacing;
+});
+
 test("after all refusals the slot has the bytes that it had", async () => {
   expect(await slotBytes()).toBe(slot);
 });
 
 test("a rollback ends on the previous release with its files, and the one that was left is not taken again unasked", async () => {
+  await node.operator.must(["backup", "node1", "--file", "newer.age"], SLOW_MS);
   const back = await cctl("rollback", "--yes");
   expect(back.exitCode, await told(back)).toBe(0);
   expect(await belongings()).toEqual(before);
@@ -162,4 +179,12 @@ test("a rollback ends on the previous release with its files, and the one that w
   expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [{ version: "0.2.0-dev" }] });
   const again = await cctl("upgrade", await hollowBundle(join(directory, "again"), { release: next.release }), "--yes");
   expect([again.exitCode, again.stderr]).toEqual([1, expect.stringMatching(/left by a rollback.*--retry-failed/s)]);
+});
+
+test("a backup that the newer release made is refused by name", async () => {
+  const refused = await cctl("restore", "newer.age", "--yes");
+  expect([refused.exitCode, refused.stderr]).toEqual([
+    1,
+    expect.stringContaining("made by a newer release, 0.2.0-dev"),
+  ]);
 });
