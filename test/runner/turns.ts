@@ -53,7 +53,8 @@ const ROWS: Readonly<Record<string, Row>> = {
   renew: { seconds: 450, turns: [8] },
   backup: { seconds: 550, turns: [9] },
   handover: { seconds: 350, turns: [9] },
-  "cluster/failover": { seconds: 1550, turns: [9], isAlone: true },
+  // One of its four outages in each round.
+  "cluster/outages": { seconds: 1550, turns: [9], isAlone: true },
   "harness/vm": { seconds: 100, turns: [10] },
   "cluster/namesakes": { seconds: 1900, turns: [10], isAlone: true },
 };

@@ -19,7 +19,7 @@ import {
 
 const CHARTS = `k0s kubectl get charts -n kube-system -o 'jsonpath={.items[*].metadata.uid}'`;
 
-describe("a cluster", testFounding);
+describe("a cluster", () => testFounding());
 
 describe("its add-ons", () => {
   const [first = 0, second = 0, third = 0] = CONTROLLERS;

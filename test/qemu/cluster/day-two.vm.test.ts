@@ -1,11 +1,64 @@
 // budget: 3600 s
 /** A whole cluster in service: its kubeconfig, a drain, the hand-over of its CNI, and a controller that leaves. */
 import { describe, expect, test } from "bun:test";
-import { etcdMembers, holderOnWire, LONG_MS, member, members, operator, testFounding, VIP, wire } from "./fleet.ts";
+import type { Member } from "../harness/cluster.ts";
+import {
+  CONTROLLERS,
+  etcdMembers,
+  eventually,
+  holderOnWire,
+  LONG_MS,
+  member,
+  members,
+  operator,
+  roles,
+  testFounding,
+  VIP,
+  wire,
+} from "./fleet.ts";
 import { testClusterHandover } from "./handover.ts";
 import { testClusterVerbs } from "./verbs.ts";
 
-describe("a cluster", testFounding);
+/** What is the same on every controller: without this node's own addresses. */
+async function clusterWide(from: Member): Promise<string> {
+  const text = await from.vm().shell.must("cat /etc/k0s/k0s.yaml");
+  const { address } = from;
+  const peers = CONTROLLERS.map((number) => `192.168.77.${number}`);
+  return text
+    .split("\n")
+    .filter((line) => !/^ +(address|peerAddress|unicastSourceIP): /.test(line) || !line.includes(address))
+    .filter((line) => !peers.some((peer) => line.trim() === `- "${peer}"`))
+    .join("\n");
+}
+
+describe("a cluster", () => {
+  testFounding();
+
+  test(
+    "what is cluster-wide in k0s.yaml is the same to the byte on every controller; status is right on each",
+    async () => {
+      const texts = await Promise.all(CONTROLLERS.map((number) => clusterWide(member(number))));
+      expect(new Set(texts).size).toBe(1);
+      expect(texts[0]).toContain(`- "${VIP}"`);
+      for (const [number, role] of roles) {
+        const node = await eventually(`the end of n${number}'s first start`, async () => {
+          const found = await operator.waitInService(`n${number}`, LONG_MS);
+          return found.kubernetes?.nodeStarting === true ? undefined : found;
+        });
+        expect(node).toMatchObject({
+          phase: "in-service",
+          role,
+          cluster: "fleet",
+          endpoint: VIP,
+          health: { verdict: "healthy" },
+        });
+        expect(node?.config.state).toBe("in-sync");
+      }
+    },
+    LONG_MS,
+  );
+});
+
 describe("what is done with the whole of it", testClusterVerbs);
 describe("its CNI", testClusterHandover);
 

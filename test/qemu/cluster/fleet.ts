@@ -1,5 +1,5 @@
 /**
- * Three controllers and a worker on one private segment. The test file that imports this has them to itself and calls
+ * Three controllers, and mostly a worker, on one private segment. The test file that imports this has them to itself and calls
  * `testFounding` first; each test goes on with what the one before left.
  */
 import { afterAll, expect, test } from "bun:test";
@@ -43,8 +43,8 @@ afterAll(async () => {
 
 export const joining = (name: string): string => `join: { tokenFrom: { url: "${tokens.url}/${name}", waitFor: 1h } }\n`;
 
-export function document(role: string, number: number, join: string): string {
-  const others = CONTROLLERS.filter((each) => each !== number).map((each) => `192.168.77.${each}`);
+export function document(role: string, number: number, join: string, controllers = CONTROLLERS): string {
+  const others = controllers.filter((each) => each !== number).map((each) => `192.168.77.${each}`);
   const ha =
     role === "worker"
       ? ""
@@ -111,11 +111,31 @@ export async function holderOnWire(): Promise<string> {
   return (await nextClaim(({ atMs }) => atMs > sinceMs)).mac;
 }
 
-export function testFounding(): void {
+/** A machine that is switched on for the first time, or after a reset, gets what its site has for it, and is claimed. */
+export async function claim(machine: Member, text?: string): Promise<void> {
+  await machine.ready();
+  // As the installation from a medium with corium.config.ca= would have left it.
+  await machine.vm().shell.must(`mkdir -p /etc/corium; cat >/etc/corium/site-ca.pem <<'END'\n${authority.cert}END\n`);
+  // As the pod of a CNI that the document leaves to somebody else: Kubernetes calls no node ready before.
+  await machine.lay("cni/net.d/10-site.conflist", '{ "cniVersion": "1.0.0", "name": "site", "plugins": [] }\n');
+  await operator.enroll(machine.vm(), machine.name, LONG_MS, text);
+}
+
+/** Until it is in service. It waits for its token, as `joining` has told it. */
+export async function letJoin(number: number, through: number): Promise<void> {
+  const role = number === WORKER ? "worker" : "controller";
+  const token = await operator.must(["join-token", `n${through}`, "--role", role, "--expiry", "1h"], 120_000);
+  await Bun.write(join(directory, "tokens", `n${number}`), token);
+  await operator.waitInService(`n${number}`, LONG_MS);
+}
+
+export function testFounding({ hasWorker = true } = {}): void {
+  const founded = roles.filter(([number]) => hasWorker || number !== WORKER);
+  const joiners = founded.slice(1).map(([number]) => number);
   test(
-    "all four are started at once: the founder comes into service, the others wait for their tokens and say so",
+    "all are started at once: the founder comes into service, the others wait for their tokens and say so",
     async () => {
-      for (const [number, role, join] of roles)
+      for (const [number, role, join] of founded)
         members.push(
           await prepareMember(image, directory, {
             name: `n${number}`,
@@ -124,21 +144,9 @@ export function testFounding(): void {
             document: document(role, number, join),
           }),
         );
-      await Promise.all(
-        members.map(async (each) => {
-          await each.start();
-          await each.ready();
-          // As the installation from a medium with corium.config.ca= would have left it.
-          await each
-            .vm()
-            .shell.must(`mkdir -p /etc/corium; cat >/etc/corium/site-ca.pem <<'END'\n${authority.cert}END\n`);
-          // As the pod of a CNI that the document leaves to somebody else: Kubernetes calls no node ready before.
-          await each.lay("cni/net.d/10-site.conflist", '{ "cniVersion": "1.0.0", "name": "site", "plugins": [] }\n');
-          await operator.enroll(each.vm(), each.name, LONG_MS, each.document);
-        }),
-      );
+      await Promise.all(members.map((each) => each.start().then(() => claim(each, each.document))));
       await operator.waitInService("n11", LONG_MS);
-      for (const number of [12, 13, 14]) {
+      for (const number of joiners) {
         const node = await operator.status(`n${number}`);
         expect(node?.phase).toBe("provisioning");
         expect(node?.operation?.message).toMatch(/^waiting up to 1h for join\.tokenFrom: .*status 404/);
@@ -150,15 +158,10 @@ export function testFounding(): void {
   test(
     "they join one after another",
     async () => {
-      for (const [number, role] of roles.slice(1)) {
-        const kind = role === "worker" ? "worker" : "controller";
-        const token = await operator.must(["join-token", "n11", "--role", kind, "--expiry", "1h"], 120_000);
-        await Bun.write(join(directory, "tokens", `n${number}`), token);
-        await operator.waitInService(`n${number}`, LONG_MS);
-      }
+      for (const number of joiners) await letJoin(number, 11);
       const listed = await member(12).vm().shell.must("k0s kubectl get nodes -o name", 120_000);
       // A controller without a kubelet is no Node.
-      expect(listed.split("\n").toSorted()).toEqual(["node/n11", "node/n12", "node/n14"]);
+      expect(listed.split("\n").toSorted()).toEqual(["node/n11", "node/n12", ...(hasWorker ? ["node/n14"] : [])]);
       expect(await etcdMembers(13)).toEqual({
         n11: "https://192.168.77.11:2380",
         n12: "https://192.168.77.12:2380",
