@@ -37,3 +37,5 @@ export function formatError(error: AppError): string {
   }
   return [chain.join(": "), ...below].join("\n");
 }
+
+export const inOneLine = (error: AppError): string => formatError(error).replace(/\n\s*(?:hint: )?/g, "; ");

@@ -7,6 +7,10 @@ import type { Link, LinkAddress, Network } from "./facts.ts";
 import { addressesToRecord, isDualStack } from "../k0s/addresses.ts";
 import { defaultRoute, globalAddresses, isNic } from "./facts.ts";
 
+/** Without its prefix; none where HA is off. */
+export const virtualAddressOf = (ha: Document["ha"] | undefined): string | undefined =>
+  ha?.enabled === true ? ha.virtualIP?.split("/")[0] : undefined;
+
 /**
  * Overlay first; with HA the VRRP interface's own address; with several NICs the default route's; else k0s chooses. In a
  * cluster of two families it does not: then it is the default route's too, with that of the other family on the same link.

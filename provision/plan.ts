@@ -23,7 +23,7 @@ import { planK0s } from "../k0s/plan.ts";
 import { renderK0s } from "../k0s/render.ts";
 import { hasErrors } from "../kit/finding.ts";
 import { planWireguard } from "../wireguard/plan.ts";
-import { isSameAddress, recordAddresses } from "./addresses.ts";
+import { isSameAddress, recordAddresses, virtualAddressOf } from "./addresses.ts";
 import { type Earlier, planEarlier } from "./earlier/plan.ts";
 import { lintInstalled } from "./installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
@@ -219,7 +219,7 @@ function foundSteps({ document, hasK0sRecord }: BootstrapInput): readonly NodeSt
 /** The API server of a founder's cluster.endpoint, unless that is the virtual address: `lintBootstrap` judges that one. */
 function serverToFound({ cluster: { endpoint }, join, ha, k0s }: Document): string | undefined {
   if (endpoint === undefined || join !== undefined) return undefined;
-  const vip = ha.enabled ? ha.virtualIP?.split("/")[0] : undefined;
+  const vip = virtualAddressOf(ha);
   if (vip !== undefined && (isIP(endpoint) === 0 || isSameAddress(endpoint, vip))) return undefined;
   const port = valueAt(k0s.patch, ["spec", "api", "port"]);
   const server = `https://${isIP(endpoint) === 6 ? `[${endpoint}]` : endpoint}:${typeof port === "number" ? port : 6443}`;

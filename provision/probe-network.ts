@@ -4,7 +4,7 @@ import { secretFields } from "../config/secrets.ts";
 import type { Host } from "../kit/ports.ts";
 import { hearAdvertisements, whoAnswers } from "../k0s/vip/ask.ts";
 import { splitEndpoint } from "../wireguard/endpoints.ts";
-import { ownAddressOn, vrrpLink } from "./addresses.ts";
+import { ownAddressOn, virtualAddressOf, vrrpLink } from "./addresses.ts";
 import type { Network } from "./facts.ts";
 import type { Probes } from "./lint.ts";
 import type { ResolvedName } from "./secrets.ts";
@@ -29,8 +29,8 @@ export async function probeNetwork(
     ...(endpointAddresses === undefined ? {} : { endpointAddresses }),
     ...(secretServers.length === 0 ? {} : { secretServers }),
   };
-  const vip = document.ha.virtualIP?.split("/")[0];
-  if (!document.ha.enabled || vip === undefined || !isFounding) return { answering: [], ...resolved };
+  const vip = virtualAddressOf(document.ha);
+  if (vip === undefined || !isFounding) return { answering: [], ...resolved };
   const targets = [vip, ...document.ha.unicastPeers].flatMap((address) =>
     [6443, 9443].map((port) => (address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`)),
   );

@@ -7,6 +7,7 @@ import { formatServer, hostOf, isNamedIn, parseServer, withServer } from "../../
 import { withJoinServer } from "../../k0s/access/token.ts";
 import { overlayAddress } from "../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../contract/wire.ts";
+import { virtualAddressOf } from "../../provision/addresses.ts";
 import { type OnController, onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -78,7 +79,7 @@ const unnamed = (host: string, names: string): string =>
 function clusterServer({ document, baseline }: OnController, own: URL): URL {
   const host =
     document.cluster.endpoint ??
-    (document.ha.enabled ? document.ha.virtualIP?.split("/")[0] : undefined) ??
+    virtualAddressOf(document.ha) ??
     overlayAddress(document) ??
     baseline.addresses.apiAddress;
   const server = host === undefined ? undefined : parseServer(host);

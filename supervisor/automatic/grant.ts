@@ -4,12 +4,12 @@ import { readMembers } from "../../k0s/cluster/ask.ts";
 import { readLease, readLeaseRecord, releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
 import type { TurnVerdict } from "../../k0s/cluster/model.ts";
 import { changeAsker, readAskers } from "../../k0s/cluster/requests.ts";
-import type { AppError } from "../../kit/app-error.ts";
+import { type AppError, inOneLine } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { closeCutOff } from "../../state/runner.ts";
 import { documentReader } from "../node/known-document.ts";
 import { GRANT_TIMER } from "../watches/turn-watch.ts";
-import { type Automatic, inOneLine, TIMER } from "./model.ts";
+import { type Automatic, TIMER } from "./model.ts";
 import { type GrantStep, nextStep, refused, TURN_MS } from "./plan.ts";
 import { drainForTurn } from "./turn.ts";
 

@@ -1,6 +1,6 @@
 import type { Installed } from "../../bundle/model.ts";
 import type { PostponedFor } from "../../contract/automatic.ts";
-import { type AppError, formatError } from "../../kit/app-error.ts";
+import type { AppError } from "../../kit/app-error.ts";
 import type { Paths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
@@ -23,8 +23,6 @@ export interface Automatic extends TimerPorts {
 
 /** The timer's operations are the document's. */
 export const TIMER: Requester = { kind: "document" };
-
-export const inOneLine = (error: AppError): string => formatError(error).replace(/\n\s*(?:hint: )?/g, "; ");
 
 export interface Obstacle {
   readonly reason: PostponedFor;

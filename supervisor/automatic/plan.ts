@@ -13,8 +13,7 @@ import type {
   UpgradeLease,
 } from "../../k0s/cluster/model.ts";
 import { FOR_UPGRADE } from "../../k0s/nodes/parse.ts";
-import { type AppError, appError } from "../../kit/app-error.ts";
-import { inOneLine } from "./model.ts";
+import { type AppError, appError, inOneLine } from "../../kit/app-error.ts";
 
 const MINUTE_MS = 60_000;
 /** How long the Lease is taken for a worker. It is never renewed. */

@@ -4,10 +4,9 @@ import { selectRelease, type Standing } from "../../bundle/index-select.ts";
 import type { Document } from "../../config/document.ts";
 import { upgradeDutyOf } from "../../config/upgrade-duty.ts";
 import type { AutomaticAnswer } from "../../contract/automatic.ts";
-import type { AppError } from "../../kit/app-error.ts";
+import { type AppError, inOneLine } from "../../kit/app-error.ts";
 import type { State } from "../../state/open.ts";
 import { answerOf } from "../upgrade/plan.ts";
-import { inOneLine } from "./model.ts";
 import { keptIndex, readRecord } from "./records.ts";
 
 export const NO_SOURCE: AppError = {

@@ -1,8 +1,9 @@
 /** The events of the timer. Each is told once, in one transaction with the record that says so. */
 import type { Listed } from "../../bundle/index-model.ts";
 import type { Choice } from "../../bundle/index-select.ts";
+import { inOneLine } from "../../kit/app-error.ts";
 import type { NewEvent } from "../../state/model.ts";
-import { inOneLine, type Obstacle, type TimerPorts } from "./model.ts";
+import { type Obstacle, type TimerPorts } from "./model.ts";
 import { type AutomaticRecord, changeRecord, readRecord } from "./records.ts";
 
 type Teller = Pick<TimerPorts, "host" | "state">;

@@ -3,7 +3,7 @@ import { clusterIdOf, openBackup, sealBackup, type Sealed } from "../../backup/a
 import { backupName, expired } from "../../backup/names.ts";
 import { usableRecipients } from "../../config/age-key.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { type AppError, appError, fail, formatError } from "../../kit/app-error.ts";
+import { type AppError, appError, fail, inOneLine } from "../../kit/app-error.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import type { Run } from "../../state/runner.ts";
 import { documentReader } from "../node/known-document.ts";
@@ -87,8 +87,6 @@ export async function carryOutBackup(
   else recordFailed(ports.state, ports.host.clock.nowMs(), inOneLine(made.error));
   return made;
 }
-
-export const inOneLine = (error: AppError): string => formatError(error).replaceAll(/\n\s*(hint: )?/g, "; ");
 
 async function sealAndStore(
   ports: BackupPorts,

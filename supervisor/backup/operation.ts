@@ -1,11 +1,11 @@
 /** A backup as an operation of its own: asked for over the API, or begun by the timer. */
 import { formatSize } from "../../disks/describe.ts";
 import { whatIsMissing } from "../../k0s/service/control.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
+import { type AppError, fail, inOneLine } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { Requester } from "../../state/model.ts";
 import { type Begun, beginRun, busyWith, cutOff, runOf } from "../../state/runner.ts";
-import { type BackupPlan, carryOutBackup, inOneLine, planBackup, stepsOf } from "./make.ts";
+import { type BackupPlan, carryOutBackup, planBackup, stepsOf } from "./make.ts";
 import type { BackupPorts } from "./model.ts";
 import { recordFailed } from "./records.ts";
 

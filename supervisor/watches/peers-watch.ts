@@ -4,6 +4,7 @@ import type { Document } from "../../config/document.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
 import { peerAddressOf } from "../../k0s/cluster/members.ts";
 import { formatError } from "../../kit/app-error.ts";
+import { virtualAddressOf } from "../../provision/addresses.ts";
 import type { Swap } from "../../provision/restore/swap.ts";
 import { peersPath } from "../restore/stand-down.ts";
 import { type Watcher, watcher, type WatchPorts } from "./watch.ts";
@@ -30,7 +31,7 @@ export function peersWatcher(watch: PeersWatch): Watcher {
     const { cluster, ha } = document;
     const addresses = [
       cluster.endpoint,
-      ha.enabled ? ha.virtualIP?.split("/")[0] : undefined,
+      virtualAddressOf(ha),
       ...(members.value.length > 1 ? members.value.map(({ url }) => peerAddressOf(url)) : []),
     ];
     const text = [...new Set(addresses)].map((address) => (address ? `${address}\n` : "")).join("");

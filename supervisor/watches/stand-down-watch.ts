@@ -5,6 +5,7 @@
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail, formatError } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
+import { virtualAddressOf } from "../../provision/addresses.ts";
 import { isOnDataDisk } from "../../provision/restore/plan.ts";
 import { stop } from "../../provision/restore/swap.ts";
 import { readRestored } from "../../state/restored.ts";
@@ -34,8 +35,7 @@ export function standDownWatcher(watch: StandDownWatch): StandDownWatcher {
   async function stopAll(): Promise<Result<void, AppError>> {
     const stopped = await stop(host);
     if (!stopped.ok) return stopped;
-    const ha = document()?.ha;
-    const vip = ha?.enabled === true ? ha.virtualIP?.split("/")[0] : undefined;
+    const vip = virtualAddressOf(document()?.ha);
     // A keepalived that had to be killed leaves it on the link.
     if (vip !== undefined) await host.exec({ argv: ["ip", "address", "flush", "to", vip], timeoutMs: 10_000 });
     // Pods outlive k0s, and end when this unit stops. It has to be active again for the next time.

@@ -8,7 +8,7 @@ import { isHeldHere, whoAnswers } from "../../k0s/vip/ask.ts";
 import type { VipDecision, VipMemory } from "../../k0s/vip/watch.ts";
 import { askAgainMs, noteAnswers, noteHolding } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../kit/ports.ts";
-import { ownAddressOn, vrrpLink } from "../../provision/addresses.ts";
+import { ownAddressOn, virtualAddressOf, vrrpLink } from "../../provision/addresses.ts";
 import { readNetwork } from "../../provision/gather.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
@@ -35,7 +35,7 @@ export function vipWatcher(watch: VipWatch): VipWatcher {
 
   const look = async (): Promise<void> => {
     const document = read();
-    const vip = document?.ha.enabled === true ? document.ha.virtualIP?.split("/")[0] : undefined;
+    const vip = virtualAddressOf(document?.ha);
     if (document === undefined || vip === undefined) return;
     const isHeld = await isHeldHere(host, vip);
     if (isHeld === undefined) return;
@@ -63,7 +63,7 @@ export async function readHa(
   document: Document | undefined,
   { isHeld, others, told }: VipMemory,
 ): Promise<NodeAnswer["ha"]> {
-  const vip = document?.ha.enabled === true ? document.ha.virtualIP?.split("/")[0] : undefined;
+  const vip = virtualAddressOf(document?.ha);
   if (vip === undefined) return undefined;
   const holder = await isHeldHere(host, vip);
   // The address may just have come or gone: what is remembered is of the time before.
