@@ -66,8 +66,8 @@ export async function serveJoinApi(options: {
       if (refused !== undefined) return { status: 500, text: `etcd member add as learner failed: ${refused}` };
       const members: Members = [...before, { name: "", url, isLearner: true }];
       // Known to all before the new one counts, as etcd would have it.
-      await changeMembers(dataDir, members);
       const via = peerUrl(options.peerAddress);
+      await changeMembers(dataDir, via, members);
       return { status: 200, json: { members, via, revision: store.revision(), objects: store.dump() } };
     },
   );

@@ -87,7 +87,7 @@ export async function startCluster(options: {
   let isWanted = true;
   let isRemoved = false;
   let others: readonly string[] = [];
-  const promotion = createPromotion(dataDir, pacedClock());
+  const promotion = createPromotion(dataDir, ownUrl, pacedClock());
   const state = (): PeerState => ({
     name,
     term,

@@ -56,6 +56,6 @@ export async function etcdCommand(argv: readonly string[]): Promise<string> {
   const url = peerUrl(parsed.text("peer-address") || own);
   const staying = members.filter((member) => member.url !== url);
   if (staying.length === members.length) throw new SimError(`peer not found: ${url}`);
-  await changeMembers(dataDir, staying);
+  await changeMembers(dataDir, peerUrl(own), staying);
   return "";
 }

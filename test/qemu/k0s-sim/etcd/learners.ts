@@ -11,7 +11,7 @@ export interface Promotion {
   promote(): void;
 }
 
-export function createPromotion(dataDir: string, nowMs: () => number): Promotion {
+export function createPromotion(dataDir: string, ownUrl: string, nowMs: () => number): Promotion {
   const startedMs = new Map<string, number>();
   return {
     name: async (members, alive) => {
@@ -20,7 +20,7 @@ export function createPromotion(dataDir: string, nowMs: () => number): Promotion
         if (name !== undefined && member.isLearner && !startedMs.has(member.url)) startedMs.set(member.url, nowMs());
         return member.name === "" && name !== undefined ? { ...member, name } : member;
       });
-      if (!Bun.deepEquals(named, members)) await changeMembers(dataDir, named);
+      if (!Bun.deepEquals(named, members)) await changeMembers(dataDir, ownUrl, named);
     },
     promote: () => {
       const members = readMembers(dataDir);
@@ -33,6 +33,7 @@ export function createPromotion(dataDir: string, nowMs: () => number): Promotion
       log("info", `promoted learner ${ready.name}`, "etcd");
       void changeMembers(
         dataDir,
+        ownUrl,
         members.map((member) => (member === ready ? { ...member, isLearner: false } : member)),
       );
     },

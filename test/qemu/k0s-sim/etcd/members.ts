@@ -1,5 +1,5 @@
 /** Who is in etcd, as each member has it written down. */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { callApi, type KubeConfig } from "../api-client.ts";
@@ -25,7 +25,10 @@ export function readMembers(dataDir: string): Members {
 
 export function writeMembers(dataDir: string, members: Members): void {
   mkdirSync(dirname(membersPath(dataDir)), { recursive: true, mode: 0o700 });
-  writeFileSync(membersPath(dataDir), `${JSON.stringify(members)}\n`);
+  // `k0s etcd` is another process, and neither may read half a list.
+  const fresh = `${membersPath(dataDir)}.${process.pid}`;
+  writeFileSync(fresh, `${JSON.stringify(members)}\n`);
+  renameSync(fresh, membersPath(dataDir));
 }
 
 /** What etcd says against one more, before anything is changed. */
@@ -47,10 +50,13 @@ export function peerConfig(dataDir: string, url: string): KubeConfig {
   return { server: url, ca: ca?.cert ?? "", user: "etcd", ...pair };
 }
 
-/** Here and at the others. Best effort: who is away takes it from the leader when it is back. */
-export async function changeMembers(dataDir: string, members: Members): Promise<void> {
+/**
+ * Here and at the others. Best effort: who is away takes it from the leader when it is back. This member is not told: the word
+ * would come late, and undo a join that was let in meanwhile.
+ */
+export async function changeMembers(dataDir: string, ownUrl: string, members: Members): Promise<void> {
   writeMembers(dataDir, members);
   const tell = ({ url }: Member): Promise<unknown> =>
     callApi(peerConfig(dataDir, url), "POST", "/members", members, 1500);
-  await Promise.allSettled(members.map(tell));
+  await Promise.allSettled(members.filter(({ url }) => url !== ownUrl).map(tell));
 }
