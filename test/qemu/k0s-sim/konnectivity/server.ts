@@ -1,12 +1,11 @@
 /** A controller's end of the way back to the nodes: only with an agent there it reaches a kubelet or a webhook. */
 import { listAt, numberAt, textAt } from "../config-values.ts";
 import type { ClusterConfig } from "../config.ts";
-import { pacedClock } from "../pace.ts";
 import type { Pki } from "../pki.ts";
 import { fault, log, simRoot } from "../stand-in.ts";
 import { listenTls, type TlsListener } from "../tls-server.ts";
 
-/** An agent is gone when it was not heard of for so long. */
+/** An agent is gone when it was not heard of for so long. Not paced: a busy host keeps a process waiting for seconds. */
 const LOST_MS = 25_000;
 
 export interface Tunnel {
@@ -29,7 +28,6 @@ export function addressesOf(config: ClusterConfig, isBound: boolean): readonly (
 }
 
 export async function startTunnel(config: ClusterConfig, pki: Pki): Promise<Tunnel> {
-  const nowMs = pacedClock();
   let heardMs = Number.NEGATIVE_INFINITY;
   const port = numberAt(config, 8132, "spec", "konnectivity", "agentPort");
   const listeners: TlsListener[] = [];
@@ -37,7 +35,7 @@ export async function startTunnel(config: ClusterConfig, pki: Pki): Promise<Tunn
     const where = { port, pair: pki.server, ca: pki.ca.cert, ...(host === undefined ? {} : { host }) };
     const listener = await listenTls(where, (call) => {
       if (call.client === undefined) return Promise.resolve({ status: 401 });
-      heardMs = nowMs();
+      heardMs = performance.now();
       return Promise.resolve({ status: 200, json: {} });
     }).catch((error: unknown) => {
       log("error", `agents can't reach this controller: ${String(error)}`, "konnectivity-server");
@@ -46,7 +44,7 @@ export async function startTunnel(config: ClusterConfig, pki: Pki): Promise<Tunn
     if (listener !== undefined) listeners.push(listener);
   }
   return {
-    hasAgent: () => nowMs() - heardMs < LOST_MS,
+    hasAgent: () => performance.now() - heardMs < LOST_MS,
     stop: () => {
       for (const listener of listeners) listener.stop();
     },
