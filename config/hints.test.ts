@@ -126,3 +126,10 @@ k0s: {patch: {spec: {x: -.inf}}}
     }
   });
 });
+
+test("a choice of words got the advice to quote `true`, which is none of them", () => {
+  const [finding] = parseDocument("role: single\nupgrades: {automatic: true}\n", { nowMs: 0 }).findings;
+  expect(finding?.path).toBe("upgrades.automatic");
+  expect(JSON.stringify(finding)).not.toContain("quote it");
+  expect(JSON.stringify(finding)).toContain("download");
+});

@@ -121,7 +121,8 @@ function wrongKind(context: Context, path: Path, value: unknown): Problem {
     if (isRightType) return decodeSays.notOneOf(shape.values, got, undefined);
     const isNumber = typeof shape.values[0] === "number";
     const wanted = isNumber ? kindName.oneOfNumbers(shape.values) : kindName.oneOfTexts(shape.values);
-    const hint = isNumber ? numberHint(value, place) : textHint(undefined, value, place, isSecret);
+    const doQuotesHelp = shape.values.some((word) => word === place?.source);
+    const hint = isNumber ? numberHint(value, place) : doQuotesHelp ? kindHint.quote : undefined;
     return decodeSays.wrongType(wanted, got, hint);
   }
   return decodeSays.wrongType(wantedKind(shape), got, hintFor(shape, value, place, isSecret));
@@ -185,7 +186,7 @@ function numberHint(value: unknown, place: Place | undefined): string | undefine
 
 /** Quotes alone are no cure for `minSize: 500`: what the field would say of the text comes with it. */
 function textHint(
-  schema: z.ZodString | undefined,
+  schema: z.ZodString,
   value: unknown,
   place: Place | undefined,
   isSecret: boolean,
@@ -193,7 +194,7 @@ function textHint(
   if (typeof value !== "number" && typeof value !== "boolean") return undefined;
   if (isSecret) return kindHint.quote;
   const source = place?.source ?? String(value);
-  const [issue] = schema?.safeParse(source).error?.issues ?? [];
+  const [issue] = schema.safeParse(source).error?.issues ?? [];
   const found = issue?.code === "custom" ? (issue.params?.["problem"] as Problem | undefined) : undefined;
   return kindHint.quoteText(source, found?.hint);
 }

@@ -137,13 +137,13 @@ export const valueSays = {
     problem(
       "value",
       "wanted an https:// URL without user and password",
-      "e.g. https://seed.example.net/node-1; a password goes into authFile",
+      "e.g. https://files.example.net/path; a secret's source takes its token from authFile",
     ),
   webUrl: (): Problem =>
     problem(
       "value",
       "wanted an https:// or http:// URL without user and password",
-      "e.g. https://charts.example.com/jetstack",
+      "e.g. https://files.example.net/path",
     ),
   absolutePath: (): Problem => problem("value", "wanted an absolute path", "no //, no .., no trailing slash"),
   mountPath: (text: string): Problem =>
