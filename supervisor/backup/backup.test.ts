@@ -47,6 +47,12 @@ async function opened({ host }: FakeBackups, folder = FOLDER) {
 }
 
 describe("a scheduled backup", () => {
+  test("whose day never comes looked healthy for ever", async () => {
+    const node = nodeWith();
+    node.host.programs.set("systemd-analyze", () => "Normalized form: *-02-30 00:00:00\n    Next elapse: never\n");
+    expect((await standing(node))?.problem).toContain("no time to come");
+  });
+
   test("is an operation, holds the node, and leaves nothing readable", async () => {
     const node = nodeWith();
     node.host.put("/var/lib/corium/api/server.key", "key", { mode: 0o600 });

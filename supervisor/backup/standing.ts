@@ -41,6 +41,9 @@ export function standingReader({ host, state, paths }: Pick<BackupPorts, "host" 
     const due = await dueAfter(schedule, Math.max(scheduledMs, good === undefined ? 0 : Date.parse(good.at)));
     const isOverdue = due !== undefined && host.clock.nowMs() > Date.parse(due) + GRACE_MS;
     const overdue = isOverdue ? `one was due at ${due}, and none was made` : undefined;
+    if (due === undefined && failed === undefined) {
+      return { ...standing, problem: "the schedule has no time to come; correct backup.schedule and apply it" };
+    }
     const problem = failed === undefined ? overdue : `failed at ${inSeconds(failed.at)}: ${failed.reason}`;
     return {
       ...standing,
