@@ -11,17 +11,13 @@ import { shareOfRound } from "../runner/commit-turn.ts";
 import { publish } from "../../iso/publish.ts";
 import { until } from "../support/until.ts";
 import { createTestCa, startServer } from "./harness/http.ts";
+import { bootCuts, chooseBoots } from "./harness/boot-upgrade-cut.ts";
+import { ENDS, judgeCuts } from "./harness/cut-upgrade.ts";
+import { loggedUpgrade } from "./harness/logged-upgrade.ts";
 import { mirroredToNextMinor } from "./harness/mirrored-upgrade.ts";
-import { seeded } from "./harness/write-log.ts";
-import {
-  type Bundle,
-  buildRelease,
-  type Changes,
-  NEXT,
-  NEXT_K0S,
-  NEXT_RENDERER,
-  withMigrations,
-} from "./harness/releases.ts";
+import { chooseMoments } from "./harness/upgrade-moments.ts";
+import { readWriteLog } from "./harness/write-log.ts";
+import { type Bundle, buildRelease, type Changes, NEXT, NEXT_K0S, withMigrations } from "./harness/releases.ts";
 import { openUpgradedNode, SLOW_MS, SYSCTLS } from "./harness/upgraded-node.ts";
 
 setDefaultTimeout(SLOW_MS);
@@ -155,33 +151,25 @@ async function byTheTimer(): Promise<void> {
   await expectBack(bundle, K0S_LOOPS.says);
 }
 
-/** From the first byte that is sent to a little after the slot is marked good, on a host of two cores. */
-const UPGRADE_MS = 400_000;
-const CUTS = Number(process.env["CORIUM_UPGRADE_CUTS"] ?? 1);
-const random = seeded(20261225 + Number(process.env["CORIUM_ROUND"] ?? 0));
+const BOOTS = process.env["CORIUM_UPGRADE_BOOTS"] ?? "one";
 
 async function cutAnywhere(): Promise<void> {
-  const { path, release } = await build("0.4.0-dev", {});
-  for (let cut = 0; cut < CUTS; cut += 1) {
-    const afterMs = Math.round(((cut + random()) / CUTS) * UPGRADE_MS);
-    const said = await node.operator.cctl(["upgrade", "node1", path, "--yes", "--retry-failed"], afterMs);
-    await node.cut();
-    await node.switchOn();
-    const now = await node.until("the end of the trial", async () => {
-      const found = await status();
-      return found.operation === undefined && found;
-    });
-    const [last] = await node.operations();
-    process.stdout.write(
-      `cut after ${afterMs} ms: ${now.running.version}; ${last?.kind} ${last?.phase}: ${last?.failureReason}\n`,
-    );
-    expect(await run("cat /run/corium/boot.json"), await told(said)).toContain(now.running.digest);
-    if (now.running.digest === release.digest) {
-      expect(await run(`cat ${SYSCTLS}`)).toContain(NEXT_RENDERER);
-      await node.operator.must(["rollback", "node1", "--yes"], SLOW_MS);
-    }
-    expect(await all()).toEqual(before);
-  }
+  const seed = 20261225 + Number(process.env["CORIUM_ROUND"] ?? 0);
+  const upgrade = await loggedUpgrade(process.env["CORIUM_UPGRADE_LOG"] ?? join(directory, "logged"));
+  const log = readWriteLog(upgrade.log);
+  const moments = chooseMoments(upgrade, log, seed);
+  const cuts = [...judgeCuts(upgrade, log, moments, directory)];
+  for (const { name, state } of cuts) process.stdout.write(`${name}: ${state}\n`);
+  expect(cuts.flatMap(({ name, problems }) => problems.map((problem) => `${name}: ${problem}`))).toEqual([]);
+  expect(cuts).toHaveLength(60);
+  expect(new Set(cuts.map(({ end }) => end))).toEqual(new Set(ENDS));
+
+  const careless = moments.map((moment) => ({ ...moment, ignoredFlushes: 12 }));
+  const control = judgeCuts(upgrade, log, careless, directory).find(({ problems }) => problems.length > 0);
+  expect(control, "a disk that ignores its last flushes is found out").toBeDefined();
+  process.stdout.write(`with flushes ignored, ${control?.name}: ${control?.problems[0]}\n`);
+
+  expect(await bootCuts(upgrade, log, chooseBoots(cuts, BOOTS, seed), directory)).toEqual([]);
 }
 
 const CASES = [
@@ -189,11 +177,11 @@ const CASES = [
   ...FAULTS.map(
     (fault) => [`${fault.name}: the node is back by itself as it was, and says why`, () => comesBack(fault)] as const,
   ),
-  ["power goes at a seeded moment: the node is whole on one release or the other", cutAnywhere],
 ] as const;
 
 /** Each has a node of its own. */
 const APART = [
+  ["power goes at 60 seeded moments: the node is whole on one release or the other", cutAnywhere],
   [
     "a mirrored system takes the next minor version of k0s after a backup, and its second disk boots it alone",
     () => mirroredToNextMinor(directory),
@@ -206,6 +194,6 @@ const [cases, apart] = [CASES.filter((each) => due.has(each)), APART.filter((eac
 describe.skipIf(cases.length === 0)("one node", () => {
   beforeAll(bringIntoService, SLOW_MS);
   afterAll(node.close);
-  for (const [name, carryOut] of cases) test(name, carryOut, (CUTS + 1) * SLOW_MS);
+  for (const [name, carryOut] of cases) test(name, carryOut, 2 * SLOW_MS);
 });
-for (const [name, carryOut] of apart) test(name, carryOut, 2 * SLOW_MS);
+for (const [name, carryOut] of apart) test(name, carryOut, (BOOTS === "one" ? 2 : 30) * SLOW_MS);

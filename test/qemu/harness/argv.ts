@@ -24,6 +24,12 @@ const quote = (value: string): string => value.replaceAll(",", ",,");
 
 export const diskDeviceId = (index: number): string => `disk${index}`;
 
+/**
+ * What QEMU 7.2 can't log. Requests that it has merged may have more parts than one system call takes: the guest sees an error,
+ * and the log has a hole. A request to write zeros is logged in two parts, between which others may come.
+ */
+const LOGGED = { "request-merging": false, "write-zeroes": false };
+
 /** `device_add` takes the same properties when a pulled disk comes back. */
 export function diskDevice(disk: DiskOptions, index: number): Readonly<Record<string, string | number | boolean>> {
   const id = diskDeviceId(index);
@@ -39,7 +45,7 @@ export function diskDevice(disk: DiskOptions, index: number): Readonly<Record<st
   const port = disk.isPullable === true ? { bus: `port${index}` } : {};
   switch (disk.bus ?? "virtio") {
     case "virtio":
-      return { driver: "virtio-blk-pci", ...common, ...port };
+      return { driver: "virtio-blk-pci", ...common, ...port, ...(disk.writeLog === undefined ? {} : LOGGED) };
     case "nvme":
       return { driver: "nvme", ...common, ...port };
     case "scsi":
@@ -75,7 +81,7 @@ function slicedDisks(disks: readonly DiskOptions[]): string[] {
       `driver=raw,node-name=img${index},file=shared,offset=${offset},size=${size},discard=unmap`,
       "-device",
       // Without share-rw QEMU refuses the second disk: all of them write to one node.
-      deviceArgument({ ...diskDevice(disk, index), "share-rw": true }),
+      deviceArgument({ ...diskDevice(disk, index), ...LOGGED, "share-rw": true }),
     ];
   });
 }

@@ -6,12 +6,13 @@ import { Database } from "bun:sqlite";
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { type PartitionRole, PARTITIONS } from "../../../boot/layout.ts";
 import { readInventory } from "../../../disks/read-inventory.ts";
 import type { Inventory } from "../../../kit/disk.ts";
 import type { FakeHost, FakeProgram } from "../../support/fake-host.ts";
 import { fakeHost } from "../../support/fake-host.ts";
 import { readAt } from "./disk.ts";
-import { readGpt } from "./gpt.ts";
+import { type GptPartition, readGpt } from "./gpt.ts";
 import type { View } from "./replayed-image.ts";
 
 const MIB = 1024 * 1024;
@@ -33,6 +34,23 @@ export interface CutDisk {
   readonly serial: string;
   readonly view: View;
 }
+
+/** Where a partition of an installed system lies. */
+export function placeOf(disk: View, role: PartitionRole): GptPartition {
+  const table = readGpt(disk.read, disk.sizeBytes);
+  const wanted = PARTITIONS.find((each) => each.role === role)?.number;
+  const found = (table.primary ?? table.backup ?? []).find(({ number }) => number === wanted);
+  if (found === undefined) throw new Error(`there is no partition ${wanted}`);
+  return found;
+}
+
+export function partition(disk: View, role: PartitionRole): View {
+  const { startBytes, sizeBytes } = placeOf(disk, role);
+  return disk.part(startBytes, sizeBytes);
+}
+
+/** What a member of a small mirror holds behind its superblock. */
+export const insideMember = (disk: View): View => disk.part(MIB, disk.sizeBytes - MIB);
 
 /** What lsblk prints: partitions as a kernel with `gpt` on its command line sees them, names as udev reads them. */
 function lsblk(disks: readonly CutDisk[]): string {
@@ -140,11 +158,11 @@ export function fileIn(image: string, path: string, to: string): Buffer | undefi
 }
 
 /** The database of a state partition, with its WAL as the cut left it; "ok", or what is wrong. */
-export function checkDatabase(image: string, folder: string): string {
+export function checkDatabase(image: string, folder: string, below = ""): string {
   const path = join(folder, "corium.db");
   for (const suffix of ["-wal", "-shm"]) rmSync(`${path}${suffix}`, { force: true });
-  if (fileIn(image, "/corium.db", path) === undefined) return "there is no database";
-  fileIn(image, "/corium.db-wal", `${path}-wal`);
+  if (fileIn(image, `${below}/corium.db`, path) === undefined) return "there is no database";
+  fileIn(image, `${below}/corium.db-wal`, `${path}-wal`);
   try {
     const database = new Database(path);
     const { integrity_check: answer } = database.query("PRAGMA integrity_check").get() as { integrity_check: string };

@@ -120,7 +120,8 @@ export function environmentOf(disk: View, finished: Finished, folder: string): B
   return fileOnEsp(partOf(disk, finished, 2), folder);
 }
 
-function fileOnEsp(esp: View, folder: string): Buffer | undefined {
+/** Leaves the image of the ESP in `folder`, as `esp.raw`. */
+export function fileOnEsp(esp: View, folder: string): Buffer | undefined {
   const image = esp.extract(join(folder, "esp.raw"));
   const file = join(folder, "env");
   rmSync(file, { force: true });

@@ -6,9 +6,18 @@ import { formatFinding } from "../../../kit/finding.ts";
 import { planStorage } from "../../../provision/storage.ts";
 import type { Intent } from "../../../state/model.ts";
 import { openState } from "../../../state/open.ts";
-import { checkDatabase, checkExt4, type CutDisk, ext4Label, fileIn, inventoryOf, machineOf } from "./cut-disk.ts";
+import {
+  checkDatabase,
+  checkExt4,
+  type CutDisk,
+  ext4Label,
+  fileIn,
+  insideMember,
+  inventoryOf,
+  machineOf,
+  partition,
+} from "./cut-disk.ts";
 import { once } from "./cut-install.ts";
-import { readGpt } from "./gpt.ts";
 import type { View } from "./replayed-image.ts";
 
 export interface ProvisionCheck {
@@ -23,14 +32,12 @@ export interface Machine {
   readonly data: readonly CutDisk[];
 }
 
-const MEMBER_DATA = 1024 * 1024;
-
 export async function checkProvisionCut(
   { system, data }: Machine,
   document: Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs">,
   folder: string,
 ): Promise<ProvisionCheck> {
-  const state = partition(system, 7);
+  const state = partition(system, "state");
   const image = join(folder, "state.raw");
   mkdirSync(folder, { recursive: true });
   const damage = checkExt4(state, image);
@@ -57,13 +64,6 @@ export async function checkProvisionCut(
   return { steps: plan.steps.map(({ id }) => id), problems, hasMarker };
 }
 
-const partition = (disk: View, number: number): View => {
-  const table = readGpt(disk.read, disk.sizeBytes);
-  const part = (table.primary ?? table.backup ?? []).find((each) => each.number === number);
-  if (part === undefined) throw new Error(`there is no partition ${number}`);
-  return disk.part(part.startBytes, part.sizeBytes);
-};
-
 /** What was begun is gone on with under its own UUIDs; what was finished is not made again. */
 function promises(intents: readonly Intent[], steps: string): readonly string[] {
   return intents.flatMap(({ stepId, step, closedAtMs }) => {
@@ -77,7 +77,7 @@ function promises(intents: readonly Intent[], steps: string): readonly string[] 
 
 /** A filesystem that has its label passes for whole. */
 function checkMember(serial: string, disk: View, folder: string): readonly string[] {
-  const inside = disk.part(MEMBER_DATA, disk.sizeBytes - MEMBER_DATA);
+  const inside = insideMember(disk);
   if (ext4Label(inside) !== "corium-data") return [];
   return checkExt4(inside, join(folder, "member.raw")).map((problem) => `${serial}: ${problem}`);
 }

@@ -61,7 +61,7 @@ export interface ImageFacts {
   readonly bootFiles: string;
 }
 
-export const imageFacts = ({ pxe }: TestImage): ImageFacts =>
+export const imageFacts = ({ pxe }: Pick<TestImage, "pxe">): ImageFacts =>
   JSON.parse(readFileSync(join(dirname(pxe), "image.json"), "utf8")) as ImageFacts;
 
 /**

@@ -42,7 +42,7 @@ export interface OneNode {
   readonly close: () => Promise<void>;
 }
 
-type Machine = Pick<VmOptions, "name" | "disks" | "canWatchdogReset">;
+type Machine = Pick<VmOptions, "name" | "disks" | "sharedLog" | "canWatchdogReset">;
 
 /** A node that is not switched on yet. `disks`: beside the system's. */
 export async function openOneNode(image: TestImage, { disks = [], ...options }: Machine): Promise<OneNode> {

@@ -145,7 +145,7 @@ export class ReplayedImage {
               const offset = number * PAGE - start;
               if (offset < 0 || offset >= sizeBytes || !isWanted(offset)) continue;
               if (pages === this.#durable && this.#overlay.has(number)) continue;
-              writeSync(file, page, 0, PAGE, offset);
+              if (Buffer.compare(page, ZEROS) !== 0) writeSync(file, page, 0, PAGE, offset);
             }
           }
         } finally {

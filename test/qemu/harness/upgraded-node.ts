@@ -13,7 +13,7 @@ import { createQcow2 } from "./disk.ts";
 
 export const SLOW_MS = 1_200_000;
 export const SYSCTLS = "/etc/sysctl.d/90-corium.conf";
-const DATA_DISKS = ["data-a", "data-b"].map((serial) => ({ serial, sizeMiB: 512 }));
+export const DATA_DISKS = ["data-a", "data-b"].map((serial) => ({ serial, sizeMiB: 512 }));
 
 const newKey = (): string => privateKeyFrom(randomBytes(32));
 const DOCUMENT = `${MIRRORED_NODE.replace("name: node1", "name: node1, sysctls: { vm.swappiness: 7 }")}wireguard:

@@ -1,5 +1,5 @@
 import { afterAll, expect, test } from "bun:test";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createRaw, readAt, runTool, sha256, writeAt } from "./disk.ts";
@@ -37,6 +37,11 @@ const made: WriteLog = {
 };
 const sectorsLeft = (at: number, seed: number, ignoredFlushes = 0): readonly number[] =>
   survivors(made, { at, seed, ignoredFlushes }).map((kept) => kept.entry.sector);
+
+test("a log with a hole was taken for one in which nothing more was written", () => {
+  const bytes = readFileSync(join(import.meta.dir, "testdata/blklogwrites-small.log"));
+  expect(() => parseWriteLog(bytes.fill(0, 512, 1024))).toThrow("a hole at entry 0");
+});
 
 test("a captured log is read to its end", () => {
   expect(all).toBeGreaterThan(10);

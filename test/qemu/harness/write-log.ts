@@ -3,6 +3,7 @@
  * up to the last flush before the cut, and of the writes after it each is there, lost, or torn.
  */
 import { closeSync, openSync, readFileSync, readSync, writeSync } from "node:fs";
+import { readAt } from "./disk.ts";
 
 export interface LogEntry {
   readonly sector: number;
@@ -35,6 +36,8 @@ export function parseWriteLog(bytes: Buffer): WriteLog {
     if (at + sectorBytes > bytes.length) throw new Error(`the log ends within entry ${index} of ${count}`);
     const [sector, sectors, flags] = [0, 8, 16].map((offset) => Number(bytes.readBigUInt64LE(at + offset)));
     if (sector === undefined || sectors === undefined || flags === undefined) break;
+    // Whatever is read behind a hole is out of step, and would be judged as a disk to which nothing more was written.
+    if (sectors === 0 && flags === 0) throw new Error(`the log has a hole at entry ${index} of ${count}`);
     at += sectorBytes;
     const isDiscard = (flags & DISCARD) !== 0;
     const length = isDiscard ? 0 : sectors * sectorBytes;
@@ -46,6 +49,9 @@ export function parseWriteLog(bytes: Buffer): WriteLog {
 }
 
 export const readWriteLog = (path: string): WriteLog => parseWriteLog(readFileSync(path));
+
+/** How many entries the log of a machine that runs has, up to its last flush. */
+export const loggedSoFar = (path: string): number => Number(readAt(path, 16, 8).readBigUInt64LE());
 
 /** Numbers from 0 to 1, the same for the same seed (mulberry32). */
 export function seeded(seed: number): () => number {
