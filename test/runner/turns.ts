@@ -27,7 +27,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   console: { seconds: 500, turns: [1] },
   sources: { seconds: 850, turns: [1] },
   upgrade: { seconds: 1000, turns: [1] },
-  "upgrade-faults": { seconds: 750, turns: [1] },
+  "upgrade-faults": { seconds: 850, turns: [1] },
   "write-logs": { seconds: 450, turns: [2] },
   "array-life": { seconds: 650, turns: [2] },
   "disk-boot": { seconds: 700, turns: [2] },
