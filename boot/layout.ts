@@ -80,6 +80,9 @@ export interface Layout {
 const roundUp = (value: number): number => Math.ceil(value / ALIGNMENT_BYTES) * ALIGNMENT_BYTES;
 const roundDown = (value: number): number => Math.floor(value / ALIGNMENT_BYTES) * ALIGNMENT_BYTES;
 
+/** A root partition of a disk that is installed with an image of this size. */
+export const slotBytes = (rootImageBytes: number): number => roundUp(2 * rootImageBytes);
+
 function fixedSizeBytes(role: Exclude<PartitionRole, "data">, rootImageBytes: number): number {
   switch (role) {
     case "bios":
@@ -91,7 +94,7 @@ function fixedSizeBytes(role: Exclude<PartitionRole, "data">, rootImageBytes: nu
       return 256 * MIB;
     case "rootA":
     case "rootB":
-      return roundUp(2 * rootImageBytes);
+      return slotBytes(rootImageBytes);
     case "state":
       return 1024 * MIB;
     default:

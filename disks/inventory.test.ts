@@ -228,6 +228,19 @@ describe("readInventory", () => {
     expect(disks).toMatchObject([{ path: "/dev/mapper/mpatha", identity: { wwn: "0x5000c5" }, users: [] }]);
   });
 
+  test("volumes that pods have by iSCSI, nbd or rbd are no disks of the machine; that of an iSCSI adapter is one", async () => {
+    const overTcp = { tran: "iscsi", subsystems: "block:scsi:platform" };
+    const mapping = { ...block("/dev/mapper/mpatha"), kname: "dm-0", type: "mpath" };
+    const { disks } = await machineOf([
+      block("/dev/nbd0"),
+      block("/dev/rbd12"),
+      block("/dev/sda", overTcp),
+      block("/dev/sdb", { ...overTcp, children: [mapping] }),
+      block("/dev/sdc", { tran: "iscsi", subsystems: "block:scsi:pci" }),
+    ]);
+    expect(disks.map(({ path }) => path)).toEqual(["/dev/sdc"]);
+  });
+
   test("a program that has a raw disk open makes it busy; udev looking at it does not", async () => {
     const { disks } = await machineOf(
       [block("/dev/sda"), block("/dev/sdb")],

@@ -75,7 +75,12 @@ export const isDiskNode = (node: BlockNode, types: readonly string[]): boolean =
   types.includes(node.type) &&
   node.sizeBytes > 0 &&
   !/^mmcblk\d+(boot\d+|rpmb|gp\d+)$/.test(node.kernelName) &&
-  !/^(zram|ram|fd)\d+$/.test(node.kernelName);
+  !/^(zram|ram|fd)\d+$/.test(node.kernelName) &&
+  !isVolumeOfPod(node);
+
+/** Attached over the network by a storage driver. What an iSCSI adapter brings is there from power-on, and is a disk. */
+const isVolumeOfPod = ({ kernelName, transport, subsystems }: BlockNode): boolean =>
+  /^(nbd|rbd)\d+$/.test(kernelName) || (transport === "iscsi" && !subsystems.includes("pci"));
 
 /** Two paths of one disk below a multipath mapping are that one disk, and the mapping is the way to it. */
 export function physicalDisks(raw: Pick<RawInventory, "tree" | "diskTypes">): readonly Physical[] {

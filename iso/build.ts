@@ -19,6 +19,7 @@ import { getK0s, k0sVersionOf, standInBanner } from "./build/k0s.ts";
 import { linkBootFiles, makeIso, makePxe } from "./build/media.ts";
 import { makeRootfs } from "./build/rootfs.ts";
 import { BuildError, run, say } from "./build/run.ts";
+import { sizeComplaints } from "./image-content.ts";
 import { lockDrift, lockLines } from "./package-lock.ts";
 import { compile, versionOf } from "./compile.ts";
 
@@ -195,6 +196,10 @@ async function build(): Promise<void> {
   };
   const iso = join(out, `corium-${version}-amd64.iso`);
   makeIso(boot, image, iso, media);
+  if (k0s.name === "sim" || k0s.name === "none") {
+    const complaints = sizeComplaints({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
+    if (complaints.length > 0) throw new BuildError(complaints.join("\n"));
+  }
   makePxe(boot, image, join(out, "pxe"), media);
   const bundle = iso.replace(/iso$/, "raucb");
   if (signer !== undefined) makeBundle(boot, image, bundle, { cache, work, epoch, release, signer });

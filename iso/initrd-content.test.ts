@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { initrdComplaints } from "./initrd-content.ts";
+import { initrdComplaints, lackingMicrocode } from "./initrd-content.ts";
 
 const good = new Map(
   ["scripts/corium", "etc/corium/kept", "usr/sbin/dmsetup", "usr/sbin/e2fsck", "usr/sbin/blkid", "usr/sbin/mdadm"]
@@ -22,6 +22,9 @@ test("a vendor rule that assembles is found, an empty file of its name is a mask
     "usr/lib/udev/rules.d/69-lvm.rules",
     "scripts/local-block/mdadm",
     "scripts/local-premount/resume",
+    "scripts/local-top/iscsi",
+    "usr/lib/udev/rules.d/55-scsi-sg3_id.rules",
+    "usr/lib/udev/rules.d/60-multipath.rules",
   ]) {
     expect(initrdComplaints(new Map([...good, [path, 1]]), conf).length).toBe(1);
   }
@@ -30,4 +33,18 @@ test("a vendor rule that assembles is found, an empty file of its name is a mask
 test("AUTO -all lost, or the build machine's arrays in its place", () => {
   expect(initrdComplaints(good, "HOMEHOST <none>\n")).toEqual(["etc/mdadm/mdadm.conf does not say AUTO -all"]);
   expect(initrdComplaints(good, `${conf}ARRAY /dev/md0 UUID=1:2:3:4\n`).length).toBe(1);
+});
+
+test("microcode counts only in the plain archives at the front", () => {
+  const pad = (text: string): string => text.padEnd(Math.ceil(text.length / 4) * 4, "\0");
+  const hex = (value: number): string => value.toString(16).padStart(8, "0");
+  const archive = (maker: string, content = "patch"): string => {
+    const name = `kernel/x86/microcode/${maker}.bin\0`;
+    const header = `070701${hex(0).repeat(6)}${hex(content.length)}${hex(0).repeat(4)}${hex(name.length)}${hex(0)}`;
+    return (pad(header + name) + pad(content)).padEnd(512, "\0");
+  };
+  const lacking = (...parts: string[]): string[] => lackingMicrocode(Buffer.from(parts.join("")));
+  expect(lacking(archive("AuthenticAMD"), archive("GenuineIntel"), "zstd")).toEqual([]);
+  expect(lacking(archive("AuthenticAMD"), "zstd", archive("GenuineIntel"))).toEqual(["GenuineIntel"]);
+  expect(lacking(archive("AuthenticAMD", ""), archive("GenuineIntel"))).toEqual(["AuthenticAMD"]);
 });

@@ -5,8 +5,8 @@
  */
 
 const FORBIDDEN = [
-  /(^|\/)udev\/rules\.d\/.*(md-raid|lvm|bcache|btrfs|nvmf).*\.rules$/,
-  /^scripts\/local-(block|bottom|top|premount)\/(mdadm|lvm2|resume)$/,
+  /(^|\/)udev\/rules\.d\/.*(md-raid|lvm|bcache|btrfs|nvmf|multipath|kpartx|sg3|iscsi).*\.rules$/,
+  /^scripts\/local-(block|bottom|top|premount)\/(mdadm|lvm2|resume|iscsi)$/,
 ];
 
 /** `contents`: size in bytes of each file by its path in the initramfs; an empty rule masks one of that name. */
@@ -37,4 +37,21 @@ export function initrdComplaints(contents: ReadonlyMap<string, number>, mdadmCon
     if (!paths.some((path) => path.includes(part))) complaints.push(`${part} is missing`);
   }
   return complaints;
+}
+
+const CPIO_HEADER_BYTES = 110;
+
+/** The makers whose microcode the kernel would not find: it looks only into the uncompressed archives at the front. */
+export function lackingMicrocode(initrd: Buffer): string[] {
+  const names = new Set<string>();
+  const padded = (offset: number): number => Math.ceil(offset / 4) * 4;
+  for (let at = 0; initrd.toString("latin1", at, at + 6) === "070701";) {
+    const field = (index: number): number =>
+      Number.parseInt(initrd.toString("latin1", at + 6 + 8 * index, at + 14 + 8 * index), 16);
+    const [sizeBytes, nameEnd] = [field(6), at + CPIO_HEADER_BYTES + field(11)];
+    if (sizeBytes > 0) names.add(initrd.toString("latin1", at + CPIO_HEADER_BYTES, nameEnd - 1));
+    at = padded(padded(nameEnd) + sizeBytes);
+    while (initrd[at] === 0) at += 4;
+  }
+  return ["AuthenticAMD", "GenuineIntel"].filter((maker) => !names.has(`kernel/x86/microcode/${maker}.bin`));
 }

@@ -73,4 +73,5 @@ export const MASKED_GENERATORS = [
   "systemd-tpm2-generator",
   "systemd-veritysetup-generator",
   "lvm2-activation-generator",
+  "rpc-pipefs-generator",
 ] as const;

@@ -1,4 +1,4 @@
-/** What Debian contributes. docs/adr/0201-image-contents.md says what each part costs and what is left for later. */
+/** What Debian contributes. docs/image.md says what each part costs, and docs/adr/0201-image-contents.md what is left out. */
 
 export const SUITE = "trixie";
 export const COMPONENTS = ["main", "non-free-firmware"] as const;
@@ -49,6 +49,19 @@ export const IMAGE_PACKAGES = [
   "firmware-realtek",
   "firmware-bnx2",
   "firmware-bnx2x",
+  "firmware-qlogic",
+  // These two are for the network cards of Intel (ice), Broadcom (tg3) and Chelsio; most of the rest is pruned.
+  "firmware-intel-misc",
+  "firmware-misc-nonfree",
+  "intel-microcode",
+  "amd64-microcode",
+  // What storage drivers of a cluster call on the node. Nothing of them runs until one does.
+  "nfs-common",
+  "open-iscsi",
+  "multipath-tools",
+  // Started by units of ours, and only while the document asks for them.
+  "openssh-server",
+  "systemd-journal-remote",
 ] as const;
 
 /** Needed to make the image, not in it: boot loaders and the tools that build the initramfs. */
@@ -153,6 +166,29 @@ export const PRUNED = [
   "usr/lib/firmware/RTL8192E",
   "usr/lib/firmware/rtw8*",
   "usr/lib/firmware/rsi*",
+  // Firmware of cameras, tuners, sound, modems and chips that no server has.
+  "usr/lib/firmware/intel/{ish,vpu}*",
+  "usr/lib/firmware/{amphion,arm,cnm,ctefx,dvb-,f2255usb,go7007,meson,mrvl,nvidia,nxp,ueagle-atm,v4l-,wfx}*",
+  "usr/lib/firmware/ti",
+  // Microcode is loaded from the front of the initramfs, and never later.
+  "usr/lib/firmware/*-ucode",
+  "usr/sbin/iucode*",
+  // These rules run a program for each disk or network card at every boot. Those of sg3 would also change the serial
+  // numbers and links by which documents name disks.
+  "usr/lib/udev/rules.d/*-scsi-sg3_*",
+  "usr/lib/udev/rules.d/60-multipath.rules",
+  "usr/lib/udev/rules.d/70-iscsi-network-interface.rules",
+  "usr/lib/udev/rules.d/99-nfs.rules",
+  // What names one machine, and was made when its package was installed.
+  "etc/ssh/ssh_host_*",
+  "etc/iscsi/initiatorname.iscsi",
+  // A node is no client of SSH; the others are written in perl or python.
+  "usr/bin/ssh",
+  "usr/bin/ssh-{add,agent,argv0,copy-id,keyscan}*",
+  "usr/bin/sftp",
+  "usr/lib/openssh/ssh-*",
+  "usr/bin/ucf*",
+  "usr/sbin/{mountstats,nfsiostat,rpcctl}*",
   // Seeded by systemd-tmpfiles and /usr/share/corium/var.
   "var/*",
 ] as const;

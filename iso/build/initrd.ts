@@ -3,7 +3,7 @@ import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmS
 import { join } from "node:path";
 import { Glob } from "bun";
 import { BIOS_MODULES, installedCorePrefix } from "../grub.ts";
-import { initrdComplaints } from "../initrd-content.ts";
+import { initrdComplaints, lackingMicrocode } from "../initrd-content.ts";
 import { addTree, inRoot, kernelOf, packageList, takeBootFiles, unpackBase } from "./base.ts";
 import type { Base } from "./base.ts";
 import { BuildError, cached, hashTrees, keyOf } from "./run.ts";
@@ -20,6 +20,15 @@ interface InitrdOptions {
   readonly cache: string;
   readonly work: string;
   readonly epoch: number;
+}
+
+/** No root lies on iSCSI, and the rules of sg3 would give disks other names than the running system does. */
+const UNWANTED_HOOKS = ["hooks/iscsi", "scripts/local-top/iscsi", "scripts/local-bottom/iscsi", "hooks/sg3-utils"];
+
+/** Left to themselves, Debian's hooks take the microcode of the processor that builds the image. */
+function chooseMicrocode(root: string, mode: "early" | "no"): void {
+  writeFileSync(join(root, "etc/default/intel-microcode"), `IUCODE_TOOL_INITRAMFS=${mode}\nIUCODE_TOOL_SCANCPUS=no\n`);
+  writeFileSync(join(root, "etc/default/amd64-microcode"), `AMD64UCODE_INITRAMFS=${mode}\n`);
 }
 
 /** An initramfs that could touch a foreign disk is not built at all. */
@@ -60,10 +69,13 @@ export function makeBootFiles(base: Base, options: InitrdOptions): BootFiles {
     writeFileSync(join(conf, "corium-kept"), `${KEPT_ETC.join("\n")}\n`);
     const kernel = kernelOf(root);
     cpSync(kernel.file, join(target, "vmlinuz"));
-    for (const [name, hasNetwork] of [
-      ["initrd", "n"],
-      ["initrd-net", "y"],
+    for (const path of UNWANTED_HOOKS) rmSync(join(root, "usr/share/initramfs-tools", path));
+    // What boots over the network only installs the other one, and does without microcode.
+    for (const [name, hasNetwork, microcode] of [
+      ["initrd", "n", "early"],
+      ["initrd-net", "y", "no"],
     ] as const) {
+      chooseMicrocode(root, microcode);
       inRoot(root, ["mkinitramfs", "-o", `/${name}`, kernel.release], {
         CORIUM_NETWORK: hasNetwork,
         SOURCE_DATE_EPOCH: String(epoch),
@@ -71,6 +83,9 @@ export function makeBootFiles(base: Base, options: InitrdOptions): BootFiles {
       inspect(root, name);
       renameSync(join(root, name), join(target, name));
     }
+    // The hooks say nothing when they fail.
+    const lacking = lackingMicrocode(readFileSync(join(target, "initrd")));
+    if (lacking.length > 0) throw new BuildError(`the initrd does not begin with microcode for ${lacking.join(", ")}`);
     // GRUB's own tool and modules must be of one version, so it runs in the tree that it came with.
     inRoot(root, ["grub-mkimage", "-O", "i386-pc", "-p", installedCorePrefix, "-o", "/core.img", ...BIOS_MODULES]);
     renameSync(join(root, "core.img"), join(target, "core.img"));

@@ -13,6 +13,7 @@ import {
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
 import { installedGrubConfig } from "../grub.ts";
+import { treeComplaints } from "../image-content.ts";
 import { MASKED_GENERATORS, MASKED_UNITS, RESCUE_NAMES } from "../masks.ts";
 import { PRUNED, PRUNED_MODULES, PRUNED_WITHOUT_KEEPALIVED, VAR_FOLDERS } from "../packages.ts";
 import { INSTALLED_FILES, addTree, inRoot, kernelOf, unpackBase } from "./base.ts";
@@ -127,6 +128,9 @@ export function makeRootfs(base: Base, boot: BootFiles, options: { repository: s
     removeMatches(root, PRUNED);
     if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatches(root, PRUNED_WITHOUT_KEEPALIVED);
     checkLibraries(root);
+    const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
+    const complaints = treeComplaints([...paths]);
+    if (complaints.length > 0) throw new BuildError(`the tree is not fit for a node:\n${complaints.join("\n")}`);
     for (const name of VAR_FOLDERS) mkdirSync(join(root, "usr/share/corium/var", name), { recursive: true });
     chmodSync(join(root, "usr/share/corium/var/tmp"), 0o1777);
     symlinkSync("/run", join(root, "usr/share/corium/var/run"));
