@@ -8,6 +8,11 @@ type Filled = Exact<z.output<typeof documentSchema>>;
 export interface Document extends Filled {
   readonly storage: Required<Filled["storage"]>;
   readonly wireguard: readonly WireguardSpec[];
+  readonly links?: readonly LinkSpec[];
+}
+
+export interface LinkSpec extends Omit<NonNullable<Filled["links"]>[number], "gateway"> {
+  readonly gateway: readonly string[];
 }
 
 export interface WireguardSpec extends Omit<Filled["wireguard"][number], "address"> {

@@ -52,6 +52,13 @@ export function maskCidr(text: string): string {
   return `${address.correctForm()}/${cidr.prefix}`;
 }
 
+/** The one spelling of an address, with or without a prefix; other text stays. */
+export function plainIp(text: string): string {
+  const [address = "", ...prefix] = text.split("/");
+  const ip = parseIp(address);
+  return ip?.family === 6 ? [Address6.fromBigInt(ip.value).correctForm(), ...prefix].join("/") : text;
+}
+
 /** Equal networks have equal keys, however they are written. */
 export const cidrKey = (cidr: Cidr): string => `${cidr.ip.family}:${cidr.first}/${cidr.prefix}`;
 

@@ -5,7 +5,7 @@ import { isMac } from "../config/names.ts";
 import type { RecordedAddresses } from "../kit/addresses.ts";
 import type { Link, LinkAddress, Network } from "./facts.ts";
 import { addressesToRecord, isDualStack } from "../k0s/addresses.ts";
-import { defaultRoute, globalAddresses, isNic } from "./facts.ts";
+import { defaultRoute, globalAddresses, siteLinks } from "./facts.ts";
 
 /** Without its prefix; none where HA is off. */
 export const virtualAddressOf = (ha: Document["ha"] | undefined): string | undefined =>
@@ -14,12 +14,13 @@ export const virtualAddressOf = (ha: Document["ha"] | undefined): string | undef
 /**
  * Overlay first; with HA the VRRP interface's own address; with several NICs the default route's; else k0s chooses. In a
  * cluster of two families it does not: then it is the default route's too, with that of the other family on the same link.
+ * With fixed addresses in `links` it is the default route's as well, and without such a route the first of them.
  * The virtual address is never the node's: it moves away.
  */
 export function recordAddresses(document: Document, facts: Network): RecordedAddresses {
   const vip = document.ha.virtualIP?.split("/")[0];
   const isDual = isDualStack(document);
-  const own = document.ha.enabled ? vrrpAddress(document, facts, vip) : multiHomedAddress(facts, vip, isDual ? 1 : 2);
+  const own = document.ha.enabled ? vrrpAddress(document, facts, vip) : multiHomedAddress(document, facts, vip);
   if (!isDual || own === undefined) return addressesToRecord(document, own);
   const link = facts.links.find(({ addresses }) => addresses.some(({ address }) => isSameAddress(address, own)));
   const other = link === undefined ? [] : globalAddresses(link, familyOf(own) === 4 ? 6 : 4);
@@ -50,12 +51,15 @@ function vrrpAddress(document: Document, facts: Network, vip: string | undefined
 export const ownAddressOn = (link: Link, vip: string): string | undefined =>
   pick(globalAddresses(link, familyOf(vip)), vip)?.address;
 
-function multiHomedAddress(facts: Network, vip: string | undefined, leastNics: number): string | undefined {
-  const nics = facts.links.filter((link) => isNic(link) && globalAddresses(link).length > 0);
-  if (nics.length < leastNics) return undefined;
+function multiHomedAddress(document: Document, facts: Network, vip: string | undefined): string | undefined {
+  const nics = siteLinks(document, facts).filter((link) => globalAddresses(link).length > 0);
+  const fixed = (document.links ?? [])
+    .flatMap(({ optional, addresses }) => (optional ? [] : addresses.map((cidr) => cidr.split("/")[0] ?? cidr)))
+    .find((address) => nics.some((link) => globalAddresses(link).some((own) => isSameAddress(own.address, address))));
+  if (fixed === undefined && nics.length < (isDualStack(document) ? 1 : 2)) return undefined;
   const route = defaultRoute(facts.routes);
   const link = nics.find((candidate) => candidate.name === route?.device);
-  return link === undefined ? undefined : pick(globalAddresses(link, route?.family), vip)?.address;
+  return link === undefined ? fixed : pick(globalAddresses(link, route?.family), vip)?.address;
 }
 
 /** What was recorded and is on no interface now. Overlay addresses among them too. */

@@ -1,5 +1,6 @@
 /** What a machine is before it becomes a node, as far as plan, lint and addresses need it; and the parsers for it. */
 import { z } from "zod";
+import type { Document } from "../config/document.ts";
 import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import { fail } from "../kit/app-error.ts";
@@ -20,6 +21,8 @@ export interface LinkAddress {
 export interface Link {
   readonly name: string;
   readonly mac: string;
+  /** A card's own, while it answers to another one: in a bond. */
+  readonly permanentMac?: string;
   readonly mtu: number;
   readonly isUp: boolean;
   readonly hasCarrier: boolean;
@@ -65,6 +68,7 @@ const addresses = z.array(
     flags: z.array(z.string()).default([]),
     mtu: z.number().default(0),
     address: z.string().default(""),
+    permaddr: z.string().optional(),
     link_type: z.string().default(""),
     linkinfo: z.looseObject({ info_kind: z.string().optional() }).optional(),
     addr_info: z
@@ -112,6 +116,7 @@ export function parseLinks(json: string): Result<readonly Link[], AppError> {
       return {
         name: link.ifname,
         mac: link.address,
+        ...(link.permaddr === undefined ? {} : { permanentMac: link.permaddr }),
         mtu: link.mtu,
         isUp: link.flags.includes("UP"),
         hasCarrier: link.flags.includes("LOWER_UP"),
@@ -161,6 +166,13 @@ export const parseMemory = (text: string): number => Number(/^MemTotal:\s+(\d+) 
 
 /** Real network cards: neither loopback nor anything that software made. */
 export const isNic = (link: Link): boolean => !link.isLoopback && link.kind === undefined;
+
+/** What a document's `links` can make. */
+export const isBondOrVlan = ({ kind }: Link): boolean => kind === "bond" || kind === "vlan";
+
+/** The links that lead to the site: the cards, and the bonds and VLANs of the document. */
+export const siteLinks = (document: Pick<Document, "links">, { links }: Pick<Network, "links">): readonly Link[] =>
+  links.filter((link) => isNic(link) || document.links?.some(({ name }) => name === link.name) === true);
 
 export const globalAddresses = (link: Link, family?: 4 | 6): readonly LinkAddress[] =>
   link.addresses.filter((address) => address.scope === "global" && (family === undefined || address.family === family));

@@ -202,6 +202,18 @@ export const PLANNING_CODES = {
     meaning: "a link of this machine has the name of an overlay",
     cure: "another name for the overlay",
   },
+  "no-card": {
+    meaning: "links names a card that this machine does not have",
+    cure: "name one of those present, or make the link optional",
+  },
+  "link-taken": {
+    meaning: "links names one card twice, or gives a bond or a VLAN the name of another link",
+    cure: "name each card once, and choose a free name",
+  },
+  "known-address": {
+    meaning: "a change of links would take away the address by which the cluster knows the node",
+    cure: "keep that address; others may come and go",
+  },
   "no-link": {
     meaning: "there is no interface to hold the virtual address",
     cure: "name a link of this machine in ha.interface",

@@ -121,15 +121,17 @@ export async function waitForClock(
   host: Host,
   floor: ClockFloor | (() => Promise<ClockFloor>),
   { report, signal }: Waiting,
+  isAskedAnew = false,
 ): Promise<Result<string | undefined, AppError>> {
+  // Since boot, as a rule: time servers were asked from then on, and a retry need not wait again.
+  const sinceMs = isAskedAnew ? host.clock.monotonicMs() : 0;
   let last = "";
   for (;;) {
     const verdict = judgeClock({
       nowMs: host.clock.nowMs(),
       floor: typeof floor === "function" ? await floor() : floor,
       isSynced: await isClockSynced(host),
-      // Since boot: time servers were asked from then on, and a retry need not wait again.
-      waitedMs: host.clock.monotonicMs(),
+      waitedMs: host.clock.monotonicMs() - sinceMs,
     });
     if (verdict.kind === "ok") return ok(undefined);
     if (verdict.kind === "warn") return ok(verdict.message);

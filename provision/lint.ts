@@ -18,7 +18,7 @@ import {
   vrrpLink,
   vrrpLinks,
 } from "./addresses.ts";
-import { defaultRoute, globalAddresses, isNic } from "./facts.ts";
+import { defaultRoute, globalAddresses, siteLinks } from "./facts.ts";
 import { splitEndpoint } from "../wireguard/endpoints.ts";
 import { DEFAULT_MTU } from "../wireguard/peers.ts";
 
@@ -135,7 +135,7 @@ function lintOverlayNames(document: Document, { links }: MachineFacts): Finding[
 
 /** Links that are there without us: the document's own overlays come up later and are checked by their own rules. */
 const outsideLinks = (document: Document, facts: Pick<MachineFacts, "links">): readonly Link[] =>
-  facts.links.filter((link) => isNic(link) && !document.wireguard.some((overlay) => overlay.name === link.name));
+  siteLinks(document, facts).filter((link) => !document.wireguard.some((overlay) => overlay.name === link.name));
 
 /** The node's own network in a cluster range: packets for its gateway would go to a pod. */
 function lintRanges(document: Document, facts: MachineFacts): Finding[] {
@@ -340,7 +340,7 @@ function lintLease(document: Document, facts: MachineFacts): Finding[] {
       "leased-address",
       "",
       `the address ${leased.address} of this controller is leased`,
-      "reserve it in the DHCP server, or give a fixed one with ip=",
+      "reserve it in the DHCP server, or give a fixed one with links or ip=",
     ),
   ];
 }

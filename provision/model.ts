@@ -7,6 +7,8 @@ import type { Joining } from "./join/judge.ts";
 /** Waits until the clock can be believed. */
 export interface ClockStep extends StepBase {
   readonly kind: "node:clock";
+  /** The time servers, or the way to them, are the document's: that none has answered since the boot says nothing. */
+  readonly isAskedAnew?: boolean;
 }
 
 /** Gets secrets from where the document says they are. */

@@ -27,6 +27,8 @@ import { isSameAddress, recordAddresses, virtualAddressOf } from "./addresses.ts
 import { type Earlier, planEarlier } from "./earlier/plan.ts";
 import { lintInstalled } from "./installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
+import { lintCards } from "./network/lint.ts";
+import { setsNetwork } from "./network/render.ts";
 import { renderNode } from "./render.ts";
 import { isBehindOverlay } from "./secrets.ts";
 import { aroundK0s, lintJoin, lintRestore, REPLACED, type RestoreStep } from "./restore/plan.ts";
@@ -100,6 +102,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     ...(restored === undefined ? [] : [...lintRestore(document, restored), ...lintJoin(document)]),
     ...lintLateSecrets(input),
     ...lintBootstrap({ document, facts, probes, hasK0sRecord }),
+    ...lintCards(document, facts),
     ...lintInstalled(document, input.inventory),
     ...storage.findings,
     ...overlays.findings,
@@ -116,6 +119,10 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     const step = partStep(part, rendered.files, rendered.hostname);
     // A part that is not named here is its files and its notice, and has no step while it has no files.
     const own: Readonly<Record<string, readonly ProvisionStep[]>> = {
+      // Set before the machine was looked at (network/first-boot.ts).
+      links: [],
+      dns: [],
+      time: [],
       storage: [...storage.steps, ...earlier.steps],
       overlay: [
         ...overlays.steps,
@@ -128,7 +135,12 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     return own[part.name] ?? (step.files.length === 0 ? [] : [step]);
   };
   const steps: readonly ProvisionStep[] = [
-    { kind: "node:clock", id: "clock", title: "make sure of the time" },
+    {
+      kind: "node:clock",
+      id: "clock",
+      title: "make sure of the time",
+      ...(setsNetwork(document) ? { isAskedAnew: true } : {}),
+    },
     ...secretsStep("secrets", direct, ""),
     ...(isLate ? [] : ask),
     ...PARTS.flatMap(stepsOf),

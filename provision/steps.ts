@@ -47,8 +47,8 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
     "node:clock": {
       argv: () => [],
       check: async () => ok(isClockTaken ? "done" : "todo"),
-      run: async (_step, { host, report }) => {
-        const taken = await waitForClock(host, ports.clockFloor, { report });
+      run: async ({ isAskedAnew }, { host, report }) => {
+        const taken = await waitForClock(host, ports.clockFloor, { report }, isAskedAnew);
         if (!taken.ok) return taken;
         if (taken.value === undefined) ports.clockConfirmed();
         else ports.warn(taken.value);

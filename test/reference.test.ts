@@ -33,6 +33,9 @@ disks: [{name: a, device: /dev/disk/by-id/a}]
 raid: [{name: a, level: 1, devices: [/dev/disk/by-id/b, /dev/disk/by-id/c]}]
 luks: [{name: a, device: /dev/disk/by-id/d}]
 zfs: [{name: a, vdevs: [{devices: [/dev/disk/by-id/e]}]}]
+links: [{name: bond0, bond: {members: [eno1]}, routes: [{to: 192.0.2.0/24}]}]
+dns: {search: [example.net]}
+time: {servers: [ntp.example.net]}
 wireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true}]
 install: {disk: /dev/disk/by-id/f}
 `;

@@ -11,6 +11,7 @@ import { checkAuthority } from "../../pki/authority.ts";
 import { readOperatorCa } from "../../provision/read-operator-ca.ts";
 import { changesContent, mayBeSeveral, ownOf } from "../cluster-content.ts";
 import { lintLeftBehind } from "../k0s-version.ts";
+import { refuseLinks } from "../links.ts";
 import { planOnNode, withHandEdits } from "../plan-live.ts";
 import { runOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
@@ -63,6 +64,8 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const index = () => parseKeptIndex(state.meta.get("index"));
   const no = refusalOf(gated, { ...request, index, ...(handedOver === undefined ? {} : { handedOver }) });
   if (no !== undefined) return no;
+  const noLinks = await refuseLinks(host, running, proposal, baseline.addresses);
+  if (noLinks !== undefined) return noLinks;
   const problems = await lintNewPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
     return refused(

@@ -3,6 +3,7 @@ import { kindHint } from "./kinds.ts";
 
 /** How ranges are called in messages. */
 export const rangeName = {
+  link: "the link's network",
   podCIDR: "the pod range",
   serviceCIDR: "the service range",
   endpoint: (address: string): string => `the endpoint of a peer (${address})`,

@@ -8,6 +8,7 @@ import { checkHandover } from "./handover.ts";
 import { checkJoin } from "./join.ts";
 import { checkPatch } from "./k0s.ts";
 import { checkVersion } from "./kubernetes.ts";
+import { checkLinks } from "./links.ts";
 import { checkLuks } from "./luks.ts";
 import { checkManifests } from "./manifests.ts";
 import { checkMounts } from "./mounts.ts";
@@ -50,6 +51,7 @@ export const RULES: readonly Rule[] = [
   checkZfs,
   checkClaims,
   checkMounts,
+  checkLinks,
   checkWireguard,
   checkTunnels,
 ];

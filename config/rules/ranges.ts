@@ -1,5 +1,5 @@
 import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
-import { contains, overlaps, parseCidr, type Cidr } from "../ip.ts";
+import { contains, isLinkLocal, overlaps, parseCidr, type Cidr } from "../ip.ts";
 import { rangeName, ruleSays } from "../messages/rules.ts";
 import type { Path } from "../path.ts";
 import { entries, type RuleContext } from "./rule.ts";
@@ -11,12 +11,16 @@ interface NamedRange {
   readonly cidr: Cidr;
 }
 
-/** Pods, services, overlays and the HA address keep out of each other's way. */
+/** Pods, services, overlays, links and the HA address keep out of each other's way. */
 export function checkRanges(context: RuleContext): void {
   const cluster = clusterRanges(context);
   for (const [index, range] of cluster.entries()) {
     const others = [...cluster.slice(index + 1), ...overlays(context)];
     for (const other of others.filter(({ cidr }) => overlaps(cidr, range.cidr))) reportOverlap(context, range, other);
+  }
+  for (const link of linkRanges(context)) {
+    const others = [...cluster, ...overlays(context)];
+    for (const other of others.filter(({ cidr }) => overlaps(cidr, link.cidr))) reportOverlap(context, other, link);
   }
 }
 
@@ -59,6 +63,16 @@ function overlays(context: RuleContext): readonly (NamedRange & { readonly overl
       return cidr === undefined ? [] : [{ path, name: rangeName.overlay(name), overlay: name, text, cidr }];
     });
   });
+}
+
+function linkRanges(context: RuleContext): readonly NamedRange[] {
+  return entries(context.draft.links).flatMap(([index, { addresses }]) =>
+    entries(addresses).flatMap(([at, text]) => {
+      const cidr = parseCidr(text);
+      const path = ["links", index, "addresses", at];
+      return cidr === undefined || isLinkLocal(cidr.ip) ? [] : [{ path, name: rangeName.link, text, cidr }];
+    }),
+  );
 }
 
 function reportOverlap(context: RuleContext, a: NamedRange, b: NamedRange): void {

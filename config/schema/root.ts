@@ -2,6 +2,7 @@ import * as z from "zod";
 import { backup } from "./backup.ts";
 import { backupStore } from "./backup-store.ts";
 import { cluster, join, network, role, storage } from "./cluster.ts";
+import { dns, links, time } from "./links.ts";
 import { node } from "./node.ts";
 import { api, ha } from "./service.ts";
 import { upgrades } from "./upgrades.ts";
@@ -30,6 +31,9 @@ export const documentSchema = z.strictObject({
   luks,
   disks,
   zfs,
+  links,
+  dns,
+  time,
   wireguard,
   api: api.optional(),
   k0s: k0s.prefault({}),

@@ -6,6 +6,7 @@ import type { ChangedFile, Notice, NoticeContext } from "../../kit/notice.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor } from "../../kit/step.ts";
 import type { PartStep } from "../model.ts";
+import { dnsNotice, linksNotice, timeNotice } from "../network/notices.ts";
 import { hostnameNotice } from "./set-hostname.ts";
 import { timersNotice } from "./set-timers.ts";
 import { type Part, partOf, PARTS, partsOf } from "./table.ts";
@@ -18,6 +19,9 @@ import { fillKey } from "../../wireguard/render.ts";
 
 const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   nobody: undefined,
+  links: linksNotice,
+  dns: dnsNotice,
+  time: timeNotice,
   hostname: hostnameNotice,
   peers: peersNotice,
   // A step of its own in the plan of an apply and in its undo record: controllers take turns at it.

@@ -7,6 +7,7 @@ import { CRYPTTAB } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
 import { renderBackupTimer } from "../backup-timer.ts";
 import { renderHostname } from "../hostname.ts";
+import { LINK_PREFIX, NETWORK_FOLDER, renderDns, renderLinks, renderTime, timeWaitPath } from "../network/render.ts";
 import { type NodeUuids, renderStorage } from "../render-storage.ts";
 import { renderTimers } from "../timers.ts";
 import { renderSysctls } from "../sysctls.ts";
@@ -28,7 +29,7 @@ export interface Part {
   /** Where its files lie; `*` is any text. Of two parts that match a path the later one has it. */
   readonly places: readonly string[];
   /** Who is told of a change (change.ts). systemd is always told of unit files. */
-  readonly notice: "nobody" | "hostname" | "peers" | "restart-k0s" | "sysctls" | "timers";
+  readonly notice: "nobody" | "links" | "dns" | "time" | "hostname" | "peers" | "restart-k0s" | "sysctls" | "timers";
   /** A change in service waits to be confirmed. */
   readonly mayCutOff: boolean;
   /** Its places below /etc survive a reboot. */
@@ -40,6 +41,29 @@ export interface Part {
 const USUAL = { notice: "nobody", mayCutOff: false, isKept: true, isRerendered: true } as const;
 
 export const PARTS: readonly Part[] = [
+  {
+    ...USUAL,
+    name: "links",
+    render: ({ document }) => renderLinks(document),
+    places: [`${NETWORK_FOLDER}/${LINK_PREFIX}*`],
+    notice: "links",
+    mayCutOff: true,
+    isRerendered: false,
+  },
+  {
+    ...USUAL,
+    name: "dns",
+    render: ({ document }) => renderDns(document),
+    places: ["/etc/systemd/resolved.conf.d/*-corium.conf"],
+    notice: "dns",
+  },
+  {
+    ...USUAL,
+    name: "time",
+    render: ({ document }) => renderTime(document),
+    places: ["/etc/systemd/timesyncd.conf.d/*-corium.conf", timeWaitPath("k0s*")],
+    notice: "time",
+  },
   {
     ...USUAL,
     name: "hostname",
@@ -60,7 +84,11 @@ export const PARTS: readonly Part[] = [
     ...USUAL,
     name: "overlay",
     render: ({ document }) => renderWireguard(document),
-    places: ["/etc/systemd/network/*", `${UNIT_FOLDER}/k0s*.d/50-corium-overlay-*`],
+    places: [
+      `${NETWORK_FOLDER}/50-corium-*`,
+      `${NETWORK_FOLDER}/corium-keys*`,
+      `${UNIT_FOLDER}/k0s*.d/50-corium-overlay-*`,
+    ],
     notice: "peers",
     mayCutOff: true,
     isRerendered: false,

@@ -34,7 +34,10 @@ import { findEarlier } from "../../provision/earlier/remove.ts";
 import { type Earlier, earlierThan } from "../../provision/earlier/plan.ts";
 import type { MachineFacts } from "../../provision/facts.ts";
 import { isTokenOf, JOIN_TOKEN_FROM, noteJoinToken } from "./join-token.ts";
-import { HELD, isHeld, obtainDocument, passGate, refusedBy } from "./obtain-document.ts";
+import { HELD, isHeld, networkPorts, obtainDocument, passGate, refusedBy } from "./obtain-document.ts";
+import { dropUnjudgedLinks } from "../../provision/network/first-boot.ts";
+import { foreseeNetwork } from "../../provision/network/foresee.ts";
+import { setsNetwork } from "../../provision/network/render.ts";
 import { installFromLive } from "./install.ts";
 import { renewFromLive } from "./renew.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
@@ -76,6 +79,8 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> 
     reporter.say({ state: "idle", message: HELD });
     return { ok: true };
   }
+  const dropped = await dropUnjudgedLinks(networkPorts(services));
+  if (!dropped.ok) return failed(dropped.error);
   const first = await obtainDocument(services);
   if (!first.ok) return failed(first.error);
   if (first.value.document === undefined) {
@@ -127,7 +132,7 @@ async function provision(
   if (!planned.ok) return planned;
   const { plan, k0sVersion } = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
-  if (hasErrors(plan.findings)) return { ok: false, error: refusedBy(plan.findings) };
+  if (hasErrors(plan.findings)) return { ok: false, error: refusedBy(plan.findings, setsNetwork(document)) };
   const storedAtMs = rememberDocument(services, found);
   const known = inlineSecrets(secrets);
   const ports = nodePorts(services, document, secrets, known, k0sVersion);
@@ -184,7 +189,7 @@ export async function inspectAndPlan(
   const plan = planBootstrap({
     document,
     documentSha256,
-    facts: facts.value,
+    facts: more.isDry === true ? { ...facts.value, ...foreseeNetwork(document, facts.value) } : facts.value,
     probes: await probeNetwork(host, document, facts.value, document.join === undefined && !hasRecord),
     ...records,
     replaced: state.replacements.done(),

@@ -1,6 +1,6 @@
 /**
- * The document that this node acts on: searched for, validated, and held back by the gate. Waiting changes nothing
- * on the machine and is said on every console.
+ * The document that this node acts on: searched for, validated, and held back by the gate. Waiting is said on every
+ * console, and changes nothing but the network: at a site without DHCP nobody could claim the node without its links.
  */
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../kit/app-error.ts";
@@ -13,7 +13,9 @@ import { appError, fail } from "../../kit/app-error.ts";
 import { formatFinding } from "../../kit/finding.ts";
 import { err, ok } from "../../kit/result.ts";
 import { checkAuthority } from "../../pki/authority.ts";
-import { resolveSecrets } from "../../provision/gather.ts";
+import { isClockSynced, resolveSecrets } from "../../provision/gather.ts";
+import { type NetworkPorts, raiseNetwork } from "../../provision/network/first-boot.ts";
+import { setsNetwork } from "../../provision/network/render.ts";
 import { takeSeedSecrets } from "../../provision/store-secrets.ts";
 import { isReKeyed } from "../node/re-key.ts";
 
@@ -97,10 +99,14 @@ export async function passGate(services: BootstrapServices, first: Obtained): Pr
   };
   let seen = await seenText();
   let hasWaited = false;
+  let raisedFor: Obtained | undefined;
   for (;;) {
+    const raised = raisedFor === current ? ok(undefined) : await raiseNetwork(networkPorts(services), current.document);
+    if (!raised.ok) return raised;
+    raisedFor = current;
     const claimed = await claimByDocument(services, current.document);
     if (!claimed.ok) return claimed;
-    const obstacle = obstacleOf(services, current);
+    const obstacle = obstacleOf(services, current) ?? (await timeObstacleOf(services, current));
     if (obstacle === undefined) return hasWaited ? obtainAgain(services, current) : ok(current);
     hasWaited = true;
     reporter.say({ state: "waiting", message: obstacle });
@@ -123,8 +129,26 @@ async function obtainAgain(services: BootstrapServices, current: Obtained): Prom
     return fail("document-gone", `the document from ${current.found.origin} is gone`);
   // Another one may have its own obstacle; the same one has passed.
   if (again.value.found.sha256 === current.found.sha256) return ok(again.value);
-  return obstacleOf(services, again.value) === undefined ? ok(again.value) : passGate(services, again.value);
+  const isNetworkSet = [current, again.value].some(({ document }) => setsNetwork(document));
+  const isFree = obstacleOf(services, again.value) === undefined && !isNetworkSet;
+  return isFree ? ok(again.value) : passGate(services, again.value);
 }
+
+/** Here, and not in the clock's step: at the gate a document with a wrong server can still be replaced. */
+async function timeObstacleOf({ host }: BootstrapServices, { document }: Obtained): Promise<string | undefined> {
+  if (document.time?.wait !== true || (await isClockSynced(host))) return undefined;
+  return "waiting until a time server answers, for the document says time.wait";
+}
+
+export const networkPorts = ({ host, paths, state, reporter }: BootstrapServices): NetworkPorts => ({
+  host,
+  paths,
+  report: (message) => reporter.say({ state: "running", message }),
+  warn: (message) => {
+    reporter.warn(message);
+    state.events.add({ atMs: host.clock.nowMs(), kind: "bootstrap", severity: "warning", message });
+  },
+});
 
 /** What keeps this document from being acted on, as a message; undefined when nothing does. */
 export function obstacleOf(
@@ -182,10 +206,14 @@ function chainOf(error: AppError): string {
 }
 
 /** Findings of planning as one error, all at once. */
-export const refusedBy = (findings: readonly Parameters<typeof formatFinding>[0][]): AppError =>
-  appError("refused", "this machine can't be made what the document says, nothing was changed", {
-    details: findings
-      .filter((finding) => finding.severity === "error")
-      .flatMap((finding) => formatFinding(finding).split("\n")),
-    hint: "correct the document or the machine, then 'cctl retry'",
-  });
+export const refusedBy = (findings: readonly Parameters<typeof formatFinding>[0][], isNetworkSet = false): AppError =>
+  appError(
+    "refused",
+    `this machine can't be made what the document says, nothing ${isNetworkSet ? "but its network " : ""}was changed`,
+    {
+      details: findings
+        .filter((finding) => finding.severity === "error")
+        .flatMap((finding) => formatFinding(finding).split("\n")),
+      hint: "correct the document or the machine, then 'cctl retry'",
+    },
+  );

@@ -256,6 +256,18 @@ function controlPlane(garden: Garden, role: string | undefined): Plain {
   };
 }
 
+const LINKS = [
+  { match: "enp9s0", dhcp4: true, dhcp6: true, optional: true },
+  { name: "bond0", bond: { members: ["enp7s0", "enp8s0"], mode: "802.3ad" }, mtu: 9000 },
+  {
+    name: "bond0.7",
+    vlan: { link: "bond0", id: 7 },
+    addresses: ["203.0.113.10/24"],
+    gateway: "203.0.113.1",
+    routes: [{ to: "198.51.100.0/24", via: "203.0.113.254", metric: 200 }],
+  },
+];
+
 function identity(garden: Garden, role: string | undefined): Plain {
   const label = (): readonly [string, string] => [
     unique(garden, "example.com/l"),
@@ -291,6 +303,9 @@ function identity(garden: Garden, role: string | undefined): Plain {
       ...maybe(garden, "source", () => ({ url: "https://releases.example.net/corium" })),
     })),
     ...seldom(garden, "api", api),
+    ...seldom(garden, "links", () => LINKS),
+    ...seldom(garden, "dns", () => ({ servers: ["203.0.113.53"], search: ["site.example.net"] })),
+    ...seldom(garden, "time", () => ({ servers: ["ntp.example.net"], wait: true })),
     ...seldom(garden, "kubernetes", () => ({ version: "v1.36.3+k0s.2" })),
   };
 }

@@ -6,6 +6,7 @@ import { calendarSays } from "../../config/messages/calendar.ts";
 import type { Problem } from "../../config/messages/codes.ts";
 import { decodeSays } from "../../config/messages/decode.ts";
 import { kindHint, kindName } from "../../config/messages/kinds.ts";
+import { linkSays } from "../../config/messages/links.ts";
 import { rangeName, ruleSays } from "../../config/messages/rules.ts";
 import { valueSays } from "../../config/messages/values.ts";
 
@@ -227,6 +228,27 @@ const ruleSamples: Samples<typeof ruleSays> = {
   unlistedVersion: [["v1.20.1+k0s.0"]],
 };
 
+const linkSamples: Samples<typeof linkSays> = {
+  address: [["224.0.0.1"]],
+  ownAddress: [["192.0.2.0/24"]],
+  name: [["Bond 0"]],
+  domain: [["a b"]],
+  tooMany: [[3, 4]],
+  kindMissing: [[]],
+  nameMissing: [[]],
+  membersMissing: [[]],
+  cardName: [[]],
+  twice: [["eno1", "links[0].match"]],
+  parent: [["bond1"]],
+  parentMtu: [[9000, 1500]],
+  ipv6Mtu: [[1000]],
+  offLink: [["198.51.100.1"]],
+  secondGateway: [[4, "links[0].gateway"]],
+  routeFamily: [["2001:db8::/32", "192.0.2.1"]],
+  haMember: [["eno1"]],
+  virtual: [["192.0.2.100/24"]],
+};
+
 const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readonly Problem[] =>
   Object.entries(samples).flatMap(([name, calls]) =>
     (calls as readonly (readonly never[])[]).map((given) => (catalogue[name] as Catalogue[string])(...given)),
@@ -237,4 +259,5 @@ export const sampleProblems: readonly Problem[] = [
   ...callAll(decodeSays, decodeSamples),
   ...callAll(valueSays, valueSamples),
   ...callAll(ruleSays, ruleSamples),
+  ...callAll(linkSays, linkSamples),
 ];

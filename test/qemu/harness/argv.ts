@@ -130,6 +130,10 @@ function networkArguments(options: VmOptions, wiring: Wiring): string[] {
       "-device",
       `virtio-net-pci,netdev=lan,id=nic1,romfile=,mac=${options.lan.mac}`,
     );
+  for (const [index, mac] of (options.cards ?? []).entries()) {
+    argv.push("-netdev", `hubport,id=hub${index},hubid=0`);
+    argv.push("-device", `virtio-net-pci,netdev=hub${index},id=card${index},romfile=,mac=${mac}`);
+  }
   return argv;
 }
 

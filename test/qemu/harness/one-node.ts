@@ -33,6 +33,8 @@ export interface OneNode {
   readonly claim: () => Promise<void>;
   /** Power off at once: what it had not yet sent to its disks is lost. */
   readonly cut: () => Promise<void>;
+  /** Pulls the cable of a card, or plugs it in. */
+  readonly setLink: Vm["setLink"];
   /** A document in the operator's folder: its path. */
   readonly file: (name: string, text: string) => string;
   /** The newest first. */
@@ -42,7 +44,7 @@ export interface OneNode {
   readonly close: () => Promise<void>;
 }
 
-type Machine = Pick<VmOptions, "name" | "disks" | "sharedLog" | "canWatchdogReset">;
+type Machine = Pick<VmOptions, "name" | "disks" | "cards" | "sharedLog" | "canWatchdogReset">;
 
 /** A node that is not switched on yet. `disks`: beside the system's. */
 export async function openOneNode(image: TestImage, { disks = [], ...options }: Machine): Promise<OneNode> {
@@ -85,6 +87,7 @@ export async function openNodeOn(options: Machine, operator: Operator): Promise<
       return operator.waitInService("node1", SERVICE_MS);
     },
     claim: () => start(true),
+    setLink: (isUp, card) => vm().setLink(isUp, card),
     cut: async () => {
       await vm().kill();
       await vm().stop();

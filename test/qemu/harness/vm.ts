@@ -31,7 +31,7 @@ export interface Vm {
   pull(serial: string): Promise<void>;
   /** Puts a pulled disk back, with what was on it. */
   plug(serial: string): Promise<void>;
-  setLink(isUp: boolean, card?: "nic0" | "nic1"): Promise<void>;
+  setLink(isUp: boolean, card?: "nic0" | "nic1" | `card${number}`): Promise<void>;
   /** The reset button. */
   reset(): Promise<void>;
   /** The power button: ACPI. */

@@ -1,0 +1,164 @@
+/** `links`, `dns` and `time` on a node in service. */
+import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
+import type { RecordedAddresses } from "../kit/addresses.ts";
+import { DNS_FILE, TIME_FILE, timeWaitPath } from "../provision/network/render.ts";
+import { CARDS, fakeNetwork } from "../test/support/fake-network.ts";
+import { gateService, removeServices } from "../test/support/gate-service.ts";
+import { recoverApplies } from "./recover.ts";
+import type { ApplyOutcome } from "./service/model.ts";
+import { serveApply } from "./service/serve.ts";
+import { resumeApply } from "./waiting.ts";
+
+setDefaultTimeout(60_000);
+afterEach(removeServices);
+
+const documentWith = (fields: string): string => `role: single\nnode: {name: n1}\n${fields}\n`;
+const OWN = "{match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.1}";
+const stacked = (mode: string, id: number): string =>
+  `links: [${OWN}, {name: bond0, bond: {members: [eno2], mode: ${mode}}},
+    {name: v, vlan: {link: bond0, id: ${id}}, addresses: [198.51.100.2/24]}]`;
+
+function nodeWith(fields: string, addresses: RecordedAddresses = { nodeIp: "192.0.2.10" }) {
+  const service = gateService(documentWith(fields));
+  const { fake, dependencies } = service;
+  const baseline = service.state().baseline.get();
+  if (baseline !== undefined) service.state().baseline.set({ ...baseline, addresses });
+  Object.assign(dependencies, { holdFor: () => new Promise(() => undefined), lastConnection: () => 1 });
+  const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
+  const post = (next: string, more: object = { confirmWithinMs: 60_000 }) =>
+    serveApply(dependencies, { ...request, text: documentWith(next), ...more });
+  const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back") => {
+    expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
+    const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
+    return resumeApply(dependencies, id, { word, teller: { connection: 2, isOfNewCa: false } });
+  };
+  return { service, fake, network: fakeNetwork(fake), post, tell };
+}
+
+test("links change only with a confirmation", async () => {
+  const { post } = nodeWith(`links: [${OWN}]`);
+  expect(await post(stacked("802.3ad", 7), {})).toMatchObject({ body: { reason: "needs-confirmation" } });
+});
+
+test("another mode and tag reach the devices, an undo too, and what is removed is gone", async () => {
+  const { post, tell, network } = nodeWith(stacked("802.3ad", 7));
+  const settings = () => [...network.devices.values()].join("").match(/Mode=.*|Id=.*/g);
+  const changed = await post(stacked("balance-xor", 8));
+  expect(settings()).toEqual(["Mode=balance-xor", "Id=8"]);
+  await tell(changed, "take-back");
+  expect(settings()).toEqual(["Mode=802.3ad", "Id=7"]);
+  await tell(await post(`links: [${OWN}]`), "confirm");
+  expect([...network.devices.keys()]).toEqual([]);
+});
+
+test("networkd makes a VLAN and fills a bond only when the file of the link below has changed", async () => {
+  const outcome = await nodeWith(stacked("802.3ad", 7)).post(stacked("balance-xor", 8));
+  const names = outcome.kind === "answer" ? outcome.answer.files.map(({ path }) => path.split("corium-")[1]) : [];
+  expect(names).toEqual(["bond0.netdev", "bond0.network", "eno2.network", "v.netdev"]);
+});
+
+test("an MTU that is taken back does not stay", async () => {
+  const { post, tell, network } = nodeWith(`links: [${OWN}]`);
+  const changed = await post(`links: [${OWN}, {match: "${CARDS.eno2}", mtu: 9000}]`);
+  expect(network.mtus.get("eno2")).toBe(9000);
+  await tell(changed, "take-back");
+  expect(network.mtus.get("eno2")).toBe(1500);
+});
+
+test("a link that does not come up is taken back at once, unless it is optional", async () => {
+  const { post, network } = nodeWith(`links: [${OWN}]`);
+  network.unplugged = ["eno2"];
+  const second = "match: eno2, addresses: [198.51.100.2/24]";
+  expect(await post(`links: [${OWN}, {${second}}]`)).toMatchObject({
+    body: { reason: "rolled-back", error: expect.stringContaining("eno2 has no carrier") },
+  });
+  expect(await post(`links: [${OWN}, {${second}, optional: true}]`)).toMatchObject({ kind: "answer" });
+});
+
+test("after a power cut what was not confirmed is gone, though networkd had started with it", async () => {
+  const { post, network, fake, service } = nodeWith(`links: [${OWN}]`);
+  await post(stacked("802.3ad", 7));
+  fake.boot();
+  network.boot();
+  expect([...network.devices.keys()]).toEqual(["bond0", "v"]);
+  fake.put("/etc/systemd/system/systemd-networkd.service", "");
+  await fake.systemd.start("systemd-networkd.service");
+  expect((await recoverApplies(service.reopen("next boot"))).ok).toBe(true);
+  expect([[...network.devices.keys()], network.addressesOf("eno1")]).toEqual([[], ["192.0.2.10/24"]]);
+});
+
+const LEASED = { nodeIp: "192.0.2.50" };
+const OTHER_GATEWAY = "links: [{match: eno2, addresses: [198.51.100.2/24], gateway: 198.51.100.1}]";
+
+test.each([
+  [
+    "another address",
+    `links: [${OWN}]`,
+    "links: [{match: eno1, addresses: [192.0.2.11/24]}]",
+    undefined,
+    "known-address",
+  ],
+  ["no links at all", `links: [${OWN}]`, "", undefined, "known-address"],
+  [
+    "a leased card as a member",
+    "",
+    "links: [{name: b, bond: {members: [eno1]}, dhcp4: true}]",
+    LEASED,
+    "known-address",
+  ],
+  ["another address than k0s chose", "", `links: [${OWN}]`, {}, "known-address"],
+  ["a gateway that makes k0s choose anew", "", OTHER_GATEWAY, {}, "known-address"],
+  ["a card that is not there", "", "links: [{match: eno9}]", LEASED, "no-card"],
+  ["one card by name and MAC", "", `links: [{match: eno2}, {match: "${CARDS.eno2}"}]`, LEASED, "link-taken"],
+  ["the name of k0s's bridge", "", "links: [{name: kube-bridge, bond: {members: [eno2]}}]", LEASED, "link-taken"],
+])("refused, with nothing changed: %s", async (_, before, after, addresses, code) => {
+  const { post, fake } = nodeWith(before, addresses);
+  expect(await post(after)).toMatchObject({ status: 400, body: { problems: [{ code }] } });
+  expect(fake.calls.filter((call) => /files\.(?:write|remove)|reload/.test(call))).toEqual([]);
+});
+
+test.each([
+  ["the lease as a fixed address", "links: [{match: eno1, addresses: [192.0.2.50/24]}]"],
+  ["the lease on a bond", "links: [{name: b, bond: {members: [eno1]}, addresses: [192.0.2.50/24]}]"],
+  ["a second address beside the lease", "links: [{match: eno1, dhcp4: true, addresses: [198.51.100.2/24]}]"],
+  ["a gateway on another card", OTHER_GATEWAY],
+])("the recorded address stays: %s", async (_, after) => {
+  expect(await nodeWith("", LEASED).post(after)).toMatchObject({ answer: { status: "awaiting-confirmation" } });
+});
+
+test("other spellings change nothing", async () => {
+  const { post } = nodeWith(`links:
+  - {name: b, bond: {members: [eno1, "52:54:00:00:00:0a"]}, addresses: ["2001:db8::a/64"], gateway: "2001:db8::1"}
+  - {match: eno2, routes: [{to: 198.51.100.0/24}]}
+dns: {search: [example.net]}`);
+  const outcome = await post(`links:
+  - {match: eno2, dhcp4: false, addresses: [], routes: [{to: 198.51.100.7/24, metric: 100}]}
+  - name: b
+    bond: {members: ["52:54:00:00:00:0A", eno1], mode: active-backup}
+    addresses: ["2001:DB8:0::A/64"]
+    gateway: ["2001:db8:0:0::1"]
+dns: {search: [Example.NET], servers: []}
+time: {wait: false}`);
+  expect(outcome).toMatchObject({ answer: { status: "unchanged" } });
+});
+
+test("dns and time need no confirmation, leave the links alone, survive a boot and can be removed", async () => {
+  const { post, fake } = nodeWith("");
+  await post(
+    "dns: {servers: [192.0.2.53], search: [a.example]}\ntime: {servers: [192.0.2.1, b.example], wait: true}",
+    {},
+  );
+  expect(fake.calls.filter((call) => call.startsWith("exec systemctl"))).toEqual([
+    "exec systemctl try-restart systemd-resolved.service",
+    "exec systemctl try-restart systemd-timesyncd.service",
+  ]);
+  fake.boot();
+  const texts = () => [DNS_FILE, TIME_FILE, timeWaitPath("k0scontroller")].map((path) => fake.text(path));
+  expect(texts()).toEqual([
+    expect.stringContaining("DNS=192.0.2.53\nDomains=a.example ~.\n"),
+    expect.stringContaining("NTP=\nNTP=192.0.2.1 b.example\n"),
+    expect.stringContaining("After=corium-time.service"),
+  ]);
+  await post("", {});
+  expect(texts()).toEqual([undefined, undefined, undefined]);
+});

@@ -1,0 +1,35 @@
+/** What an apply asks of the node before it changes its links. */
+import type { Document } from "../config/document.ts";
+import type { RecordedAddresses } from "../kit/addresses.ts";
+import type { Host } from "../kit/ports.ts";
+import { readNetwork } from "../provision/gather.ts";
+import { lintOverlay } from "../provision/lint.ts";
+import { foreseeNetwork } from "../provision/network/foresee.ts";
+import { lintCards, lintKnownAddresses } from "../provision/network/lint.ts";
+import { isSame } from "./canonical.ts";
+import { type Refused, refused } from "./service/model.ts";
+
+export async function refuseLinks(
+  host: Host,
+  running: Document,
+  proposal: Document,
+  recorded: RecordedAddresses,
+): Promise<Refused | undefined> {
+  if (isSame(running.links ?? [], proposal.links ?? [])) return undefined;
+  const read = await readNetwork(host);
+  if (!read.ok) return refused(503, read.error.code, `nothing was changed: ${read.error.message}`);
+  const network = read.value;
+  const lint = (document: Document) => [
+    ...lintCards(document, network),
+    ...lintOverlay(document, foreseeNetwork(document, network), { answering: [] }),
+  ];
+  // A card that has died since is no reason to refuse another change.
+  const known = new Set(lint(running).map(({ message }) => message));
+  const problems = [
+    ...lint(proposal).filter(({ message }) => !known.has(message)),
+    ...lintKnownAddresses({ running, proposal, recorded, network }),
+  ];
+  if (problems.length === 0) return undefined;
+  const error = "this node can't have these links, and nothing was changed; see problems";
+  return refused(400, "invalid-document", error, { problems });
+}

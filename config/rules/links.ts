@@ -1,0 +1,119 @@
+import { contains, isLinkLocal, parseCidr, parseIp } from "../ip.ts";
+import { linkSays } from "../messages/links.ts";
+import { formatPath, type Path } from "../path.ts";
+import { ETHERNET_MTU, plainCard, ROUTE_METRIC } from "../schema/links.ts";
+import type { DocumentDraft } from "../schema/root.ts";
+import { checkExclusive, entries, type RuleContext } from "./rule.ts";
+
+type LinkDraft = NonNullable<NonNullable<DocumentDraft["links"]>[number]>;
+type Placed = readonly [path: Path, text: string];
+
+/** Cards, bonds and VLANs fit together, and with the virtual address. */
+export function checkLinks(context: RuleContext): void {
+  const links = entries(context.draft.links).map(([index, link]) => [["links", index] as Path, link] as const);
+  for (const [at, link] of links) {
+    checkKind(context, at);
+    if (link.bond?.members?.length === 0) context.report([...at, "bond", "members"], linkSays.membersMissing());
+    checkParent(context, at, link);
+    checkRouters(context, at, link);
+    const hasIpv6 = link.dhcp6 === true || entries(link.addresses).some(([, text]) => text.includes(":"));
+    if (hasIpv6 && link.mtu !== undefined && link.mtu < 1280)
+      context.report([...at, "mtu"], linkSays.ipv6Mtu(link.mtu));
+  }
+  if (links.length === 0) return;
+  const members = links.flatMap(([at, { bond }]) => placed([...at, "bond", "members"], bond?.members));
+  const names = [
+    ...entries(context.draft.wireguard).flatMap(([index, { name }]) => placed(["wireguard", index, "name"], name)),
+    ...links.flatMap(([at, { match, name }]) => placed([...at, match === undefined ? "name" : "match"], match ?? name)),
+  ];
+  checkOnce(context, [...names, ...members], plainCard);
+  checkOnce(context, links.flatMap(tagOf));
+  checkOnce(context, links.flatMap(routesOf));
+  const addresses = links.flatMap(([at, link]) => placed([...at, "addresses"], link.addresses));
+  checkOnce(context, addresses, (text) => String(parseCidr(text)?.ip.value));
+  checkGateways(
+    context,
+    links.flatMap(([at, { gateway }]) => placed([...at, "gateway"], gateway)),
+  );
+  const virtual = parseCidr(context.draft.ha?.virtualIP ?? "")?.ip.value;
+  for (const [path, text] of addresses) {
+    if (virtual !== undefined && parseCidr(text)?.ip.value === virtual) context.report(path, linkSays.virtual(text));
+  }
+  const shared = context.draft.ha?.interface;
+  if (shared !== undefined && members.some(([, member]) => plainCard(member) === plainCard(shared))) {
+    context.report(["ha", "interface"], linkSays.haMember(shared));
+  }
+}
+
+/** The texts of a field that holds one or a list of them. */
+const placed = (path: Path, value: string | readonly (string | undefined)[] | undefined): readonly Placed[] =>
+  typeof value === "string" ? [[path, value]] : entries(value).map(([index, text]) => [[...path, index], text]);
+
+const tagOf = ([at, { vlan }]: readonly [Path, LinkDraft]): readonly Placed[] =>
+  vlan?.link === undefined || vlan.id === undefined
+    ? []
+    : [[[...at, "vlan", "id"], `${vlan.id} on ${plainCard(vlan.link)}`]];
+
+const routesOf = ([at, { routes }]: readonly [Path, LinkDraft]): readonly Placed[] =>
+  entries(routes).flatMap(([index, { to, metric = ROUTE_METRIC }]) =>
+    placed([...at, "routes", index, "to"], to && `${to}, metric ${metric}`),
+  );
+
+function checkOnce(context: RuleContext, all: readonly Placed[], keyOf = (text: string): string => text): void {
+  const seen = new Map<string, Path>();
+  for (const [path, text] of all) {
+    const first = seen.get(keyOf(text));
+    if (first === undefined) seen.set(keyOf(text), path);
+    else context.report(path, linkSays.twice(text, formatPath(first)));
+  }
+}
+
+function checkKind(context: RuleContext, at: Path): void {
+  const [kind, other] = ["match", "bond", "vlan"].filter((field) => context.given([...at, field]));
+  const hasName = context.given([...at, "name"]);
+  if (kind === undefined) context.report([...at, "match"], linkSays.kindMissing());
+  else if (other !== undefined) checkExclusive(context, at, kind, other);
+  else if (kind === "match" && hasName) context.report([...at, "name"], linkSays.cardName());
+  else if (kind !== "match" && !hasName) context.report([...at, "name"], linkSays.nameMissing());
+}
+
+function checkParent(context: RuleContext, at: Path, { vlan, mtu }: LinkDraft): void {
+  if (vlan?.link === undefined) return;
+  const wanted = plainCard(vlan.link);
+  const links = entries(context.draft.links);
+  const [, parent] =
+    links.find(([, link]) => link.vlan === undefined && plainCard(link.match ?? link.name ?? "") === wanted) ?? [];
+  if (parent !== undefined) {
+    const most = parent.mtu ?? ETHERNET_MTU;
+    if (mtu !== undefined && mtu > most) context.report([...at, "mtu"], linkSays.parentMtu(mtu, most));
+  } else if (links.every(([index]) => ["match", "name"].every((field) => context.isSound(["links", index, field])))) {
+    context.report([...at, "vlan", "link"], linkSays.parent(vlan.link));
+  }
+}
+
+function checkRouters(context: RuleContext, at: Path, link: LinkDraft): void {
+  const routers = [...placed([...at, "gateway"], link.gateway)];
+  for (const [index, { to, via }] of entries(link.routes)) {
+    if (to === undefined || via === undefined) continue;
+    const path = [...at, "routes", index, "via"];
+    if (to.includes(":") === via.includes(":")) routers.push([path, via]);
+    else context.report(path, linkSays.routeFamily(to, via));
+  }
+  if (!context.isSound([...at, "addresses"])) return;
+  const own = entries(link.addresses).flatMap(([, text]) => parseCidr(text) ?? []);
+  for (const [path, text] of routers) {
+    const ip = parseIp(text);
+    // What a lease will be is not known here.
+    if (ip === undefined || (ip.family === 4 ? link.dhcp4 : link.dhcp6) === true) continue;
+    const isNear = own.some(
+      (cidr) => contains(cidr, ip) || (cidr.ip.family === 6 && ip.family === 6 && isLinkLocal(ip)),
+    );
+    if (!isNear || own.some((cidr) => cidr.ip.value === ip.value)) context.report(path, linkSays.offLink(text));
+  }
+}
+
+function checkGateways(context: RuleContext, gateways: readonly Placed[]): void {
+  for (const [family, [first, ...more]] of Map.groupBy(gateways, ([, text]) => (text.includes(":") ? 6 : 4))) {
+    for (const [path] of more) context.report(path, linkSays.secondGateway(family, formatPath(first?.[0] ?? [])));
+  }
+}

@@ -1,0 +1,217 @@
+import * as z from "zod";
+import { isHostAddress, maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
+import { linkSays } from "../messages/links.ts";
+import { valueSays } from "../messages/values.ts";
+import { isDnsName, isInterfaceName, isLinkName, isMac } from "../names.ts";
+import { CIDR_FORM, host, text, wholeNumber } from "./fields.ts";
+
+/** The metric of a gateway, and of a route that names none: it wins over what DHCP and router advertisements offer. */
+export const ROUTE_METRIC = 100;
+export const ETHERNET_MTU = 1500;
+
+/** A MAC address has one spelling from here on. */
+export const plainCard = (card: string): string => (isMac(card) ? card.toLowerCase() : card);
+
+const card = text((value) => (isLinkName(value) || isMac(value) ? undefined : valueSays.linkName(value)), {
+  pattern: "^[A-Za-z0-9][A-Za-z0-9._:@-]*$",
+  maxLength: 17,
+});
+
+const address = text((value) => {
+  const ip = parseIp(value);
+  return ip !== undefined && isHostAddress(ip) ? undefined : linkSays.address(value);
+});
+
+function isOwnAddress(value: string): boolean {
+  const cidr = parseCidr(value);
+  if (cidr === undefined || cidr.prefix === 0 || !isHostAddress(cidr.ip)) return false;
+  const { ip, first, last } = cidr;
+  return last - first < 2n || (ip.value !== first && (ip.family === 6 || ip.value !== last));
+}
+
+const isNewName = (value: string): boolean => /^[a-z]/.test(value) && isInterfaceName(value.replaceAll(".", "-"));
+
+const atMost = <T extends z.ZodType>(most: number, item: T) =>
+  z
+    .array(item)
+    .superRefine(({ length }, context) => {
+      if (length <= most) return;
+      const problem = linkSays.tooMany(most, length);
+      context.addIssue({ code: "custom", message: problem.message, params: { problem } });
+    })
+    .meta({ maxItems: most });
+
+const distinct =
+  (plain: (text: string) => string) =>
+  (list: readonly string[] = []): string[] => [...new Set(list.map(plain))];
+
+const bond = z.strictObject({
+  members: atMost(16, card).meta({
+    minItems: 1,
+    normal: (members: string[]) => members.map(plainCard).toSorted(),
+    description: "Its cards.",
+    rule: "1 to 16 names or MAC addresses, of cards that stand nowhere else in links",
+    examples: [["eno1", "eno2"]],
+  }),
+  mode: z
+    .enum(["active-backup", "802.3ad", "balance-xor", "balance-rr", "balance-tlb", "balance-alb"])
+    .default("active-backup")
+    .meta({ description: "How the cards share the work; the switch must agree to 802.3ad.", examples: ["802.3ad"] }),
+});
+
+const vlan = z.strictObject({
+  link: card.meta({
+    normal: plainCard,
+    description: "The link that carries it.",
+    rule: "the match of a card or the name of a bond in links",
+    examples: ["bond0"],
+  }),
+  id: wholeNumber(1, 4094).meta({ description: "Its tag.", rule: "1 to 4094; once on a link", examples: [7] }),
+});
+
+const route = z.strictObject({
+  to: text((value) => (parseCidr(value) === undefined ? valueSays.ipWithPrefix(value) : undefined), CIDR_FORM).meta({
+    normal: (to: string) => plainIp(maskCidr(to)),
+    description: "The network that it leads to.",
+    rule: "IP/prefix",
+    examples: ["198.51.100.0/24"],
+  }),
+  via: address.optional().meta({
+    valueless: "told",
+    normal: (via?: string) => via && plainIp(via),
+    description: "The router. Absent: the network is on the link itself.",
+    rule: "an address of the same family, in a network of the link",
+    examples: ["192.0.2.254"],
+  }),
+  metric: wholeNumber(1, 65535)
+    .default(ROUTE_METRIC)
+    .meta({ description: "Of two routes to one network the lower wins.", rule: "1 to 65535", examples: [200] }),
+});
+
+const link = z.strictObject({
+  match: card.optional().meta({
+    normal: (match?: string) => match && plainCard(match),
+    description: "A card of the machine.",
+    rule: "its name or its own MAC address; exactly one of match, bond and vlan",
+    examples: ["eno1", "52:54:00:12:34:56"],
+  }),
+  name: text((value) => (isNewName(value) ? undefined : linkSays.name(value)), {
+    pattern: "^[a-z][a-z0-9.-]*$",
+    maxLength: 15,
+  })
+    .optional()
+    .meta({
+      description: "Name of the bond or the VLAN.",
+      rule: "a-z, 0-9, dots and hyphens, at most 15; unique; required with bond and vlan, not with match",
+      examples: ["bond0"],
+    }),
+  bond: bond.optional().meta({ description: "Several cards as one link.", examples: [{ members: ["eno1", "eno2"] }] }),
+  vlan: vlan.optional().meta({ description: "A tagged network.", examples: [{ link: "bond0", id: 7 }] }),
+  addresses: atMost(
+    16,
+    text((value) => (isOwnAddress(value) ? undefined : linkSays.ownAddress(value)), CIDR_FORM),
+  )
+    .default([])
+    .meta({
+      normal: distinct(plainIp),
+      description: "Its fixed addresses.",
+      rule: "IP/prefix, at most 16; in no range of the cluster or of an overlay",
+      examples: [["192.0.2.10/24", "2001:db8::10/64"]],
+    }),
+  dhcp4: z
+    .boolean()
+    .default(false)
+    .meta({ description: "Whether it asks for an IPv4 address.", examples: [true] }),
+  dhcp6: z
+    .boolean()
+    .default(false)
+    .meta({ description: "Whether it takes router advertisements and asks DHCPv6.", examples: [true] }),
+  gateway: z
+    .union([address, z.array(address)])
+    .default([])
+    .meta({
+      valueless: "told",
+      normal: (given: string | string[] = []) => [given].flat().map(plainIp).toSorted(),
+      description: "The router of the default route, or one for each family.",
+      rule: "in a network of the link, or link-local IPv6; one of each family in all links",
+      examples: ["192.0.2.1", ["192.0.2.1", "2001:db8::1"]],
+    }),
+  routes: atMost(64, route)
+    .default([])
+    .meta({
+      description: "Further routes.",
+      rule: "at most 64",
+      examples: [[{ to: "198.51.100.0/24", via: "192.0.2.254" }]],
+    }),
+  mtu: wholeNumber(576, 65535)
+    .optional()
+    .meta({
+      description: "Largest packet. Default: 1500, and for a VLAN that of the link below it.",
+      rule: "576 to 65535, at least 1280 with IPv6",
+      examples: [9000],
+    }),
+  optional: z
+    .boolean()
+    .default(false)
+    .meta({ description: "Nothing waits for this link, and its cards may be missing.", examples: [true] }),
+});
+
+export const links = atMost(64, link)
+  .optional()
+  .meta({
+    class: "guarded",
+    isSet: true,
+    description: "Cards, bonds and VLANs. A card that is not named here stays as the machine was booted.",
+    rule: "at most 64; the address that the node is known by can't be changed or dropped",
+    examples: [[{ match: "eno1", addresses: ["192.0.2.10/24"], gateway: "192.0.2.1" }]],
+  });
+
+export const dns = z
+  .strictObject({
+    servers: atMost(3, address)
+      .default([])
+      .meta({
+        class: "safe",
+        normal: distinct(plainIp),
+        description: "Name servers, asked instead of those of DHCP and nameserver=.",
+        rule: "at most 3 addresses, which is all that pods are given",
+        examples: [["192.0.2.53"]],
+      }),
+    search: atMost(
+      6,
+      text((value) => (isDnsName(value) ? undefined : linkSays.domain(value))),
+    )
+      .default([])
+      .meta({
+        class: "safe",
+        normal: distinct((domain) => domain.toLowerCase()),
+        description: "Domains in which a name without a dot is looked for, in this order.",
+        rule: "at most 6",
+        examples: [["site.example.net"]],
+      }),
+  })
+  .optional()
+  .meta({ description: "How names are resolved.", examples: [{ servers: ["192.0.2.53"] }] });
+
+export const time = z
+  .strictObject({
+    servers: atMost(8, host)
+      .default([])
+      .meta({
+        class: "safe",
+        normal: distinct((server) => plainIp(server).toLowerCase()),
+        description: "Time servers, asked instead of those of DHCP and corium.ntp=.",
+        rule: "at most 8 names or addresses",
+        examples: [["ntp.example.net"]],
+      }),
+    wait: z
+      .boolean()
+      .default(false)
+      .meta({
+        class: "safe",
+        description: "Whether the first boot, and k0s at each boot, wait until a time server has answered.",
+        examples: [true],
+      }),
+  })
+  .optional()
+  .meta({ description: "Where the time comes from.", examples: [{ servers: ["ntp.example.net"], wait: true }] });

@@ -1,0 +1,32 @@
+import { afterEach, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { timeWaitPath } from "../provision/network/render.ts";
+
+const root = mkdtempSync(join(tmpdir(), "corium-time-"));
+afterEach(() => rmSync(root, { recursive: true, force: true }));
+
+function touch(path: string): void {
+  mkdirSync(dirname(root + path), { recursive: true });
+  writeFileSync(root + path, "");
+}
+
+test.each([
+  ["a server has answered", () => touch("/run/systemd/timesync/synchronized")],
+  ["the document no longer asks for one", () => rmSync(root + timeWaitPath("k0sworker"))],
+])(
+  "k0s is held, with a message, until %s",
+  async (_, release) => {
+    touch(timeWaitPath("k0sworker"));
+    const env = { ...process.env, CORIUM_ROOT: root, CORIUM_POLL: "0.01" };
+    const waiting = Bun.spawn([join(import.meta.dir, "rootfs/usr/lib/corium/wait-time")], { env });
+    const said = await waiting.stdout.getReader().read();
+    release();
+    expect([new TextDecoder().decode(said.value), await waiting.exited]).toEqual([
+      expect.stringContaining("held back"),
+      0,
+    ]);
+  },
+  60_000,
+);

@@ -1,0 +1,40 @@
+/** The network as the document's links will make it, for a look ahead that may change nothing. Leases can't be foreseen. */
+import type { Document } from "../../config/document.ts";
+import { ETHERNET_MTU, ROUTE_METRIC } from "../../config/schema/links.ts";
+import { familyOf } from "../addresses.ts";
+import type { Link, LinkAddress, Network, Route } from "../facts.ts";
+import { findLink, isCalled } from "./parse.ts";
+import { idOf } from "./render.ts";
+
+const MADE = { mac: "", mtu: ETHERNET_MTU, isUp: true, hasCarrier: true, isLoopback: false, addresses: [] } as const;
+
+function fixedAddress(cidr: string): LinkAddress {
+  const [address = "", prefix] = cidr.split("/");
+  return { family: familyOf(address), address, prefix: Number(prefix), scope: "global", isDynamic: false };
+}
+
+export function foreseeNetwork({ links: entries = [] }: Pick<Document, "links">, network: Network): Network {
+  let { links, routes } = network;
+  for (const entry of entries) {
+    const name = idOf(entry);
+    const made: Link = { ...MADE, name, kind: entry.bond === undefined ? "vlan" : "bond" };
+    const link = findLink({ links }, name) ?? (entry.match === undefined ? made : undefined);
+    if (link === undefined) continue;
+    const isLeased = (family: 4 | 6): boolean => (family === 4 ? entry.dhcp4 : entry.dhcp6);
+    const members = links.filter((card) => entry.bond?.members.some((id) => isCalled(card, id)) === true);
+    const leases = link.addresses.filter(({ family, isDynamic }) => isDynamic && isLeased(family));
+    links = [
+      ...links.filter((other) => other !== link && !members.includes(other)),
+      ...members.map((member) => ({ ...member, addresses: [] })),
+      { ...link, mtu: entry.mtu ?? link.mtu, addresses: [...entry.addresses.map(fixedAddress), ...leases] },
+    ];
+    const stays = ({ device, family }: Route): boolean =>
+      device === link.name ? isLeased(family) : members.every((member) => member.name !== device);
+    const route = { destination: "default", device: link.name, metric: ROUTE_METRIC };
+    routes = [
+      ...routes.filter(stays),
+      ...entry.gateway.map((gateway) => ({ ...route, gateway, family: familyOf(gateway) })),
+    ];
+  }
+  return { links, routes };
+}
