@@ -76,7 +76,7 @@ export async function applyWithSecrets(
 
 /**
  * What `cctl` may find beside the document. Who gives one has claimed the node, so that the operator CA is wanted only where
- * an apply changes it. Beside it an apply reads only the preshared keys whose files it writes.
+ * an apply changes it. Beside it an apply needs only the keys whose files it writes, and a VRRP password from a new source.
  */
 export async function missingIn(
   { host }: Pick<ApiServices, "host">,
@@ -87,6 +87,7 @@ export async function missingIn(
   const fileOf = keyPathsOf(document);
   const wanted = secretFilesOf(document, (field) => {
     if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
+    if (field.startsWith("ha.")) return changes("ha.authPassFrom.") ?? true;
     if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
     return plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true;
   });

@@ -24,7 +24,7 @@ import type { Made, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { stacksOf, STEPS } from "./steps.ts";
 import { changeParts, prepareFiles } from "../provision/parts/change.ts";
-import { withSharedKeys } from "./overlay.ts";
+import { withOverlayKeys } from "./overlay.ts";
 
 export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "text"> {
   readonly operation: string;
@@ -34,6 +34,8 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
   readonly rendered: RenderedDigests;
   /** The hash of the baseline's document, which source 1 holds. */
   readonly sourceSha256: string;
+  /** The number of the baseline's document. */
+  readonly baselineId?: number;
   /** What is recorded of all that was rendered with. */
   readonly inputsWith: (secrets: ReadonlyMap<string, Secret>) => Pick<Made, "inputHash" | "secretFingerprints">;
   /** How long k0s may take to answer before the files are put back. */
@@ -80,8 +82,9 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
   if (plan.diff.result === "refused") {
     return { status: "failed", error: appError("not-applicable", "this change is refused") };
   }
-  const stored = await withStoredSecrets(host, input.secrets);
-  const secrets = stored.ok ? await withSharedKeys(ports, input.proposal, plan.files, stored.value) : stored;
+  const fresh = (plan.newSecrets ?? []).flatMap(({ field, secret }) => (secret ? [[field, secret] as const] : []));
+  const stored = await withStoredSecrets(host, new Map([...input.secrets, ...fresh]));
+  const secrets = stored.ok ? await withOverlayKeys(ports, input.proposal, plan.files, stored.value) : stored;
   if (!secrets.ok) return { status: "failed", error: secrets.error };
   const changes = await step(ports, STEPS.check, () => prepare(plan, secrets.value, host));
   if (!changes.ok) return { status: "failed", error: changes.error };
@@ -97,6 +100,7 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
       restarts: plan.restarts,
       documentSha256: sha256Of(input.text),
       sourceSha256: input.sourceSha256,
+      ...(input.baselineId === undefined ? {} : { baselineId: input.baselineId }),
     });
   });
   if (!snapshot.ok) return { status: "failed", error: snapshot.error };
@@ -169,7 +173,7 @@ async function prepare(
   return ok(plan.files.map((change) => ({ ...change, file: byPath.get(change.path) ?? change.file })));
 }
 
-/** The VRRP password can't change in service, and its source may be gone: the file in place has it. */
+/** The source of a VRRP password that stays may be gone: the file in place has it. */
 export async function withStoredSecrets(
   host: Host,
   secrets: ReadonlyMap<string, Secret>,
@@ -211,7 +215,7 @@ function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): 
   const digests = new Map(Object.entries(before));
   for (const one of changes) {
     if (one.action === "remove") digests.delete(one.path);
-    else digests.set(one.path, sha256Of(one.file.content));
+    else if (one.isUnrecorded !== true) digests.set(one.path, sha256Of(one.file.content));
   }
   return Object.fromEntries([...digests].toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }

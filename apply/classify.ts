@@ -50,6 +50,8 @@ export interface DiffOptions {
   readonly standings?: ReadonlyMap<string, ChartStanding>;
   /** Stack that GitOps owns now: the document may drop it, and change nothing else about it. */
   readonly handedOver?: string;
+  /** Secrets that are others on the node than before, although the documents name the same source. */
+  readonly secretChanges?: readonly FieldChange[];
 }
 
 const OBJECT_HINT =
@@ -183,6 +185,9 @@ function hintOf(path: string, fieldClass: FieldClass, { standings }: DiffOptions
   return name === undefined ? {} : { hint: chartHint(name, standings?.get(name), "this apply installs it anew") };
 }
 
+/** What is rendered has a placeholder for it, and so does not show its change. */
+const isPassword = ({ path }: FieldChange): boolean => path === "ha.authPass" || path === "ha.authPassFrom";
+
 export function diffDocuments(running: Document, proposal: Document, options: DiffOptions): DocumentDiff {
   const replaced = options.replaced ?? [];
   const before = withStandIns(running, replaced);
@@ -206,10 +211,14 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const isHandedOverEdited = isEdited(options.handedOver, found);
   const isRefused = isRefusedClass || removed.length > 0 || mustOwn || isHandedOverEdited;
   const reason = isHandedOverEdited ? "handed-over" : mustOwn ? "patch-overrides" : undefined;
-  const fields = changes.map((change) => publicChange(change, options.fingerprintKey, options));
-  const doesRestart = fields.length > 0 && !isRefused && !isSameConfig(configs.running, configs.proposal);
+  const fields = changes
+    .map((change) => publicChange(change, options.fingerprintKey, options))
+    .concat(options.secretChanges ?? [])
+    .toSorted((a, b) => (a.path < b.path ? -1 : 1));
+  const doesRestart =
+    fields.length > 0 && !isRefused && (fields.some(isPassword) || !isSameConfig(configs.running, configs.proposal));
   return {
-    result: resultOf(changes, isRefused),
+    result: resultOf(fields, isRefused),
     ...(reason === undefined ? {} : { reason }),
     fields,
     removed,
@@ -221,7 +230,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   };
 }
 
-function resultOf(changes: readonly Change[], isRefused: boolean): DocumentDiff["result"] {
+function resultOf(changes: readonly FieldChange[], isRefused: boolean): DocumentDiff["result"] {
   if (isRefused) return "refused";
   if (changes.length === 0) return "unchanged";
   return changes.some((change) => change.class === "guarded") ? "guarded" : "reconcilable";

@@ -31,7 +31,14 @@ export async function runOperation(
   const waits = isCoordinated === true ? "hold" : confirmWithinMs === undefined ? undefined : "confirm";
   const run = beginRun(dependencies, "apply", requester, applySteps(planned.plan, waits, isFollower(planned)));
   if (!run.ok) return busy(run.error);
-  return endOperation(run.value, await recoverAndApply(dependencies, run.value, planned, hold), planned.answer);
+  const end = await recoverAndApply(dependencies, run.value, planned, hold);
+  const outcome = endOperation(run.value, end, planned.answer);
+  if (planned.isInTurn === true && end.status === "reconciled") {
+    const { host, state } = dependencies;
+    const message = `changed in turn with other nodes: ${planned.answer.fields.map(({ path }) => path).join(", ")}`;
+    state.events.add({ atMs: host.clock.nowMs(), kind: "cluster-changed", severity: "info", message });
+  }
+  return outcome;
 }
 
 async function recoverAndApply(
@@ -61,6 +68,7 @@ async function recoverAndApply(
       secrets: inlineSecrets(proposal),
       rendered: baseline.rendered,
       sourceSha256: baseline.document.sha256,
+      baselineId: baseline.document.id,
       inputsWith: (secrets) => inputsOf(dependencies, planned, secrets),
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     },

@@ -30,10 +30,10 @@ export async function lintNewPeers(
 }
 
 /**
- * Adds the preshared keys that have a source. Only a new one is fetched. The others are read from their files: the source
+ * Adds the keys that have a source. Only a new one is fetched. Other preshared ones are read from their files: the source
  * may be gone, and their fingerprints go by the peer's position in the list, which may be another by now.
  */
-export async function withSharedKeys(
+export async function withOverlayKeys(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
   proposal: Document,
   changes: readonly FileChange[],
@@ -43,8 +43,9 @@ export async function withSharedKeys(
   const files = keyPathsOf(proposal);
   for (const { path, source } of secretFields(proposal)) {
     const file = files.get(path);
-    if (file === undefined || source === undefined || !path.endsWith(".presharedKeyFrom")) continue;
+    if (file === undefined || source === undefined || secrets.has(path)) continue;
     if (!changes.some((change) => change.path === file)) {
+      if (path.endsWith(".privateKeyFrom")) continue;
       const stored = await host.files.readText(file);
       if (stored.ok) secrets.set(path, new Secret(path, stored.value));
       continue;

@@ -84,15 +84,17 @@ export const watchedSecrets = (
     source?.file === undefined || !isRecorded(path) ? [] : [{ path, file: source.file }],
   );
 
-/** No apply takes it: a VRRP password is changed on all controllers at once, the keys of overlays are of the first boot. */
+/** The next apply takes it. Others share it, so the cure is the verb that gives it to all of them. */
 export function secretChanged(field: string, file: string): ConfigReason {
   const isOverlay = field.startsWith("wireguard");
-  const what = isOverlay ? "the overlay keeps the key it was made with" : "k0s keeps the password it was given";
+  const what = isOverlay
+    ? "the overlay keeps its key until the next apply"
+    : "k0s keeps its password until the next apply, or `cctl cluster password` where there are several controllers";
   return {
     code: "secret-changed",
-    message: `${field}: ${file} holds another secret than the node was made with; ${what}`,
+    message: `${field}: ${file} holds another secret than the node uses; ${what}`,
     path: file,
-    class: isOverlay ? "install-time-only" : "unsupported",
+    class: isOverlay ? "reboot-free" : "restarts-k0s",
   };
 }
 

@@ -17,7 +17,7 @@ export interface LiveNode {
 export async function planOnNode(
   { host, state }: Pick<LiveNode, "host" | "state">,
   baseline: Baseline,
-  change: Pick<PlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed">,
+  change: Pick<PlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed" | "newSecrets">,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;
   const input: PlanInput = {
@@ -43,11 +43,13 @@ export async function withHandEdits(
   // What an operation has written meanwhile is nobody's edit.
   if (plan.diff.result === "unchanged" || state.operations.running() !== undefined) return plan;
   const replaced: readonly Replacement[] = [
-    ...plan.files.map((file) => ({
-      path: file.path,
-      recorded: baseline.rendered[file.path],
-      content: file.action === "write" ? file.file.content : undefined,
-    })),
+    ...plan.files
+      .filter(({ isUnrecorded }) => isUnrecorded !== true)
+      .map((file) => ({
+        path: file.path,
+        recorded: baseline.rendered[file.path],
+        content: file.action === "write" ? file.file.content : undefined,
+      })),
     { path: paths.config, recorded: baseline.document.sha256, content: text },
   ];
   const handEdits = await findHandEdits(host, paths.stateDir, replaced);

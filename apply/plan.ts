@@ -3,6 +3,8 @@ import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../kit/addresses.ts";
 import type { ReplacedDisk } from "../kit/disk.ts";
+import type { FieldChange } from "../contract/wire.ts";
+import type { Secret } from "../kit/secret.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
 import { joins } from "../k0s/argv.ts";
@@ -40,6 +42,20 @@ export interface PlanInput {
   readonly replaced?: readonly ReplacedDisk[];
   readonly standings?: ReadonlyMap<string, ChartStanding>;
   readonly handedOver?: string;
+  readonly newSecrets?: readonly NewSecret[];
+}
+
+/** The VRRP password or a key of an overlay, where it is to be another one than the node has. */
+export interface NewSecret {
+  readonly field: string;
+  /** The file from which k0s or networkd reads it. */
+  readonly usedIn: string;
+  /** For the field's placeholder; absent where the node has made it. */
+  readonly secret?: Secret;
+  /** As the plan shows it; absent where the documents show it themselves. */
+  readonly change?: Pick<FieldChange, "old" | "new">;
+  /** Holds it and is rendered from no document, but is written and put back with those that are. */
+  readonly file?: RenderedFile;
 }
 
 export interface FileChange {
@@ -48,12 +64,15 @@ export interface FileChange {
   /** What is written; where it is removed, what the baseline renders. */
   readonly file: RenderedFile;
   readonly diff: string;
+  /** The file is not rendered, and so no part of the baseline. */
+  readonly isUnrecorded?: true;
 }
 
 export interface ApplyPlan {
   readonly diff: DocumentDiff;
   /** Sorted by path; empty when refused or unchanged. */
   readonly files: readonly FileChange[];
+  readonly newSecrets?: readonly NewSecret[];
   /** Charts that helm has to install or upgrade for it. */
   readonly charts: readonly string[];
   /** Services, without suffix. */
@@ -67,7 +86,7 @@ export interface ApplyPlan {
 }
 
 export function planApply(input: PlanInput): ApplyPlan {
-  const { running, proposal, fingerprintKey } = input;
+  const { running, proposal, fingerprintKey, newSecrets = [] } = input;
   // Picked one by one: a recorded baseline passes for NodeFacts and has a document of its own.
   const { hostname, machineId, addresses } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
@@ -79,6 +98,9 @@ export function planApply(input: PlanInput): ApplyPlan {
     fingerprintKey,
     ownPatch: input.ownPatch === true,
     replaced: input.replaced ?? [],
+    secretChanges: newSecrets.flatMap(({ field, usedIn, change }) =>
+      change === undefined ? [] : [{ path: field, class: usedIn === K0S_CONFIG ? "safe" : "guarded", ...change }],
+    ),
     ...(input.standings === undefined ? {} : { standings: input.standings }),
     ...handedOver,
   });
@@ -91,6 +113,7 @@ export function planApply(input: PlanInput): ApplyPlan {
   return {
     diff,
     files,
+    newSecrets,
     charts: changedCharts(proposal, diff),
     restarts: partsOf(files).some(({ notice }) => notice === "restart-k0s") ? ["k0scontroller"] : [],
     consequences: [...describeConsequences(running, proposal, diff), ...describeCutOff(partsOf(files))],
@@ -114,6 +137,9 @@ function changedFiles(before: RenderedNode, after: RenderedNode, input: PlanInpu
       changes.push({ action: "remove", path, file, diff: unifiedDiff(path, file.content, undefined, key) });
     }
   }
+  for (const { file } of input.newSecrets ?? []) {
+    if (file !== undefined) changes.push({ action: "write", path: file.path, file, diff: "", isUnrecorded: true });
+  }
   return changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));
 }
 
@@ -123,7 +149,8 @@ function keyOf(file: RenderedFile, document: Document): unknown {
   return field?.inline?.reveal() ?? field?.source;
 }
 
-function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal }: PlanInput): boolean {
+function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal, newSecrets = [] }: PlanInput): boolean {
+  if (newSecrets.some(({ usedIn }) => usedIn === a.path)) return false;
   if (keyFieldOf(a) !== undefined) return isSame(keyOf(a, running), keyOf(b, proposal));
   if (a.content === b.content && a.mode === b.mode) return true;
   return a.path === K0S_CONFIG && a.mode === b.mode && isSameConfig(parseOwn(a.content), parseOwn(b.content));

@@ -30,7 +30,8 @@ export async function recoverApplies(dependencies: ApplyDependencies): Promise<R
     warn: (message) =>
       state.events.add({ atMs: host.clock.nowMs(), kind: "apply-recovered", severity: "warning", message }),
     mountPoints: baseline === undefined ? [] : mountPointsIn(dependencies, baseline.document.text),
-    isRecorded: (hash) => baseline?.document.sha256 === hash || hash === rendered,
+    isRecorded: (hash, before) =>
+      (baseline?.document.sha256 === hash && baseline.document.id !== before) || hash === rendered,
     isAwaited: (record) => isAwaitedHere(dependencies, record),
     finish: (record) =>
       record.documentSha256 === rendered

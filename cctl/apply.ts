@@ -137,7 +137,7 @@ async function apply(context: Context, given: Arguments): Promise<Result<number,
 const quoted = (etag: string | undefined): string | undefined =>
   etag === undefined || etag === "*" || etag.includes('"') ? etag : `"${etag}"`;
 
-function waitingIn(
+export function waitingIn(
   done: Answered,
   plan: ApplyAnswer,
 ): { readonly id: string; readonly answer: ApplyAnswer } | undefined {

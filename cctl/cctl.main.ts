@@ -31,6 +31,8 @@ import { movedCommand } from "./moved.ts";
 import { resetCommand } from "./reset.ts";
 import { overruleCommand } from "./overrule.ts";
 import { restoreCommand } from "./restore.ts";
+import { keyCommands } from "./several/keys.ts";
+import { sharedCommands } from "./several/shared.ts";
 import { skewOf } from "./skew.ts";
 import { openStore } from "./store.ts";
 import { timeCommands } from "./time.ts";
@@ -95,6 +97,8 @@ export const commands: readonly CctlCommand[] = [
   caCommand,
   ...applyCommands,
   baselineCommand,
+  ...sharedCommands,
+  ...keyCommands,
   ...readingCommands,
   ...confirmCommands,
   ...actingCommands,

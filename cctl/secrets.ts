@@ -57,7 +57,7 @@ function notNamed(name: string, { text, secretFiles }: DocumentFile): AppError |
   });
 }
 
-async function readSecret(
+export async function readSecret(
   { files }: Context,
   name: string,
   file: string,

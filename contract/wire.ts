@@ -210,6 +210,14 @@ export interface ApplyBody {
   readonly blocks?: string;
   /** Every controller of the cluster gets it: written now, k0s restarts when the operation is confirmed. */
   readonly coordinated?: boolean;
+  /** The nodes that share it get it one after another: a controller says who the others are, and waits for them. */
+  readonly inTurn?: boolean;
+  /**
+   * New secrets, by field and without `From`: `ha.authPass`, `wireguard[wg0].privateKey`. One whose source is a file below
+   * `/etc/corium/secrets` is written there with the change, and put back with it; any other source, or the document, has to
+   * hold it already. `null`: a key of `generateKey` is made anew.
+   */
+  readonly rotate?: Readonly<Record<string, string | null>>;
   /** `30s`, `2m`: once it is made, the node takes it back unless the operation is confirmed in that time. */
   readonly confirmWithin?: string;
   /** Owns a patch that overrides what Corium models. */
@@ -235,12 +243,19 @@ export interface ApplyAnswer {
   readonly warnings: readonly Finding[];
   readonly etag?: string;
   readonly operation?: string;
-  /** The control plane, for `coordinated`, on a controller whose k0s can say it. */
+  /** The control plane, for `coordinated` and `inTurn`, on a controller whose k0s can say it. */
   readonly controlPlane?: ControlPlaneAnswer;
+  /** For `inTurn`: the address by which the others have this controller in `ha.unicastPeers`. */
+  readonly unicastSourceIp?: string;
   /** Names of the secrets that the node took with it. */
   readonly secrets?: readonly string[];
   /** For a dry run: names of secrets that the document wants from a file which is not on the node. */
   readonly missingSecrets?: readonly string[];
+}
+
+export interface AnnounceAnswer {
+  /** False where the node does not hold the address, or that is of IPv6. */
+  readonly announced: boolean;
 }
 
 export interface HandoverAnswer {

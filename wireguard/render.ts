@@ -55,8 +55,9 @@ function sharedKeyPath(name: string, peer: WireguardPeer): string {
 export const keyPathsOf = ({ wireguard }: Pick<Document, "wireguard">): ReadonlyMap<string | undefined, string> =>
   new Map(wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
 
-/** The overlay of a preshared key's file; undefined: it is another file. */
-export const overlayOfSharedKey = (path: string): string | undefined => /\/([^/]+)-[\da-f]{12}\.psk$/.exec(path)?.[1];
+/** The overlay of the file of a private or preshared key; undefined: it is another file. */
+export const overlayOfKey = (path: string): string | undefined =>
+  /\/([^/]+)(?:-[\da-f]{12}\.psk|\.key)$/.exec(path)?.[1];
 
 /** The field whose secret a rendered key file stands for; undefined: it is another file. */
 export const keyFieldOf = (file: RenderedFile): string | undefined =>

@@ -1,5 +1,5 @@
 /**
- * Gives a running overlay the peers of its files, with `wg` and `ip`, one peer at a time. networkd is not asked: on a
+ * Gives a running overlay the key and the peers of its files, with `wg` and `ip`, one peer at a time. networkd is not asked: on a
  * changed netdev it replaces all peers, which ends every session.
  */
 import { parseIp } from "../config/ip.ts";
@@ -8,9 +8,10 @@ import type { ChangedFile, Notice, NoticeContext } from "../kit/notice.ts";
 import type { Host } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { parseAhosts, splitEndpoint } from "./endpoints.ts";
+import { publicKeyOf } from "./key.ts";
 import { parseWgDump, runsWithKeys } from "./parse.ts";
 import { type NetdevPeer, parseNetdevPeers, peerSettings, routeChanges, withKey } from "./peer-changes.ts";
-import { netdevPath, overlayOf, overlayOfSharedKey } from "./render.ts";
+import { netdevPath, overlayOf, overlayOfKey, privateKeyPath } from "./render.ts";
 import { readLink } from "./run-steps.ts";
 
 const NETWORKD = "systemd-networkd.service";
@@ -23,14 +24,10 @@ export const peersNotice: Notice = {
     const { host, reason } = context;
     // There the interface is made, or deleted, as a whole (run-steps.ts).
     if (reason === "first-boot") return ok(undefined);
-    const names = new Set(files.flatMap(({ path }) => overlayOf(path) ?? overlayOfSharedKey(path) ?? []));
+    const names = new Set(files.flatMap(({ path }) => overlayOf(path) ?? overlayOfKey(path) ?? []));
     if (reason === "recovery" && !(await waitForNetworkd(host, names))) return ok(undefined);
     for (const name of names) {
-      const synced = await syncOverlay(
-        context,
-        name,
-        files.find(({ path }) => path === netdevPath(name)),
-      );
+      const synced = await syncOverlay(context, name, files);
       if (!synced.ok) return synced;
     }
     return ok(undefined);
@@ -52,9 +49,10 @@ async function waitForNetworkd(host: Host, names: ReadonlySet<string>): Promise<
 async function syncOverlay(
   context: NoticeContext,
   name: string,
-  change: ChangedFile | undefined,
+  files: readonly ChangedFile[],
 ): Promise<Result<void, AppError>> {
   const { host } = context;
+  const change = files.find(({ path }) => path === netdevPath(name));
   const netdev = await host.files.readText(netdevPath(name));
   if (!netdev.ok) return netdev.error.code === "ENOENT" ? ok(undefined) : netdev;
   const wanted = parseNetdevPeers(netdev.value);
@@ -64,7 +62,10 @@ async function syncOverlay(
   if (!dump.ok) return dump;
   const commands = await listCommands(context, { name, wanted, old, dump: dump.value });
   if (!commands.ok) return commands;
-  for (const argv of commands.value) {
+  const publicKey = publicKeyOf(files.find(({ path }) => path === privateKeyPath(name))?.next ?? "");
+  const isRekeyed = publicKey !== undefined && !runsWithKeys(dump.value, name, { publicKey, shared: new Map() });
+  const rekey = isRekeyed ? [["wg", "set", name, "private-key", privateKeyPath(name)]] : [];
+  for (const argv of [...rekey, ...commands.value]) {
     const done = await run(host, argv);
     if (!done.ok) return done;
   }

@@ -1,5 +1,6 @@
 import type { Route, SenderRoute } from "../route.ts";
 import { ACCESS_ROUTES } from "./access.ts";
+import { ANNOUNCE_ROUTES } from "./announce.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
 import { SENDER_ROUTES } from "./backup-store.ts";
@@ -43,6 +44,7 @@ export const ROUTES: readonly Route[] = [
   ...TIME_ROUTES,
   ...CORDON_ROUTES,
   ...MEMBER_ROUTES,
+  ...ANNOUNCE_ROUTES,
   ...UPGRADE_CLUSTER_ROUTES,
   ...HANDOVER_ROUTES,
   ...ACCESS_ROUTES,

@@ -35,6 +35,11 @@ const applySchema = z.strictObject({
     .boolean()
     .optional()
     .meta({ description: "every controller gets it: written now, k0s restarts when the operation is confirmed" }),
+  inTurn: z.boolean().optional().meta({ description: "the nodes that share it get it one after another" }),
+  rotate: z.record(z.string(), z.string().max(1024).nullable()).optional().meta({
+    description:
+      "new secrets by field, such as ha.authPass, put back with the change; null: a generated key is made anew",
+  }),
   confirmWithin: z
     .string()
     .optional()
@@ -203,6 +208,9 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
   if (services.state.baseline.get() === undefined) {
     const { findings, document } = services.config.parse(text.value);
     if (document === undefined || hasErrors(findings)) return invalid(findings);
+    if (body.rotate !== undefined) {
+      return problem(409, "there is nothing to rotate before bootstrap; give it as secrets", { reason: "no-baseline" });
+    }
     if (confirmWithinMs !== undefined && !isDryRun) {
       return problem(409, "there is nothing to go back to before bootstrap; leave confirmWithin out", {
         reason: "no-baseline",
@@ -221,6 +229,8 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
     ownPatch: body.acknowledge === true,
     isDryRun,
     ...(body.coordinated === true ? { isCoordinated: true } : {}),
+    ...(body.inTurn === true ? { isInTurn: true } : {}),
+    ...(body.rotate === undefined ? {} : { rotate: body.rotate }),
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
     requester,
   };

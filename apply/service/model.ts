@@ -35,6 +35,10 @@ export interface ApplyRequest {
   readonly isDryRun: boolean;
   /** Every controller of the cluster gets it: written here, and k0s restarts only when told. */
   readonly isCoordinated?: boolean;
+  /** The nodes that share it get it one after another. */
+  readonly isInTurn?: boolean;
+  /** New secrets, as `ApplyBody.rotate` has them. */
+  readonly rotate?: Readonly<Record<string, string | null>>;
   /** The change is taken back unless somebody confirms it in this time after it is made. */
   readonly confirmWithinMs?: number;
   /** With a new CA: the first connection with a certificate of it confirms it. */

@@ -10,6 +10,9 @@ import type { ControlPlane } from "../../k0s/cluster/model.ts";
 import { checkAuthority } from "../../pki/authority.ts";
 import { readOperatorCa } from "../../provision/read-operator-ca.ts";
 import { changesContent, mayBeSeveral, ownOf } from "../cluster-content.ts";
+import { nodeFingerprintKey } from "../fingerprint-key.ts";
+import { objectionToPeers } from "../ha.ts";
+import { findNewSecrets } from "../new-secrets.ts";
 import { lintLeftBehind } from "../k0s-version.ts";
 import { refuseLinks } from "../links.ts";
 import { planOnNode, withHandEdits } from "../plan-live.ts";
@@ -52,9 +55,13 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
       problems: findings,
     });
   }
+  const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
+  const secrets = await findNewSecrets(host, { ...request, running, proposal, baseline, fingerprintKey });
+  if (!secrets.ok) return refused(400, secrets.error.code, `nothing was changed: ${formatError(secrets.error)}`);
   const whole = await planOnNode(dependencies, baseline, {
     running,
     proposal,
+    newSecrets: secrets.value,
     ownPatch: request.ownPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
@@ -75,14 +82,18 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
       { problems },
     );
   }
+  const objection = objectionToPeers(running, proposal, baseline.addresses);
+  if (objection !== undefined) return refused(409, "ha-peers", `${objection}; nothing was changed`);
   const isCoordinated = request.isCoordinated === true;
-  const several = await lookAround(dependencies, { proposal, baseline, plan: gated, isCoordinated });
+  const several = await lookAround(dependencies, { ...request, proposal, baseline, plan: gated });
   if (several.kind === "refused") return several;
   const { controlPlane } = several;
   const plan = await withHandEdits(dependencies, gated, { baseline, text: request.text });
+  const { unicastSourceIp } = baseline.addresses;
   const answer = {
     ...answerOf(plan, proposal, [...findings, ...lintLeftBehind(proposal, baseline.k0sVersion)]),
     ...(controlPlane === undefined ? {} : { controlPlane }),
+    ...(request.isInTurn === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {
     return { kind: "answer", answer: { ...answer, status: "planned" } };
@@ -146,21 +157,24 @@ type Around = { readonly kind: "several"; readonly controlPlane?: ControlPlane }
  */
 async function lookAround(
   { host, state }: Pick<ApplyDependencies, "host" | "state">,
-  {
-    proposal,
-    baseline,
-    plan,
-    isCoordinated,
-  }: Pick<PlannedApply, "proposal" | "baseline" | "plan"> & { isCoordinated: boolean },
+  { proposal, baseline, plan, isCoordinated = false, isInTurn = false, rotate = {} }: Omit<PlannedApply, "answer">,
 ): Promise<Around> {
-  const isContent = changesContent(plan.diff.fields, state.handover.done()?.stack);
-  if (!mayBeSeveral(proposal) || (!isCoordinated && !isContent)) return { kind: "several" };
+  const isContent = !isCoordinated && changesContent(plan.diff.fields, state.handover.done()?.stack);
+  const isPassword =
+    !("ha.authPass" in rotate) && plan.newSecrets?.some(({ field }) => field.startsWith("ha.")) === true;
+  const isTogether = isCoordinated || isInTurn;
+  if (!mayBeSeveral(proposal) || !(isTogether || isContent || isPassword)) return { kind: "several" };
   const found = await readControlPlane(host, ownOf(baseline));
-  if (isCoordinated) return { kind: "several", ...(found.ok ? { controlPlane: found.value } : {}) };
-  if (found.ok && found.value.members.length < 2) return { kind: "several" };
+  if (!(isContent || isPassword) || (found.ok && found.value.members.length < 2)) {
+    return { kind: "several", ...(found.ok && isTogether ? { controlPlane: found.value } : {}) };
+  }
   const who = found.ok
     ? `this is one of the controllers ${found.value.members.join(", ")}`
     : `this may be one of several controllers (it can't be asked: ${found.error.message})`;
+  if (isPassword) {
+    const error = `${who}, and with another VRRP password than the others it would hold the shared address beside them: give it to all of them with \`cctl cluster password N1 N2 N3 --file FILE\`, or put the old one back`;
+    return refused(409, "coordinated", error);
+  }
   const error = `${who}, and k0s's leader applies its own add-ons and manifests: a change on one alone is undone at the next election; give it to all of them with \`cctl apply N1 N2 N3 --file FILE\``;
   return refused(409, "coordinated", error);
 }

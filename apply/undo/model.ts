@@ -56,6 +56,8 @@ export interface UndoRecord {
   readonly documentSha256: string;
   /** The hash of the one before it, which source 1 holds until then; absent where it is not written. */
   readonly sourceSha256?: string;
+  /** The number of the document before it: a new secret comes with the same text, and only this tells that it is recorded. */
+  readonly baselineId?: number;
   /** Present while it waits; holds secrets, as the copies do. */
   readonly awaited?: Awaited;
 }

@@ -30,6 +30,7 @@ interface SnapshotInput {
   readonly restarts: readonly K0sUnit[];
   readonly documentSha256: string;
   readonly sourceSha256?: string;
+  readonly baselineId?: number;
 }
 
 async function keepFile(host: Host, change: FileChange, copy: string): Promise<Result<KeptFile, AppError>> {
@@ -79,6 +80,7 @@ export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Re
     knownTimers: timersIn(staying.filter(({ before }) => before !== null)),
     documentSha256: input.documentSha256,
     ...(input.sourceSha256 === undefined ? {} : { sourceSha256: input.sourceSha256 }),
+    ...(input.baselineId === undefined ? {} : { baselineId: input.baselineId }),
   };
   const written = await writeRecord(host, stateDir, record);
   return written.ok ? ok(record) : written;
@@ -218,8 +220,8 @@ export interface RecoverPorts {
   readonly host: Host;
   readonly stateDir: string;
   readonly warn?: NoticeContext["warn"];
-  /** Does the baseline already hold the document with this hash? */
-  readonly isRecorded: (documentSha256: string) => boolean;
+  /** Does the baseline already hold the document with this hash, in the place of the one with that number? */
+  readonly isRecorded: (documentSha256: string, baselineId?: number) => boolean;
   /** The change is made and may still be confirmed: left as it is. */
   readonly isAwaited: (record: UndoRecord) => boolean;
   /** The mount points of the baseline's data disks: files may lie beneath. */
@@ -239,7 +241,7 @@ export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly
   const recoveries: Recovery[] = [];
   for (const record of records.value) {
     if (record.state !== "open") continue;
-    const isRecorded = ports.isRecorded(record.documentSha256);
+    const isRecorded = ports.isRecorded(record.documentSha256, record.baselineId);
     if (!isRecorded && ports.isAwaited(record)) continue;
     const missing = isRecorded
       ? ok(undefined)

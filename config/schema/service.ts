@@ -60,10 +60,10 @@ export const ha = z
       .array(peerAddress)
       .default([])
       .meta({
-        class: "immutable",
+        class: "safe",
         isSet: true,
         description: "Addresses of the other controllers, where multicast does not work.",
-        rule: "IPs",
+        rule: "IPs; may change, with a restart of k0s, on a node that entered service with some",
         examples: [["192.0.2.12", "192.0.2.13"]],
       }),
     authPass: text((value) => (/^[\x21-\x7e]{1,8}$/.test(value) ? undefined : valueSays.password8()), {
@@ -72,13 +72,13 @@ export const ha = z
     })
       .optional()
       .meta({
-        class: "immutable",
+        class: "safe",
         hidden: "always",
-        description: "VRRP password, the same on all controllers.",
+        description: "VRRP password, the same on all controllers; `cctl cluster password` changes it on all of them.",
         rule: "1 to 8 printable ASCII characters; exactly one of authPass and authPassFrom",
         examples: ["8charact"],
       }),
-    authPassFrom: secretSource("the password", "immutable"),
+    authPassFrom: secretSource("the password", "safe"),
   })
   .meta({
     assumed: { virtualRouterID: K0S_ROUTER_ID },

@@ -81,13 +81,13 @@ export const wireguard = z
       privateKey: key("the private key")
         .optional()
         .meta({
-          class: "immutable",
+          class: "guarded",
           hidden: "always",
           description: "The private key itself.",
           rule: `${KEY_RULE}; exactly one of privateKey, privateKeyFrom and generateKey`,
           examples: [KEY_EXAMPLE],
         }),
-      privateKeyFrom: secretSource("the private key", "immutable"),
+      privateKeyFrom: secretSource("the private key", "guarded"),
       generateKey: z
         .boolean()
         .default(false)

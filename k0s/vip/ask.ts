@@ -28,6 +28,15 @@ export async function whoAnswers(
   return ran.exitCode === 0 || ran.exitCode === 1 ? parseArping(ran.stdout) : undefined;
 }
 
+/**
+ * Has every neighbour send to this machine what is for the address. keepalived does so only when it takes it: where two held
+ * it, those who were with the one that went would go on sending there until their entry is old, which takes a router hours.
+ */
+export async function announce(host: Pick<Host, "exec">, device: string, address: string): Promise<boolean> {
+  const ran = await host.exec({ argv: ["arping", "-U", "-c", "1", "-I", device, address], timeoutMs: 20_000 });
+  return ran.exitCode === 0;
+}
+
 /** Who announces virtual addresses on the link. Undefined where that can't be heard. */
 export async function hearAdvertisements(host: Host, device: string): Promise<readonly Advertisement[] | undefined> {
   const argv = [CORIUM, "link", "vrrp", device, String(HEAR_SECONDS)];

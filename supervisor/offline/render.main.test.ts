@@ -114,8 +114,10 @@ describe("corium diff", () => {
     const ha = file("ha1.yaml", HA);
     const other = file("ha2.yaml", HA.replace("hunter22", "swordfis"));
     const { exit, out } = await run(diffCommand, [ha, other]);
-    expect(exit).toBe(1);
-    expect(out).toMatch(/^refused\n {2}immutable: ha\.authPass: "hmac-sha256:[0-9a-f]+" -> "hmac-sha256:[0-9a-f]+"\n$/);
+    expect(exit).toBe(5);
+    expect(out).toMatch(
+      /^reconcilable\n {2}safe: ha\.authPass: "hmac-sha256:[0-9a-f]+" -> "hmac-sha256:[0-9a-f]+"\n.*restarts.*k0scontroller\n$/,
+    );
     expect((await run(diffCommand, ["--own-patch", base, patched])).out).toContain("restarts: k0scontroller");
   });
 

@@ -200,7 +200,7 @@ describe("pending", () => {
     expect(await one.look()).toEqual([]);
     one.host.put("/etc/corium/vrrp", "another!\n");
     const [reason] = await one.look();
-    expect(codes(reason === undefined ? [] : [reason])).toEqual(["secret-changed unsupported"]);
+    expect(codes(reason === undefined ? [] : [reason])).toEqual(["secret-changed restarts-k0s"]);
     expect(reason?.message).not.toContain("another!");
   });
 
@@ -276,7 +276,7 @@ describe("pending", () => {
     one.host.put("/etc/corium/vrrp", "other");
     const other = secretFingerprints(new Map([["ha.authPassFrom", new Secret("x", "other")]]), fingerprintKey);
     expect(inputHash({ ...inputs, secrets: other })).not.toBe(recorded);
-    expect(codes(await one.look(here))).toEqual(["secret-changed unsupported"]);
+    expect(codes(await one.look(here))).toEqual(["secret-changed restarts-k0s"]);
   });
 });
 

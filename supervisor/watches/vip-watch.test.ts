@@ -95,3 +95,19 @@ test("an hour of calm is sixty questions to the link, and two reads each three s
   expect(asked).toBeGreaterThan(50);
   expect(asked).toBeLessThanOrEqual(64);
 });
+
+test("a second holder that goes leaves its clients behind: the one that stays calls them, once", async () => {
+  const { host, show } = machine();
+  const arping = host.programs.get("arping");
+  let calls = 0;
+  host.programs.set("arping", (request, fake) => {
+    if (request.argv.includes("-U")) calls += 1;
+    return arping?.(request, fake) ?? "";
+  });
+  show({ isHere: true });
+  await watched(host, [
+    [60_000, () => (expect(calls).toBe(0), show({ others: [] }))],
+    [300_000, () => undefined],
+  ]);
+  expect(calls).toBe(1);
+});

@@ -4,7 +4,7 @@
  */
 import type { NodeAnswer } from "../../contract/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { isHeldHere, whoAnswers } from "../../k0s/vip/ask.ts";
+import { announce, isHeldHere, whoAnswers } from "../../k0s/vip/ask.ts";
 import type { VipDecision, VipMemory } from "../../k0s/vip/watch.ts";
 import { askAgainMs, noteAnswers, noteHolding } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../kit/ports.ts";
@@ -46,6 +46,8 @@ export function vipWatcher(watch: VipWatch): VipWatcher {
       askedAtMs = host.clock.monotonicMs();
       // The address may have moved meanwhile: then the answers are stale.
       if (others !== undefined && (await isHeldHere(host, vip)) === isHeld) {
+        const isLeftAlone = isHeld && others.length === 0 && (memory.value.others ?? []).length > 0;
+        if (isLeftAlone) await announceVip(host, document);
         take(noteAnswers(memory.value, { isHeld, others }, vip));
       }
     }
@@ -74,6 +76,15 @@ export async function readHa(
     ...(isOfNow && others !== undefined ? { others } : {}),
     ...(isOfNow && told !== undefined ? { state: told } : {}),
   };
+}
+
+/** Only where it is held. Not for IPv6: its VRRP has no password, so that no rotation makes two holders. */
+export async function announceVip(host: Host, document: Document): Promise<boolean> {
+  const vip = virtualAddressOf(document.ha);
+  if (vip === undefined || vip.includes(":") || (await isHeldHere(host, vip)) !== true) return false;
+  const network = await readNetwork(host);
+  const link = network.ok ? vrrpLink(document, network.value) : undefined;
+  return link !== undefined && announce(host, link.name, vip);
 }
 
 /** On the link that VRRP runs on, with an address of this node's own. */

@@ -1,4 +1,4 @@
-// budget: 300 s
+// budget: 420 s
 /**
  * The virtual address on three controllers, as k0s has keepalived run it: who gets it, who keeps it, and what a client on the
  * link believes. Real keepalived in network namespaces behind a bridge.
@@ -8,6 +8,9 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { announcing } from "../../cctl/several/restarts.ts";
+import { realHost } from "../../host/real.ts";
+import { announce } from "../../k0s/vip/ask.ts";
 import { keepalivedConfig } from "../qemu/k0s-sim/keepalived.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
 
@@ -63,8 +66,10 @@ const K0S = {
   metadata: { name: "k0s", namespace: "kube-system" },
 };
 
-function start(...spaces: readonly string[]): void {
-  const instance = { virtualIPs: [`${VIP}/24`], interface: "eth0", authPass: "abc", virtualRouterID: 51 };
+const start = (...spaces: readonly string[]): void => startWith("abc", ...spaces);
+
+function startWith(authPass: string, ...spaces: readonly string[]): void {
+  const instance = { virtualIPs: [`${VIP}/24`], interface: "eth0", authPass, virtualRouterID: 51 };
   const controlPlaneLoadBalancing = { enabled: true, keepalived: { vrrpInstances: [instance] } };
   for (const space of spaces) {
     const config = join(folder, `${space}.conf`);
@@ -164,4 +169,82 @@ describe("B044, B045, B053: the virtual address as k0s has it", () => {
       },
     );
   }
+});
+
+describe("the password is rotated, the holder last", () => {
+  const host = realHost();
+  const inside = (space: string, ...argv: readonly string[]) =>
+    host.exec({ argv: ["ip", "netns", "exec", space, ...argv], timeoutMs: 20_000 });
+  /** Ping stands for the API server, which stops with keepalived and is up some seconds after it. */
+  const serve = (space: string, isUp: boolean) =>
+    inside(space, "sh", "-c", `echo ${isUp ? 0 : 1} > /proc/sys/net/ipv4/icmp_echo_ignore_all`);
+
+  async function restart(space: string): Promise<void> {
+    await serve(space, false);
+    await stop(space);
+    startWith("new", space);
+    await Bun.sleep(6_000);
+    await serve(space, true);
+  }
+
+  async function begin(): Promise<void> {
+    start(highest);
+    await holder(highest);
+    start(lowest, middle);
+    expect(ask()).toBe(0);
+  }
+
+  /** A client asks twenty times a second meanwhile. */
+  async function count(work: () => Promise<unknown>): Promise<{ readonly asked: number; readonly lost: number }> {
+    const ping = Bun.spawn(["ip", "netns", "exec", client, "ping", "-O", "-i0.05", VIP], { env, stdout: "pipe" });
+    const printed = new Response(ping.stdout).text();
+    await work();
+    ping.kill("SIGINT");
+    const [text, answer] = [await printed, /(?<=icmp_seq=)\d+(?= ttl)/g];
+    // The last one may be on its way.
+    const asked = Number(/(\d+) packets transmitted/.exec(text)?.[1]) - 1;
+    return { asked, lost: asked - new Set(text.match(answer)?.filter((seq) => Number(seq) <= asked)).size };
+  }
+
+  /** What happens to a client that asks anew while two answer. */
+  const learn = (space: string) =>
+    ip("-n", client, "neigh", "replace", VIP, "lladdr", macOf(space), "dev", "eth0", "nud", "reachable");
+
+  testNeeding(
+    needs,
+    "by restarts alone two hold the address, and a client loses answers to the one that went",
+    async () => {
+      await begin();
+      const during = await count(async () => {
+        await restart(lowest);
+        while (holders().length < 2) await Bun.sleep(100);
+        await restart(middle);
+        learn(highest);
+        await restart(highest);
+      });
+      process.stderr.write(`rotation by restarts alone: ${JSON.stringify({ during })}\n`);
+      expect(during.lost).toBeGreaterThan(0);
+      expect(await holder(...nodes)).not.toBe(highest);
+    },
+  );
+
+  testNeeding([...needs, "arping"], "with announcements the client ends at the one holder", async () => {
+    await begin();
+    const turn = announcing(host, nodes, async (space) => {
+      const exec: typeof host.exec = ({ argv }) => inside(space, ...argv);
+      return holders().includes(space) && announce({ exec }, "eth0", VIP);
+    });
+    const before = await count(() => Bun.sleep(2_000));
+    const during = await count(async () => {
+      await turn(lowest, [middle, highest], () => restart(lowest));
+      await turn(middle, [highest], () => restart(middle));
+      learn(highest);
+      await turn(highest, [], () => restart(highest));
+    });
+    expect(clientBelieves()).toBe(macOf(await holder(lowest, middle)));
+    const after = await count(() => Bun.sleep(2_000));
+    process.stderr.write(`rotation with announcements: ${JSON.stringify({ before, during, after })}\n`);
+    expect([before.lost, after.lost]).toEqual([0, 0]);
+    expect(during.lost).toBeLessThan(during.asked);
+  });
 });

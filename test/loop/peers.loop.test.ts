@@ -14,7 +14,7 @@ import { resumeApply } from "../../apply/waiting.ts";
 import { realHost } from "../../host/real.ts";
 import type { Exec } from "../../kit/ports.ts";
 import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
-import { keyFolder, netdevPath } from "../../wireguard/render.ts";
+import { keyFolder, netdevPath, privateKeyPath } from "../../wireguard/render.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
 import { gateService, removeServices } from "../support/gate-service.ts";
 
@@ -236,3 +236,22 @@ testNeeding(needs, "an undo to a name that resolves no more leaves that name to 
   expect(shown("peers")).toContain(guest.publicKey);
   expect(commands).toContain("systemctl reload systemd-networkd.service");
 });
+
+testNeeding(
+  needs,
+  "a key that the node makes anew is on the wire at once, and the old one is back unconfirmed",
+  async () => {
+    await apply(STEADY);
+    await confirm();
+    fake.put(privateKeyPath(node.name), `${node.key}\n`);
+    window = Promise.withResolvers();
+    const rotate = { [`wireguard[${node.name}].privateKey`]: null };
+    await serveApply(dependencies, { ...request, text: documentWith(STEADY), confirmWithinMs: 60_000, rotate });
+    const made = shown("public-key");
+    expect([made === node.publicKey, publicKeyOf(fake.text(privateKeyPath(node.name)) ?? "")]).toEqual([false, made]);
+    inside(steady, `wg set ${steady.name} peer ${node.publicKey} remove peer ${made} allowed-ips 10.9.0.1/32`);
+    inside(node, "ping -c1 -w60 10.9.0.2");
+    await letItPass();
+    expect(shown("public-key")).toBe(node.publicKey);
+  },
+);

@@ -18,6 +18,7 @@ import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { confirmByConnection, newCaOf, resumeApply } from "../../apply/waiting.ts";
 import { parseDocument } from "../../config/load.ts";
 import { realRandom } from "../../host/random.ts";
+import type { RecordedAddresses } from "../../kit/addresses.ts";
 import { fail } from "../../kit/app-error.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import { ok } from "../../kit/result.ts";
@@ -35,6 +36,13 @@ import { type FakeHost, type FakeUnit, fakeHost } from "../support/fake-host.ts"
 import { type FakeK0s, fakeK0s } from "../support/fake-k0s.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 
+/** What a first boot finds beside the document. */
+interface Found {
+  readonly addresses?: RecordedAddresses;
+  /** By field; without it the files keep their placeholders. */
+  readonly secretOf?: (field: string) => string;
+}
+
 export interface StoryNode {
   readonly address: string;
   readonly fingerprint: string;
@@ -44,7 +52,7 @@ export interface StoryNode {
   readonly state: State;
   readonly services: ApiServices;
   /** What a bootstrap leaves behind: files, units, baseline, marker. */
-  readonly bootstrap: (text: string) => void;
+  readonly bootstrap: (text: string, found?: Found) => void;
   /** The reset that was begun is over. */
   readonly settled: () => Promise<void>;
   readonly close: () => Promise<void>;
@@ -53,7 +61,7 @@ export interface StoryNode {
 const version = "0.1.0";
 const machineId = "0123456789abcdef0123456789abcdef";
 
-export async function startStoryNode(): Promise<StoryNode> {
+export async function startStoryNode(own: Partial<Collectors> = {}): Promise<StoryNode> {
   const folder = mkdtempSync(join(tmpdir(), "corium-story-"));
   const real = { database: join(folder, "corium.db"), marker: join(folder, "bootstrapped") };
   const opened = openState(real);
@@ -106,6 +114,7 @@ export async function startStoryNode(): Promise<StoryNode> {
     addresses: async () => [],
     readiness: async () => ({ isReady: true }),
     hardware: async () => ({}),
+    ...own,
   };
   const boot = { mode: "disk", slot: "A" } as const;
   const connections = countConnections();
@@ -183,7 +192,7 @@ export async function startStoryNode(): Promise<StoryNode> {
     k0s,
     state,
     services,
-    bootstrap: (text) => becomeNode(text, { state, machine, marker: real.marker }),
+    bootstrap: (text, found) => becomeNode(text, { state, machine, marker: real.marker }, found),
     settled: async () => void (await resetting),
     async close() {
       await resetting;
@@ -208,6 +217,7 @@ const activeUnit: FakeUnit = {
 function becomeNode(
   text: string,
   { state, machine, marker }: { readonly state: State; readonly machine: FakeHost; readonly marker: string },
+  { addresses = {}, secretOf }: Found = {},
 ): void {
   const { document, findings } = parseDocument(text, { nowMs: machine.clock.nowMs() });
   if (document === undefined) throw new Error(JSON.stringify(findings));
@@ -217,7 +227,10 @@ function becomeNode(
     machine.put(path, content, { mode });
     if (path.startsWith("/etc/")) machine.put(`/var/lib/corium${path}`, content, { mode });
   };
-  const { files } = renderNode({ document, hostname, machineId, addresses: {} });
+  const files = renderNode({ document, hostname, machineId, addresses }).files.map((file) => ({
+    ...file,
+    content: file.content.replace(/<secret:([^>]+)>/g, (all, field: string) => secretOf?.(field) ?? all),
+  }));
   for (const file of files) put(file.path, file.content, file.mode);
   put("/etc/corium/config.yaml", text, 0o600);
   machine.unitTable.set("k0scontroller.service", { ...activeUnit });
@@ -228,7 +241,7 @@ function becomeNode(
     document: stored,
     hostname,
     machineId,
-    addresses: {},
+    addresses,
     k0sVersion: "v1.36.3+k0s.2",
     inputHash: "0123456789abcdef",
     renderVersion: RENDER_VERSION,

@@ -22,8 +22,8 @@ export interface FakeK0s {
   badChart?: string;
   /** What helm is at, and has made. */
   readonly charts: FakeCharts;
-  /** The members of etcd; by default the node is alone. Nodes of one cluster may share the object. */
-  controlPlane: { members: readonly string[]; leader?: string };
+  /** The members of etcd; by default the node is alone. Nodes of one cluster may share the object. `silent` renew no lease. */
+  controlPlane: { members: readonly string[]; leader?: string; silent?: readonly string[] };
   /** Charts whose object was deleted with kubectl. */
   readonly uninstalled: Set<string>;
   /** Objects of other kinds, by `RESOURCE NAMESPACE/NAME`; a resource that none is of is a kind the API does not know. */
@@ -40,6 +40,7 @@ const NOT_RUNNING = `status: can't get "status" via "/run/k0s/status.sock": Get 
 
 export function fakeK0s(more: { slowness?: number; poison?: string; invalid?: string } = {}): FakeK0s {
   let probes = 0;
+  let renewals = 0;
   let startedPid = 0;
   const charts = fakeCharts();
   charts.fails = ({ releaseName }) => (releaseName === k0s.badChart ? "can't locate chart" : undefined);
@@ -88,9 +89,14 @@ export function fakeK0s(more: { slowness?: number; poison?: string; invalid?: st
 
   /** As k0s keeps them: the run of k0s that leads holds the second kind too. */
   function leases(): string {
-    const { members, leader } = k0s.controlPlane;
+    const { members, leader, silent = [] } = k0s.controlPlane;
+    renewals += 1;
     const lease = (name: string, holder: string): object => ({
-      metadata: { name, namespace: "kube-node-lease" },
+      metadata: {
+        name,
+        namespace: "kube-node-lease",
+        resourceVersion: silent.some((one) => name === `k0s-ctrl-${one}`) ? "0" : `${renewals}`,
+      },
       spec: { holderIdentity: holder, leaseDurationSeconds: 60 },
     });
     const items = members.map((name) => lease(`k0s-ctrl-${name}`, `run-of-${name}`));

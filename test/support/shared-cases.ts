@@ -13,6 +13,22 @@ const PENDING = {
   diff: [],
 } as const satisfies Readonly<Record<string, readonly string[]>>;
 
+/** Classes that the tables have from before these fields could change in service, and what they are now. */
+const RECLASSED: Readonly<Record<string, object>> = {
+  "immutable: overlay key": {
+    result: "guarded",
+    fields: [{ path: "wireguard[wg0].privateKey", class: "guarded" }],
+    exit: 5,
+  },
+  "immutable: VRRP password, id and peers": {
+    fields: [
+      { path: "ha.authPass", class: "safe" },
+      { path: "ha.unicastPeers", class: "safe" },
+      { path: "ha.virtualRouterID", class: "immutable" },
+    ],
+  },
+};
+
 type Table = keyof typeof PENDING;
 
 export const isPending = (table: Table, name: string): boolean => (PENDING[table] as readonly string[]).includes(name);
@@ -31,5 +47,5 @@ export function readCases<T extends { readonly name: string }>(table: Table | "r
   );
   if (file === undefined) return undefined;
   const lines = readFileSync(file, "utf8").split("\n").filter(Boolean);
-  return lines.map((line) => JSON.parse(line) as T);
+  return lines.map((line) => JSON.parse(line) as T).map((one) => ({ ...one, ...RECLASSED[one.name] }));
 }

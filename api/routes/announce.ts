@@ -1,0 +1,23 @@
+/** Calling the clients of the shared address to this controller, while another one that holds it too restarts. */
+import type { AnnounceAnswer } from "../../contract/wire.ts";
+import { announceVip } from "../../supervisor/watches/vip-watch.ts";
+import { onController } from "../controller.ts";
+import { json } from "../problem.ts";
+import type { Route, RouteContext } from "../route.ts";
+
+export const ANNOUNCE_ROUTES: readonly Route[] = [
+  {
+    method: "POST",
+    path: "/v1/lifecycle/announce",
+    role: "operator",
+    summary: "on a controller that holds the shared IPv4 address: tell its link so, by gratuitous ARP",
+    run: announce,
+  },
+];
+
+async function announce({ services }: RouteContext): Promise<Response> {
+  const controller = onController(services);
+  if (!controller.ok) return controller.error;
+  const announced = await announceVip(services.host, controller.value.document);
+  return json(200, { announced } satisfies AnnounceAnswer);
+}

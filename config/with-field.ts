@@ -1,0 +1,18 @@
+/** A document with another value in one field; comments and all else stay as they are. Pure. */
+import { type AppError, fail } from "../kit/app-error.ts";
+import { ok, type Result } from "../kit/result.ts";
+import { openText, writtenOut } from "./edited-text.ts";
+import { formatPath, type Path } from "./path.ts";
+
+/** `text` has been validated. */
+export function withField(text: string, path: Path, value: unknown): Result<string, AppError> {
+  const document = openText(text);
+  try {
+    document.setIn(document.has("corium") ? ["corium", ...path] : path, document.createNode(writtenOut(value)));
+    return ok(document.toString({ lineWidth: 0 }));
+  } catch {
+    return fail("not-editable", `${formatPath(path)} can't be changed in the node's document`, {
+      hint: "apply one to it first that has no YAML anchor or alias there",
+    });
+  }
+}

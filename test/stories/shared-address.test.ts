@@ -1,0 +1,162 @@
+/** Three controllers get other names, other peers and another VRRP password, one after another. */
+import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { controllerText, K0S_YAML, openSharing, type Sharing, VRRP_FILE } from "./sharing-controllers.ts";
+
+setDefaultTimeout(60_000);
+
+const NAMES = ["n1", "n2", "n3"];
+let site: Sharing;
+
+const each = <T>(look: (name: string) => T): T[] => NAMES.map(look);
+const fileOf = (path: string) => (name: string) => site.node(name).machine.text(path) ?? "";
+const phaseOf = (name: string): string | undefined => site.node(name).state.operations.list()[0]?.phase;
+const textOf = (name: string): string => site.node(name).state.baseline.get()?.document.text ?? "";
+const restarts = (): string[] => site.log.flatMap((line) => /^restart (.*)/.exec(line)?.[1] ?? []);
+const ROTATE = "cluster password n1 n2 n3 --file new.txt --yes";
+
+beforeEach(async () => {
+  site = await openSharing(NAMES, "n1");
+  for (const name of NAMES) {
+    await site.claim(name);
+    // One has the password in its document.
+    site.serve(name, controllerText(name, NAMES, name === "n3" ? "authPass: old-pass" : undefined));
+  }
+  site.operator.put("new.txt", "new-pass\n");
+});
+
+afterEach(async () => {
+  const open = each((name) => site.node(name).state.operations.running());
+  await site.close();
+  expect(open).toEqual([undefined, undefined, undefined]);
+});
+
+describe("cctl cluster names", () => {
+  test("each gets them in its own document, the holder of the address last, and says so in an event", async () => {
+    const ran = await site.cctl("cluster names n1 n2 n3 --add k8s.example.net --add 203.0.113.7", { answers: ["y"] });
+    expect([ran.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
+    for (const name of NAMES) {
+      expect(fileOf(K0S_YAML)(name)).toContain("k8s.example.net");
+      expect(textOf(name)).toContain("# The switch drops multicast.");
+      expect(site.node(name).state.events.last().at(-1)).toMatchObject({
+        kind: "cluster-changed",
+        message: "changed in turn with other nodes: cluster.subjectAltNames",
+      });
+    }
+    const again = await site.cctl("cluster names n1 n2 n3 --add K8S.example.net --yes");
+    expect([again.status, restarts().length]).toEqual([0, 3]);
+    await site.cctl("cluster names n1 n2 n3 --remove k8s.example.net --yes");
+    expect(each(fileOf(K0S_YAML)).join()).not.toContain("k8s.example.net");
+  });
+
+  test.each([
+    ["n1 n2 --add a.example.net --yes", 1, "n3 of this cluster's controllers is not named"],
+    ["n1 n2 n3 --add *.example.net --yes", 1, "cluster.subjectAltNames"],
+    ["n1 n2 n3 --yes", 2, "--add, --remove"],
+    ["n1 n2 n3 --add a.example.net --confirm-within 2h --yes", 1, "confirmWithin"],
+    ["n1 n2 n3 --add a.example.net", 1, "nobody is here to agree"],
+    ["n1 n2 n3 --add a.example.net --dry-run", 0, ""],
+  ])("%s changes nothing", async (line, status, said) => {
+    const ran = await site.cctl(`cluster names ${line}`);
+    expect(ran.err).toContain(said);
+    expect([ran.status, each(phaseOf)]).toEqual([status, [undefined, undefined, undefined]]);
+  });
+
+  test("none restarts while another one is not at work", async () => {
+    site.controlPlane.silent = ["n3"];
+    const ran = await site.cctl("cluster names n1 n2 n3 --add a.example.net --yes");
+    expect([ran.status, restarts()]).toEqual([1, []]);
+    expect(ran.err).toContain("no sign of life from n3");
+  });
+});
+
+describe("cctl cluster peers", () => {
+  test("a controller that is to come becomes a peer of all; none becomes its own", async () => {
+    const ran = await site.cctl("cluster peers n1 n2 n3 --add 10.0.0.4 --add 10.0.0.2 --yes");
+    expect([ran.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
+    expect(
+      each((name) =>
+        fileOf(K0S_YAML)(name)
+          .match(/(?<=- ")10\.0\.0\.\d(?=")/g)
+          ?.join(" "),
+      ),
+    ).toEqual(["10.0.0.2 10.0.0.3 10.0.0.4", "10.0.0.1 10.0.0.3 10.0.0.4", "10.0.0.1 10.0.0.2 10.0.0.4"]);
+  });
+
+  test("one that is at work stays a peer", async () => {
+    const ran = await site.cctl("cluster peers n1 n2 n3 --remove 10.0.0.2 --yes");
+    expect([ran.status, restarts()]).toEqual([1, []]);
+    expect(ran.err).toContain("after it has left the cluster");
+  });
+
+  test("an apply refuses the node's own address, and peers where it entered service with multicast", async () => {
+    site.operator.put("n1.yaml", controllerText("n1", NAMES).replace("10.0.0.2", "10.0.0.1"));
+    expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("the address of this node itself");
+    site.node("n1").bootstrap(controllerText("n1", []));
+    site.operator.put("n1.yaml", controllerText("n1", NAMES));
+    expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("entered service with multicast");
+    expect(restarts()).toEqual([]);
+  });
+});
+
+describe("cctl cluster password", () => {
+  const isAsBefore = (): void => {
+    expect(each(site.passwordOf)).toEqual(["old-pass", "old-pass", "old-pass"]);
+    expect(each(fileOf(VRRP_FILE))).toEqual(["old-pass\n", "old-pass\n", "old-pass\n"]);
+    expect(textOf("n3")).toContain("old-pass");
+  };
+
+  test("the holder is last, and during each restart a holder that stays up calls the clients", async () => {
+    const ran = await site.cctl(ROTATE);
+    expect([ran.status, each(site.passwordOf)]).toEqual([0, ["new-pass", "new-pass", "new-pass"]]);
+    expect(site.log.join(", ")).toBe(
+      "announce n1, restart n2, announce n1, announce n2, restart n3, announce n2, restart n1, announce n2",
+    );
+    expect([...site.holders]).toEqual(["n2"]);
+    expect(each(fileOf(VRRP_FILE))).toEqual(["new-pass\n", "new-pass\n", "old-pass\n"]);
+    expect(textOf("n3")).toContain("authPass: new-pass");
+    const { state } = site.node("n1");
+    expect(Object.keys(state.baseline.get()?.rendered ?? {})).not.toContain(VRRP_FILE);
+    const told = JSON.stringify([ran, state.events.last(), state.operations.list(), state.audit.last()]);
+    expect(told).not.toMatch(/(?:new|old)-pass/);
+    expect((await site.cctl("diff n1")).out).not.toContain("secret-changed");
+    expect([(await site.cctl(ROTATE)).status, restarts().length]).toEqual([0, 3]);
+  });
+
+  test("the last one fails: all go back, with their files, and the clients end at the one holder", async () => {
+    site.node("n1").k0s.poison = "new-pass";
+    const ran = await site.cctl(ROTATE);
+    expect([ran.status, each(phaseOf)]).toEqual([1, ["rolled-back", "cancelled", "cancelled"]]);
+    expect(ran.err).toContain(`n2 (${site.node("n2").address}): as before again`);
+    isAsBefore();
+    expect(restarts()).toEqual(["n2", "n3", "n1", "n1", "n3", "n2"]);
+    expect([[...site.holders], site.log.at(-1)]).toEqual([["n1"], "announce n1"]);
+  });
+
+  test.each(["nine-long", "#comment", "two words"])("%s is no password, and is not shown", async (password) => {
+    site.operator.put("new.txt", password);
+    const ran = await site.cctl(ROTATE);
+    expect([ran.status, restarts(), (ran.out + ran.err).includes(password)]).toEqual([1, [], false]);
+    isAsBefore();
+  });
+
+  test("a source that the node does not write has to hold it first", async () => {
+    site.serve("n2", controllerText("n2", NAMES, "authPassFrom: { file: /run/vrrp }"));
+    site.node("n2").machine.put("/run/vrrp", "old-pass");
+    expect((await site.cctl(ROTATE)).err).toContain("put the new one into its source first");
+    site.node("n2").machine.put("/run/vrrp", "new-pass");
+    expect([(await site.cctl(ROTATE)).status, site.passwordOf("n2")]).toEqual([0, "new-pass"]);
+  });
+
+  test("a changed file is a difference: refused on one of several, not taken along by other changes, applied where it is alone", async () => {
+    await site.cctl("apply n1 --secret vrrp=new.txt --yes");
+    site.operator.put("n1.yaml", textOf("n1"));
+    expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("cctl cluster password N1 N2 N3");
+    expect((await site.cctl("cluster names n1 n2 n3 --add a.example.net --yes")).status).toBe(0);
+    expect(site.passwordOf("n1")).toBe("old-pass");
+    site.controlPlane.members = ["n1"];
+    site.operator.put("n1.yaml", textOf("n1"));
+    const ran = await site.cctl("apply n1 --file n1.yaml --yes");
+    expect(ran.out).toContain("~ ha.authPassFrom (safe)");
+    expect([ran.status, site.passwordOf("n1")]).toEqual([0, "new-pass"]);
+  });
+});

@@ -1,0 +1,121 @@
+/** Controllers for stories that share an address, with as much of keepalived as decides who holds it. */
+import { ok } from "../../kit/result.ts";
+import { type FakeHost, fakeHost } from "../support/fake-host.ts";
+import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type StoryNode, startStoryNode } from "./story-node.ts";
+
+export const VIP = "10.0.0.50";
+export const VRRP_FILE = "/etc/corium/secrets/vrrp";
+export const K0S_YAML = "/etc/k0s/k0s.yaml";
+
+const addressOf = (name: string): string => `10.0.0.${name.slice(1)}`;
+
+/** `n2` has 10.0.0.2. */
+export const controllerText = (
+  name: string,
+  peers: readonly string[],
+  password = `authPassFrom: { file: ${VRRP_FILE} }`,
+) =>
+  `role: controller
+node: { name: ${name} }
+cluster: { name: shop, endpoint: ${VIP} }
+# The switch drops multicast.
+ha:
+  enabled: true
+  virtualIP: ${VIP}/24
+  unicastPeers: [ ${peers
+    .filter((peer) => peer !== name)
+    .map(addressOf)
+    .join(", ")} ]
+  ${password}
+`;
+
+export interface Sharing {
+  readonly operator: FakeHost;
+  readonly cctl: (line: string, options?: RunOptions) => Promise<Ran>;
+  readonly nodes: Map<string, StoryNode>;
+  readonly node: (name: string) => StoryNode;
+  readonly controlPlane: StoryNode["k0s"]["controlPlane"];
+  readonly holders: Set<string>;
+  /** `restart n1` and `announce n1`, in order, and what follows itself only once. */
+  readonly log: string[];
+  /** A node that is claimed, and no more. */
+  readonly claim: (name: string) => Promise<StoryNode>;
+  /** The node is in service with this document, and the password `old-pass`. */
+  readonly serve: (name: string, text: string) => void;
+  readonly passwordOf: (name: string) => string | undefined;
+  readonly close: () => Promise<void>;
+}
+
+export async function openSharing(members: readonly string[], holder: string): Promise<Sharing> {
+  const operator = fakeHost({ nowMs: Date.now() });
+  const cctl: Sharing["cctl"] = (line, options = {}) => runCctl(operator, line.split(" "), options);
+  const nodes = new Map<string, StoryNode>();
+  const holders = new Set([holder]);
+  const log: string[] = [];
+  const controlPlane = { members, leader: holder };
+  /** What each keepalived has read. */
+  const passwords = new Map<string, string | undefined>();
+  const node: Sharing["node"] = (name) => {
+    const found = nodes.get(name);
+    if (found === undefined) throw new Error(`no node ${name}`);
+    return found;
+  };
+  const passwordOf: Sharing["passwordOf"] = (name) =>
+    /authPass: "(.*)"/.exec(node(name).machine.text(K0S_YAML) ?? "")?.[1];
+  const note = (line: string): void => void (log.at(-1) === line || log.push(line));
+
+  /** Whoever hears no holder with its own password takes the address. */
+  function elect(order: readonly string[]): void {
+    for (const name of order) {
+      if (![...holders].some((one) => passwords.get(one) === passwords.get(name))) holders.add(name);
+    }
+    for (const [name, { machine }] of nodes) {
+      machine.put(
+        "/proc/net/fib_trie",
+        `Local:\n${holders.has(name) ? `     |-- ${VIP}\n        /32 host LOCAL\n` : ""}`,
+      );
+    }
+  }
+
+  const claim: Sharing["claim"] = async (name) => {
+    const one = await startStoryNode({ ha: async () => ({ vip: VIP, holder: holders.has(name) }) });
+    nodes.set(name, one);
+    await cctl(`enroll ${one.address} --code ${one.code()} --fingerprint ${one.fingerprint} --name ${name}`);
+    return one;
+  };
+
+  const serve: Sharing["serve"] = (name, text) => {
+    const { machine, k0s, bootstrap } = node(name);
+    bootstrap(text, { addresses: { unicastSourceIp: addressOf(name) }, secretOf: () => "old-pass" });
+    machine.put(VRRP_FILE, "old-pass\n", { mode: 0o600 });
+    k0s.controlPlane = controlPlane;
+    const addresses = [{ family: "inet", local: addressOf(name), prefixlen: 24, scope: "global" }];
+    const link = {
+      ifname: "eth0",
+      flags: ["UP", "LOWER_UP"],
+      mtu: 1500,
+      address: "52:54:00:00:00:01",
+      addr_info: addresses,
+    };
+    machine.programs.set("ip", ({ argv }) =>
+      JSON.stringify([argv.includes("addr") ? link : { dst: "default", dev: "eth0" }]),
+    );
+    machine.programs.set("arping", () => (note(`announce ${name}`), ""));
+    const unit = machine.unitTable.get("k0scontroller.service");
+    if (unit === undefined) throw new Error("no unit");
+    unit.onStart = () => {
+      log.push(`restart ${name}`);
+      holders.delete(name);
+      passwords.set(name, passwordOf(name));
+      elect([...[...passwords.keys()].filter((other) => other !== name), name]);
+      return ok(undefined);
+    };
+    passwords.set(name, "old-pass");
+    elect([]);
+  };
+
+  await cctl("pki init");
+  const close = async (): Promise<void> => void (await Promise.all([...nodes.values()].map((one) => one.close())));
+  return { operator, cctl, nodes, node, controlPlane, holders, log, claim, serve, passwordOf, close };
+}
