@@ -25,6 +25,35 @@ export async function readJsonBody(
   }
 }
 
+/** What is collected before it is written. */
+const BATCH_BYTES = 4 * 1024 * 1024;
+
+/** Streams a body that belongs at `offset` of a file. `take` may refuse, which ends it. Returns how far the file has come. */
+export async function readInBatches(
+  wire: Wire,
+  { offset, limitBytes }: { readonly offset: number; readonly limitBytes: number },
+  take: (offset: number, bytes: Uint8Array) => Promise<Response | undefined>,
+): Promise<Result<number, Response>> {
+  let reached = offset;
+  let batch: Uint8Array[] = [];
+  let batchBytes = 0;
+  let refusal: Response | undefined;
+  const flush = (): Promise<Response | undefined> => {
+    const bytes = Buffer.concat(batch);
+    [batch, batchBytes, reached] = [[], 0, reached + bytes.length];
+    return take(reached - bytes.length, bytes);
+  };
+  const read = await wire.readBytes(limitBytes, async (bytes) => {
+    batch.push(bytes);
+    batchBytes += bytes.length;
+    if (batchBytes >= BATCH_BYTES) refusal = await flush();
+    return refusal === undefined;
+  });
+  if (!read.ok) return err(bodyRefusal(read.error, limitBytes));
+  refusal ??= await flush();
+  return refusal === undefined ? ok(reached) : err(refusal);
+}
+
 export function bodyRefusal(what: BodyProblem, limitBytes: number): Response {
   switch (what) {
     case "too-large":

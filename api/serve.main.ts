@@ -245,6 +245,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
       : {}),
     otherBoard,
     upgrades,
+    isInstalled: upgrades !== undefined,
     ...(isKeptEtc ? { backups } : {}),
     caChallenge: caChallenge(host),
     volumes,

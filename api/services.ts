@@ -44,6 +44,8 @@ export interface ApiServices {
   readonly install?: Installer;
   /** On a system that was booted from its disk. */
   readonly upgrades?: UpgradeService | undefined;
+  /** Booted from its disk: elsewhere /var is in memory, or somebody else's. */
+  readonly isInstalled?: boolean;
   readonly caChallenge: CaChallenge;
   readonly volumes: VolumeService;
   /** One disk in the place of another. */

@@ -4,6 +4,7 @@ import { upgradeDutyOf } from "../config/upgrade-duty.ts";
 import { usableRecipients } from "../config/age-key.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isSame } from "./canonical.ts";
+import { bundlesOf, isSameBundle } from "../provision/images/model.ts";
 import type { Part } from "../provision/parts/table.ts";
 import { withKey } from "../wireguard/peer-changes.ts";
 
@@ -74,6 +75,17 @@ function describeBackups(running: Document, { backup }: Document): readonly stri
   ];
 }
 
+function describeImages(running: Document, proposal: Document): readonly string[] {
+  const onlyIn = (one: Document, other: Document) =>
+    bundlesOf(one).filter((bundle) => !bundlesOf(other).some((each) => isSameBundle(each, bundle)));
+  return [
+    ...onlyIn(proposal, running).map(
+      ({ name }) => `image bundle ${name} is fetched unless it is there, and k0s imports it`,
+    ),
+    ...onlyIn(running, proposal).map(({ name }) => `the former image bundle ${name} stays until cctl images remove`),
+  ];
+}
+
 function describeStore(running: Document, { backupStore }: Document): readonly string[] {
   if (isSame(running.backupStore, backupStore)) return [];
   const senders = backupStore?.senders.map(({ name }) => name).join(", ") ?? "";
@@ -103,6 +115,7 @@ export function describeConsequences(running: Document, proposal: Document, diff
   }
   lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));
   lines.push(...describeBackups(running, proposal), ...describeStore(running, proposal));
+  lines.push(...describeImages(running, proposal));
   for (const override of diff.overrides) {
     lines.push(`k0s.patch now decides ${override}: what becomes of the running cluster is yours to know`);
   }

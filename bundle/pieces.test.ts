@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { ok } from "../kit/result.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { largeFilesOn } from "../test/support/two-slots-tools.ts";
+import { largeFilesOn } from "../test/support/fake-large-files.ts";
 import { planFill } from "./fill.ts";
 import { cutPieces, LONGEST_PIECE_BYTES, type Piece, piecesSchema, sizeOfPieces } from "./pieces.ts";
 import { readPieces } from "./read-pieces.ts";

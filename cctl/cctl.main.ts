@@ -23,6 +23,7 @@ import { forgetCommand } from "./forget.ts";
 import { handoverCommand } from "./handover.ts";
 import { commandHelp, completion, overview } from "./help.ts";
 import { arrayStartCommand } from "./array-start.ts";
+import { imagesCommands } from "./images.ts";
 import { luksCommands } from "./luks.ts";
 import { pkiCommands } from "./pki.ts";
 import { coloured, plain, printable } from "./printable.ts";
@@ -103,6 +104,7 @@ export const commands: readonly CctlCommand[] = [
   ...confirmCommands,
   ...actingCommands,
   ...upgradeCommands,
+  ...imagesCommands,
   ...timeCommands,
   handoverCommand,
   ...accessCommands,

@@ -3,6 +3,7 @@ import { realClock } from "./clock.ts";
 import { realExec } from "./exec.ts";
 import { type FilesOptions, realFiles } from "./files.ts";
 import { realHttp } from "./http.ts";
+import { realLargeFiles } from "./large-files.ts";
 import { realRandom } from "./random.ts";
 import { realSystemd } from "./systemd.ts";
 
@@ -17,5 +18,13 @@ export interface RealHostOptions extends Pick<FilesOptions, "keptEtc"> {
 export function realHost(options: RealHostOptions = {}): Host {
   const exec = realExec(options.path === undefined ? {} : { path: options.path });
   const files = realFiles(options.keptEtc === undefined ? {} : { keptEtc: options.keptEtc, etcUpper: ETC_UPPER });
-  return { exec, files, http: realHttp, clock: realClock, random: realRandom, systemd: realSystemd(exec, files) };
+  return {
+    exec,
+    files,
+    large: realLargeFiles,
+    http: realHttp,
+    clock: realClock,
+    random: realRandom,
+    systemd: realSystemd(exec, files),
+  };
 }

@@ -6,6 +6,8 @@ export const K0S_CONFIG = "/etc/k0s/k0s.yaml";
 export const K0S_JOIN_TOKEN = "/etc/k0s/join-token";
 export const K0S_DATA = "/var/lib/k0s";
 export const K0S_MANIFESTS = `${K0S_DATA}/manifests`;
+/** k0s imports every file here, at its start and whenever one changes. */
+export const K0S_IMAGES = `${K0S_DATA}/images`;
 export const KUBELET_KUBECONFIG = `${K0S_DATA}/kubelet.conf`;
 /** Only a controller has it. */
 export const ADMIN_KUBECONFIG = `${K0S_DATA}/pki/admin.conf`;

@@ -107,6 +107,9 @@ export interface BootFacts {
 /** On the data partition: the upgrade bundle that is on its way. */
 export const UPGRADE_FOLDER = "/var/corium/upgrade";
 
+/** On the data partition: image bundles that came before the first boot, when the folder of k0s may still get a disk of its own. */
+export const WAITING_IMAGES = "/var/corium/waiting-images";
+
 /** Certificates of the site, PEM: trusted beside the system's for secrets, releases and the bucket of backups. Kept over boots. */
 export const SITE_AUTHORITY = "/etc/corium/site-ca.pem";
 

@@ -190,6 +190,7 @@ export type Http = (
 export interface Host {
   readonly exec: Exec;
   readonly files: Files;
+  readonly large: LargeFiles;
   readonly http: Http;
   readonly clock: Clock;
   readonly random: Random;

@@ -99,7 +99,7 @@ describe("every field of the schema", () => {
     const blocks = explainAll().filter(({ pattern }) => !/[.[]/.test(pattern));
     const example = (pattern: string): unknown => blocks.find((block) => block.pattern === pattern)?.examples[0];
     const whole = Object.fromEntries(blocks.map(({ pattern }) => [pattern, example(pattern)]));
-    const { findings, document } = parseDocument(JSON.stringify({ ...whole, role: "controller" }), { nowMs: 0 });
+    const { findings, document } = parseDocument(JSON.stringify({ ...whole, role: "controller+worker" }), { nowMs: 0 });
     expect(findings.map(({ code }) => code)).toEqual(["not-yet"]);
     expect(Object.keys(document ?? {}).length).toBe(blocks.length);
   });

@@ -12,6 +12,7 @@ import { DISK_ROUTES } from "./disks.ts";
 import { EVENT_ROUTES } from "./events.ts";
 import { FORMER_ROUTES } from "./former.ts";
 import { HANDOVER_ROUTES } from "./handover.ts";
+import { IMAGE_ROUTES } from "./images.ts";
 import { INSTALL_ROUTES } from "./install.ts";
 import { LIFECYCLE_ROUTES } from "./lifecycle.ts";
 import { LOG_ROUTES } from "./logs.ts";
@@ -41,6 +42,7 @@ export const ROUTES: readonly Route[] = [
   ...LOG_ROUTES,
   ...LIFECYCLE_ROUTES,
   ...UPGRADE_ROUTES,
+  ...IMAGE_ROUTES,
   ...TIME_ROUTES,
   ...CORDON_ROUTES,
   ...MEMBER_ROUTES,

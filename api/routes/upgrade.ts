@@ -3,7 +3,6 @@ import { z } from "zod";
 import { MOST_PIECES_BYTES, piecesSchema } from "../../bundle/pieces.ts";
 import type { OfferAnswer, StageBody, UpgradeBegun } from "../../contract/upgrade.ts";
 import { includesRole } from "../../kit/operator-role.ts";
-import { ok, type Result } from "../../kit/result.ts";
 import { LARGEST_BUNDLE_BYTES } from "../../supervisor/upgrade/inbox.ts";
 import {
   type Asking,
@@ -12,7 +11,7 @@ import {
   type Started,
   type UpgradeService,
 } from "../../supervisor/upgrade/model.ts";
-import { bodyRefusal } from "../body.ts";
+import { readInBatches } from "../body.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
@@ -20,8 +19,6 @@ import { recipientsSchema } from "./backup.ts";
 import { isTrue } from "./operations.ts";
 
 const LARGEST_PART_BYTES = 16 * 1024 * 1024;
-/** What is collected before it is written. */
-const BATCH_BYTES = 4 * 1024 * 1024;
 
 const CONSENTS = {
   kubernetes: "true: agrees to a k0s of another minor version",
@@ -161,26 +158,13 @@ async function upload(upgrades: UpgradeService, context: RouteContext, asking: A
     return problem(400, "offset is a number of bytes, 0 or more", { reason: "invalid-query" });
   }
   const isWhole = given === null;
-  let offset = Number(given);
-  let batch: Uint8Array[] = [];
-  let batchBytes = 0;
-  let taken: Result<void, Refusal> = ok(undefined);
-  const flush = async (): Promise<Result<void, Refusal>> => {
-    const bytes = Buffer.concat(batch);
-    [batch, batchBytes, offset] = [[], 0, offset + bytes.length];
-    return upgrades.receive(offset - bytes.length, bytes, isWhole);
-  };
-  const limit = isWhole ? LARGEST_BUNDLE_BYTES : LARGEST_PART_BYTES;
-  const read = await wire.readBytes(limit, async (bytes) => {
-    batch.push(bytes);
-    batchBytes += bytes.length;
-    if (batchBytes >= BATCH_BYTES) taken = await flush();
-    return taken.ok;
+  const limitBytes = isWhole ? LARGEST_BUNDLE_BYTES : LARGEST_PART_BYTES;
+  const reached = await readInBatches(wire, { offset: Number(given), limitBytes }, async (offset, bytes) => {
+    const taken = await upgrades.receive(offset, bytes, isWhole);
+    return taken.ok ? undefined : refused(taken.error);
   });
-  if (!read.ok) return bodyRefusal(read.error, limit);
-  if (taken.ok) taken = await flush();
-  if (!taken.ok) return refused(taken.error);
-  if (!isWhole) return json(200, { reached: offset });
+  if (!reached.ok) return reached.error;
+  if (!isWhole) return json(200, { reached: reached.value });
   const consents: StageBody = Object.fromEntries(Object.keys(CONSENTS).map((name) => [name, isTrue(query.get(name))]));
   return answer(context, await upgrades.stage({ ...consents, ...asking }));
 }

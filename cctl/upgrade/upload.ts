@@ -8,7 +8,7 @@ import { type Result, ok } from "../../kit/result.ts";
 import { LARGEST_BUNDLE_BYTES } from "../../supervisor/upgrade/inbox.ts";
 import type { Client } from "../client.ts";
 import type { Context } from "../context.ts";
-import { lostForMs, progress, retryEveryMs } from "../follow.ts";
+import { keepSending, type OnTaken } from "../keep-sending.ts";
 import { slicesOf } from "./slices.ts";
 
 export interface BundleFile {
@@ -27,35 +27,14 @@ export async function readBundleFile(context: Context, path: string): Promise<Re
 }
 
 /** How many bytes the node took. */
-export async function upload(context: Context, client: Client, file: BundleFile): Promise<Result<number, AppError>> {
-  const { clock, io } = context;
-  const show = progress(context);
-  let sentBytes = 0;
-  let takenAtMs = clock.monotonicMs();
-  for (;;) {
-    const sent = await sendMissing(context, client, file, (bytes, leftBytes) => {
-      sentBytes += bytes;
-      takenAtMs = clock.monotonicMs();
-      show(`sending to ${client.label}: ${formatSize(sentBytes)} of ${formatSize(sentBytes + leftBytes)}`);
-    });
-    const isLost = !sent.ok && sent.error.code === "unreachable" && clock.monotonicMs() - takenAtMs <= lostForMs;
-    if (isLost) {
-      show(`waiting for ${client.label} to answer again`);
-      await clock.sleep(retryEveryMs, io.signal);
-      if (!io.signal.aborted) continue;
-    }
-    show(undefined);
-    if (sent.ok) return ok(sentBytes);
-    if (!io.signal.aborted) return sent;
-    return fail("interrupted", "the upload was interrupted", { hint: "the same command goes on where it was" });
-  }
-}
+export const upload = (context: Context, client: Client, file: BundleFile): Promise<Result<number, AppError>> =>
+  keepSending(context, client, (onTaken) => sendMissing(context, client, file, onTaken));
 
 async function sendMissing(
   context: Context,
   client: Client,
   { path, pieces }: BundleFile,
-  onTaken: (bytes: number, leftBytes: number) => void,
+  onTaken: OnTaken,
 ): Promise<Result<void, AppError>> {
   const offered = await client.post("/v1/upgrade/offer", { pieces });
   if (!offered.ok) return offered;

@@ -65,6 +65,20 @@ export const ruleSays = {
     problem("value", `wanted at most ${most} senders, got ${count}`, "let another node keep the backups of some"),
   duplicateSender: (): Problem =>
     problem("conflict", "a second sender with the same fingerprint", "a fingerprint is one node: keep one of them"),
+  tooManyBundles: (most: number): Problem =>
+    problem("value", `a node takes at most ${most} image bundles`, "put the images of several into one"),
+  imagesWithoutPods: (): Problem =>
+    problem(
+      "no-effect",
+      "a controller runs no pods, and fetches no image bundle",
+      "put images into the workers' documents",
+    ),
+  imagesPulledAlways: (): Problem =>
+    problem(
+      "overruled",
+      "with Always k0s asks the registries, whatever the image bundles hold",
+      "IfNotPresent, or Never",
+    ),
   sendersWithoutApi: (): Problem =>
     problem("overruled", "no backup is received: they come over the API, which is off", "take one of the two out"),
   haEndpointMissing: (): Problem => problem("missing", "HA needs cluster.endpoint", "the HA address, or a name for it"),

@@ -216,6 +216,9 @@ export const valueSays = {
       `${quote(text)} is no label key`,
       "[prefix/]name: the name at most 63 of letters, digits, -, _ and .",
     ),
+  sha256: (): Problem => problem("value", "wanted a SHA-256 of 64 hexadecimal digits", "sha256sum FILE prints it"),
+  seedFile: (value: string): Problem =>
+    problem("value", `${quote(value)} is no plain name of a file`, "letters, digits and . _ + - only, and no folder"),
   sysctlName: (): Problem =>
     problem(
       "value",

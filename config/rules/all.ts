@@ -5,6 +5,7 @@ import { checkClaims } from "./claims.ts";
 import { checkDisks } from "./disks.ts";
 import { checkHa } from "./ha.ts";
 import { checkHandover } from "./handover.ts";
+import { checkImages } from "./images.ts";
 import { checkJoin } from "./join.ts";
 import { checkPatch } from "./k0s.ts";
 import { checkVersion } from "./kubernetes.ts";
@@ -43,6 +44,7 @@ export const RULES: readonly Rule[] = [
   checkAddons,
   checkRepositories,
   checkManifests,
+  checkImages,
   checkPatch,
   checkVersion,
   checkDisks,

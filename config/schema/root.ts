@@ -3,6 +3,7 @@ import { backup } from "./backup.ts";
 import { backupStore } from "./backup-store.ts";
 import { cluster, join, network, role, storage } from "./cluster.ts";
 import { dns, links, time } from "./links.ts";
+import { images } from "./images.ts";
 import { node } from "./node.ts";
 import { api, ha } from "./service.ts";
 import { upgrades } from "./upgrades.ts";
@@ -23,6 +24,7 @@ export const documentSchema = z.strictObject({
   node: node.prefault({}),
   addons,
   manifests,
+  images,
   ha: ha.prefault({}),
   upgrades: upgrades.prefault({}),
   backup: backup.optional(),

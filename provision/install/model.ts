@@ -4,6 +4,7 @@ import type { Layout } from "../../boot/layout.ts";
 import type { DiskIdentity } from "../../kit/disk.ts";
 import type { StepBase } from "../../kit/step.ts";
 import type { DiskWipeStep, StepDevice } from "../../disks/model.ts";
+import type { Bundle } from "../images/model.ts";
 
 /** Where the running live system has what it installs. */
 export interface ImageSource {
@@ -70,6 +71,12 @@ export interface StateStep extends StepBase {
   readonly filesystems: readonly StateFilesystem[];
 }
 
+export interface ImagesStep extends StepBase {
+  readonly kind: "install:images";
+  readonly dataPath: string;
+  readonly bundles: readonly (Bundle & { readonly seed: string })[];
+}
+
 export interface DocumentStep extends StepBase {
   readonly kind: "install:document";
   readonly statePath: string;
@@ -85,4 +92,4 @@ export interface BootStep extends StepBase {
 }
 
 export type InstallStep =
-  DiskWipeStep | PartitionStep | ArraysStep | SlotStep | LoaderStep | StateStep | DocumentStep | BootStep;
+  DiskWipeStep | PartitionStep | ArraysStep | SlotStep | LoaderStep | StateStep | ImagesStep | DocumentStep | BootStep;

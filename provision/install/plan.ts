@@ -26,6 +26,7 @@ import { arrayNameOf, arrayUuidOf, bare, guidOf, MIRRORED_ROLES, partUuidsOf, tw
 import { hasErrors } from "../../kit/finding.ts";
 import { err, ok } from "../../kit/result.ts";
 import { arrayPath } from "../../raid/argv.ts";
+import { bundlesOf } from "../images/model.ts";
 import { hasTornTable } from "./mark.ts";
 import type { DataBlocks } from "./purpose-lint.ts";
 import { lintPurposes } from "./purpose-lint.ts";
@@ -33,7 +34,7 @@ import type { InstallMark } from "./standing.ts";
 import { begunOn, installationOf, standingOf } from "./standing.ts";
 
 export interface InstallInput {
-  readonly document: Pick<Document, "install"> & DataBlocks;
+  readonly document: Pick<Document, "install" | "role" | "images"> & DataBlocks;
   readonly documentSha256: string;
   readonly inventory: Inventory;
   readonly image: ImageSource;
@@ -251,6 +252,7 @@ function stepsFor(laid: readonly LaidTarget[], installation: string, input: Inst
         { path: pathOf("data"), uuid: uuidOf("data"), label: "corium-data" },
       ],
     },
+    ...imagesSteps(input, pathOf("data")),
     {
       kind: "install:document",
       id: "install:document",
@@ -270,6 +272,14 @@ function stepsFor(laid: readonly LaidTarget[], installation: string, input: Inst
       installation,
     },
   ];
+}
+
+function imagesSteps({ document }: InstallInput, dataPath: string): readonly InstallStep[] {
+  const bundles = bundlesOf(document).flatMap(({ name, sha256, seed }) =>
+    seed === undefined ? [] : [{ name, sha256, seed }],
+  );
+  if (bundles.length === 0) return [];
+  return [{ kind: "install:images", id: "install:images", title: "take the image bundles along", dataPath, bundles }];
 }
 
 const suffixOf = (at: number): string => (at === 0 ? "" : ":mirror");

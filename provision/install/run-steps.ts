@@ -6,6 +6,8 @@ import type { Executors } from "../../kit/step.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
 import type { DocumentStep, InstallStep } from "./model.ts";
 import { ok } from "../../kit/result.ts";
+import type { BootFacts } from "../../kit/paths.ts";
+import { imagesExecutor } from "./carry-images.ts";
 import { arraysExecutor } from "./make-arrays.ts";
 import { loaderExecutor } from "./write-loader.ts";
 import { slotExecutor } from "./write-slot.ts";
@@ -23,13 +25,18 @@ export interface CarryOver {
 
 type OwnSteps = Exclude<InstallStep, DiskWipeStep>;
 
-export function installExecutors(carryOver: CarryOver, bootFiles = imageBootFiles): Executors<OwnSteps> {
+export function installExecutors(
+  carryOver: CarryOver,
+  bootFiles = imageBootFiles,
+  boot?: BootFacts,
+): Executors<OwnSteps> {
   return {
     "install:partition": partitionExecutor,
     "install:arrays": arraysExecutor,
     "install:slot": slotExecutor,
     "install:loader": loaderExecutor(bootFiles),
     "install:state": stateExecutor,
+    "install:images": imagesExecutor(boot),
     "install:document": {
       argv: () => [],
       check: async (step, { host }) =>

@@ -5,6 +5,7 @@ import type { AppError } from "../../kit/app-error.ts";
 import type { ChangedFile, Notice, NoticeContext } from "../../kit/notice.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor } from "../../kit/step.ts";
+import { imagesNotice } from "../images/obtain.ts";
 import type { PartStep } from "../model.ts";
 import { dnsNotice, linksNotice, timeNotice } from "../network/notices.ts";
 import { hostnameNotice } from "./set-hostname.ts";
@@ -23,6 +24,7 @@ const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   dns: dnsNotice,
   time: timeNotice,
   hostname: hostnameNotice,
+  images: imagesNotice,
   peers: peersNotice,
   // A step of its own in the plan of an apply and in its undo record: controllers take turns at it.
   "restart-k0s": undefined,

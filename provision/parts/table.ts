@@ -6,6 +6,7 @@ import type { RenderedFile } from "../../kit/rendered.ts";
 import { CRYPTTAB } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
 import { renderBackupTimer } from "../backup-timer.ts";
+import { IMAGE_LIST, renderImages } from "../images/render.ts";
 import { renderHostname } from "../hostname.ts";
 import { LINK_PREFIX, NETWORK_FOLDER, renderDns, renderLinks, renderTime, timeWaitPath } from "../network/render.ts";
 import { type NodeUuids, renderStorage } from "../render-storage.ts";
@@ -29,7 +30,8 @@ export interface Part {
   /** Where its files lie; `*` is any text. Of two parts that match a path the later one has it. */
   readonly places: readonly string[];
   /** Who is told of a change (change.ts). systemd is always told of unit files. */
-  readonly notice: "nobody" | "links" | "dns" | "time" | "hostname" | "peers" | "restart-k0s" | "sysctls" | "timers";
+  readonly notice:
+    "nobody" | "links" | "dns" | "time" | "hostname" | "images" | "peers" | "restart-k0s" | "sysctls" | "timers";
   /** A change in service waits to be confirmed. */
   readonly mayCutOff: boolean;
   /** Its places below /etc survive a reboot. */
@@ -100,6 +102,14 @@ export const PARTS: readonly Part[] = [
     places: ["/etc/sysctl.d/*-corium.conf"],
     notice: "sysctls",
     mayCutOff: true,
+  },
+  {
+    ...USUAL,
+    name: "images",
+    shown: () => ({ title: "fetch the image bundles" }),
+    render: ({ document }) => renderImages(document),
+    places: [IMAGE_LIST],
+    notice: "images",
   },
   {
     ...USUAL,

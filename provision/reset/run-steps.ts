@@ -8,7 +8,7 @@ import { shownK0s, unitFile } from "../../k0s/paths.ts";
 import { failureOf, isUp, service } from "../../k0s/service/control.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import { fail } from "../../kit/app-error.ts";
-import { type Paths, UPGRADE_FOLDER } from "../../kit/paths.ts";
+import { type Paths, UPGRADE_FOLDER, WAITING_IMAGES } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
@@ -321,9 +321,12 @@ async function filesToRemove(
   if (!etc.ok) return etc;
   const bundles = await namesIn(host, UPGRADE_FOLDER);
   if (!bundles.ok) return bundles;
+  const images = await namesIn(host, WAITING_IMAGES);
+  if (!images.ok) return images;
   // In this order: machine-id and overlay are gone before the record of the board, which holds a clone back.
   return ok([
     ...bundles.value.map((name) => `${UPGRADE_FOLDER}/${name}`),
+    ...images.value.map((name) => `${WAITING_IMAGES}/${name}`),
     ...etc.value.filter((name) => isClone || name !== "machine-id").map((name) => `${paths.keptEtc}/${name}`),
     ...state.value.map((name) => `${paths.stateDir}/${name}`).filter((path) => !staying.includes(path)),
   ]);

@@ -60,6 +60,39 @@ export function seedReader(host: Host, options: SeedOptions): () => Promise<Resu
   };
 }
 
+/** Gives `use` the path of a file at the top of a seed medium, the first that has it, while that is mounted. False: none has. */
+export async function withSeedFile(
+  host: Host,
+  { boot, folder }: SeedOptions,
+  name: string,
+  use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
+): Promise<Result<boolean, AppError>> {
+  const useBelow = async (top: string): Promise<Result<boolean, AppError>> => {
+    const listed = await run(host, ["find", top, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
+    if (listed.exitCode !== 0) return broken(top, "listed", listed);
+    const file = parseListing(listed.stdout).find(
+      (each) => each.type === "f" && each.name.toLowerCase() === name.toLowerCase(),
+    );
+    if (file === undefined) return ok(false);
+    const used = await use(`${top}/${file.name}`, file.sizeBytes);
+    return used.ok ? ok(true) : used;
+  };
+  for (const top of boot?.medium === undefined ? [] : [boot.medium.mountPoint, `${boot.medium.mountPoint}/corium`]) {
+    const used = await useBelow(top);
+    if (!used.ok || used.value) return used;
+  }
+  await waitForDevices(host);
+  const tree = await readTree(host);
+  if (!tree.ok) return tree;
+  for (const device of seedDevices(tree.value, await mediumPaths(host, boot)).candidates) {
+    const probed = await probe(host, device, []);
+    if (seedLabel(probed.label) === undefined) continue;
+    const used = await withSeed(host, folder, { ...device, ...probed }, () => useBelow(folder));
+    if (!used.ok || used.value) return used;
+  }
+  return ok(false);
+}
+
 /** Without udev there is nothing to wait for. A stick is a USB device some seconds before it is a disk. */
 async function waitForDevices(host: Host): Promise<void> {
   await host.exec({ argv: ["udevadm", "settle", `--timeout=${SETTLE_MS / 1000}`], timeoutMs: SETTLE_MS + 5_000 });
@@ -102,7 +135,9 @@ async function readAll(host: Host, folder: string, devices: readonly SeedDevice[
     // A partition of the live system's own stick, which shows the same once more.
     if (device.isOnBootMedium && probed.filesystem === "iso9660") continue;
     const origin = `${SEED_FILES[label]} on ${device.path} (${label})`;
-    const read = await readSeed(host, folder, { ...device, ...probed }, label);
+    const read = await withSeed(host, folder, { ...device, ...probed }, () =>
+      readFile(host, folder, device.path, label),
+    );
     const names = read.ok ? read.value.names : [];
     const unused = UNUSED_FILES.filter((name) => names.includes(name));
     notes.push(...unused.map((name) => unusedFile(name, `${name} on ${device.path} (${label})`)));
@@ -150,12 +185,12 @@ interface SeedContent {
   readonly beside?: MediumSecrets;
 }
 
-async function readSeed(
+async function withSeed<T>(
   host: Host,
   folder: string,
   device: SeedDevice,
-  label: SeedLabel,
-): Promise<Result<SeedContent, AppError>> {
+  work: () => Promise<Result<T, AppError>>,
+): Promise<Result<T, AppError>> {
   const { path, filesystem = "no filesystem" } = device;
   const options = MOUNT_OPTIONS[filesystem];
   if (options === undefined) {
@@ -168,7 +203,7 @@ async function readSeed(
   // The live system's mount claims its whole stick; a loop device reads a partition of it without a claim.
   const how = device.isOnBootMedium ? `${options},loop` : options;
   const mounted = await run(host, ["mount", "-t", filesystem, "-o", how, path, folder]);
-  const content = mounted.exitCode === 0 ? await readFile(host, folder, path, label) : broken(path, "mounted", mounted);
+  const content = mounted.exitCode === 0 ? await work() : broken(path, "mounted", mounted);
   // Also after a mount that failed: it may have been killed when all was done but its exit.
   const unmounted = await unmountLeft(host, folder);
   return content.ok && !unmounted.ok ? unmounted : content;

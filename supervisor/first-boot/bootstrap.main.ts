@@ -17,7 +17,7 @@ import { k0sExecutors } from "../../k0s/run-steps.ts";
 import { formatError } from "../../kit/app-error.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import { version } from "../../kit/version.ts";
-import { installExecutors } from "../../provision/install/run-steps.ts";
+import { imageBootFiles, installExecutors } from "../../provision/install/run-steps.ts";
 import { seedReader } from "../../provision/seed/read.ts";
 import { nodeExecutors } from "../../provision/steps.ts";
 import { storageExecutors } from "../../provision/run-storage.ts";
@@ -61,7 +61,7 @@ export const bootstrapCommand: Command = async (argv, io) => {
       ...wireguardExecutors,
       ...k0sExecutors,
     }),
-    installExecutors: (handover) => ({ ...installExecutors(handover), ...diskExecutors }),
+    installExecutors: (handover) => ({ ...installExecutors(handover, imageBootFiles, boot), ...diskExecutors }),
     signal: io.signal,
   });
   // A dry run by hand may go on beside the service.

@@ -114,6 +114,13 @@ const strangersStick: FakeMedium = { filesystem: "vfat", label: "HOLIDAY", files
 const wanted = "role: single\ninstall: {disk: {serial: A}}\n";
 
 describe("a live system", () => {
+  test("whose document names an image bundle that no medium has touches no disk", async () => {
+    const of = live(`${wanted}images: [{name: k0s, seed: k0s.tar, sha256: ${"ab".repeat(32)}}]\n`);
+    expect(await bootstrap({ ...of.services, readInventory: readLargeDisks })).toBe(1);
+    expect(of.status()?.error?.join()).toContain("no seed medium has a file k0s.tar");
+    expect(of.done).toEqual([]);
+  });
+
   test.each(["corium.renew=A", "corium.renew"])(
     "with %s it installs nothing, whatever its document says",
     async (asked) => {

@@ -12,6 +12,7 @@ import { formatFinding, hasErrors } from "../../kit/finding.ts";
 import { SITE_AUTHORITY } from "../../kit/paths.ts";
 import { ok } from "../../kit/result.ts";
 import { carriedArguments, type Firmware, planInstall } from "../../provision/install/plan.ts";
+import { checkSeeds } from "../../provision/install/carry-images.ts";
 import { readMarks, releaseMounts } from "../../provision/install/clear-remains.ts";
 import type { Medium } from "../../provision/renew/model.ts";
 import { k0sVersionReader } from "../node/machine.ts";
@@ -57,6 +58,12 @@ async function install(services: BootstrapServices, obtained: Obtained, run: Run
   const plan = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
   if (hasErrors(plan.findings)) return { ok: false, error: refusedBy(plan.findings) };
+  const images = plan.steps.find((step) => step.kind === "install:images");
+  if (images !== undefined) {
+    reporter.say({ state: "running", message: "checking the image bundles" });
+    const checked = await checkSeeds(host, images, services.boot);
+    if (!checked.ok) return checked;
+  }
   const storedAtMs = rememberDocument(services, obtained.found);
   const tables = new Set(plan.steps.flatMap(({ kind, id }) => (kind === "install:partition" ? [id] : [])));
   const carryOver = createCarryOver({

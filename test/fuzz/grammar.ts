@@ -302,6 +302,10 @@ function identity(garden: Garden, role: string | undefined): Plain {
       ...seldom(garden, "mode", () => pick(garden.draw, ["self", "external"])),
       ...maybe(garden, "source", () => ({ url: "https://releases.example.net/corium" })),
     })),
+    ...seldom(garden, "images", () => [
+      { name: "k0s", seed: "k0s-images.tar", sha256: "ab".repeat(32) },
+      { name: "shop", url: "http://depot.example.net/shop.tar", sha256: "CD".repeat(32) },
+    ]),
     ...seldom(garden, "api", api),
     ...seldom(garden, "links", () => LINKS),
     ...seldom(garden, "dns", () => ({ servers: ["203.0.113.53"], search: ["site.example.net"] })),

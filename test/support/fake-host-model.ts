@@ -50,6 +50,8 @@ export interface FakeHostOptions {
   readonly newUnits?: (name: string) => Partial<FakeUnit>;
   readonly http?: Http;
   readonly nowMs?: number;
+  /** What each filesystem has free. Default: a TiB. */
+  readonly freeBytes?: () => number;
   /** As `realHost({keptEtc})`. Default `/var/lib/corium/etc`; `null`: nothing is kept. */
   readonly keptEtc?: string | null;
   /** Told before each call of a port. */

@@ -14,13 +14,18 @@ import { Secret } from "../../kit/secret.ts";
 import { countCalls, MachineDied } from "./fake-call.ts";
 import { fakeFiles } from "./fake-files.ts";
 import type { FakeHost, FakeHostOptions, FakeProgram } from "./fake-host-model.ts";
+import { largeFilesOn } from "./fake-large-files.ts";
 import { fakeSystemd } from "./fake-systemd.ts";
 
 export { MachineDied };
 export type { FakeHost, FakeHostOptions, FakeNode, FakeProgram, FakeUnit } from "./fake-host-model.ts";
 
 /** Each disk can be read from its first byte to its last, unless a test says otherwise. */
-const soundDisks: Readonly<Record<string, FakeProgram>> = { blockdev: () => "1073741824\n", dd: () => "" };
+const soundDisks: Readonly<Record<string, FakeProgram>> = {
+  blockdev: () => "1073741824\n",
+  dd: () => "",
+  pwrite: () => "",
+};
 
 export function fakeHost(options: FakeHostOptions = {}): FakeHost {
   const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -86,6 +91,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
   const fake: FakeHost = {
     exec,
     files: disk.files,
+    large: largeFilesOn({ ...disk, exec }, options.freeBytes ?? (() => 2 ** 40)),
     systemd: units.systemd,
     http: (request) =>
       call(

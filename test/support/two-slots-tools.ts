@@ -6,10 +6,7 @@ import { slotLink } from "../../boot/slot-links.ts";
 import { arrayUuidOf, MIRRORED_ROLES } from "../../boot/uuids.ts";
 import type { Manifest, Release } from "../../bundle/model.ts";
 import { encodeManifest } from "../../bundle/parse.ts";
-import { fail } from "../../kit/app-error.ts";
 import { parseJson } from "../../kit/json.ts";
-import type { LargeFiles } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 import { INSTALLATION } from "./fake-mirror.ts";
 
@@ -149,30 +146,6 @@ export class SlotDisks {
         return "";
       },
       sync: (_, fake) => (fake.sync(), ""),
-      pwrite: () => "",
     };
   }
-}
-
-/** What is written is not durable. Each write is a call of the machine, and so a place to die at. */
-export function largeFilesOn(fake: FakeHost, freeBytes: () => number): LargeFiles {
-  const contentOf = (path: string): Uint8Array => fake.node(path)?.content ?? new Uint8Array();
-  const change = async (path: string, sizeBytes: number, offset = 0, bytes: Uint8Array = new Uint8Array()) => {
-    if ((await fake.exec({ argv: ["pwrite", path] })).exitCode !== 0) return fail("EIO", `${path} can't be written`);
-    const content = new Uint8Array(sizeBytes);
-    content.set(contentOf(path).subarray(0, sizeBytes));
-    content.set(bytes, offset);
-    fake.put(path, content);
-    return ok(undefined);
-  };
-  return {
-    async readAt(path, offset, length) {
-      const read = await fake.files.read(path);
-      return read.ok ? ok(read.value.subarray(offset, offset + length)) : read;
-    },
-    writeAt: (path, offset, bytes) =>
-      change(path, Math.max(contentOf(path).length, offset + bytes.length), offset, bytes),
-    resize: (path, sizeBytes) => change(path, sizeBytes),
-    freeBytes: async () => ok(freeBytes()),
-  };
 }

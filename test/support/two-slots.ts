@@ -36,7 +36,8 @@ import {
   nodePrograms,
   parse,
 } from "./two-slots-node.ts";
-import { bundleOf, largeFilesOn, SlotDisks } from "./two-slots-tools.ts";
+import { largeFilesOn } from "./fake-large-files.ts";
+import { bundleOf, SlotDisks } from "./two-slots-tools.ts";
 
 export const releaseOf = (version: string, more: Partial<Release> = {}): Release => ({
   version,

@@ -1,0 +1,48 @@
+import * as z from "zod";
+import { valueSays } from "../messages/values.ts";
+import { label, text, webUrl } from "./fields.ts";
+
+export const MAX_IMAGE_BUNDLES = 32;
+
+const SHA256 = /^[0-9A-Fa-f]{64}$/;
+const FILE_NAME = /^\w[\w.+-]{0,127}$/;
+const SHA256_EXAMPLE = "9f2b5c1de07a4486b3c8d1f0a6e59b7c42d83e1f5a0c97b6d4e2f8a1c3b5d7e9";
+
+const bundle = z.strictObject({
+  name: label.meta({
+    description: "What the bundle is called on the node.",
+    rule: "a-z, 0-9 and hyphens, at most 63; unique",
+    examples: ["k0s"],
+  }),
+  sha256: text((value) => (SHA256.test(value) ? undefined : valueSays.sha256()), { pattern: SHA256.source }).meta({
+    normal: (given?: string) => given?.toLowerCase(),
+    description: "The hash of the file. A file with another one is never imported.",
+    rule: "64 hexadecimal digits, as sha256sum prints them",
+    examples: [SHA256_EXAMPLE],
+  }),
+  seed: text((value) => (FILE_NAME.test(value) ? undefined : valueSays.seedFile(value)), { pattern: FILE_NAME.source })
+    .optional()
+    .meta({
+      description: "A file beside config.yaml on a seed medium or on the boot medium.",
+      rule: "a name without a folder; at most one of seed and url",
+      examples: ["k0s-images.tar"],
+    }),
+  url: webUrl.optional().meta({
+    description: "Where the node downloads it.",
+    rule: "http or https, no user or password in it; at most one of seed and url",
+    examples: ["http://depot.example.net/k0s-images.tar"],
+  }),
+});
+
+export const images = z
+  .array(bundle)
+  .optional()
+  .meta({
+    class: "safe",
+    isSet: true,
+    normal: (given?: readonly unknown[]) => (given?.length === 0 ? undefined : given),
+    description:
+      "Bundles of container images, plain tar files, that are on the node before k0s starts. One without seed and url is sent with `cctl images push`.",
+    rule: `at most ${MAX_IMAGE_BUNDLES}`,
+    examples: [[{ name: "k0s", seed: "k0s-images.tar", sha256: SHA256_EXAMPLE }]],
+  });

@@ -1,0 +1,142 @@
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { fail, formatError } from "../../kit/app-error.ts";
+import type { Reason } from "../../kit/notice.ts";
+import { WAITING_IMAGES } from "../../kit/paths.ts";
+import type { Http } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import { fakeHost, type FakeHostOptions, MachineDied } from "../../test/support/fake-host.ts";
+import { imagePrograms, sampleBundle } from "../../test/support/fake-images.ts";
+import { mediaFiles, mediaPrograms } from "../../test/support/fake-media.ts";
+import { checkSeeds, imagesExecutor } from "../install/carry-images.ts";
+import { changeParts } from "../parts/change.ts";
+import { INCOMING, type NamedBundle, pathIn } from "./model.ts";
+import { IMAGE_LIST } from "./render.ts";
+
+const lsblk = readFileSync(join(import.meta.dir, "../seed/testdata/lsblk-json-b-O-stick-disc-virtio.txt"), "utf8");
+const [k0s, shop] = [sampleBundle("k0s"), sampleBundle("shop")];
+const SEEDED = { name: "k0s", sha256: k0s.sha256, seed: "k0s.tar" };
+const SERVED = { name: "shop", sha256: shop.sha256, url: "http://depot.lan/shop.tar?key=hidden" };
+
+/** Breaks each connection after a hundred bytes. */
+const serving =
+  (content: string): Http =>
+  async ({ url, range, take }) => {
+    const rest = Buffer.from(content).subarray(range?.offset);
+    if (rest.length === 0) return ok({ status: 416, body: rest, url });
+    const isWanted = await take?.(rest.subarray(0, 100), { status: 206, before: 0 });
+    return isWanted === true && rest.length > 100
+      ? fail("protocol", "the connection broke")
+      : ok({ status: 206, body: rest, url });
+  };
+
+function machine(
+  options: FakeHostOptions = {},
+  onStick: Readonly<Record<string, string>> = { "K0S.TAR": k0s.content },
+) {
+  const media = new Map([["/dev/sdb1", { filesystem: "vfat", label: "CORIUM", files: onStick }]]);
+  const host = fakeHost({
+    http: serving(shop.content),
+    ...options,
+    files: { ...mediaFiles, ...options.files },
+    programs: { ...mediaPrograms(() => lsblk, media), ...imagePrograms },
+  });
+  const change = async (bundles: readonly NamedBundle[], reason: Reason = "apply"): Promise<string> => {
+    const file = { path: IMAGE_LIST, mode: 0o600, content: JSON.stringify(bundles) };
+    const done = await changeParts({ host, reason, warn: () => {} }, [file]);
+    return done.ok ? "done" : formatError(done.error);
+  };
+  const filesIn = (folder: string) => host.paths(`${folder}/`).filter((path) => /\.(tar|fetch)$/.test(path));
+  return { host, media, change, filesIn, asked: () => host.calls.filter((call) => call.startsWith("http")) };
+}
+
+test("a bundle from the stick asks nothing of the network, and needs no stick the next time", async () => {
+  const { host, media, change, asked } = machine();
+  expect(await change([SEEDED])).toBe("done");
+  expect([host.text(k0s.path), asked()]).toEqual([k0s.content, []]);
+  expect(host.text("/proc/self/mounts")).not.toContain("sdb1");
+  media.clear();
+  host.boot();
+  expect(await change([SEEDED])).toBe("done");
+});
+
+test("a download goes on where its connection broke", async () => {
+  const { host, change } = machine();
+  expect([await change([SERVED]), host.text(shop.path)]).toEqual(["done", shop.content]);
+});
+
+const gzipped = "\u001f\u008b".padEnd(600, "z");
+
+test.each([
+  ["another file", { http: serving(`${shop.content}!`) }, SERVED, `wanted ${shop.sha256}`],
+  ["no tar", { http: serving(gzipped) }, { ...SERVED, sha256: sha256Of(gzipped) }, "no plain tar"],
+  ["no such file", { http: async ({ url }) => ok({ status: 404, body: Buffer.of(), url }) }, SERVED, "answers 404"],
+  ["no such seed", {}, { ...SEEDED, name: "shop", seed: "shop.tar" }, "no seed medium has a file shop.tar"],
+  ["nothing pushed", {}, { name: "shop", sha256: shop.sha256 }, "cctl images push NODE FILE --name shop"],
+] satisfies [string, FakeHostOptions, NamedBundle, string][])(
+  "%s: it is said, and the good bundle is not placed either",
+  async (_, options, bad, said) => {
+    const { change, filesIn } = machine(options);
+    const error = await change([SEEDED, bad]);
+    expect(error).toContain(said);
+    expect(error).not.toContain("hidden");
+    expect(filesIn("/var/lib/k0s")).toEqual([]);
+  },
+);
+
+test.each([[SEEDED], [SERVED]])("without room for its images unpacked a bundle is refused", async (bundle) => {
+  const { change, filesIn } = machine({ freeBytes: () => 256 * 1024 * 1024 + 500 });
+  expect(await change([bundle])).toContain("with its images unpacked");
+  expect(filesIn("/var/lib/k0s")).toEqual([]);
+});
+
+test("an undo and a boot fetch nothing, and a bundle that is no longer named stays", async () => {
+  const { change, filesIn, asked } = machine();
+  await change([SEEDED]);
+  for (const reason of ["undo", "recovery", "re-render"] as const) expect(await change([SERVED], reason)).toBe("done");
+  expect([await change([]), asked(), filesIn(K0S_IMAGES)]).toEqual(["done", [], [k0s.path]]);
+});
+
+test("after a power cut at any call k0s sees whole bundles only, and the first boot ends with all of them", async () => {
+  const carried = sampleBundle("carried");
+  const wanted = [SEEDED, SERVED, { name: "carried", sha256: carried.sha256, seed: "gone.tar" }];
+  const contents = new Map([k0s, shop, carried].map(({ path, content }) => [path, content]));
+  let cuts = 0;
+  for (let isCut = true; isCut; cuts += 1) {
+    const { host, change, filesIn } = machine();
+    host.put(pathIn(WAITING_IMAGES, carried), carried.content);
+    host.sync();
+    host.dieAt(1 + Math.floor(cuts / 2), cuts % 2 === 0 ? "before" : "after");
+    isCut = await change(wanted, "first-boot").then(
+      () => false,
+      (thrown: unknown) => thrown instanceof MachineDied || Promise.reject(thrown),
+    );
+    host.boot();
+    host.dieAt(Number.MAX_SAFE_INTEGER);
+    for (const path of filesIn(K0S_IMAGES)) expect(host.text(path)).toBe(contents.get(path));
+    expect(await change(wanted, "first-boot")).toBe("done");
+    expect(new Map(filesIn(K0S_IMAGES).map((path) => [path, host.text(path)]))).toEqual(contents);
+    expect([...filesIn(INCOMING), ...filesIn(WAITING_IMAGES)]).toEqual([]);
+  }
+  expect(cuts).toBeGreaterThan(50);
+}, 120_000);
+
+test("an installation takes a bundle of the boot medium along, and finds a wrong one before it writes", async () => {
+  const boot = { mode: "live", medium: { device: "/dev/sr0", mountPoint: "/run/corium/medium" } } as const;
+  const { host } = machine({ files: { "/run/corium/medium/corium/k0s.tar": k0s.content } }, {});
+  const step = { kind: "install:images", id: "i", title: "", dataPath: "/dev/data", bundles: [SEEDED] } as const;
+  const wrong = await checkSeeds(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
+  expect(wrong.ok ? "" : formatError(wrong.error)).toContain(`has the SHA-256 ${k0s.sha256}`);
+  expect(await checkSeeds(host, step, boot)).toEqual(ok(undefined));
+
+  for (const name of ["mkdir", "mount", "umount", "blockdev"]) host.programs.set(name, () => "");
+  const context = { host, secrets: new Map(), report: () => {} };
+  const executor = imagesExecutor(boot);
+  expect(await executor.check(step, context)).toEqual(ok("todo"));
+  expect(await executor.run(step, context)).toEqual(ok(undefined));
+  expect(await executor.check(step, context)).toEqual(ok("done"));
+  expect(host.text(pathIn("/run/corium/install/data/corium/waiting-images", k0s))).toBe(k0s.content);
+});

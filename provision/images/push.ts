@@ -1,0 +1,52 @@
+/** A bundle that an operator sends, part after part. A push that was cut goes on where it was; another bundle takes its place. */
+import type { PushAnswer } from "../../contract/images.ts";
+import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { WAITING_IMAGES } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { type Bundle, INCOMING, isSameBundle, pathIn } from "./model.ts";
+import { makeRoom, removeBundles, sealBundle, sizeOf } from "./store.ts";
+
+export interface Push extends Bundle {
+  readonly sizeBytes: number;
+  readonly isInService: boolean;
+}
+
+const placesOf = ({ isInService }: Push) =>
+  isInService
+    ? ({ partial: INCOMING, whole: K0S_IMAGES, state: "in-place" } as const)
+    : ({ partial: WAITING_IMAGES, whole: WAITING_IMAGES, state: "waiting" } as const);
+
+/** How far it has come. One that has all its bytes is checked and given its name; any other is refused without room for the rest. */
+export async function advancePush(host: Host, push: Push): Promise<Result<PushAnswer, AppError>> {
+  const { partial, whole, state } = placesOf(push);
+  const done = ok({ reached: push.sizeBytes, state });
+  if ((await sizeOf(host, pathIn(whole, push))) !== undefined) return done;
+  const path = pathIn(partial, push, "part");
+  const cleared = await removeBundles(host, partial, (each) => each.ending === "part" && !isSameBundle(each, push));
+  if (!cleared.ok) return cleared;
+  const reached = (await sizeOf(host, path)) ?? 0;
+  if (reached < push.sizeBytes) {
+    const room = await makeRoom(host, partial, push.sizeBytes, reached);
+    return room.ok ? ok({ reached, state: "partial" }) : room;
+  }
+  const sealed = await sealBundle(host, path, push);
+  const moved = sealed.ok ? await host.files.rename(path, pathIn(whole, push)) : sealed;
+  return moved.ok ? done : moved;
+}
+
+/** What the node has may be sent again, but no gap is left. */
+export async function receivePart(
+  host: Host,
+  push: Push,
+  offset: number,
+  bytes: Uint8Array,
+): Promise<Result<void, AppError>> {
+  const path = pathIn(placesOf(push).partial, push, "part");
+  const reached = (await sizeOf(host, path)) ?? 0;
+  if (offset <= reached) return host.large.writeAt(path, offset, bytes);
+  return fail("offset", `the node has ${reached} bytes of this bundle, and the part begins at ${offset}`, {
+    hint: "send it again, and one bundle at a time",
+  });
+}

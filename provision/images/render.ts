@@ -1,0 +1,21 @@
+/** `images` as a file: the list of the bundles that the node must have. */
+import type { Document } from "../../config/document.ts";
+import { parseJson } from "../../kit/json.ts";
+import type { RenderedFile } from "../../kit/rendered.ts";
+import { bundlesOf, type NamedBundle } from "./model.ts";
+
+export const IMAGE_LIST = "/etc/corium/images.json";
+
+export function renderImages(document: Document): readonly RenderedFile[] {
+  const bundles = bundlesOf(document)
+    .map(({ name, sha256, seed, url }) => ({ name, sha256, seed, url }))
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  return bundles.length === 0
+    ? []
+    : [{ path: IMAGE_LIST, mode: 0o600, content: `${JSON.stringify(bundles, null, 2)}\n` }];
+}
+
+export function parseImageList(text = ""): readonly NamedBundle[] {
+  const list = parseJson(text);
+  return Array.isArray(list) ? list.filter((entry) => typeof entry?.name === "string") : [];
+}

@@ -1,0 +1,54 @@
+/** Image bundles of a seed medium are taken along to the data partition: the medium is gone when the node first boots. */
+import { withMount } from "../../disks/with-mount.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import { type BootFacts, WAITING_IMAGES } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import type { StepExecutor } from "../../kit/step.ts";
+import { pathIn } from "../images/model.ts";
+import { fromSeed, notHad } from "../images/obtain.ts";
+import { checkBundle, copyBundle, sealBundle, sizeOf } from "../images/store.ts";
+import type { ImagesStep } from "./model.ts";
+
+/** `root`: where the partition that will be /var is mounted. */
+const folderBelow = (root: string): string => WAITING_IMAGES.replace("/var", root);
+
+/** Before a disk is touched: each bundle is on a medium, and is the one that the document means. */
+export async function checkSeeds(
+  host: Host,
+  { bundles }: ImagesStep,
+  boot: BootFacts,
+): Promise<Result<void, AppError>> {
+  for (const bundle of bundles) {
+    const checked = await fromSeed(host, bundle.seed, (path) => checkBundle(host, path, bundle), boot);
+    if (!checked.ok) return notHad(bundle, checked.error);
+  }
+  return ok(undefined);
+}
+
+export const imagesExecutor = (boot?: BootFacts): StepExecutor<ImagesStep> => ({
+  argv: () => [],
+  check: ({ dataPath, bundles }, { host }) =>
+    withMount(host, dataPath, "ext4", "ro", async (root) => {
+      const sizes = await Promise.all(bundles.map((bundle) => sizeOf(host, pathIn(folderBelow(root), bundle))));
+      return ok(sizes.includes(undefined) ? ("todo" as const) : ("done" as const));
+    }),
+  run: ({ dataPath, bundles }, { host, report }) =>
+    withMount(host, dataPath, "ext4", "rw", async (root) => {
+      for (const bundle of bundles) {
+        const [path, whole] = [pathIn(folderBelow(root), bundle, "fetch"), pathIn(folderBelow(root), bundle)];
+        if ((await sizeOf(host, whole)) !== undefined) continue;
+        report(`copying ${bundle.seed}`);
+        const copied = await fromSeed(
+          host,
+          bundle.seed,
+          (from, sizeBytes) => copyBundle(host, from, path, sizeBytes),
+          boot,
+        );
+        const sealed = copied.ok ? await sealBundle(host, path, bundle) : copied;
+        const moved = sealed.ok ? await host.files.rename(path, whole) : sealed;
+        if (!moved.ok) return notHad(bundle, moved.error);
+      }
+      return ok(undefined);
+    }),
+});

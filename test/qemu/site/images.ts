@@ -1,0 +1,60 @@
+/** The programs for storage over the network, and image bundles. The stand-in for k0s imports nothing: the files are looked at. */
+import { expect } from "bun:test";
+import { sampleBundle } from "../../support/fake-images.ts";
+import type { OneNode } from "../harness/one-node.ts";
+
+const SLOW_MS = 300_000;
+const JOURNAL = "journalctl -b -n 60 --no-pager -u corium-apid -u iscsid -u multipathd -u systemd-udevd";
+
+const run = (node: OneNode, script: string): Promise<string> =>
+  node.shell.must(`( set -e\n${script}\n); [ $? = 0 ] || { ${JOURNAL}; false; }`, SLOW_MS);
+const cctl = (node: OneNode, ...argv: string[]): Promise<string> => node.operator.must([...argv, "--yes"], SLOW_MS);
+
+async function expectOwnInitiatorName(node: OneNode): Promise<void> {
+  expect(await run(node, "cat /etc/iscsi/initiatorname.iscsi")).toBe(
+    `InitiatorName=iqn.1993-08.org.debian:01:${await run(node, "cat /var/lib/corium/etc/machine-id")}`,
+  );
+}
+
+export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
+  async "the programs for storage start, none of them runs or listens, and the initiator name is the node's"(node) {
+    await run(node, "iscsiadm --version; mount.nfs -V; multipath -t >/dev/null; modprobe -n -a ceph rbd nbd nfsv4");
+    expect(await run(node, "pgrep -l 'iscsid|multipathd|rpcbind|rpc[.]' || true")).toBe("");
+    expect(await run(node, "ss -Hlntux")).not.toMatch(/:(111|19531|19532)\s|ISCSIADM|multipathd|rpcbind/);
+    await expectOwnInitiatorName(node);
+  },
+
+  async "iscsid and multipathd follow their modules, and no disk of the machine is taken"(node) {
+    await run(
+      node,
+      `modprobe -a iscsi_tcp dm_multipath
+for unit in iscsid multipathd; do timeout 150 sh -c "until systemctl -q is-active $unit; do sleep 1; done"; done`,
+    );
+    expect(await run(node, "multipathd show paths raw format %d"), await run(node, JOURNAL)).toBe("");
+    await run(node, "systemctl stop iscsid.socket iscsid multipathd.socket multipathd");
+  },
+
+  async "a bundle is pushed, fetched by its address for a document, and removed"(node) {
+    const before = await run(node, "cat /etc/corium/config.yaml");
+    const pushed = sampleBundle("pushed", "x".repeat(5_000_000));
+    const served = sampleBundle("served");
+    const apply = (text: string) => cctl(node, "apply", "node1", "--file", node.file("images.yaml", `${text}\n`));
+    await cctl(node, "images", "push", "node1", node.file("pushed.tar", pushed.content));
+    const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response(served.content) });
+    try {
+      // The machine reaches this host's loopback by the address of its gateway.
+      await apply(
+        `${before}\nimages: [{ name: served, url: "http://10.0.2.2:${server.port}/", sha256: "${served.sha256}" }]`,
+      );
+    } finally {
+      await server.stop(true);
+    }
+    for (const { path, sha256 } of [pushed, served]) expect(await run(node, `sha256sum ${path}`)).toStartWith(sha256);
+    await apply(before);
+    for (const { name } of [pushed, served]) await cctl(node, "images", "remove", "node1", name);
+    expect(await run(node, "find /var/lib/k0s/images /var/lib/k0s/incoming-images -type f")).toBe("");
+  },
+};
+
+/** The name needs no field. */
+export const KEPT = { yaml: "", expectIn: expectOwnInitiatorName };

@@ -1,0 +1,120 @@
+/** An operator sends, lists and removes image bundles: the client, TLS and the API are real, the machine is in memory. */
+import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { SLICE_BYTES } from "../../cctl/upgrade/slices.ts";
+import { INCOMING, pathIn } from "../../provision/images/model.ts";
+import { fakeApi, operator as asRole } from "../support/fake-api.ts";
+import { type FakeHost, fakeHost } from "../support/fake-host.ts";
+import { imagePrograms, sampleBundle } from "../support/fake-images.ts";
+import { type Ran, runCctl } from "../support/run-cctl.ts";
+import { type StoryNode, startStoryNode } from "./story-node.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const PLAIN = "role: single\nnode: {name: n1}\n";
+const shop = sampleBundle("shop-1-2", "x".repeat(SLICE_BYTES + 1000));
+
+let operator: FakeHost;
+let node: StoryNode;
+let folder: string;
+let file: string;
+const cctl = (...argv: string[]): Promise<Ran> => runCctl(operator, ["--yes", ...argv]);
+const push = (): Promise<Ran> => cctl("images", "push", node.address, file, "-o", "json");
+const listed = async (): Promise<unknown> =>
+  JSON.parse((await cctl("images", "list", node.address, "-o", "json")).out).bundles;
+function apply(text: string): Promise<Ran> {
+  operator.put("/node.yaml", text);
+  return cctl("apply", node.address, "--file", "/node.yaml");
+}
+
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), "corium-images-"));
+  file = join(folder, "Shop_1.2.tar");
+  writeFileSync(file, shop.content);
+  operator = fakeHost({ nowMs: Date.now(), files: { "/node.yaml": PLAIN } });
+  node = await startStoryNode();
+  Object.assign(node.services, { isInstalled: true });
+  for (const [name, program] of Object.entries(imagePrograms)) node.machine.programs.set(name, program);
+  await cctl("pki", "init");
+  await cctl(
+    "enroll",
+    node.address,
+    "--code",
+    node.code(),
+    "--fingerprint",
+    node.fingerprint,
+    "--config",
+    "/node.yaml",
+  );
+});
+
+afterEach(async () => {
+  await node.close();
+  rmSync(folder, { recursive: true });
+});
+
+test("pushed, named by the document, kept while it is named, and removed", async () => {
+  node.bootstrap(PLAIN);
+  const named = `${PLAIN}images: [{name: ${shop.name}, sha256: "${shop.sha256}"}]\n`;
+  const early = await apply(named);
+  expect([early.status, early.all]).toEqual([1, expect.stringContaining("cctl images push")]);
+  expect(node.machine.text("/etc/corium/images.json")).toBeUndefined();
+
+  expect(JSON.parse((await push()).out)).toMatchObject({ state: "in-place", sentBytes: shop.content.length });
+  expect(node.machine.text(shop.path) === shop.content).toBe(true);
+  expect(JSON.parse((await push()).out)).toMatchObject({ sentBytes: 0 });
+  expect((await apply(named)).status).toBe(0);
+  expect(await listed()).toMatchObject([{ name: shop.name, sha256: shop.sha256, state: "in-place", isNamed: true }]);
+  expect((await cctl("images", "remove", node.address, shop.name)).err).toContain("take it out of images first");
+
+  expect((await apply(PLAIN)).all).toContain("stays until cctl images remove");
+  expect((await cctl("images", "remove", node.address, shop.name)).status).toBe(0);
+  expect(await listed()).toEqual([]);
+});
+
+test("before the first boot a bundle waits, out of the way of a disk for k0s", async () => {
+  expect(JSON.parse((await push()).out)).toMatchObject({ state: "waiting" });
+  expect(node.machine.paths("/var/lib/k0s/images/")).toEqual([]);
+});
+
+test("a push goes on where it was cut; what a power cut has garbled is found, and sent anew", async () => {
+  node.bootstrap(PLAIN);
+  node.machine.put(pathIn(INCOMING, shop, "part"), "\0".repeat(1000));
+  expect(await listed()).toMatchObject([{ state: "partial", sizeBytes: 1000 }]);
+  expect((await push()).err).toContain(`wanted ${shop.sha256}`);
+  expect(await listed()).toEqual([]);
+  node.machine.put(pathIn(INCOMING, shop, "part"), shop.content.slice(0, 1000));
+  expect(JSON.parse((await push()).out)).toMatchObject({ state: "in-place", sentBytes: shop.content.length - 1000 });
+});
+
+test("a compressed file is refused before anything is sent", async () => {
+  writeFileSync(file, Bun.gzipSync(shop.content));
+  expect([(await push()).err, await listed()]).toEqual([expect.stringContaining("no plain tar"), []]);
+});
+
+test("the route refuses a bundle without room, a gap, a bad name, an operator, and a live system", async () => {
+  const { name, sha256, content } = sampleBundle("small");
+  const whole = `/v1/images/${name}?sha256=${sha256}&sizeBytes=${content.length}`;
+  const put = async (path: string, options: Parameters<typeof fakeApi>[0] = {}, as = asRole("admin")) => {
+    const api = await fakeApi({ isInstalled: true, programs: imagePrograms, ...options });
+    const { status, json } = await api.call("PUT", path, {
+      as,
+      text: content.slice(path.includes("offset=5") ? 5 : 0),
+    });
+    return [
+      status,
+      json["reason"] ?? json["state"],
+      api.fake.paths("/var/").filter((each) => each.includes(sha256)).length,
+    ];
+  };
+  expect(await put(whole)).toEqual([200, "waiting", 1]);
+  expect(await put(whole, { freeBytes: () => 256 * 1024 * 1024 })).toEqual([409, "no-room", 0]);
+  expect(await put(`${whole}&offset=5`)).toEqual([409, "offset", 0]);
+  expect(await put(`${whole}&offset=-1`)).toEqual([400, "invalid-query", 0]);
+  expect(await put(whole.replace(name, "a%2F..%2Fb"))).toEqual([400, "invalid-name", 0]);
+  expect(await put(whole, {}, asRole("operator"))).toEqual([403, "role", 0]);
+  expect(await put(whole, { isInstalled: false })).toEqual([409, "not-installed", 0]);
+});
