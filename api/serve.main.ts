@@ -250,6 +250,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     caChallenge: caChallenge(host),
     volumes,
     disks: watches.arrays.disks,
+    ...(isKeptEtc ? { diskAdditions: watches.arrays.additions } : {}),
     arrayStarts: watches.arrays.starts,
     halfMembers: watches.halfMembers,
     ...(isKeptEtc && stateProblem === undefined && otherBoard === undefined ? { standDown: watches.standDown } : {}),

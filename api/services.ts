@@ -50,6 +50,8 @@ export interface ApiServices {
   readonly volumes: VolumeService;
   /** One disk in the place of another. */
   readonly disks: ArrayDuty["disks"];
+  /** Only on a node: elsewhere the disks are somebody else's. */
+  readonly diskAdditions?: ArrayDuty["additions"];
   readonly arrayStarts: ArrayDuty["starts"];
   /** Only on a node: elsewhere units and folders are somebody else's. */
   readonly backups?: BackupPorts;

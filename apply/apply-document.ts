@@ -240,9 +240,9 @@ async function finish(text: string, { host, paths }: ApplyPorts, record: UndoRec
 }
 
 /** What somebody has written there since the apply began is kept. */
-async function replaceSource(
+export async function replaceSource(
   { host, paths }: Pick<ApplyPorts, "host" | "paths">,
-  { sourceSha256 }: UndoRecord,
+  { sourceSha256 }: Pick<UndoRecord, "sourceSha256">,
   text: string,
 ): Promise<Result<void, AppError>> {
   if (sourceSha256 !== undefined) {

@@ -16,6 +16,9 @@ interface Asked extends Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isC
 
 const isMovedAddon = (field: FieldChange): boolean => field.class === "immutable" && field.hint !== undefined;
 
+const isNewStorage = (field: FieldChange): boolean =>
+  /^(?:disks|raid|luks)\[[^\]]+\]$/.test(field.path) && field.old === undefined;
+
 export function refusalOf({ diff, files }: ApplyPlan, asked: Asked): Refused | undefined {
   const { isDryRun, confirmWithinMs, isCoordinated } = asked;
   if (diff.reason === "handed-over") {
@@ -36,6 +39,11 @@ export function refusalOf({ diff, files }: ApplyPlan, asked: Asked): Refused | u
   if (fields.length > 0 && diff.removed.length === 0 && fields.every(isMovedAddon)) {
     const names = fields.map(({ path }) => path).join(", ");
     const error = `helm moves no release to another namespace or chart, so ${names} stays as it is while the old release is there`;
+    return refused(409, "immutable", error, { refused: { fields, removed: [] } });
+  }
+  if (fields.length > 0 && diff.removed.length === 0 && fields.every(isNewStorage)) {
+    const names = fields.map(({ path }) => path).join(", ");
+    const error = `no apply writes to a disk: ${names} is added with \`cctl disk add ADDR --file FILE\`, from a document that changes nothing else`;
     return refused(409, "immutable", error, { refused: { fields, removed: [] } });
   }
   if (fields.length > 0 || diff.removed.length > 0) {

@@ -18,6 +18,7 @@ import { backupCommands } from "./backup.ts";
 import { baselineCommand } from "./baseline.ts";
 import { clientFor } from "./client.ts";
 import { type CctlCommand, type Output, exitStatus, globalFlags, operandRange, statusOf } from "./context.ts";
+import { diskAddCommand } from "./disk-add.ts";
 import { enrollCommand } from "./enroll.ts";
 import { forgetCommand } from "./forget.ts";
 import { handoverCommand } from "./handover.ts";
@@ -113,6 +114,7 @@ export const commands: readonly CctlCommand[] = [
   resetCommand,
   restoreCommand,
   overruleCommand,
+  diskAddCommand,
   arrayStartCommand,
   ...luksCommands,
   versionCommand,

@@ -22,6 +22,29 @@ async function enrolled(answer: (request: Received) => Scripted): Promise<Enroll
 let headers: Record<string, string> = {};
 afterEach(() => void (headers = {}));
 
+describe("disk add", () => {
+  const disks = ["disks[media]: disk /dev/vdc (serial C) shows no data, and is overwritten"];
+  const plan = { disks, steps: [{ id: "m", title: "mount" }], consequences: [], warnings: [], confirmation: "c1" };
+  const adding = ({ path }: Received): Scripted => {
+    if (path === "/v1/disks/add?dryRun=true") return { body: { ...plan, status: "planned" } };
+    if (path === "/v1/disks/add") return { status: 202, body: { ...plan, status: "adding", operation: "op1" } };
+    return { body: `${JSON.stringify(operation("succeeded", { kind: "disk-add" }))}\n` };
+  };
+  const argv = ["disk", "add", "node1", "--file", "/next.yaml"];
+
+  test("shows the disks, and sends the plan that was agreed to; nothing without agreement", async () => {
+    const { host, node: peer } = await enrolled(adding);
+    host.put("/next.yaml", "role: single\n");
+    expect((await runCctl(host, argv, { answers: ["n"] })).status).toBe(1);
+    expect((await runCctl(host, [...argv, "--dry-run", "--yes"])).status).toBe(0);
+    expect(paths(peer)).not.toContain("POST /v1/disks/add");
+    expect((await runCctl(host, argv, { answers: ["y"] })).out).toBe(`${disks[0]}\n- mount\nplan c1\ndone\n`);
+    await runCctl(host, [...argv, "--yes", "--plan", "c0"]);
+    const sent = peer.requests.filter(({ path }) => path === "/v1/disks/add").map(({ body }) => JSON.parse(body));
+    expect(sent).toEqual(["c1", "c0"].map((confirmation) => ({ document: "role: single\n", confirmation })));
+  });
+});
+
 describe("disk replace", () => {
   const steps = [{ id: "raid:data:replace:1:add", title: "add disk /dev/vdd (serial C) to array data" }];
   const replacing = ({ path }: Received): Scripted => {

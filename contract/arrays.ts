@@ -1,4 +1,5 @@
-/** What goes over the wire about arrays that a person starts. Types alone. */
+/** What goes over the wire about arrays that a person starts, and storage that is added. Types alone. */
+import type { Finding } from "../kit/finding.ts";
 
 export interface StoppedArrayAnswer {
   readonly name: string;
@@ -23,4 +24,18 @@ export interface ArrayStartAnswer {
   readonly next: string;
   /** The array runs all the same: what did not start after it. */
   readonly problems: readonly string[];
+}
+
+/** `POST /v1/disks/add`. */
+export interface AddStorageAnswer {
+  readonly status: "planned" | "adding";
+  /** Each disk with its serial, and what becomes of what is on it; a sentence each. */
+  readonly disks: readonly string[];
+  readonly steps: readonly { readonly id: string; readonly title: string }[];
+  /** What can be undone and what can't. */
+  readonly consequences: readonly string[];
+  readonly warnings: readonly Finding[];
+  /** Opaque; sent back to carry out this very plan. */
+  readonly confirmation: string;
+  readonly operation?: string;
 }

@@ -63,6 +63,10 @@ export const PLANNING_CODES = {
     meaning: "something lies at a mount point of the document, and the mount would hide it",
     cure: "choose another mount point: the message says what lies there",
   },
+  "point-taken": {
+    meaning: "storage that is added in service would be mounted where k0s, another mount or a file is",
+    cure: "choose another mount point: an empty folder, or one that is not there yet",
+  },
   "earlier-stack": {
     meaning: "k0s was started with manifests that the document, corrected since, does not have any more",
     cure: "give the document the stack back; or reset the node",

@@ -9,6 +9,8 @@ export interface JournalRepository {
   /** Opening an id again replaces its row. */
   open(intent: Intent): void;
   close(stepId: string, atMs: number): void;
+  /** What the step made is not ours from then on. */
+  forget(stepId: string): void;
 }
 
 interface Row {
@@ -27,11 +29,13 @@ export function journalIn(database: Database): JournalRepository {
        opened_at_ms = excluded.opened_at_ms, closed_at_ms = excluded.closed_at_ms`,
   );
   const close = database.prepare("UPDATE journal SET closed_at_ms = ? WHERE step_id = ? AND closed_at_ms IS NULL");
+  const forget = database.prepare("DELETE FROM journal WHERE step_id = ?");
   return {
     intents: () => all.all().map(toIntent),
     open: ({ stepId, step, disks, openedAtMs, closedAtMs }) =>
       void open.run(stepId, step.kind, JSON.stringify(step), JSON.stringify(disks), openedAtMs, closedAtMs ?? null),
     close: (stepId, atMs) => void close.run(atMs, stepId),
+    forget: (stepId) => void forget.run(stepId),
   };
 }
 

@@ -32,6 +32,8 @@ export type MetaKey =
   | "scrubs"
   | "trims"
   | "smart"
+  /** Storage that is being added to the node in service (supervisor/operations/disk-add/model.ts). */
+  | "disk-add"
   /** What the slots hold and which releases failed; the trial that is under way (supervisor/upgrade/records.ts). */
   | "releases"
   | "trial"

@@ -27,6 +27,7 @@ export type OperationKind =
   | "baseline-adopt"
   | "render"
   | "disk-replace"
+  | "disk-add"
   | "reset"
   | "drain"
   | "handover"

@@ -31,6 +31,7 @@ const AFTER_A_CUT: Readonly<Record<OperationKind, AfterACut>> = {
   bootstrap: { fate: untilInService },
   renew: { fate: () => "goes-on" },
   "disk-replace": { fate: () => "goes-on" },
+  "disk-add": { fate: () => "goes-on" },
   reset: { fate: (_, isResetting) => (isResetting ? "goes-on" : "failed") },
   apply: { settledBy: "undo-record", mayWait: true, fate: () => "failed" },
   render: { settledBy: "undo-record", fate: () => "failed" },

@@ -1,10 +1,13 @@
 import { z } from "zod";
 
 import { hasErrors } from "../../kit/finding.ts";
+import { inTheWay } from "../../state/model.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES, withBody } from "../route.ts";
+import type { AddStorageAnswer } from "../../contract/arrays.ts";
+import { answerOf } from "../../supervisor/operations/disk-add/look.ts";
 import type { ReplaceAnswer } from "../../contract/wire.ts";
 
 const replaceSchema = z.strictObject({
@@ -14,6 +17,12 @@ const replaceSchema = z.strictObject({
   wipe: z.boolean().optional(),
 });
 type Body = z.output<typeof replaceSchema>;
+
+const addSchema = z.strictObject({
+  document: z.string().meta({ description: "the one that the node runs, with new entries of disks, raid or luks" }),
+  wipeOwn: z.boolean().optional().meta({ description: "wipe also covers what a Corium made on the new disks" }),
+  confirmation: z.string().optional().meta({ description: "as the dry run gave it; nothing is done without" }),
+});
 
 export const DISK_ROUTES: readonly Route[] = [
   withBody({
@@ -25,6 +34,16 @@ export const DISK_ROUTES: readonly Route[] = [
     schema: replaceSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: replace,
+  }),
+  withBody({
+    method: "POST",
+    path: "/v1/disks/add",
+    role: "admin",
+    summary: "add the new disks, arrays and volumes of a document to a node in service",
+    query: [{ name: "dryRun", description: "true: only plan" }],
+    schema: addSchema,
+    limitBytes: DOCUMENT_BODY_BYTES,
+    run: add,
   }),
 ];
 
@@ -56,4 +75,29 @@ async function replace({ services, body, query, requester }: RouteContext<Body>)
       operation: begun.operation,
     });
   return json(202, { ...answer, status: "replacing", operation: begun.operation } satisfies ReplaceAnswer);
+}
+
+async function add({ services, body, query, requester }: RouteContext<z.output<typeof addSchema>>): Promise<Response> {
+  const dryRun = readDryRun(query);
+  if (!dryRun.ok) return dryRun.error;
+  const { diskAdditions } = services;
+  if (diskAdditions === undefined)
+    return problem(409, "storage is added only to a node that runs from its own disk", { reason: "not-a-node" });
+  // While one runs, its disks are half made, and a plan would speak of that.
+  const running = services.state.operations.running();
+  if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
+  const planned = await diskAdditions.plan({ text: body.document, isOwnLost: body.wipeOwn === true });
+  if (planned.kind === "refused") return json(planned.status, planned.body);
+  const answer = answerOf(planned);
+  if (dryRun.value) return json(200, answer);
+  if (body.confirmation !== answer.confirmation) {
+    const error = "this is not the plan that was agreed to, and nothing was changed; look at the plan again";
+    return problem(409, error, { reason: "changed-in-between" });
+  }
+  const begun = diskAdditions.begin(planned, requester);
+  const { operation } = begun;
+  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation });
+  // The database is gone, or closed under a daemon that ends: the next one goes on.
+  begun.ended.catch((thrown: unknown) => void process.stderr.write(`disk add: ${String(thrown)}\n`));
+  return json(202, { ...answer, status: "adding", operation } satisfies AddStorageAnswer);
 }

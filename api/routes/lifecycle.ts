@@ -24,7 +24,7 @@ export const LIFECYCLE_ROUTES: readonly Route[] = [
 ];
 
 /** They take minutes, and leave k0s as it should be. */
-const WAITED_FOR: readonly OperationKind[] = ["apply", "handover"];
+const WAITED_FOR: readonly OperationKind[] = ["apply", "handover", "disk-add"];
 
 const WAYS = {
   reboot: { verb: "reboot", says: "restarts", could: "restart" },

@@ -142,7 +142,8 @@ const wipe = z
   .default(false)
   .meta({
     class: "spent",
-    description: "Whether disks that hold data may be overwritten, at first boot only.",
+    description:
+      "Whether disks that hold data may be overwritten when the entry is made: at first boot, or by cctl disk add.",
     examples: [true],
   });
 

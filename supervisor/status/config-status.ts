@@ -50,7 +50,7 @@ export interface ConfigWorld {
 }
 
 /** They write what is looked at: until they are over the node is not what was recorded, and that is no drift. */
-export const WRITING: readonly OperationKind[] = ["apply", "render", "baseline-adopt", "handover", "reset"];
+export const WRITING: readonly OperationKind[] = ["apply", "render", "baseline-adopt", "handover", "reset", "disk-add"];
 
 /** Documents and secrets are far smaller. */
 const MAX_BYTES = 2 * 1024 * 1024;

@@ -5,6 +5,7 @@ import type { Paths } from "../../kit/paths.ts";
 import { readCertificateEnds } from "../node/certificates.ts";
 import { kubeletOf } from "../node/first-start.ts";
 import { documentReader } from "../node/known-document.ts";
+import type { DiskAdding } from "../operations/disk-add/model.ts";
 import type { DiskReplacing } from "../operations/disk-replace.ts";
 import { addonWatcher } from "./addon-watch.ts";
 import { addressWatcher } from "./address-watch.ts";
@@ -26,6 +27,7 @@ import { vipWatcher } from "./vip-watch.ts";
 import { tell } from "./watch.ts";
 
 type Daemon = HandoverWatch &
+  DiskAdding &
   DiskReplacing & { readonly paths: Paths; readonly config: Pick<ConfigWatch, "read" | "watchPaths" | "keptConfig"> };
 
 /** Beside what files and operations tell: units, arrays, mounts and links have no file that changes with them. */

@@ -70,7 +70,7 @@ export function raidTools(machine: BlockMachine): Tools {
         return assemble(machine, uuid, members) ? "" : failed("mdadm: no devices found for the array");
       }
       case "--stop":
-        machine.arrays = machine.arrays.filter(({ kernelName }) => `/dev/${kernelName}` !== last(argv));
+        machine.arrays = machine.arrays.filter(({ kernelName }) => kernelName !== machine.find(last(argv))?.kernelName);
         return "";
       case "--zero-superblock":
         if (device === undefined || memberOf(device) === undefined)

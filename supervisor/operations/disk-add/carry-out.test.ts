@@ -1,0 +1,83 @@
+/** Encrypted volumes that are added in service; disks and arrays are in test/crash/disk-add.test.ts. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { fail } from "../../../kit/app-error.ts";
+import { ok } from "../../../kit/result.ts";
+import { sha256Of } from "../../../kit/sha256.ts";
+import { fakeHost, MachineDied } from "../../../test/support/fake-host.ts";
+import { fakeLuks } from "../../../test/support/fake-luks.ts";
+import { addStorage, BARE, growingNode } from "../../../test/support/growing-node.ts";
+import { resumeAddition } from "./carry-out.ts";
+
+setDefaultTimeout(120_000);
+
+const SOURCE = "/etc/corium/secrets/vault";
+const KEY = "/var/lib/corium/luks/vault.key";
+const PASSPHRASE = "correct horse battery staple";
+const GROWN = `${BARE}luks:
+  - { name: vault, device: { serial: A }, unlock: passphrase, passphraseFrom: { file: ${SOURCE} }, mountPoint: /srv/vault }
+`;
+
+function rig({ hasSource = true, canMount = true } = {}) {
+  const luks = fakeLuks({ "/dev/vdb": { serial: "A" } });
+  const header = () => luks.disks.get("/dev/vdb")?.header;
+  const host = fakeHost({
+    files: { "/dev/vdb": "", ...(hasSource ? { [SOURCE]: `${PASSPHRASE}\n` } : {}) },
+    programs: luks.programs,
+    units: {
+      "systemd-cryptsetup@corium\\x2dluks\\x2dvault.service": {
+        onStart: (fake) => luks.openByCrypttab("corium-luks-vault", fake),
+        onStop: () => luks.open.clear(),
+      },
+      "srv-vault.mount": {
+        onStart: () => {
+          if (!canMount) return fail("unit-failed", "wrong fs type");
+          luks.mounted = { point: "/srv/vault", uuid: header()?.inside?.uuid ?? "" };
+          return ok(undefined);
+        },
+      },
+    },
+  });
+  const reboot = (): void => {
+    luks.powerOff();
+    host.boot();
+    if (header() !== undefined) host.put(`/dev/disk/by-uuid/${header()?.uuid}`, "", { kind: "block" });
+    for (const unit of host.unitTable.values()) unit.activeState = "inactive";
+  };
+  const node = growingNode({ host, inventory: async () => ok(luks.inventory()) });
+  return { luks, header, host, node, state: node.state, reboot };
+}
+
+test("a volume is made, opened, mounted and recorded, wherever power is lost", async () => {
+  const whole = rig();
+  expect(await addStorage(whole.node, GROWN)).toBeUndefined();
+  expect(whole.host.calls.length).toBeGreaterThan(50);
+  for (let call = 1; call <= whole.host.calls.length; call += 1) {
+    const { luks, header, host, node, state, reboot } = rig();
+    host.dieAt(call, "after");
+    await expect(addStorage(node, GROWN)).rejects.toBeInstanceOf(MachineDied);
+    const wasBegun = state.meta.get("disk-add") !== undefined;
+    const wasMounted = luks.mounted !== undefined;
+    reboot();
+    await resumeAddition(node);
+    if (!wasBegun) expect(await addStorage(node, GROWN)).toBeUndefined();
+    expect(state.operations.list()[0], `call ${call}`).toMatchObject({ kind: "disk-add", phase: "succeeded" });
+    expect(state.owned.list()).toMatchObject([{ uuid: header()?.uuid, filesystemUuid: header()?.inside?.uuid }]);
+    expect(state.baseline.get()?.rendered["/etc/crypttab"]).toBe(sha256Of(host.text("/etc/crypttab") ?? ""));
+    expect(host.text(KEY)).toBe(PASSPHRASE);
+    if (wasMounted) expect(host.calls.filter((each) => each.includes("mkfs"))).toHaveLength(1);
+    expect(JSON.stringify([host.calls, state.operations.list(), state.events.last()])).not.toContain(PASSPHRASE);
+  }
+});
+
+test("without its passphrase no disk is written", async () => {
+  const { header, node } = rig({ hasSource: false });
+  expect(await addStorage(node, GROWN)).toContain("no value for luks[vault].passphraseFrom");
+  expect(header()).toBeUndefined();
+});
+
+test("one that can't be mounted is closed, and neither its line nor its key stays", async () => {
+  const { luks, host, node, state } = rig({ canMount: false });
+  expect(await addStorage(node, GROWN)).toContain("srv-vault.mount could not be started");
+  expect(state.operations.list()).toMatchObject([{ phase: "rolled-back" }]);
+  expect([luks.open.size, host.text(KEY), host.paths("/var/lib/corium/etc")]).toEqual([0, undefined, []]);
+});

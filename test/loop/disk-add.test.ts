@@ -1,0 +1,93 @@
+/**
+ * A disk is added to a node in service with the real tools, on loop devices. The node's files and its systemd are fakes;
+ * starting a mount unit mounts for real, below a folder of the test's own.
+ */
+import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Host } from "../../kit/ports.ts";
+import { ok } from "../../kit/result.ts";
+import { readWrittenMount } from "../../provision/mount-plan.ts";
+import { resumeAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
+import { fakeHost } from "../support/fake-host.ts";
+import { addStorage, BARE, growingNode } from "../support/growing-node.ts";
+import { dropMedium, hostOn, inventoryOf, Killed, lookFolder } from "./install-rig.ts";
+import { attach, type LoopDevice, mountedNodes, sh, whyNoLoop } from "./loop-device.ts";
+
+const reason = whyNoLoop("mkfs.ext4", "tune2fs", "e2fsck", "mount", "findmnt", "partx");
+if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
+setDefaultTimeout(300_000);
+
+const attached: LoopDevice[] = [];
+const unmount = (device: LoopDevice): void => mountedNodes(device).forEach((node) => sh("umount", node));
+afterEach(() => attached.splice(0).forEach((device) => (unmount(device), device.detach())));
+afterAll(dropMedium);
+
+const FIRST = "{ name: first, device: { serial: LOOP }, mountPoint: /srv/first }";
+const withSecond = (more: string): string =>
+  `${BARE}disks: [${FIRST}, { name: second, device: { serial: LOOP2 }, mountPoint: /srv/second${more} }]\n`;
+
+/** A node that has the first disk, with a file on it; the second holds somebody's old filesystem. */
+async function rig() {
+  const [first, second] = [attach(80), attach(64)];
+  const devices = [first, second];
+  attached.push(...devices);
+  sh("mkfs.ext4", "-q", "-L", "OLD", second.path);
+  const root = lookFolder();
+  const fake = fakeHost({
+    files: Object.fromEntries(devices.map(({ path }) => [path, ""])),
+    newUnits: (unit) => ({
+      onStart: (on) => {
+        const { point = "", uuid } = readWrittenMount(unit, on.text(`/etc/systemd/system/${unit}`) ?? "") ?? {};
+        const device = devices.find(({ path }) => sh("blkid", "-p", "-s", "UUID", "-o", "value", path) === uuid);
+        if (device !== undefined && mountedNodes(device).length === 0)
+          sh("mount", "--mkdir", device.path, join(root, point));
+        return ok(undefined);
+      },
+    }),
+  });
+  const tools = hostOn(devices).host;
+  let last: string | undefined;
+  const exec: Host["exec"] = async (request) => {
+    // Its path is one of the fake's.
+    if (request.argv[0] === "chattr") return tools.exec({ argv: ["true"] });
+    const ran = await tools.exec(request);
+    if (last !== undefined && request.argv.join(" ").startsWith(last)) throw new Killed();
+    return request.argv[0] === "findmnt" ? { ...ran, stdout: ran.stdout.replaceAll(root, "") } : ran;
+  };
+  const node = growingNode({ host: { ...fake, exec }, inventory: () => inventoryOf(devices) });
+  expect(await addStorage(node, `${BARE}disks: [${FIRST}]\n`)).toBeUndefined();
+  writeFileSync(join(root, "srv/first/precious"), "data");
+  return { first, second, root, node, dieAfter: (command?: string) => void (last = command) };
+}
+
+describe.skipIf(reason !== undefined)("a second data disk [needs root, loop devices]", () => {
+  test("is not written without wipe; with it, it is made and mounted, and the first keeps every byte", async () => {
+    const { first, second, root, node } = await rig();
+    unmount(first);
+    const before = [first.digest(), second.digest()];
+    expect(await addStorage(node, withSecond(""))).toContain('holds data: ext4 "OLD"');
+    const onFirst = withSecond(", wipe: true").replace("{ serial: LOOP2 }", "{ minSize: 65MiB }");
+    expect(await addStorage(node, onFirst, true)).toContain("belongs to disks[first]");
+    expect([first.digest(), second.digest()]).toEqual(before);
+    expect(await addStorage(node, withSecond(", wipe: true"))).toBeUndefined();
+    expect(sh("findmnt", "-no", "SOURCE", join(root, "srv/second"))).toBe(second.path);
+    expect(first.digest()).toBe(before[0] ?? "");
+  });
+
+  test.each(["wipefs --lock", "mkfs.ext4", "tune2fs"])(
+    "is finished by the next daemon when one died after %s",
+    async (command) => {
+      const { second, root, node, dieAfter } = await rig();
+      dieAfter(command);
+      await expect(addStorage(node, withSecond(", wipe: true"))).rejects.toBeInstanceOf(Killed);
+      dieAfter();
+      await resumeAddition(node);
+      expect(node.state.operations.list()[0]).toMatchObject({ phase: "succeeded" });
+      expect(node.state.owned.list()[1]?.uuid).toBe(sh("blkid", "-p", "-s", "UUID", "-o", "value", second.path));
+      expect(readFileSync(join(root, "srv/first/precious"), "utf8")).toBe("data");
+      unmount(second);
+      sh("e2fsck", "-fn", second.path);
+    },
+  );
+});
