@@ -67,7 +67,7 @@ function chartHint(name: string, standing: ChartStanding | undefined, then = "th
     case "gone":
     case "there":
     case undefined:
-      return `uninstall it first: ${uninstall}; once it is gone ${then}`;
+      return `uninstall it first: cctl addon remove ADDR ${name} (or ${uninstall}); once it is gone ${then}`;
     default:
       return standing satisfies never;
   }

@@ -10,6 +10,7 @@ import { realLargeFiles } from "../host/large-files.ts";
 import { realRandom } from "../host/random.ts";
 import { accessCommands } from "./access.ts";
 import { actingCommands } from "./acting.ts";
+import { addonRemoveCommand } from "./addon-remove.ts";
 import { caCommand } from "./ca.ts";
 import { confirmCommands } from "./confirm.ts";
 import { applyCommands } from "./apply.ts";
@@ -108,6 +109,7 @@ export const commands: readonly CctlCommand[] = [
   ...imagesCommands,
   ...timeCommands,
   handoverCommand,
+  addonRemoveCommand,
   ...accessCommands,
   ...backupCommands,
   movedCommand,

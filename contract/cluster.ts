@@ -55,3 +55,15 @@ export interface UnlockAnswer {
   /** The volume is open all the same. */
   readonly problems: readonly string[];
 }
+
+/** `POST /v1/addons/NAME/remove`. */
+export interface RemoveAddonAnswer {
+  readonly status: "planned" | "removing";
+  /** Each volume claim of its release, and what becomes of the data; a sentence each. */
+  readonly volumes: readonly string[];
+  readonly steps: readonly { readonly id: string; readonly title: string }[];
+  readonly consequences: readonly string[];
+  /** Opaque; sent back to carry out this very plan. */
+  readonly confirmation: string;
+  readonly operation?: string;
+}

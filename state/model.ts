@@ -30,6 +30,7 @@ export type OperationKind =
   | "disk-add"
   | "reset"
   | "drain"
+  | "addon-remove"
   | "handover"
   | "restore"
   | "backup"

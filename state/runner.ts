@@ -47,6 +47,8 @@ const AFTER_A_CUT: Readonly<Record<OperationKind, AfterACut>> = {
   upgrade: { mayWait: true, fate: ({ meta }) => (meta.get("trial") === undefined ? "failed" : "goes-on") },
   // A backup is in its place whole or not at all, and older ones go only after it.
   backup: { fate: () => "failed" },
+  // k0s finishes an uninstall that it was told of.
+  "addon-remove": { fate: () => "failed" },
   drain: { fate: () => "failed" },
   enroll: { fate: () => "failed" },
 };

@@ -1,6 +1,7 @@
 import type { Route, SenderRoute } from "../route.ts";
 import { ACCESS_ROUTES } from "./access.ts";
 import { ANNOUNCE_ROUTES } from "./announce.ts";
+import { ADDON_ROUTES } from "./addons.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
 import { SENDER_ROUTES } from "./backup-store.ts";
@@ -49,6 +50,7 @@ export const ROUTES: readonly Route[] = [
   ...ANNOUNCE_ROUTES,
   ...UPGRADE_CLUSTER_ROUTES,
   ...HANDOVER_ROUTES,
+  ...ADDON_ROUTES,
   ...ACCESS_ROUTES,
   ...BACKUP_ROUTES,
   ...RESET_ROUTES,

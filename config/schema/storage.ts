@@ -142,8 +142,7 @@ const wipe = z
   .default(false)
   .meta({
     class: "spent",
-    description:
-      "Whether disks that hold data may be overwritten when the entry is made: at first boot, or by cctl disk add.",
+    description: "Whether disks that hold data may be overwritten to make this entry.",
     examples: [true],
   });
 

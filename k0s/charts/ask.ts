@@ -13,7 +13,7 @@ import { type AskedChart, askedCharts, chartProgress } from "./progress.ts";
 import { refusedCharts, type RefusedCharts, tellRefused } from "./refused.ts";
 
 /** Helm's own timeout is ten minutes; it may have to try twice. */
-const CHARTS_TIMEOUT_MS = 12 * 60_000;
+export const CHARTS_TIMEOUT_MS = 12 * 60_000;
 /** A repository may be out of reach for a moment, and k0s tries again by itself. */
 const CHART_ERROR_MS = 60_000;
 /** Between two looks at what hinders a release. */

@@ -7,6 +7,7 @@ import type { ApplyOutcome } from "../../apply/service/model.ts";
 import { readCharts } from "../../k0s/charts/ask.ts";
 import { readPending } from "../../k0s/charts/mend.ts";
 import type { ChartState } from "../../k0s/charts/parse.ts";
+import { beginRemoval, planRemoval } from "../../supervisor/operations/addon-remove.ts";
 import { addonWatcher } from "../../supervisor/watches/addon-watch.ts";
 import { serveCharts } from "../qemu/harness/chart-repository.ts";
 import { freePort } from "../qemu/harness/vm.ts";
@@ -55,6 +56,17 @@ beforeEach(async () => {
 afterEach(async () => {
   await node.close();
   await k0s.dispose();
+});
+
+testNeeding(NEEDS, "an add-on is removed, and may then leave the document", async () => {
+  await begin(text(web("0.1.0")));
+  await until("the release", async () => (await state())?.released !== undefined);
+  const planned = await planRemoval(node.host, "web");
+  if (!planned.ok) throw new Error(planned.error.message);
+  const begun = beginRemoval(node.dependencies, planned.value, { kind: "local" });
+  if (begun.kind === "begun") await begun.ended;
+  expect(node.dependencies.state.operations.get(begun.operation)).toMatchObject({ phase: "succeeded" });
+  expect(await node.apply(text())).toMatchObject({ answer: { status: "reconciled" } });
 });
 
 describe("an apply ends well", () => {

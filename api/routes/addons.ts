@@ -1,0 +1,49 @@
+import { z } from "zod";
+import type { RemoveAddonAnswer } from "../../contract/cluster.ts";
+import { beginRemoval, planRemoval } from "../../supervisor/operations/addon-remove.ts";
+import { onController } from "../controller.ts";
+import { readDryRun } from "../dry-run.ts";
+import { json, problem, sentence } from "../problem.ts";
+import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
+
+const removeSchema = z.strictObject({
+  confirmation: z.string().optional().meta({ description: "as the dry run gave it; nothing is done without" }),
+});
+
+export const ADDON_ROUTES: readonly Route[] = [
+  withBody({
+    method: "POST",
+    path: "/v1/addons/:name/remove",
+    role: "admin",
+    summary: "on a controller: uninstall an add-on, so that it may leave the document; the plan names its volumes",
+    query: [{ name: "dryRun", description: "true: only plan" }],
+    schema: removeSchema,
+    limitBytes: SMALL_BODY_BYTES,
+    run: remove,
+  }),
+];
+
+async function remove(context: RouteContext<z.output<typeof removeSchema>>): Promise<Response> {
+  const { services, params, body, query, requester } = context;
+  const dryRun = readDryRun(query);
+  if (!dryRun.ok) return dryRun.error;
+  const controller = onController(services);
+  if (!controller.ok) return controller.error;
+  const planned = await planRemoval(services.host, params["name"] ?? "");
+  if (!planned.ok) {
+    const { code } = planned.error;
+    return problem(code === "no-addon" ? 409 : 503, sentence(planned.error), { reason: code });
+  }
+  const { answer } = planned.value;
+  if (dryRun.value) return json(200, answer);
+  if (body.confirmation !== answer.confirmation) {
+    const error = "this is not the plan that was agreed to, and nothing was changed; look at the plan again";
+    return problem(409, error, { reason: "changed-in-between" });
+  }
+  const begun = beginRemoval(services, planned.value, requester);
+  const { operation } = begun;
+  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation });
+  // The database is gone, or closed under a daemon that ends: the next one closes the operation.
+  begun.ended.catch((thrown: unknown) => void process.stderr.write(`addon remove: ${String(thrown)}\n`));
+  return json(202, { ...answer, status: "removing", operation } satisfies RemoveAddonAnswer);
+}

@@ -1,0 +1,71 @@
+/** An add-on is uninstalled as an operation, after its volumes were named. An apply then lets it leave the document. */
+import type { RemoveAddonAnswer } from "../../contract/cluster.ts";
+import { readCharts } from "../../k0s/charts/ask.ts";
+import type { Release } from "../../k0s/charts/parse.ts";
+import { deleteChart, readVolumes, waitUntilGone } from "../../k0s/charts/uninstall.ts";
+import { describeVolume } from "../../k0s/charts/volumes.ts";
+import { type AppError, fail, formatError } from "../../kit/app-error.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import type { Requester } from "../../state/model.ts";
+import { type Begun, beginRun, busyWith, type Run, type RunnerPorts } from "../../state/runner.ts";
+
+const STEPS = {
+  uninstall: { id: "addon:uninstall", title: "have k0s uninstall it" },
+  gone: { id: "addon:gone", title: "make sure that it is gone" },
+} as const;
+
+const NEXT =
+  "take it out of the document and apply that, to every controller: until then a start of k0s installs it anew";
+
+export interface PlannedRemoval {
+  readonly name: string;
+  readonly release: Release;
+  readonly answer: RemoveAddonAnswer;
+}
+
+export async function planRemoval(host: Host, name: string): Promise<Result<PlannedRemoval, AppError>> {
+  const charts = await readCharts(host);
+  if (!charts.ok) return charts;
+  const chart = charts.value.get(name);
+  const release = chart?.released ?? chart?.wanted;
+  if (release === undefined) {
+    const hint = `it has: ${[...charts.value.keys()].join(", ") || "none"}`;
+    return fail("no-addon", `the cluster has no add-on ${JSON.stringify(name)}`, { hint });
+  }
+  const found = await readVolumes(host, release);
+  if (!found.ok) return found;
+  const volumes = found.value.map(describeVolume).toSorted();
+  const answer: RemoveAddonAnswer = {
+    status: "planned",
+    volumes,
+    steps: Object.values(STEPS),
+    consequences: [
+      `helm deletes what release ${release.name} in ${release.namespace} made; with a namespace or a kind of object among that goes all that is in it or of it, also volumes that are not named here`,
+      "it can be installed again by a restart of k0s, but what was deleted does not come back",
+      `afterwards ${NEXT}`,
+    ],
+    confirmation: sha256Of(JSON.stringify([name, release, volumes])),
+  };
+  return ok({ name, release, answer });
+}
+
+export function beginRemoval(
+  ports: RunnerPorts & { readonly host: Host; readonly version: string },
+  planned: PlannedRemoval,
+  requester: Requester,
+): Begun {
+  const run = beginRun(ports, "addon-remove", requester, Object.values(STEPS));
+  if (!run.ok) return busyWith(run.error);
+  return { kind: "begun", operation: run.value.id, ended: remove(ports.host, run.value, planned) };
+}
+
+async function remove(host: Host, run: Run, { name, release }: PlannedRemoval): Promise<void> {
+  const deleted = await run.step(STEPS.uninstall, () => deleteChart(host, name));
+  const wait = () => waitUntilGone({ host, report: run.report }, name, release);
+  const gone = deleted.ok ? await run.step(STEPS.gone, wait) : deleted;
+  if (gone.ok)
+    return run.succeed({ kind: "addon-removed", severity: "info", message: `add-on ${name} is gone; ${NEXT}` });
+  run.fail(formatError(gone.error), { kind: "addon-remove-failed", severity: "error", message: gone.error.message });
+}
