@@ -35,6 +35,7 @@ import { resetCommand } from "./reset.ts";
 import { overruleCommand } from "./overrule.ts";
 import { restoreCommand } from "./restore.ts";
 import { keyCommands } from "./several/keys.ts";
+import { replaceCommand } from "./several/replace.ts";
 import { sharedCommands } from "./several/shared.ts";
 import { skewOf } from "./skew.ts";
 import { openStore } from "./store.ts";
@@ -102,6 +103,7 @@ export const commands: readonly CctlCommand[] = [
   baselineCommand,
   ...sharedCommands,
   ...keyCommands,
+  replaceCommand,
   ...readingCommands,
   ...confirmCommands,
   ...actingCommands,

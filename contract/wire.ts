@@ -253,6 +253,15 @@ export interface ApplyAnswer {
   readonly missingSecrets?: readonly string[];
 }
 
+/** What the cluster had of the node. */
+export interface RemoveNodeAnswer {
+  /** A member of etcd. */
+  readonly isMember: boolean;
+  readonly hasNode: boolean;
+  /** The members of etcd that stay. */
+  readonly controllers: readonly string[];
+}
+
 export interface AnnounceAnswer {
   /** False where the node does not hold the address, or that is of IPv6. */
   readonly announced: boolean;

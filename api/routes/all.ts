@@ -22,6 +22,7 @@ import { METRICS_ROUTES } from "./metrics.ts";
 import { MOVED_ROUTES } from "./moved.ts";
 import { openApiRoute } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
+import { REMOVE_NODE_ROUTES } from "./remove-node.ts";
 import { RESET_ROUTES } from "./reset.ts";
 import { RESTORE_ROUTES } from "./restore.ts";
 import { SERVICE_ROUTES } from "./services.ts";
@@ -47,6 +48,7 @@ export const ROUTES: readonly Route[] = [
   ...TIME_ROUTES,
   ...CORDON_ROUTES,
   ...MEMBER_ROUTES,
+  ...REMOVE_NODE_ROUTES,
   ...ANNOUNCE_ROUTES,
   ...UPGRADE_CLUSTER_ROUTES,
   ...HANDOVER_ROUTES,

@@ -1,6 +1,9 @@
 /** Several controllers of the stand-in on the loopback. */
 import { stringify } from "yaml";
+import { realHost } from "../../host/real.ts";
+import type { Host } from "../../kit/ports.ts";
 import { until } from "../support/until.ts";
+import { run } from "./node.ts";
 import { openProgram, type Program, type Running } from "./program.ts";
 
 export interface Controller {
@@ -35,6 +38,13 @@ export interface ControllerOptions {
   /** Fields of the configuration's sections, beside what each controller has for itself. */
   readonly api?: object;
   readonly network?: object;
+}
+
+/** A machine whose k0s is this controller. */
+export function hostOf({ k0s, address }: Controller): Host {
+  const env = { K0S_SIM_API: `https://${address}:6443` };
+  const own: typeof k0s = { ...k0s, run: (argv, options) => k0s.run(argv, { ...options, env }) };
+  return { ...realHost(), exec: (request) => run(own, request) };
 }
 
 /** `net`: of 127.0.0.0/8, this file's own. */

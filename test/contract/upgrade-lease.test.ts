@@ -1,23 +1,14 @@
 // budget: 240 s
 /** The Lease of upgrades and the signs of life, among three controllers of the stand-in. */
 import { afterEach, expect } from "bun:test";
-import { realHost } from "../../host/real.ts";
 import { releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
 import { maySpareController } from "../../k0s/cluster/spare.ts";
-import type { Host } from "../../kit/ports.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../support/until.ts";
-import { type Controller, openControllers } from "./controllers.ts";
-import { run } from "./node.ts";
+import { hostOf, openControllers } from "./controllers.ts";
 
 const controllers = openControllers(31);
 afterEach(() => controllers.dispose());
-
-function hostOf({ k0s, address }: Controller): Host {
-  const env = { K0S_SIM_API: `https://${address}:6443` };
-  const own: typeof k0s = { ...k0s, run: (argv, options) => k0s.run(argv, { ...options, env }) };
-  return { ...realHost(), exec: (request) => run(own, request) };
-}
 
 testNeeding(
   ["the stand-in"],

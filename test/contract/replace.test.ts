@@ -1,0 +1,36 @@
+// budget: 300 s
+/** One of three controllers of the stand-in is gone for good, and a fourth takes its place. */
+import { afterEach, expect } from "bun:test";
+import { findRemains, removeRemains } from "../../k0s/cluster/remove.ts";
+import { testNeeding } from "../runner/needs.ts";
+import { until } from "../support/until.ts";
+import { hostOf, openControllers } from "./controllers.ts";
+
+const controllers = openControllers(47);
+afterEach(() => controllers.dispose(), 60_000);
+
+testNeeding(
+  ["the stand-in"],
+  "the one that is silent is taken out, one at work is not, and another joins",
+  async () => {
+    const [a, b, c] = [await controllers.open(1), await controllers.open(2), await controllers.open(3)];
+    await a.start();
+    const token = await a.token();
+    await b.start(token);
+    await until("two members", async () => (await a.members()).length === 2);
+    const third = await c.start(token);
+    await until("three members", async () => (await c.members()).join() === "c1,c2,c3");
+    await third.stop();
+    await until("a leader", async () => (await a.kubectl("get", "--raw", "/readyz")).exitCode === 0);
+
+    const host = hostOf(a);
+    const [atWork, gone] = await Promise.all([findRemains(host, "c2", true), findRemains(host, "c3", true)]);
+    expect(atWork).toMatchObject({ error: { code: "alive" } });
+    if (!gone.ok) throw new Error(gone.error.message);
+    expect(await removeRemains(host, gone.value)).toMatchObject({ ok: true });
+    await until("it has left", async () => (await b.members()).join() === "c1,c2");
+    await (await controllers.open(4)).start(token);
+    await until("three again", async () => (await a.members()).join() === "c1,c2,c4");
+  },
+  280_000,
+);

@@ -1,0 +1,133 @@
+/** A controller or a worker is dead, and another machine takes its place. The new one's first boot is played by the story. */
+import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { gunzipSync, gzipSync } from "node:zlib";
+import { ok } from "../../kit/result.ts";
+import { controllerText, openSharing, type Sharing } from "./sharing-controllers.ts";
+
+setDefaultTimeout(60_000);
+
+const JOIN = "join: { tokenFrom: { file: /etc/corium/secrets/join-token } }\n";
+const NEW = controllerText("n4", ["n1", "n2"]) + JOIN;
+const REPLACE = "cluster replace n3 n4 --via n1 --via n2 --file n4.yaml --secret vrrp=vrrp.txt --yes";
+
+const SECRET = "ab12cd.abcdefghijklmnop";
+const tokenOf = (user: string): string =>
+  gzipSync(`apiVersion: v1
+kind: Config
+clusters: [{name: k0s, cluster: {server: "https://10.0.0.1:9443", certificate-authority-data: eA==}}]
+contexts: [{name: k0s, context: {cluster: k0s, user: ${user}}}]
+current-context: k0s
+users: [{name: ${user}, user: {token: ${SECRET}}}]
+`).toString("base64");
+
+let site: Sharing;
+/** What k0s was told to take out. */
+let removed: string[];
+let workers: Record<string, "True" | "Unknown">;
+let doesJoinFail: boolean;
+
+beforeEach(async () => {
+  [removed, workers, doesJoinFail] = [[], { w1: "Unknown", w2: "True" }, false];
+  site = await openSharing(["n1", "n2", "n3"], "n1");
+  const { controlPlane, operator } = site;
+  controlPlane.silent = ["n3"];
+  for (const name of ["n1", "n2"]) {
+    await site.claim(name);
+    site.serve(name, controllerText(name, ["n1", "n2", "n3"]));
+  }
+  const { machine, k0s } = site.node("n1");
+  machine.programs.set("k0s", (request, fake) => {
+    const line = request.argv.slice(1).join(" ");
+    if (line.startsWith("token create"))
+      return tokenOf(line.includes("worker") ? "kubelet-bootstrap" : "controller-bootstrap");
+    if (line.startsWith("kubectl get nodes")) {
+      const node = ([name, status]: [string, string]) => ({
+        metadata: { name },
+        status: { conditions: [{ type: "Ready", status }] },
+      });
+      return JSON.stringify({ items: Object.entries(workers).map(node) });
+    }
+    if (!/^(?:kubectl delete|etcd leave)/.test(line)) return k0s.program(request, fake);
+    removed.push(line.replace(" --ignore-not-found --wait=false", ""));
+    controlPlane.members = controlPlane.members.filter((name) => line !== `etcd leave --peer-address ${name}`);
+    return "";
+  });
+  const { services, state } = await site.claim("n4");
+  Object.assign(services.bootstrap, {
+    poke: async () => {
+      const begun = state.operations.begin({ kind: "bootstrap", requester: { kind: "local" }, version: "1", atMs: 1 });
+      if (!begun.ok) throw new Error("busy");
+      const end = doesJoinFail
+        ? ({ phase: "failed", failureReason: "no route" } as const)
+        : ({ phase: "succeeded" } as const);
+      state.operations.end(begun.value.id, end, 2);
+      if (doesJoinFail || state.documents.latest()?.text !== NEW) return ok(undefined);
+      site.serve("n4", NEW);
+      controlPlane.members = [...controlPlane.members, "n4"];
+      return ok(undefined);
+    },
+  });
+  operator.put("n4.yaml", NEW);
+  operator.put("worker.yaml", `role: worker\nnode: { name: w1 }\ncluster: { name: shop }\n${JOIN}`);
+  operator.put("vrrp.txt", "old-pass");
+});
+afterEach(() => site.close());
+
+const peersOf = (name: string) =>
+  /unicastPeers:([^a-z]*)/.exec(site.node(name).state.baseline.get()?.document.text ?? "")?.[1]?.match(/[\d.]+/g);
+
+test("the dead one leaves etcd, the new one joins with a token that nobody saw, and all have each other as peers", async () => {
+  const ran = await site.cctl(REPLACE);
+  expect([ran.status, ran.err]).toEqual([0, expect.not.stringContaining("cctl:")]);
+  expect(removed).toEqual(["kubectl delete etcdmembers.etcd.k0sproject.io n3", "etcd leave --peer-address n3"]);
+  const token = site.node("n4").machine.text("/etc/corium/secrets/join-token") ?? "";
+  expect(gunzipSync(Buffer.from(token, "base64")).toString()).toContain(SECRET);
+  expect(ran.out + ran.err).not.toContain(token);
+  expect(["n1", "n2", "n4"].map(peersOf)).toEqual([
+    ["10.0.0.2", "10.0.0.4"],
+    ["10.0.0.1", "10.0.0.4"],
+    ["10.0.0.1", "10.0.0.2"],
+  ]);
+  expect(
+    site
+      .node("n1")
+      .state.events.last()
+      .map(({ kind }) => kind),
+  ).toContain("node-removed");
+});
+
+test("a join that fails is told, and the same command goes on", async () => {
+  doesJoinFail = true;
+  expect((await site.cctl(REPLACE)).err).toMatch(/n3 is out of the cluster.*no route/s);
+  doesJoinFail = false;
+  const again = await site.cctl(REPLACE);
+  expect(again.out).toContain("the cluster knows no n3");
+  expect([again.status, removed.length]).toEqual([0, 2]);
+});
+
+test("a worker is made anew under its name, and no controller restarts", async () => {
+  const ran = await site.cctl("cluster replace w1 n4 --via n1 --file worker.yaml --yes");
+  expect([ran.err, removed, site.log]).toEqual(["", ["kubectl delete node w1"], []]);
+});
+
+test.each([
+  [REPLACE.replace("n3", "n2"), "n2 is at work"],
+  [REPLACE.replace("n3", "n1"), "n1 is this node"],
+  [REPLACE.replace("n3", "w2"), "w2 is Ready"],
+  [REPLACE.replace("n3", "w1"), "w1 was a worker"],
+  [REPLACE.replace("n3", "n_3!"), "no host name"],
+  [REPLACE.replace("n4", "n2"), "in service already"],
+  [REPLACE.replace(" --via n2", ""), "name each of n1, n2"],
+  [REPLACE.replace(" --secret vrrp=vrrp.txt", ""), "lacks the secrets vrrp"],
+  [REPLACE.replace("--yes", "--dry-run"), "n3 is taken out of etcd"],
+])("%s takes nobody out", async (line, said) => {
+  const ran = await site.cctl(line);
+  expect(ran.out + ran.err).toContain(said);
+  expect([removed, site.node("n4").state.documents.latest()]).toEqual([[], undefined]);
+});
+
+test("nobody is taken out while a second controller is silent", async () => {
+  site.controlPlane.silent = ["n2", "n3"];
+  expect((await site.cctl(REPLACE)).err).toContain("not the only controller without a sign of life");
+  expect(removed).toEqual([]);
+});
