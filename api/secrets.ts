@@ -11,6 +11,7 @@ import type { ApplyAnswer } from "../contract/wire.ts";
 import { problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 import { keyPathsOf } from "../wireguard/render.ts";
+import { changesPassword, isPasswordField } from "../provision/outbound/passwords.ts";
 
 export const secretsSchema = z.record(z.string(), z.string()).meta({
   description: `by name, each becomes a file below ${SECRETS_FOLDER}, where the document names it; never given out again`,
@@ -76,7 +77,7 @@ export async function applyWithSecrets(
 
 /**
  * What `cctl` may find beside the document. Who gives one has claimed the node, so that the operator CA is wanted only where
- * an apply changes it. Beside it an apply needs only the keys whose files it writes, and a VRRP password from a new source.
+ * an apply changes it. Beside it an apply needs only the keys whose files it writes, and passwords from a new source.
  */
 export async function missingIn(
   { host }: Pick<ApiServices, "host">,
@@ -89,6 +90,7 @@ export async function missingIn(
     if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
     if (field.startsWith("ha.")) return changes("ha.authPassFrom.") ?? true;
     if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
+    if (isPasswordField(field)) return plan === undefined || changesPassword(plan.fields, field);
     return plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true;
   });
   const missing = await missingSecrets(

@@ -9,7 +9,6 @@ import { ANY_TIME } from "../config/load.ts";
 import { inlineSecrets } from "../config/secrets.ts";
 import { addressesToRecord } from "../k0s/addresses.ts";
 import { unitOf } from "../k0s/argv.ts";
-import { fillSecrets } from "../k0s/fill.ts";
 import { valueAt } from "../k0s/merge.ts";
 import { parseUnit } from "../k0s/parse.ts";
 import { K0S_CONFIG, unitFile } from "../k0s/paths.ts";
@@ -33,6 +32,8 @@ import { type ApplyDependencies, busy, type Refused, refused } from "./service/m
 import { recordTogether } from "./transaction.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { secretFieldOf } from "../kit/rendered.ts";
+import { fillFiles } from "../provision/parts/change.ts";
+import { withStoredPasswords } from "./passwords.ts";
 
 export interface AdoptRequest {
   readonly text: string;
@@ -105,6 +106,7 @@ async function compare(dependencies: ApplyDependencies, document: Document): Pro
   if (!machineId.ok) return machineId;
   const stored = await withStoredSecrets(host, inlineSecrets(document));
   if (!stored.ok) return stored;
+  const secrets = await withStoredPasswords(host, document, stored.value);
   let best: Compared | undefined;
   const { candidates, second } = await ownAddresses(host, document);
   for (const own of candidates) {
@@ -113,7 +115,7 @@ async function compare(dependencies: ApplyDependencies, document: Document): Pro
       machineId: machineId.value.trim(),
       addresses: addressesToRecord(document, own, second),
     };
-    const found = await compareWith(dependencies, document, node, stored.value);
+    const found = await compareWith(dependencies, document, node, secrets);
     const compared = { ...found, node, k0sVersion: version.value };
     if (best === undefined || compared.differences.length < best.differences.length) best = compared;
   }
@@ -175,8 +177,8 @@ async function compareWith(
     const known = field === undefined ? undefined : stored.get(field)?.reveal().trim();
     if (field !== undefined) secrets.set(field, new Secret(field, found.value.trim()));
     if (field !== undefined && (known === undefined || known === found.value.trim())) continue;
-    const filled = fillSecrets(file, secrets);
-    if (filled.ok && filled.value.content === found.value) continue;
+    const filled = fillFiles([file], secrets);
+    if (filled.ok && filled.value[0]?.content === found.value) continue;
     const prints = secretFingerprints(secrets, fingerprintKey);
     const diff = handEditDiff({ expected: file, found: found.value, secretFingerprints: prints, fingerprintKey });
     const message = `${path} differs from what that document renders`;

@@ -25,6 +25,7 @@ import { sha256Of } from "../kit/sha256.ts";
 import { stacksOf, STEPS } from "./steps.ts";
 import { changeParts, prepareFiles } from "../provision/parts/change.ts";
 import { withOverlayKeys } from "./overlay.ts";
+import { withPasswords } from "./passwords.ts";
 
 export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "text"> {
   readonly operation: string;
@@ -84,7 +85,8 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
   }
   const fresh = (plan.newSecrets ?? []).flatMap(({ field, secret }) => (secret ? [[field, secret] as const] : []));
   const stored = await withStoredSecrets(host, new Map([...input.secrets, ...fresh]));
-  const secrets = stored.ok ? await withOverlayKeys(ports, input.proposal, plan.files, stored.value) : stored;
+  const keys = stored.ok ? await withOverlayKeys(ports, input.proposal, plan.files, stored.value) : stored;
+  const secrets = keys.ok ? await withPasswords(ports, input.proposal, plan.diff.fields, keys.value) : keys;
   if (!secrets.ok) return { status: "failed", error: secrets.error };
   const changes = await step(ports, STEPS.check, () => prepare(plan, secrets.value, host));
   if (!changes.ok) return { status: "failed", error: changes.error };

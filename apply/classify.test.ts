@@ -26,7 +26,8 @@ function mutations(
 ): readonly { path: string; class: string; patch: (value: unknown) => object }[] {
   const shape = shapeOf(schema);
   const { class: fieldClass } = metaOf(schema);
-  if (fieldClass !== undefined) return path.endsWith("].name") ? [] : [{ path, class: fieldClass, patch: build }];
+  if (fieldClass !== undefined)
+    return /\]\.name$|^registries\[x\]\.host$/.test(path) ? [] : [{ path, class: fieldClass, patch: build }];
   if (shape.kind === "list")
     return mutations(shape.item, `${path}[x]`, (value) => build([{ name: "x", ...(value as object) }]));
   return Object.entries(shape.kind === "map" ? shape.fields : {}).flatMap(([key, field]) =>
@@ -52,6 +53,7 @@ const full = {
   disks: [entry],
   zfs: [entry],
   wireguard: [entry],
+  registries: [entry],
   install: { disk: "/dev/vda", wipe: false },
 };
 

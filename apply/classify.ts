@@ -11,6 +11,9 @@ import { withFingerprints } from "./fingerprint.ts";
 import { goneObjects } from "./objects.ts";
 import { changedOverrides, chartNames, isSameConfig } from "./overrides.ts";
 import { namesOtherK0s, wordedAs } from "./same-meaning.ts";
+import { unitOf } from "../k0s/argv.ts";
+import { renderOutbound } from "../provision/outbound/render.ts";
+import { isSame } from "./canonical.ts";
 
 export interface DocumentDiff {
   readonly result: "unchanged" | "reconcilable" | "guarded" | "refused";
@@ -186,7 +189,8 @@ function hintOf(path: string, fieldClass: FieldClass, { standings }: DiffOptions
 }
 
 /** What is rendered has a placeholder for it, and so does not show its change. */
-const isPassword = ({ path }: FieldChange): boolean => path === "ha.authPass" || path === "ha.authPassFrom";
+const isPassword = ({ path }: FieldChange): boolean =>
+  path === "ha.authPass" || path === "ha.authPassFrom" || path.startsWith("proxy.password");
 
 export function diffDocuments(running: Document, proposal: Document, options: DiffOptions): DocumentDiff {
   const replaced = options.replaced ?? [];
@@ -215,8 +219,9 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
     .map((change) => publicChange(change, options.fingerprintKey, options))
     .concat(options.secretChanges ?? [])
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
-  const doesRestart =
-    fields.length > 0 && !isRefused && (fields.some(isPassword) || !isSameConfig(configs.running, configs.proposal));
+  const isSameForK0s = (): boolean =>
+    isSameConfig(configs.running, configs.proposal) && isSame(renderOutbound(running), renderOutbound(proposal));
+  const doesRestart = fields.length > 0 && !isRefused && (fields.some(isPassword) || !isSameForK0s());
   return {
     result: resultOf(fields, isRefused),
     ...(reason === undefined ? {} : { reason }),
@@ -226,7 +231,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
     charts,
     vanished,
     moved: [...new Set(fields.flatMap(({ path, hint }) => (hint === undefined ? [] : (movedAddon(path) ?? []))))],
-    restarts: doesRestart ? ["k0scontroller"] : [],
+    restarts: doesRestart ? [unitOf(proposal)] : [],
   };
 }
 

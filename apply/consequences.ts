@@ -93,10 +93,23 @@ function describeStore(running: Document, { backupStore }: Document): readonly s
   return [`backups of ${senders} are taken and kept in ${backupStore?.path}`];
 }
 
+function describeRegistries(running: Document, proposal: Document, { fields }: DocumentDiff): readonly string[] {
+  if (!fields.some(({ path }) => path.startsWith("registries["))) return [];
+  if (proposal.role === "controller") return ["registries has no effect here: a controller runs no containerd"];
+  const isSwitched = [running, proposal].some(({ registries = [] }) => registries.length === 0);
+  return [
+    ...(isSwitched
+      ? ["k0s starts containerd anew, for the first registry and after the last; running pods go on"]
+      : []),
+    "containerd goes by the changed registries from its next pull on",
+  ];
+}
+
 /** What a person would notice of a difference that is not refused. */
 export function describeConsequences(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
-  if (diff.restarts.length > 0) {
+  if (diff.restarts.includes("k0sworker")) lines.push("k0sworker restarts: running pods go on");
+  if (diff.restarts.includes("k0scontroller")) {
     lines.push(
       "k0scontroller restarts: the Kubernetes API of this node does not answer for about a minute, running pods go on",
     );
@@ -115,6 +128,7 @@ export function describeConsequences(running: Document, proposal: Document, diff
   }
   lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));
   lines.push(...describeBackups(running, proposal), ...describeStore(running, proposal));
+  lines.push(...describeRegistries(running, proposal, diff));
   lines.push(...describeImages(running, proposal));
   for (const override of diff.overrides) {
     lines.push(`k0s.patch now decides ${override}: what becomes of the running cluster is yours to know`);
@@ -138,7 +152,7 @@ export function describeUndo(
   const when = [doesRestart ? "k0s does not come back" : "", isConfirmed ? "nobody confirms it in time" : ""];
   const files =
     fileCount === 0 ? "everything is as before" : `${fileCount} ${fileCount === 1 ? "file is" : "files are"} put back`;
-  const restart = doesRestart ? " and k0scontroller starts with the old ones" : "";
+  const restart = doesRestart ? ` and ${diff.restarts.join(", ")} starts with the old ones` : "";
   const lines = [`if ${when.filter((part) => part !== "").join(", or ")}, ${files}${restart}`];
   for (const field of diff.fields) {
     const [, name] = /^addons\[([^\]]+)\]$/.exec(field.path) ?? [];

@@ -51,7 +51,10 @@ const asBlock = (value: unknown): Plain =>
 
 const namesOf = (entries: unknown): Map<string, Plain> =>
   new Map(
-    (Array.isArray(entries) ? entries : []).map((entry: unknown) => [String(asBlock(entry)["name"]), asBlock(entry)]),
+    (Array.isArray(entries) ? entries : []).map((entry: unknown) => [
+      String(asBlock(entry)["name"] ?? asBlock(entry)["host"]),
+      asBlock(entry),
+    ]),
   );
 
 export function diffFields(running: object, proposal: object): FieldDiff {

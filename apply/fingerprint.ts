@@ -22,8 +22,11 @@ function replaceSecrets(value: unknown, name: string, isSecret: IsSecret, key: s
 }
 
 /** For hashing: exactly the secrets of the schema become fingerprints; `name` is the field that holds the value. */
-export const withSecretFingerprints = (value: unknown, name: string, key: string): unknown =>
-  replaceSecrets(value, name, (field) => SECRET_FIELDS.has(field), key);
+export function withSecretFingerprints(value: unknown, name: string, key: string): unknown {
+  // A `password` among the values of a chart is none of the schema, and recorded hashes were made with its text.
+  const hasPassword = name === "password" || name === "registries";
+  return replaceSecrets(value, name, (field) => (field === "password" ? hasPassword : SECRET_FIELDS.has(field)), key);
+}
 
 /** For showing: whatever looks like a secret becomes a fingerprint too. */
 export const withFingerprints = (value: unknown, name: string, key: string): unknown =>

@@ -20,6 +20,7 @@ import { isSame } from "./canonical.ts";
 import { fingerprint } from "./fingerprint.ts";
 import type { NewSecret } from "./plan.ts";
 import type { ApplyRequest } from "./service/model.ts";
+import { changedPasswordFiles } from "./passwords.ts";
 
 interface Comparison extends Pick<ApplyRequest, "isDryRun" | "isCoordinated" | "isInTurn" | "rotate"> {
   readonly running: Document;
@@ -81,7 +82,9 @@ export async function findNewSecrets(host: Host, input: Comparison): Promise<Res
       ...(path === undefined ? {} : { file: { path, mode: 0o600, content: `${text}\n` } }),
     });
   }
-  return ok(found);
+  // As for the others: what several nodes are given together takes nothing along that only one of them has.
+  if (input.isCoordinated === true || input.isInTurn === true) return ok(found);
+  return ok([...found, ...(await changedPasswordFiles(host, proposal, { ...input.baseline, fingerprintKey }))]);
 }
 
 /** Such a key is rendered from no document, so its file is written as it is. */

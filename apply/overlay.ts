@@ -50,7 +50,7 @@ export async function withOverlayKeys(
       if (stored.ok) secrets.set(path, new Secret(path, stored.value));
       continue;
     }
-    const fetched = await resolveSecrets(host, [{ path, source }], { report });
+    const fetched = await resolveSecrets(host, [{ path, source }], { report, document: proposal });
     if (!fetched.ok) return fetched;
     for (const secret of fetched.value.values()) {
       const checked = checkResolvedSecret(path, secret, { nowMs: host.clock.nowMs() });

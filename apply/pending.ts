@@ -5,6 +5,7 @@ import type { SecretField } from "../config/secrets.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isRecorded } from "./input-hash.ts";
 import { partOf } from "../provision/parts/table.ts";
+import { homeOf, isPasswordField } from "../provision/outbound/passwords.ts";
 
 /** From what an apply does at once to what none takes. */
 const BY_WEIGHT: readonly EffectClass[] = [
@@ -86,6 +87,10 @@ export const watchedSecrets = (
 
 /** The next apply takes it. Others share it, so the cure is the verb that gives it to all of them. */
 export function secretChanged(field: string, file: string): ConfigReason {
+  if (isPasswordField(field)) {
+    const message = `${field}: ${file} holds another password than the node works with; \`cctl apply\` the document again`;
+    return { code: "secret-changed", message, path: file, class: effectOfFile(homeOf(field)) };
+  }
   const isOverlay = field.startsWith("wireguard");
   const what = isOverlay
     ? "the overlay keeps its key until the next apply"

@@ -7,7 +7,7 @@ import type { FieldChange } from "../contract/wire.ts";
 import type { Secret } from "../kit/secret.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
-import { joins } from "../k0s/argv.ts";
+import { joins, unitOf } from "../k0s/argv.ts";
 import type { ChartStanding } from "../k0s/charts/parse.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
 import { renderNode, type RenderedNode } from "../provision/render.ts";
@@ -20,6 +20,7 @@ import { partsOf } from "../provision/parts/table.ts";
 import { secretFields } from "../config/secrets.ts";
 import { keyFieldOf } from "../wireguard/render.ts";
 import { isSame } from "./canonical.ts";
+import { changesPassword, isPasswordField, passwordsIn } from "../provision/outbound/passwords.ts";
 
 /** As recorded in the baseline; never derived again. */
 export interface NodeFacts {
@@ -45,7 +46,7 @@ export interface PlanInput {
   readonly newSecrets?: readonly NewSecret[];
 }
 
-/** The VRRP password or a key of an overlay, where it is to be another one than the node has. */
+/** A password or a key of an overlay, where it is to be another one than the node has. */
 export interface NewSecret {
   readonly field: string;
   /** The file from which k0s or networkd reads it. */
@@ -99,7 +100,9 @@ export function planApply(input: PlanInput): ApplyPlan {
     ownPatch: input.ownPatch === true,
     replaced: input.replaced ?? [],
     secretChanges: newSecrets.flatMap(({ field, usedIn, change }) =>
-      change === undefined ? [] : [{ path: field, class: usedIn === K0S_CONFIG ? "safe" : "guarded", ...change }],
+      change === undefined
+        ? []
+        : [{ path: field, class: usedIn === K0S_CONFIG || isPasswordField(field) ? "safe" : "guarded", ...change }],
     ),
     ...(input.standings === undefined ? {} : { standings: input.standings }),
     ...handedOver,
@@ -109,27 +112,33 @@ export function planApply(input: PlanInput): ApplyPlan {
   const after = render(proposal);
   if (diff.result === "refused") return { diff, ...nothing, warnings: after.findings };
   const before = render(running);
-  const files = changedFiles(before, after, input);
+  const files = changedFiles(before, after, input, diff);
   return {
     diff,
     files,
     newSecrets,
     charts: changedCharts(proposal, diff),
-    restarts: partsOf(files).some(({ notice }) => notice === "restart-k0s") ? ["k0scontroller"] : [],
+    restarts: partsOf(files).some(({ notice }) => notice === "restart-k0s") ? [unitOf(proposal)] : [],
     consequences: [...describeConsequences(running, proposal, diff), ...describeCutOff(partsOf(files))],
     undo: describeUndo(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
   };
 }
 
-function changedFiles(before: RenderedNode, after: RenderedNode, input: PlanInput): readonly FileChange[] {
+function changedFiles(
+  before: RenderedNode,
+  after: RenderedNode,
+  input: PlanInput,
+  { fields }: DocumentDiff,
+): readonly FileChange[] {
   const key = input.fingerprintKey;
   const old = new Map(before.files.map((file) => [file.path, file]));
   const next = new Map(after.files.map((file) => [file.path, file]));
   const changes: FileChange[] = [];
   for (const [path, file] of next) {
     const known = old.get(path);
-    if (known !== undefined && isSameFile(known, file, input)) continue;
+    const hasNewPassword = passwordsIn(file).some((field) => changesPassword(fields, field));
+    if (known !== undefined && !hasNewPassword && isSameFile(known, file, input)) continue;
     changes.push({ action: "write", path, file, diff: unifiedDiff(path, known?.content, file.content, key) });
   }
   for (const [path, file] of old) {

@@ -25,6 +25,10 @@ export function readCertificates(pem: string): readonly (Certificate | undefined
   });
 }
 
+/** The certificates of a text that has no damaged one: each once, in one spelling and one order. */
+export const canonicalCertificates = (pem: string): readonly string[] =>
+  [...new Set(pemBlocks(pem).map((block) => new X509Certificate(block).toString()))].toSorted();
+
 const BEGIN = "-----BEGIN CERTIFICATE-----";
 const END = "-----END CERTIFICATE-----";
 

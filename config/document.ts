@@ -23,6 +23,7 @@ export type WireguardPeer = WireguardSpec["peers"][number];
 export type SecretSource = NonNullable<WireguardSpec["privateKeyFrom"]>;
 export type Role = NonNullable<Document["role"]>;
 export type Taint = Document["node"]["taints"][number];
+export type Registry = NonNullable<Document["registries"]>[number];
 export type Addon = Document["addons"][number];
 export type ManifestStack = Document["manifests"][number];
 export type DiskSpec = Document["disks"][number];

@@ -1,4 +1,5 @@
 import type { Document } from "./document.ts";
+import { getAt } from "./path.ts";
 import { patternsWhere } from "./schema/table.ts";
 import { fromEntries } from "./schema/walk.ts";
 
@@ -41,10 +42,10 @@ export function redactPlain(value: unknown, options: RedactOptions = {}): unknow
   return copy(value, "", "");
 }
 
-/** Lists of the schema's root are of named things; peers are not. */
+/** Lists of the schema's root are of named things, a registry by its host; peers are not. */
 export function nameOf(pattern: string, entry: unknown): string | undefined {
   if (pattern.includes(".") && pattern !== "manifests[].files") return undefined;
-  const name = typeof entry === "object" && entry !== null ? (entry as { readonly name?: unknown }).name : undefined;
+  const name = getAt(entry, [pattern === "registries" ? "host" : "name"]);
   return typeof name === "string" ? name : undefined;
 }
 

@@ -5,6 +5,7 @@ import { appError } from "../kit/app-error.ts";
 import type { Http, HttpRequest } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
+import { proxyFor } from "./http-proxy.ts";
 
 const MAX_REDIRECTS = 5;
 
@@ -72,8 +73,10 @@ async function fetchOnce(
   if (request.bearer !== undefined && isSameOrigin) headers.set("authorization", `Bearer ${request.bearer.reveal()}`);
   const [method, type] = request.isPatch === true ? ["PATCH", "merge-patch+json"] : ["POST", "json"];
   if (request.post !== undefined) headers.set("content-type", `application/${type}`);
+  const proxy = request.proxy && proxyFor(url, request.proxy);
   try {
     const response = await fetch(url, {
+      ...(request.proxy && { proxy: proxy ?? false }),
       ...(request.post === undefined ? {} : { method, body: request.post }),
       headers,
       redirect: "manual",
@@ -92,6 +95,7 @@ async function fetchOnce(
                 : { cert: request.identity.certificate, key: request.identity.privateKey.reveal() }),
             },
     });
+    if (proxy !== undefined && response.status === 407) return err(proxyRefuses(url, proxy, 407));
     const location = response.headers.get("location");
     if (response.status >= 300 && response.status < 400 && response.status !== 304 && location !== null) {
       await response.body?.cancel();
@@ -103,7 +107,7 @@ async function fetchOnce(
     }
     return ok({ status: response.status, body });
   } catch (thrown) {
-    return err(fetchError(url, thrown));
+    return err(fetchError(url, thrown, proxy));
   }
 }
 
@@ -129,8 +133,25 @@ export async function readCapped(
 /** Without user, password and query: they may be secrets. */
 const shown = (url: URL): string => `${url.protocol}//${url.host}${url.pathname}`;
 
-/** What `fetch` threw, by Bun's and the system's codes. */
-export function fetchError(url: URL, thrown: unknown): AppError {
+/** Time may mend what a proxy could not reach, but not what it does not allow. */
+function proxyRefuses(url: URL, proxy: string, status: number): AppError {
+  const who = `the proxy ${new URL(proxy).host}`;
+  if (status !== 407)
+    return appError(status >= 500 ? "refused" : "protocol", `${who} answers ${status} for ${shown(url)}`);
+  return appError("protocol", `${who} wants another user or password`, { hint: "see proxy.user and proxy.password" });
+}
+
+/** What `fetch` threw. Through a proxy it may be the fault of either, so both are named. */
+export function fetchError(url: URL, thrown: unknown, proxy?: string): AppError {
+  const error = errorByCode(url, thrown);
+  if (proxy === undefined) return error;
+  // A tunnel that was not opened.
+  if (thrown instanceof Error && "status" in thrown) return proxyRefuses(url, proxy, Number(thrown.status));
+  return { ...error, message: `${error.message} (through the proxy ${new URL(proxy).host})` };
+}
+
+/** By Bun's and the system's codes. */
+function errorByCode(url: URL, thrown: unknown): AppError {
   const code = thrown instanceof Error && "code" in thrown ? String(thrown.code) : "";
   const name = thrown instanceof Error ? thrown.name : "";
   const where = shown(url);

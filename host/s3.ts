@@ -12,6 +12,7 @@ import type { OpenBucket } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { fetchError, readCapped } from "./http.ts";
+import { proxyFor } from "./http-proxy.ts";
 
 type Where = Parameters<OpenBucket>[0];
 
@@ -71,8 +72,10 @@ export const realBucket: OpenBucket = (where) => {
 async function ask(where: Where, call: Call, signal: AbortSignal): Promise<Result<Uint8Array, AppError>> {
   const { endpoint, trust } = where;
   const url = urlOf(where, call);
+  const proxy = where.proxy && proxyFor(new URL(url), where.proxy);
   try {
     const response = await fetch(url, {
+      ...(where.proxy && { proxy: proxy ?? false }),
       method: call.method,
       headers: await signedHeaders(where, call, url),
       ...(call.body && { body: call.body }),
@@ -89,7 +92,7 @@ async function ask(where: Where, call: Call, signal: AbortSignal): Promise<Resul
     const why = said === undefined ? `it answers ${response.status}` : `${said.Code}: ${said.Message}`;
     return fail("s3", `${endpoint}: ${why.slice(0, 200)}`);
   } catch (thrown) {
-    return { ok: false, error: fetchError(new URL(endpoint), thrown) };
+    return { ok: false, error: fetchError(new URL(endpoint), thrown, proxy) };
   }
 }
 

@@ -98,15 +98,30 @@ export interface Bucket {
   remove(key: string, timeoutMs: number): Promise<Result<void, AppError>>;
 }
 
-export type OpenBucket = (where: {
-  readonly endpoint: string;
-  readonly region?: string;
-  readonly bucket: string;
-  readonly accessKeyId: string;
-  readonly secretAccessKey: Secret;
+/** The addresses are secrets: they hold the password. */
+export interface Proxy {
+  readonly http?: Secret;
+  readonly https?: Secret;
+  /** Names, addresses and ranges that are called directly, as are the networks that the machine is on. */
+  readonly exceptions: readonly string[];
+}
+
+/** What a call that leaves the cluster goes by. */
+export interface Outbound {
   /** PEM certificates trusted beside the system's. */
   readonly trust?: string;
-}) => Bucket;
+  readonly proxy?: Proxy;
+}
+
+export type OpenBucket = (
+  where: Outbound & {
+    readonly endpoint: string;
+    readonly region?: string;
+    readonly bucket: string;
+    readonly accessKeyId: string;
+    readonly secretAccessKey: Secret;
+  },
+) => Bucket;
 
 export interface Clock {
   /** Wall clock, milliseconds since 1970. */
@@ -150,7 +165,7 @@ export interface Systemd {
   journalTail(unit: string, lines: number): Promise<Result<readonly string[], AppError>>;
 }
 
-export interface HttpRequest {
+export interface HttpRequest extends Outbound {
   readonly url: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** Only these bytes are asked for, also of a host that it is redirected to. A server may send all: status 200. */
@@ -164,8 +179,6 @@ export interface HttpRequest {
   readonly bearer?: Secret;
   readonly timeoutMs: number;
   readonly maxBytes: number;
-  /** PEM certificates trusted beside the system's. */
-  readonly trust?: string;
   /** Nothing but `trust` is. */
   readonly isTrustAlone?: true;
   /** Who asks, PEM. */

@@ -1,6 +1,6 @@
 /** What is read from the machine before anything is decided, and the waits of a first boot. Changes nothing. */
 import type { AppError } from "../kit/app-error.ts";
-import type { SecretSource } from "../config/document.ts";
+import type { Document, SecretSource } from "../config/document.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import type { Attempt } from "./secrets.ts";
@@ -9,12 +9,12 @@ import type { MachineFacts, Network, Route } from "./facts.ts";
 import { callK0s } from "../k0s/call.ts";
 import { appError, fail } from "../kit/app-error.ts";
 import { err, ok } from "../kit/result.ts";
-import { SITE_AUTHORITY } from "../kit/paths.ts";
 import { Secret } from "../kit/secret.ts";
 import { parseDuration } from "../config/duration.ts";
 import { judgeClock } from "./clock.ts";
 import { parseLinks, parseMemory, parseNameservers, parseRoutes } from "./facts.ts";
 import { backoffMs, judgeFileError, judgeHttpError, judgeStatus, judgeText, shownUrl } from "./secrets.ts";
+import { outboundOf, readOutbound } from "./outbound/read.ts";
 
 /** The wait for whatever comes: long enough for a slow console, short enough for a person. */
 const pollMs = 1_000;
@@ -152,11 +152,16 @@ export interface SecretSourceField {
   readonly isFromSource?: (stored: string) => boolean;
 }
 
+export interface Fetching extends Waiting {
+  /** Whose CAs and proxy hold. Absent: those that the node runs with. */
+  readonly document?: Document;
+}
+
 /** All of them at once, so that their waits overlap; every failure is told, not only the first. */
 export async function resolveSecrets(
   host: Host,
   fields: readonly SecretSourceField[],
-  waiting: Waiting,
+  waiting: Fetching,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const outcomes = await Promise.all(
     fields.map(async (field) => ({ field, got: await resolveOne(host, field, waiting) })),
@@ -180,7 +185,7 @@ export async function resolveSecrets(
 async function resolveOne(
   host: Host,
   field: SecretSourceField,
-  { report, signal }: Waiting,
+  { report, signal, document }: Fetching,
 ): Promise<Result<Secret, AppError>> {
   const { source } = field;
   const stored = field.fallbackFile === undefined ? undefined : await host.files.readText(field.fallbackFile);
@@ -189,7 +194,7 @@ async function resolveOne(
   const startMs = host.clock.monotonicMs();
   const limitMs = fallback !== "" || source.waitFor === undefined ? 0 : (parseDuration(source.waitFor) ?? 0);
   for (let attempt = 0; ; attempt++) {
-    const outcome = await attemptSecret(host, field);
+    const outcome = await attemptSecret(host, field, document);
     if (outcome.kind === "value") return ok(new Secret(field.path, outcome.text));
     const leftMs = limitMs - (host.clock.monotonicMs() - startMs);
     if (outcome.kind === "never" || leftMs <= 0) {
@@ -203,7 +208,7 @@ async function resolveOne(
   }
 }
 
-async function attemptSecret(host: Host, { path, source }: SecretSourceField): Promise<Attempt> {
+async function attemptSecret(host: Host, { path, source }: SecretSourceField, document?: Document): Promise<Attempt> {
   if (source.file !== undefined) {
     const text = await host.files.readText(source.file, { maxBytes: 1_048_576 });
     return text.ok ? judgeText(text.value, source.file) : judgeFileError(text.error, source.file);
@@ -216,13 +221,15 @@ async function attemptSecret(host: Host, { path, source }: SecretSourceField): P
     bearer = new Secret(`${path}.authFile`, auth.text);
   }
   const url = source.url ?? "";
-  const authority = await host.files.readText(SITE_AUTHORITY, { maxBytes: 1_048_576 });
+  const outbound = document === undefined ? ok(await readOutbound(host)) : await outboundOf(host, document);
+  // The proxy's password may be given while this waits.
+  if (!outbound.ok) return { kind: "later", error: outbound.error };
   const answer = await host.http({
     url,
     timeoutMs: 30_000,
     maxBytes: 1_048_576,
     ...(bearer === undefined ? {} : { bearer }),
-    ...(authority.ok ? { trust: authority.value } : {}),
+    ...outbound.value,
   });
   if (!answer.ok) return judgeHttpError(answer.error, shownUrl(url), await isClockSynced(host));
   return judgeStatus(answer.value.status, new TextDecoder().decode(answer.value.body), shownUrl(url));

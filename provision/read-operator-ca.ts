@@ -8,14 +8,16 @@ import { resolveSecrets } from "./gather.ts";
 /** PEM, not looked at; undefined when the document names none. */
 export async function readOperatorCa(
   host: Host,
-  api: NonNullable<Document["api"]>,
+  document: Document,
   signal?: AbortSignal,
 ): Promise<Result<string | undefined, AppError>> {
-  if (api.operatorCA !== undefined) return ok(api.operatorCA);
-  if (api.operatorCAFrom === undefined) return ok(undefined);
+  const { api } = document;
+  if (api?.operatorCA !== undefined) return ok(api.operatorCA);
+  if (api?.operatorCAFrom === undefined) return ok(undefined);
   const path = "api.operatorCAFrom";
   const resolved = await resolveSecrets(host, [{ path, source: api.operatorCAFrom }], {
     report: () => {},
+    document,
     ...(signal === undefined ? {} : { signal }),
   });
   if (!resolved.ok) return err(resolved.error);

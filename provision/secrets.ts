@@ -24,7 +24,7 @@ export function judgeText(text: string, where: string): Attempt {
   return { kind: "value", text: trimmed };
 }
 
-export function judgeFileError(error: AppError, path: string): Attempt {
+export function judgeFileError(error: AppError, path: string): Exclude<Attempt, { kind: "value" }> {
   const kind = error.code === "ENOENT" ? "later" : "never";
   const how = kind === "later" ? howToGive(path) : undefined;
   const hint = how === undefined ? {} : { hint: `give it with \`${how}\`` };

@@ -1,4 +1,5 @@
 /** Executors of the node's own steps. What they need beside the host comes in as small ports, so tests need no database. */
+import type { Document } from "../config/document.ts";
 import type { AppError } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
@@ -23,6 +24,8 @@ export interface NodePorts {
   readonly clockConfirmed: () => void;
   /** An event that a person should see later. */
   readonly warn: (message: string) => void;
+  /** Its CAs and its proxy hold before their files are written. */
+  readonly document: Document;
   /** The secret sources of the document, by field path. */
   readonly secretSources: ReadonlyMap<string, SecretSourceField>;
   /** The check of what is resolved: right kind of token, length of the pass, … . A value is a warning. */
@@ -61,7 +64,7 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
       check: async (step) => ok(step.fields.every((field) => ports.secrets.has(field)) ? "done" : "todo"),
       run: async (step, { host, report }) => {
         const fields = step.fields.flatMap((path) => ports.secretSources.get(path) ?? []);
-        const resolved = await resolveSecrets(host, fields, { report });
+        const resolved = await resolveSecrets(host, fields, { report, document: ports.document });
         if (!resolved.ok) return resolved;
         for (const [path, secret] of resolved.value) {
           const checked = ports.checkSecret(path, secret);

@@ -43,6 +43,7 @@ import { sha256Of } from "../../kit/sha256.ts";
 import type { NoticeContext, Reason } from "../../kit/notice.ts";
 import { changeParts, fillFiles } from "../../provision/parts/change.ts";
 import { secretFieldOf } from "../../kit/rendered.ts";
+import { withStoredPasswords } from "../passwords.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
   /** The render version of this release; another one for tests. */
@@ -183,7 +184,7 @@ async function prepare({
   const keyFiles = files.filter((file) => secretFieldOf(file) !== undefined);
   const untouched = new Set(keyFiles.map(({ path }) => path));
   const others = files.filter(({ path }) => !untouched.has(path));
-  const filled = fillFiles(others, secrets.value);
+  const filled = fillFiles(others, await withStoredPasswords(host, document, secrets.value));
   if (!filled.ok) return filled;
   const known = Object.entries(baseline.rendered).filter(([path]) => !untouched.has(path));
   const plan = planRerender(filled.value, Object.fromEntries(known), sha256Of);

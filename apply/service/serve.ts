@@ -130,11 +130,11 @@ async function withLeader({ host, state }: ApplyDependencies, outcome: ApplyOutc
 /** The CA that the node would obey; nothing where it is the one that it obeys already. */
 async function readNewCa(
   { host, state }: ApplyDependencies,
-  { api }: Document,
+  proposal: Document,
   { diff }: ApplyPlan,
 ): Promise<{ readonly newCa?: NewCa } | Refused> {
-  if (api === undefined || !diff.fields.some(({ path }) => path.startsWith("api.operatorCA"))) return {};
-  const pem = await readOperatorCa(host, api);
+  if (!diff.fields.some(({ path }) => path.startsWith("api.operatorCA"))) return {};
+  const pem = await readOperatorCa(host, proposal);
   if (!pem.ok) return refused(503, pem.error.code, `nothing was changed: ${formatError(pem.error)}`);
   if (pem.value === undefined) return {};
   const checked = checkAuthority(pem.value, host.clock.nowMs());

@@ -15,6 +15,7 @@ import { checkManifests } from "./manifests.ts";
 import { checkMounts } from "./mounts.ts";
 import { checkLabels, checkTaints } from "./node.ts";
 import { checkNotYet } from "./not-yet.ts";
+import { checkProxy, checkRegistries } from "./outbound.ts";
 import { checkRaid } from "./raid.ts";
 import { checkRanges, checkVirtualIp } from "./ranges.ts";
 import { checkRole } from "./role.ts";
@@ -39,6 +40,8 @@ export const RULES: readonly Rule[] = [
   checkNotYet,
   checkJoin,
   checkApi,
+  checkProxy,
+  checkRegistries,
   checkLabels,
   checkTaints,
   checkAddons,

@@ -5,6 +5,7 @@ import { cluster, join, network, role, storage } from "./cluster.ts";
 import { dns, links, time } from "./links.ts";
 import { images } from "./images.ts";
 import { node } from "./node.ts";
+import { proxy, registries, trust } from "./outbound.ts";
 import { api, ha } from "./service.ts";
 import { upgrades } from "./upgrades.ts";
 import { disks, install, luks, raid, zfs } from "./storage.ts";
@@ -37,6 +38,9 @@ export const documentSchema = z.strictObject({
   dns,
   time,
   wireguard,
+  trust,
+  proxy,
+  registries,
   api: api.optional(),
   k0s: k0s.prefault({}),
   kubernetes: kubernetes.prefault({}),

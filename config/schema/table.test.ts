@@ -20,7 +20,9 @@ test("a part of a field has the class of the whole; in a list compared by names 
 });
 
 test("no source is left unfetched: each stands beside a hidden field, whose value no message shows", () => {
-  const sources = patternsWhere(({ shape }) => shape.kind === "map" && "authFile" in shape.fields);
+  const sources = patternsWhere(
+    ({ pattern, shape }) => shape.kind === "map" && ("authFile" in shape.fields || pattern.endsWith(".passwordFrom")),
+  );
   const secret = sources.filter((pattern) => pattern !== "api.operatorCAFrom");
   expect(secret).toEqual(SECRET_PATTERNS.map((pattern) => `${pattern}From`));
   expect(SECRET_PATTERNS.filter((pattern) => !isSecretPath(pattern.split(".")))).toEqual([]);

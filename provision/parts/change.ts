@@ -17,6 +17,8 @@ import { fillSecrets } from "../../k0s/fill.ts";
 import { validateConfig } from "../../k0s/run-steps.ts";
 import type { RenderedFile } from "../../kit/rendered.ts";
 import { fillKey } from "../../wireguard/render.ts";
+import { registriesNotice } from "../outbound/check-k0s.ts";
+import { fillPasswords } from "../outbound/passwords.ts";
 
 const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   nobody: undefined,
@@ -26,6 +28,7 @@ const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   hostname: hostnameNotice,
   images: imagesNotice,
   peers: peersNotice,
+  registries: registriesNotice,
   // A step of its own in the plan of an apply and in its undo record: controllers take turns at it.
   "restart-k0s": undefined,
   sysctls: sysctlsNotice,
@@ -49,7 +52,8 @@ export function fillFiles(files: readonly RenderedFile[], secrets: StepContext["
   const all: RenderedFile[] = [];
   for (const file of files) {
     const keyed = fillKey(file, secrets);
-    const filled = keyed.ok ? fillSecrets(keyed.value, secrets) : keyed;
+    const known = keyed.ok ? fillPasswords(keyed.value, secrets) : keyed;
+    const filled = known.ok ? fillSecrets(known.value, secrets) : known;
     if (!filled.ok) return filled;
     all.push(filled.value);
   }

@@ -53,7 +53,7 @@ test("a field that may change in service was rendered by no part, and no test sa
     // The daemon reads these from the document itself.
     .filter((pattern) => !pattern.startsWith("api."))
     // A secret is rendered as a placeholder, whatever it is and wherever it is from.
-    .filter((pattern) => !/\.(?:authPass|privateKey)/.test(pattern))
+    .filter((pattern) => !/\.(?:authPass|password|privateKey)/.test(pattern))
     .filter((pattern) => {
       const path = pattern.replaceAll("[]", "").split(".");
       return examples.every((document) => Bun.deepEquals(rendered(document), rendered(without(document, path))));

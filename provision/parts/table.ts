@@ -13,6 +13,9 @@ import { type NodeUuids, renderStorage } from "../render-storage.ts";
 import { renderTimers } from "../timers.ts";
 import { renderSysctls } from "../sysctls.ts";
 import type { PartStep } from "../model.ts";
+import { OUTBOUND_FOLDER, REGISTRIES_FOLDER } from "../outbound/passwords.ts";
+import { DROP_IN, renderOutbound } from "../outbound/render.ts";
+import { CONTAINERD_DROP_IN, renderRegistries } from "../outbound/render-registries.ts";
 
 export interface PartInput {
   readonly document: Document;
@@ -31,7 +34,17 @@ export interface Part {
   readonly places: readonly string[];
   /** Who is told of a change (change.ts). systemd is always told of unit files. */
   readonly notice:
-    "nobody" | "links" | "dns" | "time" | "hostname" | "images" | "peers" | "restart-k0s" | "sysctls" | "timers";
+    | "nobody"
+    | "links"
+    | "dns"
+    | "time"
+    | "hostname"
+    | "images"
+    | "peers"
+    | "registries"
+    | "restart-k0s"
+    | "sysctls"
+    | "timers";
   /** A change in service waits to be confirmed. */
   readonly mayCutOff: boolean;
   /** Its places below /etc survive a reboot. */
@@ -102,6 +115,21 @@ export const PARTS: readonly Part[] = [
     places: ["/etc/sysctl.d/*-corium.conf"],
     notice: "sysctls",
     mayCutOff: true,
+  },
+  {
+    ...USUAL,
+    name: "outbound",
+    shown: () => ({ title: "give k0s the site's CAs and proxy" }),
+    render: ({ document }) => renderOutbound(document),
+    places: [`${OUTBOUND_FOLDER}/*`, `${UNIT_FOLDER}/k0s*.d/${DROP_IN}`],
+    notice: "restart-k0s",
+  },
+  {
+    ...USUAL,
+    name: "registries",
+    render: ({ document }) => renderRegistries(document),
+    places: [`${REGISTRIES_FOLDER}/*`, CONTAINERD_DROP_IN],
+    notice: "registries",
   },
   {
     ...USUAL,

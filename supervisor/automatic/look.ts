@@ -4,11 +4,11 @@ import { newerReleases } from "../../bundle/index-select.ts";
 import { openIndex } from "../../bundle/index-signature.ts";
 import { type Installed, KEYRING_FILE } from "../../bundle/model.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
-import { SITE_AUTHORITY } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { State } from "../../state/open.ts";
 import { keepIndex, keptIndex } from "./records.ts";
+import { readOutbound } from "../../provision/outbound/read.ts";
 
 const TIMEOUT_MS = 120_000;
 
@@ -36,9 +36,8 @@ export async function lookAtSource(
 }
 
 async function fetchText(host: Host, url: string): Promise<Result<string, AppError>> {
-  const authority = await host.files.readText(SITE_AUTHORITY, { maxBytes: 1_048_576 });
-  const trust = authority.ok ? { trust: authority.value } : {};
-  const answer = await host.http({ url, timeoutMs: TIMEOUT_MS, maxBytes: MAX_INDEX_BYTES, ...trust });
+  const outbound = await readOutbound(host);
+  const answer = await host.http({ url, timeoutMs: TIMEOUT_MS, maxBytes: MAX_INDEX_BYTES, ...outbound });
   if (!answer.ok) return answer;
   const { status, body } = answer.value;
   return status === 200 ? ok(new TextDecoder().decode(body)) : fail("status", `${url} answers ${status}`);

@@ -6,7 +6,6 @@ import { mountPointsOf } from "../../config/mount-points.ts";
 import { inlineSecrets } from "../../config/secrets.ts";
 import { findMounts } from "../../disks/read-inventory.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
-import { SITE_AUTHORITY } from "../../kit/paths.ts";
 import type { Bucket } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { temporaryWriter } from "../../kit/temporary.ts";
@@ -14,6 +13,7 @@ import { resolveSecrets } from "../../provision/gather.ts";
 import { judgeFolder, judgeRoom } from "./judge.ts";
 import { ASK_TIMEOUT_MS, ASKED_FOLDER, type BackupPorts, type Place, TRANSFER_TIMEOUT_MS } from "./model.ts";
 import { nodePlace } from "./node-place.ts";
+import { outboundOf } from "../../provision/outbound/read.ts";
 
 type S3 = NonNullable<NonNullable<Document["backup"]>["s3"]>;
 
@@ -95,12 +95,12 @@ function bucketPlace({ host, openBucket }: BackupPorts, document: Document, s3: 
     const fetched =
       source === undefined
         ? ok(inlineSecrets(document))
-        : await resolveSecrets(host, [{ path: `${S3_SECRET}From`, source }], { report: () => undefined });
+        : await resolveSecrets(host, [{ path: `${S3_SECRET}From`, source }], { report: () => undefined, document });
     if (!fetched.ok) return fetched;
     const secretAccessKey = fetched.value.get(source === undefined ? S3_SECRET : `${S3_SECRET}From`);
     if (secretAccessKey === undefined) return fail("secret", `no value for ${S3_SECRET}`);
-    const authority = await host.files.readText(SITE_AUTHORITY, { maxBytes: 1_048_576 });
-    return ok(openBucket({ ...s3, secretAccessKey, ...(authority.ok && { trust: authority.value }) }));
+    const outbound = await outboundOf(host, document);
+    return outbound.ok ? ok(openBucket({ ...s3, secretAccessKey, ...outbound.value })) : outbound;
   };
   let opened: ReturnType<typeof open> | undefined;
   const use = async <T>(work: (bucket: Bucket) => Promise<Result<T, AppError>>): Promise<Result<T, AppError>> => {

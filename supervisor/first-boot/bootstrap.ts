@@ -182,7 +182,9 @@ export async function inspectAndPlan(
   const volumes =
     document.luks.length === 0
       ? undefined
-      : await readVolumeFacts(host, document, records, (spec) => passphraseNow(host, spec, secrets, more.isDry));
+      : await readVolumeFacts(host, document, records, (spec) =>
+          passphraseNow(host, document, spec, secrets, more.isDry),
+        );
   if (volumes?.ok === false) return volumes;
   const hasRecord = hasK0sRecord(services);
   const restored = more.restored ?? readRestored(state.meta);
@@ -224,6 +226,7 @@ async function readEarlier(
 /** What can be had of a passphrase without waiting; a dry run asks nobody. */
 async function passphraseNow(
   host: Host,
+  document: Document,
   { name }: LuksSpec,
   secrets: readonly SecretField[],
   isDry = false,
@@ -233,7 +236,7 @@ async function passphraseNow(
   );
   if (field?.source === undefined || isDry) return field?.inline;
   const { waitFor: _, ...source } = field.source;
-  const got = await resolveSecrets(host, [{ path: field.path, source }], { report: () => undefined });
+  const got = await resolveSecrets(host, [{ path: field.path, source }], { report: () => undefined, document });
   return got.ok ? got.value.get(field.path) : undefined;
 }
 
@@ -256,6 +259,7 @@ function nodePorts(
       reporter.warn(message);
       state.events.add({ atMs: host.clock.nowMs(), kind: "bootstrap", severity: "warning", message });
     },
+    document,
     secretSources: new Map(
       namedSecrets(documentSecrets).map((secret) => [secret.path, withFallback(secret, services)]),
     ),

@@ -54,6 +54,7 @@ async function dryBootstrap(
     clockFloor: async () => ({ imageMs: 0 }),
     clockConfirmed: () => undefined,
     warn: () => undefined,
+    document,
     secretSources: new Map(),
     checkSecret: () => ok(undefined),
     noteSecret: () => undefined,

@@ -180,7 +180,11 @@ async function claimByDocument(services: BootstrapServices, document: Document):
   if (pem === undefined && source !== undefined) {
     const report = (message: string): void => reporter.say({ state: "waiting", message });
     const field = { path: "api.operatorCAFrom", source };
-    const got = await resolveSecrets(host, [field], { report, ...(services.signal && { signal: services.signal }) });
+    const got = await resolveSecrets(host, [field], {
+      report,
+      document,
+      ...(services.signal && { signal: services.signal }),
+    });
     if (!got.ok) return got;
     pem = got.value.get(field.path)?.reveal();
   }

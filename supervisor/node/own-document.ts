@@ -80,7 +80,7 @@ export async function readApiMode(
   if (!api.enabled) return { ...open, isEnabled: false };
   // Once a CA is pinned the document is not consulted about it any more.
   if (isClaimed) return open;
-  const authority = await readOperatorCa(host, api, signal);
+  const authority = await readOperatorCa(host, document, signal);
   if (!authority.ok) return { ...open, problem: authority.error };
   if (authority.value === undefined) return { ...open, isInsecure: api.insecure };
   const checked = checkAuthority(authority.value, host.clock.nowMs());

@@ -12,6 +12,7 @@ import type { Host } from "../../kit/ports.ts";
 import type { Baseline } from "../../state/model.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 import { type RenderedFile, secretFieldOf } from "../../kit/rendered.ts";
+import { passwordsIn } from "../../provision/outbound/passwords.ts";
 
 export interface Recorded {
   /** The record's identity: what is found out about it holds while this stays the same. */
@@ -59,7 +60,9 @@ export function fileReader(
 }
 
 const holdsSecret = (file: RenderedFile): boolean =>
-  file.path === K0S_CONFIG ? file.content.includes("<secret:") : secretFieldOf(file) !== undefined;
+  file.path === K0S_CONFIG
+    ? file.content.includes("<secret:")
+    : secretFieldOf(file) !== undefined || passwordsIn(file).length > 0;
 
 /** Undefined where what is rendered now is not what was recorded, or nothing of it can be shown. */
 function diffOf(

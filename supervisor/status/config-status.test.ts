@@ -403,8 +403,8 @@ describe("drifted", () => {
 
 describe("after a first boot", () => {
   /** A node as bootstrap makes it: array, filesystem and mount by UUIDs that it chose itself. */
-  async function booted(more: { readonly renderVersion?: number } = {}) {
-    const of = world(plain, { "/etc/corium/config.yaml": plain });
+  async function booted(more: { readonly renderVersion?: number } = {}, text = plain) {
+    const of = world(text, { "/etc/corium/config.yaml": text, "/etc/corium/password": "the first" });
     expect(await bootstrap(services(of))).toBe(0);
     const { host, state } = of;
     const read = configReader({ host, paths, state, ...more });
@@ -412,6 +412,15 @@ describe("after a first boot", () => {
     const k0sVersion = state.baseline.get()?.k0sVersion;
     return { of, look: () => read({ hostname, k0sVersion, arrays: [], mounts: [], links: [], addresses: undefined }) };
   }
+
+  test("passwords of proxy and registries are no drift, and a changed file is something for an apply", async () => {
+    const login = "user: me, passwordFrom: { file: /etc/corium/password }";
+    const text = `${plain}proxy: { https: "http://p", ${login} }\nregistries: [{ host: r.net, ${login} }]\n`;
+    const { of, look } = await booted({}, text);
+    expect(await look()).toEqual({ state: "in-sync", reasons: [] });
+    of.host.put("/etc/corium/password", "the second");
+    expect(codes((await look()).reasons)).toEqual(["secret-changed restarts-k0s", "secret-changed reboot-free"]);
+  });
 
   test("the node is in sync, and of each file there is a diff once it is changed: it is rendered as it was written", async () => {
     const { of, look } = await booted();

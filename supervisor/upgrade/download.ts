@@ -5,13 +5,13 @@ import { readPieces } from "../../bundle/read-pieces.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { parseJson } from "../../kit/json.ts";
-import { SITE_AUTHORITY } from "../../kit/paths.ts";
 import type { HttpRequest } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { fetchStretch, SILENCE_MS, type Write } from "../../provision/fetch-stretch.ts";
 import { shownUrl } from "../../provision/secrets.ts";
 import { appendToInbox, emptyInbox, INBOX, LARGEST_BUNDLE_BYTES, prepareInbox } from "./inbox.ts";
 import type { UpgradePorts } from "./model.ts";
+import { readOutbound } from "../../provision/outbound/read.ts";
 
 const TOLD_EVERY_MS = 10_000;
 
@@ -31,10 +31,15 @@ export async function download(
   report: (message: string) => void,
 ): Promise<Result<void, AppError>> {
   const { host } = ports;
-  const authority = await host.files.readText(SITE_AUTHORITY);
   // Plain HTTP will do, since the signature decides; who writes https is given a verified server all the same.
-  const trust = url.startsWith("http:") ? { isPinned: true } : authority.ok ? { trust: authority.value } : {};
-  const request = { url, timeoutMs: SILENCE_MS, maxBytes: LARGEST_BUNDLE_BYTES, ...trust };
+  const pinned = url.startsWith("http:") ? { isPinned: true } : {};
+  const request = {
+    url,
+    timeoutMs: SILENCE_MS,
+    maxBytes: LARGEST_BUNDLE_BYTES,
+    ...(await readOutbound(host)),
+    ...pinned,
+  };
   const beside = new URL(url);
   beside.pathname += ".pieces";
   const listed = await host.http({ ...request, url: beside.href, maxBytes: MOST_PIECES_BYTES });

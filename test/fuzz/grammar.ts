@@ -314,6 +314,29 @@ function identity(garden: Garden, role: string | undefined): Plain {
   };
 }
 
+function outbound(garden: Garden): Plain {
+  const login = (): Plain => ({ user: "robot$shop", ...secretOrSource(garden, "password", passphrase) });
+  const proxyLogin = (): Plain =>
+    chance(garden) ? { password: keep(garden, passphrase(garden.draw)) } : { passwordFrom: { file: "/etc/proxy" } };
+  return {
+    ...seldom(garden, "trust", () => ({ certificates: [AUTHORITY] })),
+    ...seldom(garden, "proxy", () => ({
+      https: "http://proxy.example.net:3128",
+      ...maybe(garden, "http", () => "https://[2001:db8::3]/"),
+      ...maybe(garden, "exceptions", () => [".Example.net", "192.0.2.7/24", "fd00::1"]),
+      ...(chance(garden) ? { user: "SITE\\node", ...proxyLogin() } : {}),
+    })),
+    ...seldom(garden, "registries", () =>
+      list(garden, 2, () => ({
+        host: `${unique(garden, "registry")}.example.net:5000`,
+        ...maybe(garden, "mirrors", () => ["https://mirror.example.net/v2/hub", "http://192.0.2.9:5000"]),
+        ...maybe(garden, "ca", () => AUTHORITY),
+        ...(chance(garden) ? login() : {}),
+      })),
+    ),
+  };
+}
+
 /** One that validates. Every field of the schema is in some of them. */
 export function growDocument(draw: Draw): Grown {
   const garden: Garden = { draw, secrets: [], next: 1 };
@@ -325,6 +348,7 @@ export function growDocument(draw: Draw): Grown {
     ...seldom(garden, "wireguard", () => list(garden, 1, () => overlay(garden, false))),
     ...(isWorker ? { join: secretOrSource(garden, "token", () => WORKER_TOKEN) } : controlPlane(garden, role)),
     ...(isWorker ? {} : workloads(garden)),
+    ...outbound(garden),
   };
   const overlays = tree["wireguard"] as Plain[] | undefined;
   if (overlays !== undefined && chance(garden)) overlays.push(overlay(garden, true));

@@ -7,6 +7,7 @@ import type { Problem } from "../../config/messages/codes.ts";
 import { decodeSays } from "../../config/messages/decode.ts";
 import { kindHint, kindName } from "../../config/messages/kinds.ts";
 import { linkSays } from "../../config/messages/links.ts";
+import { outboundSays } from "../../config/messages/outbound.ts";
 import { rangeName, ruleSays } from "../../config/messages/rules.ts";
 import { valueSays } from "../../config/messages/values.ts";
 
@@ -254,6 +255,22 @@ const linkSamples: Samples<typeof linkSays> = {
   virtual: [["192.0.2.100/24"]],
 };
 
+const outboundSamples: Samples<typeof outboundSays> = {
+  privateKey: [[]],
+  noCertificate: [[]],
+  passwordInUrl: [[]],
+  proxyUrl: [[]],
+  mirrorUrl: [[]],
+  exception: [["*.example.net"]],
+  registryHost: [["https://registry.example.net"]],
+  user: [[]],
+  userMissing: [[]],
+  proxyMissing: [[]],
+  duplicateHost: [["docker.io"]],
+  plainMirror: [["mirror.example.net"]],
+  tooMany: [[300, 256]],
+};
+
 const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readonly Problem[] =>
   Object.entries(samples).flatMap(([name, calls]) =>
     (calls as readonly (readonly never[])[]).map((given) => (catalogue[name] as Catalogue[string])(...given)),
@@ -265,4 +282,5 @@ export const sampleProblems: readonly Problem[] = [
   ...callAll(valueSays, valueSamples),
   ...callAll(ruleSays, ruleSamples),
   ...callAll(linkSays, linkSamples),
+  ...callAll(outboundSays, outboundSamples),
 ];

@@ -1,0 +1,52 @@
+import { outboundSays } from "../messages/outbound.ts";
+import { ruleSays } from "../messages/rules.ts";
+import type { Path } from "../path.ts";
+import { MAX_ENTRIES } from "../schema/outbound.ts";
+import { checkExclusive, checkSource, entries, type RuleContext } from "./rule.ts";
+
+export function checkProxy(context: RuleContext): void {
+  const { proxy } = context.draft;
+  if (proxy === undefined) return;
+  if (!context.given(["proxy", "http"]) && !context.given(["proxy", "https"])) {
+    context.report(["proxy", "https"], outboundSays.proxyMissing());
+  }
+  checkCount(context, ["proxy", "exceptions"], proxy.exceptions);
+  checkLogin(context, ["proxy"]);
+}
+
+export function checkRegistries(context: RuleContext): void {
+  checkCount(context, ["registries"], context.draft.registries);
+  const registries = entries(context.draft.registries);
+  const withUser = new Set(registries.flatMap(([, { host, user }]) => (user && host?.toLowerCase()) ?? []));
+  const seen = new Set<string>();
+  for (const [index, registry] of registries) {
+    const path = ["registries", index];
+    checkLogin(context, path);
+    checkSource(context, [...path, "passwordFrom"], registry.passwordFrom);
+    checkCount(context, [...path, "mirrors"], registry.mirrors);
+    for (const [at, mirror] of entries(registry.mirrors)) {
+      const { protocol, host } = new URL(mirror);
+      if (protocol === "http:" && withUser.has(host)) {
+        context.report([...path, "mirrors", at], outboundSays.plainMirror(host));
+      }
+    }
+    const host = registry.host?.toLowerCase();
+    if (host === undefined) continue;
+    if (seen.has(host)) context.report([...path, "host"], outboundSays.duplicateHost(host));
+    seen.add(host);
+  }
+}
+
+function checkCount(context: RuleContext, path: Path, list: readonly unknown[] = []): void {
+  if (list.length > MAX_ENTRIES) context.report(path, outboundSays.tooMany(list.length, MAX_ENTRIES));
+}
+
+/** A user and exactly one password, or neither. */
+function checkLogin(context: RuleContext, block: Path): void {
+  const fields = ["password", "passwordFrom"] as const;
+  checkExclusive(context, block, ...fields);
+  const hasPassword = fields.some((field) => context.given([...block, field]));
+  const hasUser = context.given([...block, "user"]);
+  if (hasUser && !hasPassword) context.report([...block, "password"], ruleSays.secretMissing(...fields));
+  if (hasPassword && !hasUser) context.report([...block, "user"], outboundSays.userMissing());
+}

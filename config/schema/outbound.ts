@@ -1,0 +1,180 @@
+/** What leaves the node: whom it trusts, through which proxy it goes, and where its images come from. */
+import * as z from "zod";
+import { canonicalCertificates, hasPrivateKey, readCertificates } from "../certificate.ts";
+import { maskCidr, parseCidr, parseIp } from "../ip.ts";
+import type { Problem } from "../messages/codes.ts";
+import { outboundSays } from "../messages/outbound.ts";
+import { ruleSays } from "../messages/rules.ts";
+import { isDnsName } from "../names.ts";
+import { absentIfEmpty, absolutePath, anyText, secretSource, text } from "./fields.ts";
+
+/** The most registries, mirrors of one, and exceptions. */
+export const MAX_ENTRIES = 256;
+
+const CA_EXAMPLE = `-----BEGIN CERTIFICATE-----
+MIIBhTCCASugAwIBAgIUCiUjLRKgqMuNJ5UO+PYgNY9nRHgwCgYIKoZIzj0EAwIw
+FzEVMBMGA1UEAwwMZXhhbXBsZSBzaXRlMCAXDTI2MTIyNjAyMjI1OFoYDzIwNzYw
+NDA3MDIyMjU4WjAXMRUwEwYDVQQDDAxleGFtcGxlIHNpdGUwWTATBgcqhkjOPQIB
+BggqhkjOPQMBBwNCAAQ8kGPju9ty216wKWEtZafVfZW8pIrK4rkxjBGrrwtEp+rQ
+3cTHSZqVg0YpWja8iS77gu+QyybBdUkbTGFj51tuo1MwUTAdBgNVHQ4EFgQUg4uC
+E9ZiEUlC1dt1caA4/2IyKOEwHwYDVR0jBBgwFoAUg4uCE9ZiEUlC1dt1caA4/2Iy
+KOEwDwYDVR0TAQH/BAUwAwEB/zAKBggqhkjOPQQDAgNIADBFAiEAg/I4zLyL4cW4
+WjBpuegfsM/hW2ZiEmVblMB7WMfhZLYCIHLftkhl0o0Ua5aIC/KQS5lS687sdUF+
+VwZmMh5m9eyL
+-----END CERTIFICATE-----
+`;
+
+const certificates = text((pem) => {
+  if (hasPrivateKey(pem)) return outboundSays.privateKey();
+  const found = readCertificates(pem);
+  if (found.length === 0) return outboundSays.noCertificate();
+  const isWhole = found.length === pem.split("-----BEGIN CERTIFICATE-----").length - 1;
+  return isWhole && !found.includes(undefined) ? undefined : ruleSays.caBroken();
+});
+
+export const trust = z
+  .strictObject({
+    certificates: z
+      .array(certificates)
+      .optional()
+      .meta({
+        class: "safe",
+        normal: (given?: readonly string[]) => absentIfEmpty(canonicalCertificates(given?.join("\n") ?? "")),
+        description: "CAs that Corium, k0s, helm and containerd trust beside the public ones. A change restarts k0s.",
+        rule: "PEM, one or more certificates in each entry, no key",
+        examples: [[CA_EXAMPLE]],
+      }),
+  })
+  .optional()
+  .meta({ description: "Whom the node trusts when it calls out.", examples: [{ certificates: [CA_EXAMPLE] }] });
+
+/** Nothing in these needs quoting, in a unit's environment or in TOML. */
+const PROXY_URL = /^https?:\/\/(?:[a-z0-9.-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?\/?$/i;
+const MIRROR_URL = /^https?:\/\/(?:[a-z0-9.-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?(?:\/[\w.~-]+)*\/?$/i;
+
+const url = (form: RegExp, wrong: () => Problem) =>
+  text(
+    (value) => {
+      if (value.includes("@")) return outboundSays.passwordInUrl();
+      return value.length <= 2048 && form.test(value) && URL.canParse(value) ? undefined : wrong();
+    },
+    { pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$" },
+  );
+
+/** Lower case, without a default port or a last slash. */
+const plainUrl = (given?: string): string | undefined => given && new URL(given).href.replace(/\/$/, "");
+
+const proxyUrl = (scheme: string) =>
+  url(PROXY_URL, outboundSays.proxyUrl)
+    .optional()
+    .meta({
+      class: "safe",
+      normal: plainUrl,
+      description: `The proxy for ${scheme}:// addresses. Absent: they are called directly.`,
+      rule: "http or https, a host and a port; no user or password in it",
+      examples: ["http://proxy.example.net:3128"],
+    });
+
+const isException = (value: string): boolean =>
+  parseIp(value) !== undefined || parseCidr(value) !== undefined || isDnsName(value.replace(/^\./, ""));
+
+/** Basic authentication parts user and password at the first colon (RFC 7617). */
+const login = (where: string) => ({
+  user: text((value) => (/^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : outboundSays.user()))
+    .optional()
+    .meta({
+      class: "safe",
+      description: `Who the node is to ${where}.`,
+      rule: "one line without a colon; with exactly one of password and passwordFrom",
+      examples: ["harbour"],
+    }),
+  password: anyText.optional().meta({
+    class: "safe",
+    hidden: "always",
+    description: "The password of that user. White space around it is not part of it.",
+    rule: "only with user",
+    examples: ["from-your-admin"],
+  }),
+});
+
+export const proxy = z
+  .strictObject({
+    http: proxyUrl("http"),
+    https: proxyUrl("https"),
+    exceptions: z
+      .array(text((value) => (isException(value) ? undefined : outboundSays.exception(value))))
+      .optional()
+      .meta({
+        class: "safe",
+        isSet: true,
+        normal: (given?: readonly string[]) => absentIfEmpty(given?.map((one) => maskCidr(one.toLowerCase()))),
+        description: "What is called directly, beside the cluster's own ranges and the networks that the node is on.",
+        rule: `a name (with all below it), .name (only those below), an address or a range; at most ${MAX_ENTRIES}`,
+        examples: [["example.net", "192.0.2.0/24"]],
+      }),
+    ...login("the proxy"),
+    passwordFrom: z
+      .strictObject({
+        file: absolutePath.meta({
+          class: "safe",
+          description: "A file on the node that holds the secret.",
+          rule: "an absolute path",
+          examples: ["/etc/corium/secrets/proxy"],
+        }),
+      })
+      .optional()
+      .meta({
+        description: "Where that password is read from. It has no url: nothing is fetched without it.",
+        examples: [{ file: "/etc/corium/secrets/proxy" }],
+      }),
+  })
+  .optional()
+  .meta({
+    description: "The proxy of Corium's own fetches, of k0s, helm and containerd. A change restarts k0s.",
+    rule: "at least one of http and https",
+    examples: [{ https: "http://proxy.example.net:3128", exceptions: ["example.net"] }],
+  });
+
+function isRegistryHost(value: string): boolean {
+  const [, name = "", port = "1"] = /^([^:]+)(?::([1-9]\d{0,4}))?$/.exec(value) ?? [];
+  return value.length <= 253 && (isDnsName(name) || parseIp(name) !== undefined) && Number(port) <= 65_535;
+}
+
+const registry = z.strictObject({
+  host: text((value) => (isRegistryHost(value) ? undefined : outboundSays.registryHost(value))).meta({
+    class: "safe",
+    normal: (given: string) => given.toLowerCase(),
+    description: "The registry as the names of images have it.",
+    rule: "a name or an IPv4 address, with a port or without; unique",
+    examples: ["docker.io", "registry.example.net:5000"],
+  }),
+  mirrors: z
+    .array(url(MIRROR_URL, outboundSays.mirrorUrl))
+    .optional()
+    .meta({
+      class: "safe",
+      normal: (given?: readonly string[]) => absentIfEmpty([...new Set(given?.map(plainUrl))]),
+      description: "Asked first, in this order. A mirror has the CA and the user of the entry for its own host.",
+      rule: `https or http, no user or password in it; a path that begins with /v2/ is the root of its API; at most ${MAX_ENTRIES}`,
+      examples: [["https://registry.example.net:5000"]],
+    }),
+  ca: certificates.optional().meta({
+    class: "safe",
+    normal: (given?: string) => given && canonicalCertificates(given).join(""),
+    description: "CAs that containerd trusts for this host, beside all others.",
+    rule: "PEM, one or more certificates, no key",
+    examples: [CA_EXAMPLE],
+  }),
+  ...login("this registry"),
+  passwordFrom: secretSource("that password", "safe"),
+});
+
+export const registries = z
+  .array(registry)
+  .optional()
+  .meta({
+    entry: "safe",
+    description: "How containerd reaches registries. A change holds from the next pull on; k0s does not restart.",
+    rule: `at most ${MAX_ENTRIES}; k0s 1.36 or later`,
+    examples: [[{ host: "docker.io", mirrors: ["https://registry.example.net:5000"] }]],
+  });

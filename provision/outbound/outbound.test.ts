@@ -1,0 +1,241 @@
+/** `trust`, `proxy` and `registries` through a node's life, on a machine in memory. */
+import { afterEach, expect, test } from "bun:test";
+import { withSecretFingerprints } from "../../apply/fingerprint.ts";
+import { planApply } from "../../apply/plan.ts";
+import { recoverApplies } from "../../apply/recover.ts";
+import { rerender } from "../../apply/rerender/rerender.ts";
+import { serveApply } from "../../apply/service/serve.ts";
+import { resumeApply } from "../../apply/waiting.ts";
+import type { Document } from "../../config/document.ts";
+import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import type { HttpRequest } from "../../kit/ports.ts";
+import { SITE_AUTHORITY } from "../../kit/paths.ts";
+import { ok } from "../../kit/result.ts";
+import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { AUTHORITY, WORKER_TOKEN } from "../../test/fuzz/secrets.ts";
+import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
+import { services, world } from "../../test/support/first-boot.ts";
+import { gateService, removeServices } from "../../test/support/gate-service.ts";
+import { KEY } from "../../test/support/rule-cases.ts";
+import { hostsFile, PROXY_FILE } from "./passwords.ts";
+import { readOutbound, readStoredPassword } from "./read.ts";
+import { parseProxy, renderOutbound, TRUST_FILE } from "./render.ts";
+import { renderRegistries } from "./render-registries.ts";
+
+afterEach(removeServices);
+
+const textOf = (blocks: object): string => JSON.stringify({ role: "single", node: { name: "n1" }, ...blocks });
+
+function documentOf(blocks: object): Document {
+  const { document, findings } = parseDocument(textOf(blocks), { nowMs: ANY_TIME });
+  if (document === undefined) throw new Error(JSON.stringify(findings));
+  return document;
+}
+
+const planOf = (running: object, proposal: object) =>
+  planApply({
+    running: documentOf(running),
+    proposal: documentOf(proposal),
+    node: { hostname: "n1", machineId: "m", addresses: {} },
+    fingerprintKey: "k",
+  });
+
+const SOURCE = "/etc/corium/secrets/password";
+const FROM_FILE = { user: "me", passwordFrom: { file: SOURCE } };
+const proxy = { https: "http://proxy:3128" };
+const trust = { certificates: [AUTHORITY] };
+const withRegistry = (more: object) => ({ registries: [{ host: "r.net", ...more }] });
+
+/** What containerd sends. */
+const loginOf = (fake: FakeHost, host = "r.net"): string =>
+  Buffer.from(/Basic (.*)"/.exec(fake.text(hostsFile(host)) ?? "")?.[1] ?? "", "base64").toString();
+
+function inService() {
+  const one = gateService(textOf({}), undefined, { isInMemory: true });
+  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => {}) };
+  const apply = async (blocks: object, more: object = {}) => {
+    const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, ...more } as const;
+    const made = await serveApply(dependencies, { ...request, text: textOf(blocks) });
+    return made.kind === "answer" ? made.answer : made.body;
+  };
+  return { ...one, state: () => one.state(), reopen: (bootId: string) => one.reopen(bootId), apply, dependencies };
+}
+
+test.each([
+  [{}, { trust: { certificates: [] }, registries: [] }],
+  [{ trust }, { trust: { certificates: [`the site's\r\n${AUTHORITY.replaceAll("\n", "\r\n")}`, AUTHORITY] } }],
+  [
+    { proxy: { https: "http://proxy", exceptions: ["a.net", "10.1.0.0/16"] } },
+    { proxy: { https: "HTTP://Proxy:80/", exceptions: ["10.1.2.3/16", "A.net", "a.net"] } },
+  ],
+  [
+    { registries: [{ host: "a.net", mirrors: ["https://m.net"] }, { host: "b.net" }] },
+    {
+      registries: [
+        { host: "B.net", mirrors: [] },
+        { host: "a.net", mirrors: ["https://M.net:443/"] },
+      ],
+    },
+  ],
+])("spellings that mean the same: %#", (one, other) => {
+  expect(planOf(one, other).diff.result).toBe("unchanged");
+});
+
+test("a password among a chart's values is hashed as ever, those of the schema as fingerprints", () => {
+  const value = { password: "sesame" };
+  expect(withSecretFingerprints({ values: value }, "addons", "k")).toEqual({ values: value });
+  expect(JSON.stringify(withSecretFingerprints(value, "registries", "k"))).not.toContain("sesame");
+  expect(withSecretFingerprints("sesame", "password", "k")).not.toContain("sesame");
+});
+
+test("the cluster's own ranges are excepted, but not an overlay's way to everywhere", () => {
+  const peers = [{ publicKey: KEY, endpoint: "203.0.113.1:51820", allowedIPs: ["10.8.0.0/24", "::/0"] }];
+  const [file] = renderOutbound(
+    documentOf({
+      proxy: { ...proxy, exceptions: ["site.net"] },
+      role: "controller",
+      cluster: { endpoint: "api.site.org" },
+      ha: { enabled: true, virtualIP: "192.0.2.100/24", authPass: "12345678" },
+      wireguard: [{ name: "wg0", address: "10.9.0.1/24", generateKey: true, peers }],
+    }),
+  );
+  expect(parseProxy(file?.content ?? "").exceptions.join(" ")).toBe(
+    ".svc 10.244.0.0/16 10.8.0.0/24 10.9.0.0/24 10.96.0.0/12 127.0.0.0/8 192.0.2.0/24 ::1 api.site.org cluster.local localhost site.net",
+  );
+});
+
+test("a registry's password is not sent to its mirrors", () => {
+  const files = renderRegistries(documentOf(withRegistry({ ...FROM_FILE, mirrors: ["https://m.net"] })));
+  const [own, mirrors] = files.find(({ path }) => path === hostsFile("r.net"))?.content.split("[host]") ?? [];
+  expect([own?.includes("Authorization"), mirrors?.includes("Authorization")]).toEqual([true, false]);
+});
+
+test("proxy and trust restart the k0s that the node has; registries do not", () => {
+  const worker = { role: "worker", join: { token: WORKER_TOKEN } };
+  const plans = [planOf({}, { trust }), planOf(worker, { ...worker, proxy }), planOf({}, withRegistry({}))];
+  expect(plans.map(({ restarts }) => restarts)).toEqual([["k0scontroller"], ["k0sworker"], []]);
+  for (const { diff, restarts } of plans) expect(diff.restarts).toEqual(restarts);
+});
+
+test("the first fetch of a first boot goes through the proxy and trusts the CAs", async () => {
+  const passwordFrom = { url: "https://seed.net/registry" };
+  const blocks = { trust, proxy: { ...proxy, ...FROM_FILE }, ...withRegistry({ user: "you", passwordFrom }) };
+  const of = world(textOf(blocks), { [SOURCE]: "a@b\n", [SITE_AUTHORITY]: "of the medium" });
+  const asked: HttpRequest[] = [];
+  of.host.setHttp(async (request) => {
+    asked.push(request);
+    return ok({ status: 200, body: Buffer.from("sesame\n"), url: request.url });
+  });
+  expect(await bootstrap(services(of))).toBe(0);
+  expect(loginOf(of.host)).toBe("you:sesame");
+  for (const outbound of [asked[0], await readOutbound(of.host)]) {
+    expect(outbound?.proxy?.https?.reveal()).toBe("http://me:a%40b@proxy:3128");
+    expect(outbound?.trust).toBe(`of the medium\n${of.host.text(TRUST_FILE)}`);
+  }
+});
+
+test("a password in the document rotates by an apply, whose answer shows neither", async () => {
+  const { fake, apply } = inService();
+  await apply(withRegistry({ user: "me", password: "the old one" }));
+  const answer = await apply(withRegistry({ user: "me", password: "the new one" }));
+  expect(answer).toMatchObject({ restarted: [], fields: [{ path: "registries[r.net].password" }] });
+  expect(JSON.stringify(answer)).not.toMatch(/the (old|new) one/);
+  expect(loginOf(fake)).toBe("me:the new one");
+});
+
+test("a changed file is a difference, also for those whose mirror the registry is; one that is gone is none", async () => {
+  const { fake, apply } = inService();
+  const registries = [
+    { host: "r.net", ...FROM_FILE },
+    { host: "docker.io", mirrors: ["https://r.net"] },
+  ];
+  fake.put(SOURCE, "old\n");
+  await apply({ registries });
+  expect(await apply({ registries })).toMatchObject({ status: "unchanged" });
+  fake.put(SOURCE, 'n:e"w$&\n');
+  const fields = [{ path: "registries[r.net].passwordFrom" }];
+  expect(await apply({ registries }, { isDryRun: true })).toMatchObject({ status: "planned", fields });
+  expect(loginOf(fake)).toBe("me:old");
+  expect(await apply({ registries })).toMatchObject({ status: "reconciled", fields, restarted: [] });
+  expect(await apply({ registries })).toMatchObject({ status: "unchanged" });
+  await fake.files.remove(SOURCE);
+  expect(await apply({ registries: registries.with(0, { host: "r.net", ...FROM_FILE, user: "you" }) })).toMatchObject({
+    status: "reconciled",
+  });
+  expect([loginOf(fake), loginOf(fake, "docker.io")]).toEqual(['you:n:e"w$&', 'you:n:e"w$&']);
+});
+
+test("the proxy's changed file restarts k0s", async () => {
+  const { fake, apply } = inService();
+  fake.put(SOURCE, "old");
+  await apply({ proxy: { ...proxy, ...FROM_FILE } });
+  fake.put(SOURCE, 'a+b "@ö%');
+  expect(await apply({ proxy: { ...proxy, ...FROM_FILE } })).toMatchObject({ restarted: ["k0scontroller"] });
+  expect((await readStoredPassword(fake, "proxy.passwordFrom"))?.reveal()).toBe('a+b "@ö%');
+});
+
+test("a password that is not there changes nothing", async () => {
+  const { fake, apply } = inService();
+  expect(await apply({ trust, ...withRegistry(FROM_FILE) })).toMatchObject({
+    error: expect.stringMatching(/^nothing was changed.*registries\[r\.net\]\.passwordFrom/s),
+  });
+  expect(fake.text(TRUST_FILE)).toBeUndefined();
+});
+
+test("k0s 1.35, which would not read them, takes no registries", async () => {
+  const { fake, apply } = inService();
+  fake.programs.set("k0s", () => "v1.35.8+k0s.1\n");
+  expect(await apply(withRegistry({}))).toMatchObject({ error: expect.stringContaining("1.36 or later") });
+  expect(fake.text(hostsFile("r.net"))).toBeUndefined();
+});
+
+test("undone, kept over a reboot, rendered anew without the source, and gone when removed", async () => {
+  const { fake, apply, dependencies, state } = inService();
+  const blocks = { trust, proxy: { ...proxy, ...FROM_FILE }, ...withRegistry({ ...FROM_FILE, ca: AUTHORITY }) };
+  const ours = () => fake.paths().filter((path) => /(outbound|registries).*\.(pem|env|conf|toml)$/.test(path));
+  fake.put(SOURCE, "old");
+  await apply(blocks);
+  const contents = () => Object.fromEntries(ours().map((path) => [path, fake.text(path)]));
+  const before = contents();
+  fake.put(SOURCE, "new");
+  const { operation = "" } = await apply({ ...blocks, trust: {} }, { confirmWithinMs: 60_000 });
+  expect([loginOf(fake), fake.text(TRUST_FILE)]).toEqual(["me:new", undefined]);
+  await resumeApply(dependencies, operation, { word: "take-back", teller: { connection: 1, isOfNewCa: false } });
+  await fake.files.remove(SOURCE);
+  fake.boot();
+  const baseline = state().baseline.get();
+  if (baseline === undefined) throw new Error("no baseline");
+  state().baseline.set({ ...baseline, renderVersion: 0 });
+  await fake.systemd.stop("k0scontroller.service");
+  expect(await rerender(dependencies)).toBe("succeeded");
+  expect(contents()).toEqual(before);
+  expect([loginOf(fake), fake.text(PROXY_FILE)]).toEqual(["me:old", expect.stringContaining("me:old@")]);
+  await apply({});
+  expect(ours()).toEqual([]);
+});
+
+test("power is lost at any call of a rotation: proxy and registry have the password that is recorded", async () => {
+  const blocks = { proxy: { ...proxy, ...FROM_FILE }, ...withRegistry(FROM_FILE) };
+  const seen = new Set<string>();
+  for (let call = 1, isOver = false; !isOver; call += 1) {
+    const { fake, apply, reopen, state } = inService();
+    fake.put(SOURCE, "first");
+    await apply(blocks);
+    const before = state().baseline.get()?.inputHash;
+    fake.put(SOURCE, "second");
+    fake.dieAt(call, "after");
+    try {
+      await apply(blocks);
+      isOver = true;
+    } catch (error) {
+      if (!(error instanceof MachineDied)) throw error;
+    }
+    fake.boot();
+    expect((await recoverApplies(reopen("another boot"))).ok).toBe(true);
+    const recorded = state().baseline.get()?.inputHash === before ? "first" : "second";
+    const ofProxy = await readStoredPassword(fake, "proxy.passwordFrom");
+    expect([call, loginOf(fake), ofProxy?.reveal()]).toEqual([call, `me:${recorded}`, recorded]);
+    seen.add(recorded);
+  }
+  expect(seen.size).toBe(2);
+}, 120_000);

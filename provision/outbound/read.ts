@@ -1,0 +1,57 @@
+/** What Corium's own fetches go by. A call to another node asks for none of it, and so never meets the proxy. */
+import type { Document } from "../../config/document.ts";
+import { SITE_AUTHORITY } from "../../kit/paths.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { Host, Outbound } from "../../kit/ports.ts";
+import { err, ok, type Result } from "../../kit/result.ts";
+import { Secret } from "../../kit/secret.ts";
+import { judgeFileError } from "../secrets.ts";
+import { fillPasswords, homeOf, passwordFields, PROXY_FILE, storedPassword } from "./passwords.ts";
+import { parseProxy, renderOutbound, TRUST_FILE } from "./render.ts";
+
+type Files = Pick<Host, "files">;
+
+const MAX_BYTES = 2 * 1_048_576;
+
+async function textOf({ files }: Files, path: string): Promise<string | undefined> {
+  const text = await files.readText(path, { maxBytes: MAX_BYTES });
+  return text.ok ? text.value : undefined;
+}
+
+/** As the node runs. */
+export const readOutbound = async (host: Files): Promise<Outbound> =>
+  withSiteAuthority(host, await textOf(host, TRUST_FILE), await textOf(host, PROXY_FILE));
+
+/** As a document says it whose files may not be written yet: at a first boot, on the live system, within an apply. */
+export async function outboundOf(host: Files, document: Document): Promise<Result<Outbound, AppError>> {
+  const trust = document.trust?.certificates?.join("");
+  const file = renderOutbound(document).find(({ path }) => path === PROXY_FILE);
+  if (file === undefined) return ok(await withSiteAuthority(host, trust, undefined));
+  const password = await proxyPassword(host, document);
+  const filled = password.ok ? fillPasswords(file, password.value) : password;
+  return filled.ok ? ok(await withSiteAuthority(host, trust, filled.value.content)) : filled;
+}
+
+/** The CAs of the boot medium's `corium.config.ca=` stay trusted beside the document's. */
+async function withSiteAuthority(host: Files, own: string | undefined, proxy: string | undefined): Promise<Outbound> {
+  const trust = [await textOf(host, SITE_AUTHORITY), own].filter((pem) => pem !== undefined).join("\n");
+  return { ...(trust === "" ? {} : { trust }), ...(proxy === undefined ? {} : { proxy: parseProxy(proxy) }) };
+}
+
+async function proxyPassword(host: Files, document: Document): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
+  const field = passwordFields(document).find(({ path }) => path.startsWith("proxy."));
+  if (field === undefined) return ok(new Map());
+  const { path, inline, source: { file = "" } = {} } = field;
+  if (inline !== undefined) return ok(new Map([[path, inline]]));
+  const text = await host.files.readText(file, { maxBytes: MAX_BYTES });
+  if (text.ok) return ok(new Map([[path, new Secret(path, text.value)]]));
+  const stored = await readStoredPassword(host, path);
+  return stored === undefined ? err(judgeFileError(text.error, file).error) : ok(new Map([[path, stored]]));
+}
+
+/** The password that the node works with: its source may be gone, or hold another one by now. */
+export async function readStoredPassword(host: Files, field: string): Promise<Secret | undefined> {
+  const path = homeOf(field);
+  const password = storedPassword(path, (await textOf(host, path)) ?? "");
+  return password === undefined ? undefined : new Secret(field, password);
+}

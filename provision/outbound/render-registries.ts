@@ -1,0 +1,54 @@
+/** `registries` as containerd reads it: once where the folder is, and at each pull the `hosts.toml` of the image's host. */
+import type { Document, Registry } from "../../config/document.ts";
+import type { RenderedFile } from "../../kit/rendered.ts";
+import { basicLogin, hostsFile, REGISTRIES_FOLDER } from "./passwords.ts";
+import { WRITTEN_BY } from "./render.ts";
+
+/** k0s watches this folder, and starts containerd anew when a file comes or goes there; pods go on. */
+export const CONTAINERD_DROP_IN = "/etc/k0s/containerd.d/corium-registries.toml";
+
+/** The file names no version: containerd 1.7, which a node may go back to, would not start with a 3. */
+const CONFIG_PATH = `${WRITTEN_BY}
+[plugins."io.containerd.cri.v1.images".registry]
+config_path = "${REGISTRIES_FOLDER}"
+`;
+
+const caFile = (host: string): string => `${REGISTRIES_FOLDER}/${host}/ca.pem`;
+
+export function renderRegistries({ registries = [] }: Document): readonly RenderedFile[] {
+  if (registries.length === 0) return [];
+  const byHost = new Map(registries.map((registry) => [registry.host, registry]));
+  return [
+    { path: CONTAINERD_DROP_IN, mode: 0o644, content: CONFIG_PATH },
+    ...registries.flatMap((registry) => [
+      ...(registry.ca === undefined ? [] : [{ path: caFile(registry.host), mode: 0o644, content: registry.ca }]),
+      { path: hostsFile(registry.host), mode: 0o600, content: hostsOf(registry, byHost) },
+    ]),
+  ];
+}
+
+function hostsOf(registry: Registry, byHost: ReadonlyMap<string, Registry>): string {
+  const { host, mirrors = [] } = registry;
+  const server = host === "docker.io" ? "registry-1.docker.io" : host;
+  const tables = mirrors.flatMap((mirror) => {
+    const url = new URL(mirror);
+    const own = byHost.get(url.host) ?? byHost.get(`${url.host}:443`);
+    return [
+      "",
+      `[host."${mirror}"]`,
+      'capabilities = ["pull", "resolve"]',
+      ...(url.pathname.startsWith("/v2/") ? ["override_path = true"] : []),
+      ...(url.protocol === "https:" && own !== undefined ? accessTo(own) : []),
+    ];
+  });
+  // containerd 1 ignores a file without the table `host`.
+  return [WRITTEN_BY, `server = "https://${server}"`, ...accessTo(registry), "", "[host]", ...tables, ""].join("\n");
+}
+
+/** A header is the one way to give containerd a password that it reads at each pull. */
+const accessTo = (registry: Registry): readonly string[] => [
+  ...(registry.ca === undefined ? [] : [`ca = "${caFile(registry.host)}"`]),
+  ...(registry.user === undefined
+    ? []
+    : [`header.Authorization = "Basic ${basicLogin(`registries[${registry.host}]`, registry)}"`]),
+];
