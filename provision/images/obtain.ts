@@ -6,6 +6,7 @@ import { type BootFacts, WAITING_IMAGES } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { fetchStretch, SILENCE_MS } from "../fetch-stretch.ts";
+import { readOutbound } from "../outbound/read.ts";
 import { withSeedFile } from "../seed/read.ts";
 import { INCOMING, isSameBundle, LARGEST_IMAGES_BYTES, type NamedBundle, pathIn } from "./model.ts";
 import { parseImageList } from "./render.ts";
@@ -78,7 +79,8 @@ export async function fromSeed(
 
 /** The hash decides, so neither the scheme nor the server's certificate does. The size is known only at the end. */
 async function download(host: Host, url: string, path: string): Promise<Result<void, AppError>> {
-  const request = { url, timeoutMs: SILENCE_MS, maxBytes: LARGEST_IMAGES_BYTES, isPinned: true };
+  const outbound = await readOutbound(host);
+  const request = { url, timeoutMs: SILENCE_MS, maxBytes: LARGEST_IMAGES_BYTES, isPinned: true, ...outbound };
   const got = await fetchStretch(host, request, { offset: 0, length: LARGEST_IMAGES_BYTES }, async (offset, bytes) => {
     const room = await makeRoom(host, INCOMING, offset + bytes.length, offset);
     return room.ok ? host.large.writeAt(path, offset, bytes) : room;
