@@ -1,18 +1,22 @@
 /** Both ways in: the port, over TLS, and the socket on the node itself. */
 import { type AppError, fail } from "../kit/app-error.ts";
+import type { Files } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
 import type { Connections } from "./connections.ts";
-import { type Listener, listenOnSocket, listenOnTls, type TlsOptions } from "./listener.ts";
+import { type Listener, listenOnSocket, listenOnTls, ownAddresses, type TlsOptions } from "./listener.ts";
+import { withinReach } from "./reach.ts";
 import type { ServeOptions } from "./serve-options.ts";
 
 /** The port first: a second daemon must not take the socket of the first. */
 export async function openDoors(
   { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
   tls: Omit<TlsOptions, "port" | "address"> & { readonly connections: Connections },
+  files: Files,
 ): Promise<Result<{ readonly remote: Listener; readonly local: Listener }, AppError>> {
   let remote: Listener | undefined;
   try {
-    remote = await listenOnTls({ ...tls, port, ...(address === undefined ? {} : { address }) });
+    const handle = withinReach(tls.handle, files, ownAddresses);
+    remote = await listenOnTls({ ...tls, handle, port, ...(address === undefined ? {} : { address }) });
     return ok({
       remote,
       local: await listenOnSocket({ path: paths.socket, handle: tls.handle, connections: tls.connections }),

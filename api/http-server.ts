@@ -20,6 +20,10 @@ export interface Wire {
   /** Who it would be by now: what is pinned, revoked or past its end may have changed since. */
   readonly recheck: () => Caller;
   readonly address: string;
+  /** The node's own address that was called; absent on the local socket. */
+  readonly calledAt?: string;
+  /** `api.listen` and `api.allowFrom` let it in as they stand, and by none of their exceptions. */
+  readonly isInReach?: true;
   /** The number of this connection: the higher, the later it was opened. */
   readonly connection: number;
   readonly readBody: (limitBytes: number) => Promise<Result<string, BodyProblem>>;
@@ -55,7 +59,7 @@ async function answer(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   caller: () => Caller,
-  { address, connection }: Pick<Wire, "address" | "connection">,
+  origin: Pick<Wire, "address" | "calledAt" | "connection">,
   handle: Handle,
   limits: ExchangeLimits,
 ): Promise<void> {
@@ -72,8 +76,7 @@ async function answer(
       response = await handle(request, {
         caller: caller(),
         recheck: caller,
-        address,
-        connection,
+        ...origin,
         signal: gone.signal,
         readBody: (limit) => {
           isBodyRead = true;

@@ -10,6 +10,7 @@ import { chmodSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
 import type { Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
+import { networkInterfaces } from "node:os";
 import { createServer as createTlsServer } from "node:tls";
 import type { TLSSocket } from "node:tls";
 
@@ -77,6 +78,13 @@ interface Connection extends Credentials {
 
 const GUARD_INTERVAL_MS = 500;
 
+/** A socket of both families shows an IPv4 address as an IPv6 one. */
+const unmapped = (address = ""): string => address.replace(/^::ffff:/, "");
+
+/** Those of links that are up. */
+export const ownAddresses = (): readonly string[] =>
+  Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
+
 export function listenOnTls(options: TlsOptions): Promise<Listener> {
   const limits = { ...LIMITS, ...options.limits };
   const connections = new Map<Socket, Connection>();
@@ -122,7 +130,11 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       incoming,
       outgoing,
       () => options.door(connection),
-      { address: connection.address, connection: connection.number },
+      {
+        address: connection.address,
+        calledAt: unmapped(connection.socket.localAddress),
+        connection: connection.number,
+      },
       handle,
       {
         bodyTimeoutMs: limits.bodyMs,
@@ -171,7 +183,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
     const connection: Connection = {
       socket,
       number: numbers.open(),
-      address: socket.remoteAddress?.replace(/^::ffff:/, "") ?? "",
+      address: unmapped(socket.remoteAddress),
       ...(certificate === undefined ? {} : { certificate }),
       isAuthenticated: false,
       inFlight: 0,

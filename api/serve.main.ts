@@ -274,13 +274,17 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     say(formatError(created.error));
     return 1;
   }
-  const doors = await openDoors(options, {
-    certificate: identity.value.certificate,
-    privateKey: identity.value.privateKey,
-    door: createDoor(state, host.clock, () => newCaOf(state)),
-    handle,
-    connections,
-  });
+  const doors = await openDoors(
+    options,
+    {
+      certificate: identity.value.certificate,
+      privateKey: identity.value.privateKey,
+      door: createDoor(state, host.clock, () => newCaOf(state)),
+      handle,
+      connections,
+    },
+    host.files,
+  );
   if (!doors.ok) {
     say(formatError(doors.error));
     return 1;

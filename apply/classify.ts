@@ -5,15 +5,16 @@ import { withStandIns } from "../config/replaced.ts";
 import type { RecordedAddresses } from "../kit/addresses.ts";
 import type { ReplacedDisk } from "../kit/disk.ts";
 import type { ChartStanding } from "../k0s/charts/parse.ts";
+import { unitOf } from "../k0s/argv.ts";
+import { renderKubelet } from "../k0s/kubelet.ts";
+import { isSame } from "./canonical.ts";
 import { clusterConfig } from "../k0s/cluster-config.ts";
 import { type Change, diffFields, type FieldDiff, type Gone } from "./fields.ts";
 import { withFingerprints } from "./fingerprint.ts";
 import { goneObjects } from "./objects.ts";
 import { changedOverrides, chartNames, isSameConfig } from "./overrides.ts";
 import { namesOtherK0s, wordedAs } from "./same-meaning.ts";
-import { unitOf } from "../k0s/argv.ts";
 import { renderOutbound } from "../provision/outbound/render.ts";
-import { isSame } from "./canonical.ts";
 
 export interface DocumentDiff {
   readonly result: "unchanged" | "reconcilable" | "guarded" | "refused";
@@ -220,7 +221,9 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
     .concat(options.secretChanges ?? [])
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
   const isSameForK0s = (): boolean =>
-    isSameConfig(configs.running, configs.proposal) && isSame(renderOutbound(running), renderOutbound(proposal));
+    isSameConfig(configs.running, configs.proposal) &&
+    isSame(renderOutbound(running), renderOutbound(proposal)) &&
+    isSame(renderKubelet(running, addresses), renderKubelet(proposal, addresses));
   const doesRestart = fields.length > 0 && !isRefused && (fields.some(isPassword) || !isSameForK0s());
   return {
     result: resultOf(fields, isRefused),

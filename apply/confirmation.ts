@@ -1,6 +1,7 @@
 /** A change that is made, and that the node takes back by itself unless somebody confirms it in time. */
 import { type AppError, appError } from "../kit/app-error.ts";
 import { parseDuration } from "../config/duration.ts";
+import { REACH_FILE } from "../provision/host-files.ts";
 import type { Teller } from "./hold.ts";
 import type { Awaited, UndoRecord } from "./undo/model.ts";
 
@@ -41,6 +42,17 @@ export function waitingMessage(
     return `made; it is taken back at ${until} unless somebody comes with a certificate of the new CA`;
   const how = newCa === undefined ? "over a new connection" : "with a certificate of the new CA";
   return `made; it is taken back at ${until} unless somebody confirms it ${how}: cctl confirm ADDR ${operation}`;
+}
+
+/** The local socket, and whoever else is let in by an exception, proves nothing of new limits. */
+export function objectionToReach({ isInReach }: Teller, { files }: Pick<UndoRecord, "files">): AppError | undefined {
+  if (isInReach === true || !files.some(({ path, after }) => path === REACH_FILE && after !== undefined))
+    return undefined;
+  return appError(
+    "not-in-reach",
+    "this change is confirmed over the network, at an address of the new api.listen and from one of the new api.allowFrom",
+    { hint: "if the node has no such address, cancel it or let its time run out" },
+  );
 }
 
 /**

@@ -105,13 +105,30 @@ function describeRegistries(running: Document, proposal: Document, { fields }: D
   ];
 }
 
+function describeHost(running: Document, { node, access, logs }: Document): readonly string[] {
+  const gone = (running.node.modules ?? []).filter((name) => node.modules?.includes(name) !== true);
+  const lines = gone.map((name) => `the module ${name} stays loaded until the next boot`);
+  if (!isSame(running.access?.ssh, access?.ssh)) {
+    lines.push(
+      access?.ssh === undefined
+        ? "the SSH daemon stops, and its sessions end"
+        : "the keys of access.ssh log in as root on port 22; if a key is taken away, all sessions end",
+    );
+  }
+  if (running.logs?.upload !== logs?.upload)
+    lines.push(logs?.upload === undefined ? "the journal is sent nowhere" : `the journal is sent to ${logs.upload}`);
+  return lines;
+}
+
 /** What a person would notice of a difference that is not refused. */
 export function describeConsequences(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
   if (diff.restarts.includes("k0sworker")) lines.push("k0sworker restarts: running pods go on");
   if (diff.restarts.includes("k0scontroller")) {
     lines.push(
-      "k0scontroller restarts: the Kubernetes API of this node does not answer for about a minute, running pods go on",
+      proposal.role === "worker"
+        ? "k0sworker restarts: the kubelet is away for a moment, running pods go on"
+        : "k0scontroller restarts: the Kubernetes API of this node does not answer for about a minute, running pods go on",
     );
   }
   for (const addon of proposal.addons) {
@@ -130,6 +147,7 @@ export function describeConsequences(running: Document, proposal: Document, diff
   lines.push(...describeBackups(running, proposal), ...describeStore(running, proposal));
   lines.push(...describeRegistries(running, proposal, diff));
   lines.push(...describeImages(running, proposal));
+  lines.push(...describeHost(running, proposal));
   for (const override of diff.overrides) {
     lines.push(`k0s.patch now decides ${override}: what becomes of the running cluster is yours to know`);
   }

@@ -17,6 +17,8 @@ export interface Teller {
   readonly connection: number;
   /** The certificate is of the CA that only the change makes valid. */
   readonly isOfNewCa: boolean;
+  /** The call came to an address of `api.listen`, from one of `api.allowFrom`. */
+  readonly isInReach?: boolean;
 }
 
 export interface Wait {

@@ -6,7 +6,7 @@ import type { Result } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
 import { waitForMembers } from "../k0s/cluster/ask.ts";
 import { beginRun, type Run, takeOver } from "../state/runner.ts";
-import { isAwaited, notConfirmed, objectionTo, waitingMessage } from "./confirmation.ts";
+import { isAwaited, notConfirmed, objectionTo, objectionToReach, waitingMessage } from "./confirmation.ts";
 import { applyDocument, type ApplyEnd, type ApplyPorts, concludeApply } from "./apply-document.ts";
 import { nodeFingerprintKey } from "./fingerprint-key.ts";
 import { type Hold, TAKEN_BACK, type Wait } from "./hold.ts";
@@ -15,7 +15,7 @@ import { recoverApplies } from "./recover.ts";
 import { type ApplyDependencies, busy, refused, type ApplyOutcome, type PlannedApply } from "./service/model.ts";
 import { applySteps } from "./steps.ts";
 import { markAwaited, readRecords } from "./undo/undo.ts";
-import type { Awaited, Made, NewCa } from "./undo/model.ts";
+import type { Awaited, Made, NewCa, UndoRecord } from "./undo/model.ts";
 import { untilItWaits } from "./waiting.ts";
 import { recordTogether } from "./transaction.ts";
 
@@ -128,20 +128,20 @@ function waitingPorts(
       };
       const marked = await markAwaited(host, paths.stateDir, record, awaited);
       if (!marked.ok) return marked;
-      return hold.wait(run, confirmationOf(dependencies, run.id, awaited));
+      return hold.wait(run, confirmationOf(dependencies, record, awaited));
     },
   };
 }
 
-function confirmationOf(dependencies: ApplyDependencies, operation: string, awaited: Awaited): Wait {
+function confirmationOf(dependencies: ApplyDependencies, record: UndoRecord, awaited: Awaited): Wait {
   const { host, holdFor, lastConnection } = dependencies;
   const leftMs = awaited.untilMs - host.clock.monotonicMs();
   const since = lastConnection?.() ?? 0;
   return {
     sleep: holdFor ?? ((signal) => host.clock.sleep(leftMs, signal)),
     late: notConfirmed(),
-    message: waitingMessage(operation, awaited, host.clock.nowMs() + leftMs),
-    objection: (teller) => objectionTo(teller, awaited, since),
+    message: waitingMessage(record.operation, awaited, host.clock.nowMs() + leftMs),
+    objection: (teller) => objectionTo(teller, awaited, since) ?? objectionToReach(teller, record),
     ...(awaited.newCa === undefined ? {} : { newCa: awaited.newCa.operatorCA }),
     ...(awaited.isByConnection === undefined ? {} : { isByConnection: true as const }),
   };
@@ -170,7 +170,7 @@ export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void
       run: async (hold) => {
         const ports: ApplyPorts = {
           ...portsOf(dependencies, run, awaited),
-          confirm: () => hold.wait(run, confirmationOf(dependencies, run.id, awaited)),
+          confirm: () => hold.wait(run, confirmationOf(dependencies, record, awaited)),
         };
         const before = { record, runs: new Map() };
         const end = await concludeApply(timeoutMs === undefined ? {} : { timeoutMs }, ports, before, awaited);

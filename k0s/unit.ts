@@ -43,13 +43,13 @@ export function doesAllOf(one: UnitCommand, other: UnitCommand): boolean {
   );
 }
 
-/**
- * The unit that k0s has installed, with another command in it, written as k0s writes it: by name, `--name=value`. All else
- * of the unit stays.
- */
-export function withCommand(unit: string, { binary, command, flags }: UnitCommand): string {
+/** The line of a unit, as k0s writes it: by name, `--name=value`. */
+export function execStart({ binary, command, flags }: UnitCommand): string {
   const byName = [...flags].toSorted(([a], [b]) => (a < b ? -1 : 1));
   const words = [binary, command, ...byName.map(([name, value]) => `--${name}=${value}`)];
-  const line = `ExecStart=${words.map((word) => escapeWord(word).replaceAll(" ", String.raw`\x20`)).join(" ")}`;
-  return unit.replace(EXEC_START, () => line);
+  return `ExecStart=${words.map((word) => escapeWord(word).replaceAll(" ", String.raw`\x20`)).join(" ")}`;
 }
+
+/** The unit that k0s has installed, with another command in it. All else of the unit stays. */
+export const withCommand = (unit: string, command: UnitCommand): string =>
+  unit.replace(EXEC_START, () => execStart(command));

@@ -22,6 +22,7 @@ import { oneAtATime } from "../one-at-a-time.ts";
 import { acceptDocument } from "../accept-document.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
+import { refuseLockOut } from "../reach.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
 import { applyWithSecrets, missingIn, refuseSecrets, secretsSchema, takeSecrets } from "../secrets.ts";
@@ -280,6 +281,8 @@ function textOf({ services, body }: RouteContext<Body>): Result<string, Response
 async function answerBeforeBootstrap(context: RouteContext<Body>, text: string, isDryRun: boolean): Promise<Response> {
   const { services, requester } = context;
   const { findings, document } = services.config.parse(text);
+  const lockOut = refuseLockOut(document, context.wire);
+  if (lockOut !== undefined) return lockOut;
   const consequence =
     document?.role === undefined
       ? "the node goes on waiting for its role"

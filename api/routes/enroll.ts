@@ -19,6 +19,7 @@ import type { Enrolment } from "../enrolment.ts";
 import type { Wire } from "../http-server.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, sentence } from "../problem.ts";
+import { refuseLockOut } from "../reach.ts";
 import { refuseSecrets, secretsSchema } from "../secrets.ts";
 import { DOCUMENT_BODY_BYTES } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -155,6 +156,8 @@ async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wi
   if (own !== undefined) return own;
   const sent = checkSentDocument(services, body, authority.value);
   if (!sent.ok) return sent.error;
+  const lockOut = refuseLockOut(sent.value, wire);
+  if (lockOut !== undefined) return lockOut;
 
   const { pem, fingerprint } = authority.value;
   const requester: Requester = { kind: "operator", name: "", role: "admin", fingerprint, address: wire.address };

@@ -1,5 +1,6 @@
 import type { ExecResult, Host } from "../../kit/ports.ts";
 import type { LogLine } from "../../contract/wire.ts";
+import { SSH_UNIT, UPLOAD_UNIT } from "../../provision/parts/set-services.ts";
 import { fromArray, ndjson } from "../ndjson.ts";
 import { problem } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -19,7 +20,10 @@ export const LOG_ROUTES: readonly Route[] = [
     role: "readonly",
     summary: "the journal of one service, or of all",
     query: [
-      { name: "unit", description: "one of /v1/services, corium-trial or rauc; default all of them" },
+      {
+        name: "unit",
+        description: "one of /v1/services, corium-ssh, corium-log-upload, corium-trial or rauc; default all of them",
+      },
       { name: "lines", description: `1 to ${MAX_LINES}, default ${DEFAULT_LINES}` },
       { name: "since", description: "an age like 15m, or a time" },
       { name: "follow", description: "true: go on for at most an hour" },
@@ -36,16 +40,18 @@ interface Query {
   readonly sinceMs?: number;
 }
 
-/** They run only in an upgrade, and so are not among the services. */
-const OF_UPGRADES = new Map([
+/** They run only in an upgrade or where the document asks for them, and so are not among the services. */
+const OCCASIONAL = new Map([
   ["corium-trial", ["corium-trial@A.service", "corium-trial@B.service"]],
+  ["corium-ssh", [SSH_UNIT]],
+  ["corium-log-upload", [UPLOAD_UNIT]],
   ["rauc", ["rauc.service"]],
 ]);
 
 function unitsNamed(name: string | null): readonly string[] | undefined {
-  if (name === null) return [...UNITS.map(({ unit }) => unit), ...[...OF_UPGRADES.values()].flat()];
+  if (name === null) return [...UNITS.map(({ unit }) => unit), ...[...OCCASIONAL.values()].flat()];
   const known = findUnit(name);
-  return known === undefined ? OF_UPGRADES.get(name.replace(/\.service$/, "")) : [known.unit];
+  return known === undefined ? OCCASIONAL.get(name.replace(/\.service$/, "")) : [known.unit];
 }
 
 /** Everything is checked before the 200: afterwards a stream can only break. */

@@ -91,7 +91,7 @@ async function resume(context: RouteContext, word: Word): Promise<Response> {
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperation(context);
   const isOfNewCa = wire.caller.kind === "operator" && wire.caller.isOfNewCa === true;
-  const teller = { connection: wire.connection, isOfNewCa };
+  const teller = { connection: wire.connection, isOfNewCa, isInReach: wire.isInReach === true };
   const outcome = await services.apply.resume(operation.id, { word, teller });
   if (outcome.kind === "answer") return json(200, outcome.answer);
   if (outcome.body.reason === TAKEN_BACK) return json(200, { cancelled: operation.id } satisfies CancelAnswer);

@@ -6,6 +6,7 @@ import { checkDisks } from "./disks.ts";
 import { checkHa } from "./ha.ts";
 import { checkHandover } from "./handover.ts";
 import { checkImages } from "./images.ts";
+import { checkHost } from "./host.ts";
 import { checkJoin } from "./join.ts";
 import { checkPatch } from "./k0s.ts";
 import { checkVersion } from "./kubernetes.ts";
@@ -44,6 +45,7 @@ export const RULES: readonly Rule[] = [
   checkRegistries,
   checkLabels,
   checkTaints,
+  checkHost,
   checkAddons,
   checkRepositories,
   checkManifests,

@@ -2,6 +2,7 @@ import * as z from "zod";
 import { valueSays } from "../messages/values.ts";
 import { isLabelValue, isQualifiedName } from "../names.ts";
 import { label, text } from "./fields.ts";
+import { kubelet, modules } from "./host.ts";
 import { sysctls } from "./sysctls.ts";
 
 const labelValue = z
@@ -57,6 +58,8 @@ export const node = z
         examples: [[{ key: "dedicated", value: "press", effect: "NoSchedule" }]],
       }),
     sysctls,
+    modules,
+    kubelet,
   })
   .meta({
     description: "The node itself.",

@@ -4,6 +4,7 @@ import { backupStore } from "./backup-store.ts";
 import { cluster, join, network, role, storage } from "./cluster.ts";
 import { dns, links, time } from "./links.ts";
 import { images } from "./images.ts";
+import { access, logs } from "./host.ts";
 import { node } from "./node.ts";
 import { proxy, registries, trust } from "./outbound.ts";
 import { api, ha } from "./service.ts";
@@ -42,6 +43,8 @@ export const documentSchema = z.strictObject({
   proxy,
   registries,
   api: api.optional(),
+  access,
+  logs,
   k0s: k0s.prefault({}),
   kubernetes: kubernetes.prefault({}),
   install: install.optional(),

@@ -3,6 +3,7 @@ import { isHostAddress, parseCidr, parseIp } from "../ip.ts";
 import { valueSays } from "../messages/values.ts";
 import { isLinkName, isMac } from "../names.ts";
 import { absentIfEmpty, anyText, CIDR_FORM, secretSource, text, wholeNumber } from "./fields.ts";
+import { allowFrom, listen } from "./host.ts";
 
 const peerAddress = text((value) => {
   const ip = parseIp(value);
@@ -112,6 +113,8 @@ export const api = z
       examples: ["-----BEGIN CERTIFICATE-----\nMIIB…\n-----END CERTIFICATE-----\n"],
     }),
     operatorCAFrom: secretSource("that certificate", "guarded"),
+    listen,
+    allowFrom,
     insecure: z
       .boolean()
       .default(false)

@@ -41,7 +41,7 @@ export const sysctls = z
   .optional()
   .meta({
     class: "guarded",
-    // zod shows no check the key `__proto__`.
+    // A node may run a document with the key `__proto__`, which rules/host.ts refuses in a new one.
     normal: (map?: Readonly<Record<string, string | number>>) =>
       map &&
       Object.fromEntries(

@@ -8,6 +8,9 @@ import type { StepContext, StepExecutor } from "../../kit/step.ts";
 import { imagesNotice } from "../images/obtain.ts";
 import type { PartStep } from "../model.ts";
 import { dnsNotice, linksNotice, timeNotice } from "../network/notices.ts";
+import { checkKubelet } from "./check-kubelet.ts";
+import { modulesNotice } from "./load-modules.ts";
+import { logsNotice, sshNotice } from "./set-services.ts";
 import { hostnameNotice } from "./set-hostname.ts";
 import { timersNotice } from "./set-timers.ts";
 import { type Part, partOf, PARTS, partsOf } from "./table.ts";
@@ -27,6 +30,9 @@ const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   time: timeNotice,
   hostname: hostnameNotice,
   images: imagesNotice,
+  logs: logsNotice,
+  modules: modulesNotice,
+  ssh: sshNotice,
   peers: peersNotice,
   registries: registriesNotice,
   // A step of its own in the plan of an apply and in its undo record: controllers take turns at it.
@@ -37,11 +43,13 @@ const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
 
 type Filled = Result<readonly RenderedFile[], AppError>;
 
-/** Rendered files as they may be written: their secrets filled in, and k0s.yaml accepted by k0s itself. */
+/** Rendered files as they may be written: their secrets filled in, the kubelet's limits within the machine's, and k0s.yaml accepted by k0s itself. */
 export async function prepareFiles(
   { host, secrets }: Pick<StepContext, "host" | "secrets">,
   files: readonly RenderedFile[],
 ): Promise<Filled> {
+  const fits = await checkKubelet(host, files);
+  if (!fits.ok) return fits;
   const filled = fillFiles(files, secrets);
   const config = filled.ok ? filled.value.find(({ path }) => path === K0S_CONFIG) : undefined;
   const valid = config && (await validateConfig(host, config.content, secrets));

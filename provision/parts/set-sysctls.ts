@@ -69,9 +69,19 @@ async function set(host: Host, name: string, value: string): Promise<Result<void
   const now = await host.files.readText(sysctlPath(name));
   if (now.ok && now.value.trim() === value) return ok(undefined);
   const written = await writeKernelValue(host, sysctlPath(name), `${value}\n`);
-  if (written.ok) return written;
-  return fail("sysctl", `node.sysctls: the kernel does not take '${value}' for ${name}`, {
-    details: [written.error],
-    hint: "its range is in the kernel's admin guide; some parameters are read-only",
+  if (!written.ok) {
+    return fail("sysctl", `node.sysctls: the kernel does not take '${value}' for ${name}`, {
+      details: [written.error],
+      hint: "its range is in the kernel's admin guide; some parameters are read-only",
+    });
+  }
+  // The kernel reads as many numbers as the parameter has, and says nothing of the rest.
+  const taken = await host.files.readText(sysctlPath(name));
+  if (!taken.ok || wordsOf(taken.value).length >= wordsOf(value).length) return ok(undefined);
+  const part = wordsOf(taken.value).join(" ");
+  return fail("sysctl", `node.sysctls: of '${value}' for ${name} the kernel takes only '${part}'`, {
+    hint: "leave the rest out",
   });
 }
+
+const wordsOf = (value: string): readonly string[] => value.trim().split(/\s+/);

@@ -22,7 +22,7 @@ test("each file of the examples is found again as its part's, and survives a reb
   for (const document of examples) {
     const k0s = renderK0s({ document, addresses });
     for (const part of PARTS) {
-      for (const { path } of part.render({ document, hostname: "n1", k0s })) {
+      for (const { path } of part.render({ document, hostname: "n1", addresses, k0s })) {
         const survives = path.startsWith("/var/") || isKept(KEPT_ETC, path);
         expect([path, partOf(path)?.name, survives]).toEqual([path, part.name, part.isKept]);
         seen.add(part.name);

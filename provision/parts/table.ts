@@ -1,12 +1,25 @@
 /** What a node is: its parts, in the order in which first boot, apply, undo, recovery and re-render make them true. */
 import type { Document } from "../../config/document.ts";
+import { KUBELET_DROP_IN, renderKubelet } from "../../k0s/kubelet.ts";
 import { K0S_CONFIG, K0S_MANIFESTS, shownK0s, UNIT_FOLDER, VALIDATE_ARGS } from "../../k0s/paths.ts";
 import type { RenderedK0s } from "../../k0s/render.ts";
+import type { RecordedAddresses } from "../../kit/addresses.ts";
 import type { RenderedFile } from "../../kit/rendered.ts";
 import { CRYPTTAB } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
 import { renderBackupTimer } from "../backup-timer.ts";
 import { IMAGE_LIST, renderImages } from "../images/render.ts";
+import {
+  JOURNAL_FILE,
+  MODULES_FILE,
+  REACH_FILE,
+  renderLogs,
+  renderModules,
+  renderReach,
+  renderSshKeys,
+  SSH_KEYS_FILE,
+  UPLOAD_FILE,
+} from "../host-files.ts";
 import { renderHostname } from "../hostname.ts";
 import { LINK_PREFIX, NETWORK_FOLDER, renderDns, renderLinks, renderTime, timeWaitPath } from "../network/render.ts";
 import { type NodeUuids, renderStorage } from "../render-storage.ts";
@@ -20,6 +33,7 @@ import { CONTAINERD_DROP_IN, renderRegistries } from "../outbound/render-registr
 export interface PartInput {
   readonly document: Document;
   readonly hostname: string;
+  readonly addresses: RecordedAddresses;
   readonly uuids?: NodeUuids;
   /** Rendered once, and shared out among three parts. */
   readonly k0s: RenderedK0s;
@@ -40,6 +54,9 @@ export interface Part {
     | "time"
     | "hostname"
     | "images"
+    | "logs"
+    | "modules"
+    | "ssh"
     | "peers"
     | "registries"
     | "restart-k0s"
@@ -110,6 +127,13 @@ export const PARTS: readonly Part[] = [
   },
   {
     ...USUAL,
+    name: "modules",
+    render: ({ document }) => renderModules(document),
+    places: [MODULES_FILE],
+    notice: "modules",
+  },
+  {
+    ...USUAL,
     name: "sysctls",
     render: ({ document }) => renderSysctls(document),
     places: ["/etc/sysctl.d/*-corium.conf"],
@@ -138,6 +162,37 @@ export const PARTS: readonly Part[] = [
     render: ({ document }) => renderImages(document),
     places: [IMAGE_LIST],
     notice: "images",
+  },
+  {
+    ...USUAL,
+    name: "logs",
+    render: ({ document }) => renderLogs(document),
+    places: [JOURNAL_FILE, UPLOAD_FILE],
+    notice: "logs",
+  },
+  {
+    ...USUAL,
+    name: "ssh",
+    shown: () => ({ title: "let the SSH keys in" }),
+    render: ({ document }) => renderSshKeys(document),
+    places: [SSH_KEYS_FILE],
+    notice: "ssh",
+  },
+  {
+    ...USUAL,
+    name: "api",
+    shown: () => ({ title: "limit who reaches the API" }),
+    render: ({ document }) => renderReach(document),
+    places: [REACH_FILE],
+    mayCutOff: true,
+  },
+  {
+    ...USUAL,
+    name: "kubelet",
+    shown: () => ({ title: "set the limits of the kubelet" }),
+    render: ({ document, addresses }) => renderKubelet(document, addresses),
+    places: [`${UNIT_FOLDER}/k0s*.d/${KUBELET_DROP_IN}`],
+    notice: "restart-k0s",
   },
   {
     ...USUAL,

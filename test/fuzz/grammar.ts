@@ -277,6 +277,7 @@ function identity(garden: Garden, role: string | undefined): Plain {
     () => ({ enabled: true, operatorCA: AUTHORITY, ...maybe(garden, "awaitConfig", () => true) }),
     () => ({ operatorCAFrom: source(garden) }),
     () => ({ enabled: true, insecure: true }),
+    () => ({ listen: ["192.0.2.7"], allowFrom: ["192.0.2.0/24", "2001:db8::7"] }),
     () => (role === undefined ? {} : { enabled: false }),
   ]);
   return {
@@ -290,6 +291,8 @@ function identity(garden: Garden, role: string | undefined): Plain {
       ...maybe(garden, "name", () => "n".repeat(63)),
       labels: Object.fromEntries(list(garden, 4, label)),
       sysctls: { "vm.max_map_count": 262144, "net.ipv4.tcp_rmem": "4096 131072 16777216" },
+      modules: ["nbd", "ip-vs"],
+      kubelet: { maxPods: 200, reserved: { cpu: "500m", memory: "1Gi" }, eviction: { memory: "200Mi", disk: "5%" } },
       taints: list(garden, 2, () => ({
         key: unique(garden, "example.com/t"),
         ...maybe(garden, "value", () => "v"),
@@ -310,6 +313,8 @@ function identity(garden: Garden, role: string | undefined): Plain {
     ...seldom(garden, "links", () => LINKS),
     ...seldom(garden, "dns", () => ({ servers: ["203.0.113.53"], search: ["site.example.net"] })),
     ...seldom(garden, "time", () => ({ servers: ["ntp.example.net"], wait: true })),
+    ...seldom(garden, "logs", () => ({ maxSize: "1Gi", upload: "https://logs.example.net:19532" })),
+    ...seldom(garden, "access", () => ({ ssh: [`ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"A".repeat(43)} ann`] })),
     ...seldom(garden, "kubernetes", () => ({ version: "v1.36.3+k0s.2" })),
   };
 }

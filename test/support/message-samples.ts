@@ -5,6 +5,7 @@
 import { calendarSays } from "../../config/messages/calendar.ts";
 import type { Problem } from "../../config/messages/codes.ts";
 import { decodeSays } from "../../config/messages/decode.ts";
+import { hostSays } from "../../config/messages/host.ts";
 import { kindHint, kindName } from "../../config/messages/kinds.ts";
 import { linkSays } from "../../config/messages/links.ts";
 import { outboundSays } from "../../config/messages/outbound.ts";
@@ -271,6 +272,23 @@ const outboundSamples: Samples<typeof outboundSays> = {
   tooMany: [[300, 256]],
 };
 
+const hostSamples: Samples<typeof hostSays> = {
+  moduleName: [["nbd.ko"]],
+  moduleLoaded: [["overlay"]],
+  size: [["1G", "64Mi to 4Gi"]],
+  cpu: [["half"]],
+  percent: [["90%"]],
+  noKubelet: [[]],
+  profileOverruled: [["maxPods", "node.kubelet.maxPods"]],
+  collector: [[]],
+  sshKey: [[]],
+  privateSshKey: [[]],
+  caller: [["office"]],
+  listenAddress: [["0.0.0.0:7443"]],
+  emptyList: [[]],
+  sysctlNumbers: [["10 bananas"]],
+};
+
 const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readonly Problem[] =>
   Object.entries(samples).flatMap(([name, calls]) =>
     (calls as readonly (readonly never[])[]).map((given) => (catalogue[name] as Catalogue[string])(...given)),
@@ -283,4 +301,5 @@ export const sampleProblems: readonly Problem[] = [
   ...callAll(ruleSays, ruleSamples),
   ...callAll(linkSays, linkSamples),
   ...callAll(outboundSays, outboundSamples),
+  ...callAll(hostSays, hostSamples),
 ];

@@ -1,0 +1,63 @@
+import { hostSays } from "../messages/host.ts";
+import { ruleSays } from "../messages/rules.ts";
+import { valueSays } from "../messages/values.ts";
+import { getAt } from "../path.ts";
+import { moduleName } from "../schema/host.ts";
+import { entries, type RuleContext } from "./rule.ts";
+
+/** The image loads them at each boot. */
+const MODULES_OF_K0S = ["overlay", "br_netfilter", "nf_conntrack"];
+
+/** Fields of `node.kubelet`, and what each replaces in the kubelet's configuration. */
+const IN_PROFILE = { maxPods: "maxPods", reserved: "systemReserved", eviction: "evictionHard" };
+
+/** What the settings of the host say together with the rest of the document. */
+export function checkHost(context: RuleContext): void {
+  for (const [index, name] of entries(context.draft.node?.modules)) {
+    if (MODULES_OF_K0S.includes(moduleName(name)))
+      context.report(["node", "modules", index], hostSays.moduleLoaded(name));
+  }
+  checkKubelet(context);
+  checkReach(context);
+  if (!context.isRunning) checkSysctls(context);
+}
+
+function checkKubelet(context: RuleContext): void {
+  const path = ["node", "kubelet"];
+  if (!context.given(path)) return;
+  if (context.draft.role === "controller") {
+    context.report(path, hostSays.noKubelet());
+    return;
+  }
+  const at = ["k0s", "patch", "spec", "workerProfiles"];
+  const profiles = getAt(context.draft, at);
+  const index = Array.isArray(profiles) ? profiles.findIndex((one) => getAt(one, ["name"]) === "default") : -1;
+  for (const [field, key] of Object.entries(IN_PROFILE)) {
+    const value = [...at, index, "values", key];
+    if (context.given([...path, field]) && context.given(value))
+      context.report(value, hostSays.profileOverruled(key, `node.kubelet.${field}`));
+  }
+}
+
+function checkReach(context: RuleContext): void {
+  const { api } = context.draft;
+  for (const field of ["listen", "allowFrom"] as const) {
+    const path = ["api", field];
+    if (api?.[field]?.length === 0 && context.isSound(path)) context.report(path, hostSays.emptyList());
+    if (api?.enabled === false && context.given(path))
+      context.report(context.later(["api", "enabled"], path), ruleSays.apiOffWith(field));
+  }
+}
+
+const isNumber = (word: string): boolean => /^-?(?:0x[\da-f]+|\d+)$/i.test(word);
+
+/** Here and not in the schema: zod shows no check the key `__proto__`, and a node that runs with either of these goes on. */
+function checkSysctls(context: RuleContext): void {
+  const path = ["node", "sysctls"];
+  if (context.given([...path, "__proto__"])) context.report([...path, "__proto__"], valueSays.sysctlName());
+  for (const [name, value] of Object.entries(context.draft.node?.sysctls ?? {})) {
+    const [first = "", ...rest] = String(value).split(/ +/);
+    if (isNumber(first) && !rest.every(isNumber))
+      context.report([...path, name], hostSays.sysctlNumbers(String(value)));
+  }
+}

@@ -1,0 +1,194 @@
+/** Settings of the host: kernel modules, the kubelet, the journal, SSH, and who reaches the API. */
+import * as z from "zod";
+import { hasPrivateKey } from "../certificate.ts";
+import { isHostAddress, isLinkLocal, maskCidr, parseCidr, parseIp } from "../ip.ts";
+import { hostSays } from "../messages/host.ts";
+import { valueSays } from "../messages/values.ts";
+import { formatMebibytes, parseMebibytes } from "../size.ts";
+import { isSshKey } from "../ssh-key.ts";
+import { text, wholeNumber } from "./fields.ts";
+
+/** In order and each once, as `spell` writes it; an empty list is none. */
+const asSet =
+  (spell: (entry: string) => string) =>
+  (list: readonly string[] = []): readonly string[] | undefined =>
+    list.length === 0 ? undefined : [...new Set(list.map(spell))].toSorted();
+
+function size(leastMiB: number, mostMiB: number) {
+  const range = `${formatMebibytes(leastMiB)} to ${formatMebibytes(mostMiB)}`;
+  return text((value) => {
+    const count = parseMebibytes(value) ?? 0;
+    return count >= leastMiB && count <= mostMiB ? undefined : hostSays.size(value, range);
+  })
+    .optional()
+    .meta({
+      normal: (value?: string) => value && formatMebibytes(parseMebibytes(value) ?? 0),
+      rule: `${range}, in Mi or Gi`,
+    });
+}
+
+/** To the kernel a hyphen in a module's name is an underscore. */
+export const moduleName = (written: string): string => written.replaceAll("-", "_");
+
+export const modules = z
+  .array(text((value) => (/^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostSays.moduleName(value))))
+  .optional()
+  .meta({
+    class: "host",
+    normal: asSet(moduleName),
+    description: "Kernel modules that are loaded at once and at each boot. One that is removed stays until the next.",
+    rule: "names of modules that the image has",
+    examples: [["ip_vs", "nbd"]],
+  });
+
+const cpu = z
+  .union([
+    text((value) => (/^[1-9](?:\d{0,2}|\d{0,5}m)$/.test(value) ? undefined : hostSays.cpu(value))),
+    wholeNumber(1, 999),
+  ])
+  .optional()
+  .meta({
+    class: "safe",
+    normal: (value?: string | number) => value && (String(value).endsWith("m") ? value : `${value}000m`),
+    description: "Processors.",
+    rule: "a whole number, or thousandths with m; less than the machine has",
+    examples: ["500m", 2],
+  });
+
+const MOST_MEMORY_MIB = 1024 * 1024;
+
+export const kubelet = z
+  .strictObject({
+    maxPods: wholeNumber(10, 250)
+      .optional()
+      .meta({
+        class: "safe",
+        description: "How many pods the node takes. Default: the kubelet's, 110.",
+        rule: "10 to 250: a node has a /24 for its pods",
+        examples: [200],
+      }),
+    reserved: z
+      .strictObject({
+        cpu,
+        memory: size(1, MOST_MEMORY_MIB).meta({ class: "safe", description: "Memory.", examples: ["1Gi"] }),
+      })
+      .optional()
+      .meta({
+        description: "What is kept for the system and k0s, and not offered to pods.",
+        examples: [{ cpu: "500m", memory: "1Gi" }],
+      }),
+    eviction: z
+      .strictObject({
+        memory: size(1, MOST_MEMORY_MIB).meta({
+          class: "safe",
+          description: "Of memory. Default: the kubelet's, 100Mi.",
+          examples: ["500Mi"],
+        }),
+        disk: text((value) => (/^(?:[1-9]|[1-4]\d|50)%$/.test(value) ? undefined : hostSays.percent(value)))
+          .optional()
+          .meta({
+            class: "safe",
+            description: "Of the disk with pods and images. Default: the kubelet's, 10% for pods and 15% for images.",
+            rule: "1% to 50%",
+            examples: ["5%"],
+          }),
+      })
+      .optional()
+      .meta({ description: "Pods are evicted when less than this is free.", examples: [{ memory: "500Mi" }] }),
+  })
+  .optional()
+  .meta({
+    description: "Limits of this node's kubelet. A change restarts k0s; running pods go on.",
+    rule: "not for role controller",
+    examples: [{ maxPods: 200, reserved: { memory: "1Gi" } }],
+  });
+
+/** systemd-journal-upload puts `/upload` behind it. */
+const isCollector = (value: string): boolean =>
+  /^https?:\/\/[\w.:[\]-]+(?:\/[\w.-]+)*\/?$/.test(value) && URL.canParse(value) && !/\/upload\/?$/.test(value);
+
+export const logs = z
+  .strictObject({
+    maxSize: size(64, 4096).meta({
+      class: "host",
+      description: "How much of the data partition the journal may take. Default: 256Mi.",
+      examples: ["1Gi"],
+    }),
+    upload: text((value) => (isCollector(value) ? undefined : hostSays.collector()))
+      .optional()
+      .meta({
+        class: "host",
+        valueless: "told",
+        normal: (url?: string) => url && new URL(url).href.replace(/\/$/, ""),
+        description: "A collector that is sent the whole journal, in the protocol of systemd-journal-upload.",
+        rule: "an https or http URL without /upload at its end",
+        examples: ["https://logs.example.net:19532"],
+      }),
+  })
+  .optional()
+  .meta({ description: "The node's journal.", examples: [{ maxSize: "1Gi" }] });
+
+const sshKey = text((value) => {
+  if (hasPrivateKey(value)) return hostSays.privateSshKey();
+  return isSshKey(value.trim()) ? undefined : hostSays.sshKey();
+});
+
+export const access = z
+  .strictObject({
+    ssh: z
+      .array(sshKey)
+      .optional()
+      .meta({
+        class: "host",
+        normal: asSet((line) => line.trim().replace(/ +/g, " ")),
+        description: "Public keys that may log in as root, on port 22. The daemon runs only while there is one.",
+        rule: "lines of .pub files (ssh-ed25519 AAAA… ann@example.net), without options",
+        // No key is short enough for the 80 columns of `explain`.
+        examples: [[]],
+      }),
+  })
+  .optional()
+  .meta({ description: "Ways into the node beside the API.", examples: [{ ssh: [] }] });
+
+/** As URLs have it: the shortest form, in lower case. */
+const spellAddress = (address: string): string => URL.parse(`http://[${address}]`)?.hostname.slice(1, -1) ?? address;
+
+function spellRange(written: string): string {
+  const [address = "", prefix = address.includes(":") ? "128" : "32"] = written.split("/");
+  return `${spellAddress(address)}/${prefix}`;
+}
+
+export const listen = z
+  .array(
+    text((value) => {
+      const ip = parseIp(value);
+      return ip !== undefined && isHostAddress(ip) && !isLinkLocal(ip) ? undefined : hostSays.listenAddress(value);
+    }),
+  )
+  .optional()
+  .meta({
+    class: "guarded",
+    valueless: "refused",
+    normal: asSet(spellAddress),
+    description: "The node's addresses at which operators are served. Default, and while it has none of these: all.",
+    rule: "IPs, at least one; the port is always 7443",
+    examples: [["192.0.2.11"]],
+  });
+
+export const allowFrom = z
+  .array(
+    text((value) => {
+      const cidr = parseCidr(value);
+      if (cidr?.hasHostBits === true) return valueSays.hostBits(value, maskCidr(value));
+      return (cidr ?? parseIp(value)) === undefined ? hostSays.caller(value) : undefined;
+    }),
+  )
+  .optional()
+  .meta({
+    class: "guarded",
+    valueless: "refused",
+    normal: asSet(spellRange),
+    description: "Where operators may call from. Default: anywhere. Calls between nodes need no entry.",
+    rule: "IPs and ranges, at least one",
+    examples: [["192.0.2.0/24", "2001:db8::7"]],
+  });

@@ -1,0 +1,9 @@
+/** Sizes of memory and of the journal, written as in Kubernetes. */
+
+/** `512Mi` and `2Gi`, also with a B; undefined for anything else. */
+export function parseMebibytes(text: string): number | undefined {
+  const [, count, unit] = /^([1-9]\d{0,6})([MG])iB?$/.exec(text) ?? [];
+  return count === undefined ? undefined : Number(count) * (unit === "G" ? 1024 : 1);
+}
+
+export const formatMebibytes = (count: number): string => (count % 1024 === 0 ? `${count / 1024}Gi` : `${count}Mi`);

@@ -1,0 +1,19 @@
+/** `node.kubelet` against the machine that it is for. */
+import { checkRoomForPods, KUBELET_DROP_IN } from "../../k0s/kubelet.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { RenderedFile } from "../../kit/rendered.ts";
+import { ok, type Result } from "../../kit/result.ts";
+
+export async function checkKubelet(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
+  const dropIn = files.find(({ path }) => path.endsWith(`.d/${KUBELET_DROP_IN}`));
+  if (dropIn === undefined) return ok(undefined);
+  const memory = await host.files.readText("/proc/meminfo");
+  if (!memory.ok) return memory;
+  const stat = await host.files.readText("/proc/stat");
+  if (!stat.ok) return stat;
+  return checkRoomForPods(dropIn.content, {
+    processors: stat.value.match(/^cpu\d/gm)?.length ?? 0,
+    memoryMiB: Math.floor(Number(/^MemTotal: +(\d+)/m.exec(memory.value)?.[1]) / 1024),
+  });
+}

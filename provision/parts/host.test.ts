@@ -1,0 +1,245 @@
+/** Modules, the kubelet's limits, logs, SSH keys and the API's reach through a node's life. Kernel, systemd and k0s are stand-ins. */
+import { afterEach, expect, test } from "bun:test";
+import { diffDocuments } from "../../apply/classify.ts";
+import { planApply } from "../../apply/plan.ts";
+import { recoverApplies } from "../../apply/recover.ts";
+import { serveApply } from "../../apply/service/serve.ts";
+import { resumeApply } from "../../apply/waiting.ts";
+import type { Document } from "../../config/document.ts";
+import { parseDocument } from "../../config/load.ts";
+import { readCommandLine } from "../../k0s/exec-start.ts";
+import { renderKubelet } from "../../k0s/kubelet.ts";
+import { fail } from "../../kit/app-error.ts";
+import { ok } from "../../kit/result.ts";
+import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
+import type { FakeUnit } from "../../test/support/fake-host-model.ts";
+import { services, world } from "../../test/support/first-boot.ts";
+import { gateService, removeServices } from "../../test/support/gate-service.ts";
+import { JOURNAL_FILE, linesOf, MODULES_FILE, REACH_FILE, SSH_KEYS_FILE, UPLOAD_FILE } from "../host-files.ts";
+import { SSH_UNIT, UPLOAD_UNIT } from "./set-services.ts";
+
+afterEach(removeServices);
+
+const [ANN, BOB] = ["A", "B"].map((letter) => `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${letter.repeat(43)}`);
+const DROP_IN = "/etc/systemd/system/k0scontroller.service.d/60-corium-kubelet.conf";
+const FILES = [MODULES_FILE, DROP_IN, JOURNAL_FILE, UPLOAD_FILE, SSH_KEYS_FILE, REACH_FILE];
+const ALL = `node: {modules: [nbd], kubelet: {maxPods: 50}}
+logs: {maxSize: 1Gi, upload: "https://logs.example.net/in/"}
+access: {ssh: ["${ANN} ann"]}
+api: {enabled: true, allowFrom: [192.0.2.0/24]}`;
+const WORKER = "role: worker\njoin: {tokenFrom: {file: /run/token}}\n";
+
+const single = (blocks: string): string => `role: single\n${blocks}\n`;
+const findingsOf = (text: string) => parseDocument(text, { nowMs: 0 }).findings;
+function documentOf(text: string): Document {
+  const { document, findings } = parseDocument(text, { nowMs: 0 });
+  if (document === undefined) throw new Error(JSON.stringify(findings));
+  return document;
+}
+
+/** Two processors and 2 GiB. The kernel has nbd, which brings a sysctl, and refuses kvm_intel. */
+function equip(fake: FakeHost): void {
+  fake.put("/proc/meminfo", "MemTotal:        2097152 kB\n");
+  fake.put("/proc/stat", "cpu  1 2\ncpu0 1 1\ncpu1 0 1\n");
+  const add = (name: string, onStart: NonNullable<FakeUnit["onStart"]> = () => ok(undefined)): void => {
+    const idle = { activeState: "inactive", subState: "dead", loadState: "loaded", result: "success" };
+    fake.unitTable.set(name, { ...idle, isEnabled: false, restarts: 0, mainPid: 0, journal: [], onStart });
+  };
+  for (const name of [SSH_UNIT, UPLOAD_UNIT, "systemd-journald.service", "modprobe@kvm_intel.service"]) add(name);
+  add("modprobe@nbd.service", () => ok(fake.put("/proc/sys/dev/nbd/knob", "1")));
+  fake.programs.set("tee", ({ argv, stdin }) => {
+    fake.put(argv[1] ?? "", (typeof stdin === "string" ? stdin : "").split(" ")[0] ?? "");
+    return "";
+  });
+  fake.programs.set("modprobe", ({ argv }) => {
+    const isLoaded = argv.at(-1) === "nbd" && fake.text("/proc/sys/dev/nbd/knob") !== undefined;
+    const isKnown = ["nbd", "kvm_intel"].includes(argv.at(-1) ?? "");
+    return isKnown && !(isLoaded && argv.includes("--first-time")) ? "" : { exitCode: 1 };
+  });
+}
+
+function inService(blocks = "") {
+  const one = gateService(single(blocks), undefined, { isInMemory: true });
+  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => {}) };
+  equip(one.fake);
+  const apply = async (next: string, word: "confirm" | "take-back" = "confirm", isInReach = true) => {
+    const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
+    const made = await serveApply(dependencies, { ...request, confirmWithinMs: 60_000, text: single(next) });
+    if (made.kind === "refused") return made;
+    const teller = { connection: 1, isOfNewCa: false, isInReach };
+    return resumeApply(dependencies, made.answer.operation ?? "", { word, teller });
+  };
+  return { ...one, apply, pidOf: (unit: string) => one.fake.unitTable.get(unit)?.mainPid ?? 0 };
+}
+
+const filesOn = (fake: FakeHost): readonly string[] => FILES.filter((path) => fake.text(path) !== undefined);
+const running = (fake: FakeHost): readonly string[] =>
+  [SSH_UNIT, UPLOAD_UNIT].filter((unit) => fake.unitTable.get(unit)?.activeState === "active");
+
+test.each([
+  ["node: {modules: [nbd.ko]}", "node.modules[0]"],
+  ["node: {modules: [-r]}", "node.modules[0]"],
+  ["node: {modules: ['nbd max_part=8']}", "node.modules[0]"],
+  ["node: {kubelet: {maxPods: 251}}", "node.kubelet.maxPods"],
+  ["node: {kubelet: {reserved: {cpu: 0.5}}}", "node.kubelet.reserved.cpu"],
+  ["node: {kubelet: {reserved: {cpu: '1 --v=9'}}}", "node.kubelet.reserved.cpu"],
+  ["node: {kubelet: {reserved: {memory: 512m}}}", "node.kubelet.reserved.memory"],
+  ["node: {kubelet: {eviction: {disk: 90%}}}", "node.kubelet.eviction.disk"],
+  ["node: {sysctls: {vm.swappiness: 10 bananas}}", 'node.sysctls["vm.swappiness"]'],
+  ["node: {sysctls: {__proto__: 1}}", "node.sysctls.__proto__"],
+  ["logs: {maxSize: 1Mi}", "logs.maxSize"],
+  ["logs: {upload: 'https://ann:secret@logs.example.net'}", "logs.upload"],
+  ["logs: {upload: 'https://logs.example.net/upload'}", "logs.upload"],
+  ["logs: {upload: 'https://logs.example.net:99999'}", "logs.upload"],
+  [`access: {ssh: ["${ANN?.slice(0, -4)}"]}`, "access.ssh[0]"],
+  [`access: {ssh: ["command=x ${ANN}"]}`, "access.ssh[0]"],
+  [`access: {ssh: ["${ANN} ann\\n${BOB}"]}`, "access.ssh[0]"],
+  [`access: {ssh: ["${ANN?.replace("ed25519", "rsa")}"]}`, "access.ssh[0]"],
+  ["api: {listen: [0.0.0.0]}", "api.listen[0]"],
+  ["api: {listen: ['192.0.2.1:7443']}", "api.listen[0]"],
+  ["api: {allowFrom: [192.0.2.7/8]}", "api.allowFrom[0]"],
+  ["api: {allowFrom: [office]}", "api.allowFrom[0]"],
+  ["api: {allowFrom: []}", "api.allowFrom"],
+  ["api: {allowFrom: }", "api.allowFrom"],
+  ["api: {enabled: false, listen: [192.0.2.1]}", "api.listen"],
+])("%s is refused at %s", (blocks, path) => {
+  expect(findingsOf(single(blocks))).toMatchObject([{ severity: "error", path }]);
+});
+
+test("a private key is called one, and not shown", () => {
+  const findings = findingsOf(single('access: {ssh: ["-----BEGIN OPENSSH PRIVATE KEY-----\\nb3BlbnNz"]}'));
+  expect(findings).toMatchObject([{ code: "compromised" }]);
+  expect(JSON.stringify(findings)).not.toContain("b3BlbnNz");
+});
+
+test.each([
+  ["role: single\nnode: {modules: [br-netfilter]}", "no-effect"],
+  ["role: controller\nnode: {kubelet: {maxPods: 50}}", "no-effect"],
+  [
+    single(
+      "node: {kubelet: {maxPods: 50}}\nk0s: {patch: {spec: {workerProfiles: [{name: default, values: {maxPods: 9}}]}}}",
+    ),
+    "overruled",
+  ],
+])("%j is warned of as %s", (text, code) => {
+  expect(findingsOf(text)).toMatchObject([{ severity: "warning", code }]);
+});
+
+test.each([
+  ["node: {modules: [nbd, ip-vs, nbd]}", "node: {modules: [ip_vs, nbd]}"],
+  ["node: {kubelet: {reserved: {cpu: 1, memory: 1GiB}}}", "node: {kubelet: {reserved: {memory: 1024Mi, cpu: 1000m}}}"],
+  ["logs: {upload: 'https://Logs.example.net:443/'}", "logs: {upload: 'https://logs.example.net'}"],
+  [`access: {ssh: ["${BOB}", "${ANN}  ann\\n"]}`, `access: {ssh: ["${ANN} ann", "${BOB}"]}`],
+  ["api: {allowFrom: ['2001:DB8:0::7', 192.0.2.7]}", "api: {allowFrom: [192.0.2.7/32, '2001:db8::7/128']}"],
+  ["node: {modules: [], kubelet: {reserved: {}}}\nlogs: {}\naccess: {ssh: []}", ""],
+])("%j says the same as %j", (one, other) => {
+  const diff = diffDocuments(documentOf(single(one)), documentOf(single(other)), { fingerprintKey: "k" });
+  expect(diff).toMatchObject({ result: "unchanged", restarts: [] });
+});
+
+test("a worker's kubelet gets its limits beside its address, and k0sworker restarts for them", () => {
+  const overlay = "wireguard: [{name: wg0, address: 10.9.0.7/24, nodeAddress: true, generateKey: true}]\n";
+  const limits = "node: {kubelet: {maxPods: 50, reserved: {memory: 1Gi, cpu: 2}, eviction: {disk: 7%}}}";
+  const proposal = documentOf(`${WORKER}${overlay}${limits}`);
+  const [file] = renderKubelet(proposal, {});
+  expect(file?.path).toContain("/k0sworker.service.d/");
+  expect(readCommandLine(linesOf(file?.content).at(-1)?.replace("ExecStart=", "") ?? "")).toEqual([
+    "/usr/bin/k0s",
+    "worker",
+    "--kubelet-extra-args=--node-ip=10.9.0.7 --max-pods=50 --system-reserved=cpu=2000m,memory=1Gi --eviction-hard=memory.available<100Mi,nodefs.available<7%,imagefs.available<7%,nodefs.inodesFree<5%,imagefs.inodesFree<5%",
+    "--token-file=/etc/k0s/join-token",
+  ]);
+  const node = { hostname: "w1", machineId: "m", addresses: {} };
+  const plan = planApply({ running: documentOf(`${WORKER}${overlay}`), proposal, node, fingerprintKey: "k" });
+  expect([plan.restarts, plan.diff.restarts]).toEqual([["k0sworker"], ["k0sworker"]]);
+});
+
+test("the first boot sets them all", async () => {
+  const of = world(single(ALL.replace(/\napi.*/, "").replace("[nbd]", "[nbd, kvm_intel]")));
+  equip(of.host);
+  await bootstrap(services(of));
+  expect(of.state.baseline.get()).toBeDefined();
+  expect([filesOn(of.host), running(of.host)]).toEqual([FILES.slice(0, -1), [SSH_UNIT, UPLOAD_UNIT]]);
+});
+
+test("added, undone, added again, kept over a reboot, and removed", async () => {
+  const { fake, apply, pidOf } = inService();
+  await apply(ALL, "take-back");
+  expect([filesOn(fake), running(fake)]).toEqual([[], []]);
+  const k0s = pidOf("k0scontroller.service");
+  await apply(ALL);
+  expect(pidOf("k0scontroller.service")).not.toBe(k0s);
+  expect(linesOf(fake.text(UPLOAD_FILE))).toEqual(["URL=https://logs.example.net:443/in"]);
+  expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, UPLOAD_UNIT]]);
+  fake.boot();
+  equip(fake);
+  expect(filesOn(fake)).toEqual(FILES);
+  await apply("", "take-back");
+  expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, UPLOAD_UNIT]]);
+  await apply("");
+  expect([filesOn(fake), running(fake)]).toEqual([[], []]);
+});
+
+test("a module and its sysctl come in one apply", async () => {
+  const { fake, apply } = inService();
+  expect(await apply("node: {modules: [nbd], sysctls: {dev.nbd.knob: 2}}")).toMatchObject({ kind: "answer" });
+  expect(fake.text("/proc/sys/dev/nbd/knob")?.trim()).toBe("2");
+});
+
+test.each([
+  ["node: {modules: [ndb]}", "has no module 'ndb'"],
+  ["node: {modules: [kvm_intel]}", "does not load 'kvm_intel'"],
+  ["node: {modules: [nbd], sysctls: {dev.nbd.knob: 10 20}}", "takes only '10'"],
+  ["node: {kubelet: {reserved: {cpu: 2}}}", "this machine has 2"],
+  ["node: {kubelet: {reserved: {memory: 1Gi}, eviction: {memory: 900Mi}}}", "keeps 1924Mi of this machine's 2048Mi"],
+])("%s is not for this machine, and leaves no file", async (blocks, words) => {
+  const { fake, apply } = inService();
+  expect(await apply(blocks)).toMatchObject({ body: { error: expect.stringContaining(words) } });
+  expect(filesOn(fake)).toEqual([]);
+});
+
+test("sessions end when a key goes, and not when one comes", async () => {
+  const { apply, pidOf } = inService();
+  await apply(`access: {ssh: ["${ANN}"]}`);
+  const first = pidOf(SSH_UNIT);
+  await apply(`access: {ssh: ["${ANN} ann", "${BOB}"]}`);
+  expect(pidOf(SSH_UNIT)).toBe(first);
+  await apply(`access: {ssh: ["${BOB}"]}`);
+  expect(pidOf(SSH_UNIT)).toBeGreaterThan(first);
+});
+
+test("an sshd that does not start takes the change back", async () => {
+  const { fake, apply } = inService();
+  Object.assign(fake.unitTable.get(SSH_UNIT) ?? {}, { onStart: () => fail("systemd", "port 22 is in use") });
+  expect(await apply(`access: {ssh: ["${ANN}"]}`)).toMatchObject({ body: { reason: "rolled-back" } });
+  expect(filesOn(fake)).toEqual([]);
+});
+
+test("new limits of the API are confirmed only from within them, and their end from anywhere", async () => {
+  const limits = "api: {allowFrom: [192.0.2.0/24]}";
+  expect(await inService().apply(limits, "confirm", false)).toMatchObject({ body: { reason: "not-in-reach" } });
+  expect(await inService(limits).apply("", "confirm", false)).toMatchObject({ kind: "answer" });
+});
+
+test("power is lost at any call: the node has all of them or none, as the recorded document says", async () => {
+  const seen = new Set<boolean>();
+  for (let call = 1, isOver = false; !isOver; call += 1) {
+    const node = inService();
+    const { fake, apply } = node;
+    fake.dieAt(call, "after");
+    try {
+      await apply(ALL);
+      isOver = true;
+    } catch (error) {
+      if (!(error instanceof MachineDied)) throw error;
+    }
+    fake.boot();
+    equip(fake);
+    expect((await recoverApplies(node.reopen("another boot"))).ok).toBe(true);
+    const isNew = node.state().baseline.get()?.document.text.includes("nbd") === true;
+    expect([call, filesOn(fake)]).toEqual([call, isNew ? FILES : []]);
+    seen.add(isNew);
+  }
+  expect(seen.size).toBe(2);
+}, 120_000);
