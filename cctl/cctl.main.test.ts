@@ -20,7 +20,7 @@ describe("usage", () => {
   test.each([
     [[], 2, "usage: cctl COMMAND"],
     [["frobnicate"], 2, "cctl: no command 'frobnicate'"],
-    [["disk"], 2, "cctl: disk needs replace\n  hint: cctl disk --help\n"],
+    [["disk"], 2, "cctl: disk needs replace or add\n  hint: cctl disk --help\n"],
     [["luks"], 2, "cctl: luks needs recovery or unlock\n"],
     [["luks", "open"], 2, "cctl: no command 'luks open'"],
     [["status"], 2, "cctl: status needs ADDR"],
@@ -67,7 +67,7 @@ describe("usage", () => {
 
   test("bash offered the second word of every command after pki, and after the others none", async () => {
     const ran = await cctl(fakeHost(), ["completion", "bash"]);
-    expect(ran.out).toContain('        disk:2) COMPREPLY=($(compgen -W "replace" -- "$word")) ;;\n');
+    expect(ran.out).toContain('        disk:2) COMPREPLY=($(compgen -W "replace add" -- "$word")) ;;\n');
     expect(ran.out).toContain('        luks:2) COMPREPLY=($(compgen -W "recovery unlock" -- "$word")) ;;\n');
     expect(ran.out).toContain('        pki:2) COMPREPLY=($(compgen -W "init issue show" -- "$word")) ;;\n');
   });

@@ -1,0 +1,55 @@
+import { expect, test } from "bun:test";
+import { parseDocument } from "../load.ts";
+
+const [ANN, BOB] = ["A", "B"].map((letter) => `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${letter.repeat(43)}`);
+const single = (blocks: string): string => `role: single\n${blocks}\n`;
+const findingsOf = (text: string) => parseDocument(text, { nowMs: 0 }).findings;
+
+test.each([
+  ["node: {modules: [nbd.ko]}", "node.modules[0]"],
+  ["node: {modules: [-r]}", "node.modules[0]"],
+  ["node: {modules: ['nbd max_part=8']}", "node.modules[0]"],
+  ["node: {kubelet: {maxPods: 251}}", "node.kubelet.maxPods"],
+  ["node: {kubelet: {reserved: {cpu: 0.5}}}", "node.kubelet.reserved.cpu"],
+  ["node: {kubelet: {reserved: {cpu: '1 --v=9'}}}", "node.kubelet.reserved.cpu"],
+  ["node: {kubelet: {reserved: {memory: 512m}}}", "node.kubelet.reserved.memory"],
+  ["node: {kubelet: {eviction: {disk: 90%}}}", "node.kubelet.eviction.disk"],
+  ["node: {sysctls: {vm.swappiness: 10 bananas}}", 'node.sysctls["vm.swappiness"]'],
+  ["node: {sysctls: {__proto__: 1}}", "node.sysctls.__proto__"],
+  ["logs: {maxSize: 1Mi}", "logs.maxSize"],
+  ["logs: {upload: 'https://ann:secret@logs.example.net'}", "logs.upload"],
+  ["logs: {upload: 'https://logs.example.net/upload'}", "logs.upload"],
+  ["logs: {upload: 'https://logs.example.net:99999'}", "logs.upload"],
+  [`access: {ssh: ["${ANN?.slice(0, -4)}"]}`, "access.ssh[0]"],
+  [`access: {ssh: ["command=x ${ANN}"]}`, "access.ssh[0]"],
+  [`access: {ssh: ["${ANN} ann\\n${BOB}"]}`, "access.ssh[0]"],
+  [`access: {ssh: ["${ANN?.replace("ed25519", "rsa")}"]}`, "access.ssh[0]"],
+  ["api: {listen: [0.0.0.0]}", "api.listen[0]"],
+  ["api: {listen: ['192.0.2.1:7443']}", "api.listen[0]"],
+  ["api: {allowFrom: [192.0.2.7/8]}", "api.allowFrom[0]"],
+  ["api: {allowFrom: [office]}", "api.allowFrom[0]"],
+  ["api: {allowFrom: []}", "api.allowFrom"],
+  ["api: {allowFrom: }", "api.allowFrom"],
+  ["api: {enabled: false, listen: [192.0.2.1]}", "api.listen"],
+])("%s is refused at %s", (blocks, path) => {
+  expect(findingsOf(single(blocks))).toMatchObject([{ severity: "error", path }]);
+});
+
+test("a private key is called one, and not shown", () => {
+  const findings = findingsOf(single('access: {ssh: ["-----BEGIN OPENSSH PRIVATE KEY-----\\nb3BlbnNz"]}'));
+  expect(findings).toMatchObject([{ code: "compromised" }]);
+  expect(JSON.stringify(findings)).not.toContain("b3BlbnNz");
+});
+
+test.each([
+  ["role: single\nnode: {modules: [br-netfilter]}", "no-effect"],
+  ["role: controller\nnode: {kubelet: {maxPods: 50}}", "no-effect"],
+  [
+    single(
+      "node: {kubelet: {maxPods: 50}}\nk0s: {patch: {spec: {workerProfiles: [{name: default, values: {maxPods: 9}}]}}}",
+    ),
+    "overruled",
+  ],
+])("%j is warned of as %s", (text, code) => {
+  expect(findingsOf(text)).toMatchObject([{ severity: "warning", code }]);
+});
