@@ -7,8 +7,10 @@ import { WRITTEN_BY } from "./render.ts";
 /** k0s watches this folder, and starts containerd anew when a file comes or goes there; pods go on. */
 export const CONTAINERD_DROP_IN = "/etc/k0s/containerd.d/corium-registries.toml";
 
-/** The file names no version: containerd 1.7, which a node may go back to, would not start with a 3. */
+/** k0s's pre-flight check takes only drop-ins of version 3. */
 const CONFIG_PATH = `${WRITTEN_BY}
+version = 3
+
 [plugins."io.containerd.cri.v1.images".registry]
 config_path = "${REGISTRIES_FOLDER}"
 `;

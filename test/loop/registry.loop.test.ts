@@ -61,7 +61,7 @@ function environment(): Record<string, string> {
   return read();
 }
 
-/** As k0s 1.36 sets it up. containerd 1 imports the drop-in too, without effect: it is given the folder in its own words. */
+/** As k0s 1.36 sets it up. containerd 1 can't read the drop-in: it is given the folder in its own words. */
 function settings(): string {
   const table = (name: string, below: string, ...lines: readonly string[]): string =>
     [`[plugins."io.containerd.${name}"${below}]`, ...lines].join("\n");
@@ -78,7 +78,7 @@ function settings(): string {
         table("cri.v1.runtime", ".cni", networks),
         table("transfer.v1.local", "", `unpack_config = [{ platform = "linux", ${native} }]`),
       ];
-  const head = [`version = ${isFirst ? 2 : 3}`, `imports = ["${site.path(CONTAINERD_DROP_IN)}"]`];
+  const head = isFirst ? ["version = 2"] : ["version = 3", `imports = ["${site.path(CONTAINERD_DROP_IN)}"]`];
   return [...head, ...own, table("internal.v1.opt", "", `path = "${site.path("containerd/opt")}"`)].join("\n");
 }
 
