@@ -46,6 +46,8 @@ const ROWS: Readonly<Record<string, Row>> = {
   refusals: { seconds: 1100, turns: [6] },
   reset: { seconds: 700, turns: [6] },
   parts: { seconds: 300, turns: [6] },
+  // One of its five subjects in each round.
+  site: { seconds: 500, turns: [6] },
   "cluster/add-ons": { seconds: 1700, turns: [7], isAlone: true },
   "array-cuts": { seconds: 1000, turns: [8] },
   cuts: { seconds: 950, turns: [8] },

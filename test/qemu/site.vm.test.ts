@@ -1,0 +1,43 @@
+// budget: 3000 s
+/**
+ * The fields of a site change on one node in service, with the real kernel, networkd and systemd. A turn has room for one
+ * subject, another in each ten commits; by name the file runs all.
+ */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { shareOfRound } from "../runner/commit-turn.ts";
+import { testImage } from "./harness/image.ts";
+import { openOneNode } from "./harness/one-node.ts";
+import * as grow from "./site/grow.ts";
+import * as host from "./site/host.ts";
+import * as images from "./site/images.ts";
+import * as links from "./site/links.ts";
+import * as outbound from "./site/outbound.ts";
+
+setDefaultTimeout(1_200_000);
+
+const BARE = "role: single\nnode: { name: node1 }\napi: { enabled: true }\n";
+/** Storage that was added stays, so it comes last. */
+const due = shareOfRound([links, outbound, host, images, grow]);
+const kept = due.flatMap((subject) => ("KEPT" in subject ? [subject.KEPT] : []));
+
+const node = await openOneNode(await testImage(), { name: "site", ...links.MACHINE, ...grow.MACHINE });
+afterAll(() => node.close());
+
+test("the first boot has them", async () => {
+  await node.switchOn(BARE + kept.map(({ yaml }) => yaml).join(""));
+  for (const { expectIn } of kept) await expectIn(node);
+});
+
+test.skipIf(kept.length === 0)("they are there after a power cut, and are taken out again", async () => {
+  await node.shell.must("journalctl --sync", 60_000);
+  await node.cut();
+  await node.switchOn();
+  for (const { expectIn } of kept) await expectIn(node);
+  const flags = ["--file", node.file("bare.yaml", BARE), "--yes", "--confirm-within", "1h"];
+  await node.operator.must(["apply", "node1", ...flags], 300_000);
+  if ((await node.operations()).some(({ endedAtMs }) => endedAtMs === undefined))
+    await node.operator.must(["confirm", "node1"], 300_000);
+  expect(await node.operator.must(["diff", "node1", "--output", "json"], 300_000)).toContain("in-sync");
+});
+
+for (const [name, carryOut] of due.flatMap(({ CASES }) => Object.entries(CASES))) test(name, () => carryOut(node));
