@@ -50,7 +50,6 @@ function uuidsOf(owned: readonly OwnedStorage[]): NodeUuids {
   return {
     array: (name) => find("raid", name)?.uuid,
     volume: (name) => find("luks", name)?.uuid,
-    filesystem: (name) =>
-      find("raid", name)?.filesystemUuid ?? find("luks", name)?.filesystemUuid ?? find("disk", name)?.uuid,
+    filesystem: (kind, name) => find(kind, name)?.[kind === "disk" ? "uuid" : "filesystemUuid"],
   };
 }

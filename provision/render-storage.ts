@@ -1,5 +1,6 @@
 /** The files of a node's arrays, encrypted volumes and mounts. */
 import type { DiskSpec, Document, LuksSpec, RaidSpec } from "../config/document.ts";
+import type { OwnedStorage } from "../kit/disk.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
 import { cryptsetupUnit } from "../luks/argv.ts";
 import { CRYPTTAB, renderCrypttab } from "../luks/render.ts";
@@ -12,7 +13,8 @@ export interface NodeUuids {
   readonly array: (name: string) => string | undefined;
   /** The UUID of the header of an encrypted volume. */
   readonly volume: (name: string) => string | undefined;
-  readonly filesystem: (name: string) => string | undefined;
+  /** Names are unique within a kind only. */
+  readonly filesystem: (kind: OwnedStorage["kind"], name: string) => string | undefined;
 }
 
 const NO_UUIDS: NodeUuids = { array: () => undefined, volume: () => undefined, filesystem: () => undefined };
@@ -33,10 +35,12 @@ export function renderStorage(document: Document, uuids = NO_UUIDS): readonly Re
     })),
   );
   const volumes = crypttab === undefined ? [] : [{ path: CRYPTTAB, mode: 0o644, content: crypttab }];
-  const uuidOf = (name: string): string => uuids.filesystem(name) ?? `<uuid:${name}>`;
+  const uuidOf = (kind: OwnedStorage["kind"], { name }: { readonly name: string }): string =>
+    uuids.filesystem(kind, name) ?? `<uuid:${name}>`;
   const mounts = [
-    ...[...document.disks, ...document.raid].flatMap((spec) => renderMount(spec, document, uuidOf)),
-    ...document.luks.flatMap((spec) => renderMount(spec, document, uuidOf, cryptsetupUnit(spec.name))),
+    ...document.disks.flatMap((spec) => renderMount(spec, document, uuidOf("disk", spec))),
+    ...document.raid.flatMap((spec) => renderMount(spec, document, uuidOf("raid", spec))),
+    ...document.luks.flatMap((spec) => renderMount(spec, document, uuidOf("luks", spec), cryptsetupUnit(spec.name))),
   ];
   return [...arrays, ...volumes, ...mounts.flatMap((mount) => mount.files)];
 }
@@ -44,10 +48,10 @@ export function renderStorage(document: Document, uuids = NO_UUIDS): readonly Re
 function renderMount(
   { name, mountPoint: point, filesystem }: DiskSpec | RaidSpec | LuksSpec,
   { role }: Document,
-  uuidOf: (name: string) => string,
+  uuid: string,
   volumeUnit?: string,
 ): ReturnType<typeof mountStep>[] {
   if (point === undefined || filesystem === "none") return [];
-  const order = { id: `mount:${name}`, name, point, uuid: uuidOf(name), filesystem, role };
+  const order = { id: `mount:${name}`, name, point, uuid, filesystem, role };
   return [mountStep(volumeUnit === undefined ? order : { ...order, volumeUnit })];
 }

@@ -7,6 +7,7 @@ import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { describeContent, describeDisk, holdsData } from "../../disks/describe.ts";
 import { isK0sMount } from "../../disks/mount.ts";
+import { resolveDevice } from "../../disks/select.ts";
 import type { Disk, DiskIdentity, OwnedStorage } from "../../kit/disk.ts";
 import { sameDisk } from "../../kit/disk.ts";
 import { type Finding, hasErrors } from "../../kit/finding.ts";
@@ -98,14 +99,33 @@ const error = (code: PlanningCode, path: string, message: string, hint: string):
 });
 
 /** A raw disk, a locked volume and the member of a stopped array are not busy, and the first may even look blank. */
-function lintTaken(disks: readonly TakenDisk[], { running, owned }: AdditionInput): Finding[] {
-  const inService = owned.filter((each) => entriesOf(running).includes(entryOf(each)));
+function lintTaken(disks: readonly TakenDisk[], input: AdditionInput): Finding[] {
+  const inService = disksInService(input);
   return disks.flatMap(({ entry, disk }) => {
-    const user = inService.find((each) => each.disks.some((identity) => sameDisk(identity, disk.identity)));
+    const user = inService.find(({ identities }) => identities.some((each) => sameDisk(each, disk.identity)));
     if (user === undefined) return [];
-    const message = `disk ${describeDisk(disk)} belongs to ${entryOf(user)}, which this node runs`;
+    const message = `disk ${describeDisk(disk)} belongs to ${user.entry}, which this node runs`;
     return [error("claimed-twice", entry, message, "name another disk: neither wipe nor --wipe-own takes this one")];
   });
+}
+
+/**
+ * The records say which they are. The document does where those were lost with the database, and for a raw disk that was
+ * swapped or has grown: whoever uses that one finds it by its name.
+ */
+function disksInService({ running, owned, inventory }: AdditionInput) {
+  const isHere = (identity: DiskIdentity): boolean => inventory.disks.some((disk) => sameDisk(disk.identity, identity));
+  return LISTS.flatMap((list) =>
+    running[list].map((spec) => {
+      const entry = `${list}[${spec.name}]`;
+      const recorded = owned.find((each) => entryOf(each) === entry)?.disks;
+      const isRaw = list === "disks" && spec.filesystem === "none";
+      if (recorded !== undefined && (!isRaw || recorded.some(isHere))) return { entry, identities: recorded };
+      const refs = "devices" in spec ? [...spec.devices, ...spec.spares] : [spec.device];
+      const found = refs.map((ref) => resolveDevice(ref, inventory));
+      return { entry, identities: found.flatMap((disk) => (disk.ok ? [disk.value.identity] : [])) };
+    }),
+  );
 }
 
 function lintVolumes({ luks, raid }: Document): Finding[] {

@@ -27,7 +27,7 @@ const MIRROR =
 const withDisks = (...disks: readonly string[]): string => `${BARE}disks: [${disks.join(", ")}]\n`;
 const GROWN = withDisks(MEDIA) + MIRROR;
 
-function rig(onCall?: () => void) {
+function rig(onCall?: () => void, running = BARE) {
   const machine = new BlockMachine(disksOf());
   const pointOf = (unit: string): string => `/${unit.replace(/\.mount$/, "").replaceAll("-", "/")}`;
   const host = fakeHost({
@@ -39,7 +39,7 @@ function rig(onCall?: () => void) {
     }),
   });
   machine.publish(host);
-  const node = growingNode({ host, inventory: () => readInventory(host, { mode: "disk" }) });
+  const node = growingNode({ host, inventory: () => readInventory(host, { mode: "disk" }) }, running);
   const written = () => machine.disks.filter(({ writes }) => writes > 0).map(({ serial }) => serial);
   const mounts = () => machine.mounts.map(({ point, device }) => `${point} ${superOf(device)?.label}`).toSorted();
   const reboot = (): void => {
@@ -188,6 +188,15 @@ describe("refused, with nothing written", () => {
     );
   });
 
+  test("a raw disk in service was overwritten where the node had lost its records, or the disk had been swapped", async () => {
+    const { node, state, written } = rig(undefined, withDisks(RAW));
+    const text = withDisks(RAW, "{ name: new, device: /dev/sdf, mountPoint: /srv/new }");
+    expect(await addStorage(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
+    state.owned.put({ kind: "disk", name: "raw", uuid: "u", disks: [{ serial: "BLANK", sizeBytes: 1 }] });
+    expect(await addStorage(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
+    expect(written()).toEqual([]);
+  });
+
   test("an apply names the verb", async () => {
     const request = { text: GROWN, ownPatch: false, isDryRun: true, requester: { kind: "local" } } as const;
     expect(await serveApply(rig().node, request)).toMatchObject({
@@ -244,6 +253,31 @@ describe("taken back", () => {
     expect(state.operations.list()[0]?.failureReason).toContain("not those that were agreed to");
     expect(written()).toEqual([]);
   });
+
+  test("a disk that was agreed to as blank got data while the node was off, and was wiped", async () => {
+    const { machine, host, node, state, written, reboot } = rig();
+    const mkfs = host.programs.get("mkfs.xfs");
+    if (mkfs === undefined) throw new Error("no mkfs");
+    host.programs.set("mkfs.xfs", (_, fake) => (fake.dieAt(1, "before"), ""));
+    await expect(addStorage(node, withDisks(MEDIA))).rejects.toBeInstanceOf(MachineDied);
+    host.programs.set("mkfs.xfs", mkfs);
+    const disk = machine.disks.find(({ serial }) => serial === "C");
+    disk?.put("0:super", { type: "ext4", run: -1, uuid: "c", label: "LATE" });
+    reboot();
+    await resumeAddition(node);
+    expect(state.operations.list()[0]?.failureReason).toContain("has got data since");
+    expect(written()).toEqual([]);
+  });
+});
+
+test("a disk and an array of one name were expected with the same filesystem, which showed as drift", async () => {
+  const { host, node, state } = rig();
+  const text = GROWN.replace("name: media", "name: data");
+  expect(await addStorage(node, text)).toBeUndefined();
+  const [baseline, document] = [state.baseline.get(), node.parse(text, 0).document];
+  if (baseline === undefined || document === undefined) throw new Error("nothing is recorded");
+  const { files } = expectedNode({ document, node: baseline, owned: state.owned.list() });
+  for (const path of Object.keys(baseline.rendered)) expect(files.get(path)?.content).toBe(host.text(path) ?? "");
 });
 
 test("POST /v1/disks/add shows serials and what is lost, and carries out only the plan that it showed", async () => {

@@ -23,6 +23,8 @@ import { sameDisks } from "../../../provision/identity.ts";
 import { renderStorage } from "../../../provision/render-storage.ts";
 import { storageExecutors } from "../../../provision/run-storage.ts";
 import { digestFiles } from "../../../provision/steps.ts";
+import { madeUuids } from "../../../provision/storage-standing.ts";
+import { mdUuid } from "../../../raid/argv.ts";
 import type { Requester } from "../../../state/model.ts";
 import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../../state/runner.ts";
 import { passphraseSources, planOnDisks } from "./look.ts";
@@ -78,8 +80,14 @@ async function begin(adding: DiskAdding, run: Run, planned: PlannedAddition, req
   if (!recovered.ok) return endUnbegun(run, formatError(recovered.error));
   if (adding.state.baseline.get()?.document.id !== baseline.document.id)
     return endUnbegun(run, "somebody applied in between");
-  const overwritten = plan.disks.filter(({ isOverwritten }) => isOverwritten).map(({ entry }) => entry);
-  const addition = { ...request, runningText: baseline.document.text, requester, made: plan.owned, overwritten };
+  const addition: Addition = {
+    ...request,
+    runningText: baseline.document.text,
+    requester,
+    made: plan.owned,
+    overwritten: plan.disks.filter(({ isOverwritten }) => isOverwritten).map(({ entry }) => entry),
+    shown: uuidsAtStake(plan),
+  };
   const at = underway(adding, run, addition);
   const noted = recordTogether(adding.state, () => {
     forgetIntents(at);
@@ -136,8 +144,15 @@ async function planAgain(at: Underway, addition: Addition): Promise<Result<Addit
   const isAgreed =
     owned.every((each, index) => sameDisks(each.disks, addition.made[index]?.disks ?? [])) &&
     disks.every(({ entry, isOverwritten }) => !isOverwritten || addition.overwritten.includes(entry));
-  return isAgreed ? plan : fail("other-disks", "it was cut off, and the disks are not those that were agreed to");
+  if (!isAgreed) return fail("other-disks", "it was cut off, and the disks are not those that were agreed to");
+  const ours = madeUuids({ owned: addition.made, intents: [] });
+  const stranger = uuidsAtStake(plan.value).find((uuid) => !addition.shown.includes(uuid) && !ours.includes(mdUuid(uuid)));
+  if (stranger === undefined) return plan;
+  return fail("other-data", `it was cut off, and one of the disks has got data since, under the UUID ${stranger}`);
 }
+
+const uuidsAtStake = ({ disks }: AdditionPlan): readonly string[] =>
+  disks.flatMap(({ disk, isOverwritten }) => (isOverwritten ? disk.signatures.flatMap(({ uuid }) => uuid ?? []) : []));
 
 async function make(at: Underway, addition: Addition, { steps }: AdditionPlan): Done {
   const { host, state, run, added } = at;

@@ -37,6 +37,8 @@ export interface Addition extends AddRequest {
   readonly made: readonly OwnedStorage[];
   /** The entries whose disks may be overwritten. */
   readonly overwritten: readonly string[];
+  /** The UUIDs of what was on them: that may be lost, and nothing that has come there since. */
+  readonly shown: readonly string[];
   /** Why it failed: from then on it is only taken back. */
   readonly failure?: string;
 }
