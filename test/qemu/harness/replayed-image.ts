@@ -4,7 +4,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { closeSync, ftruncateSync, openSync, readSync, writeSync } from "node:fs";
-import { type Cut, type LogEntry, seeded, type WriteLog } from "./write-log.ts";
+import { type Cut, durableCount, type LogEntry, seeded, survivors, type WriteLog } from "./write-log.ts";
 
 const PAGE = 4096;
 const CHUNK = 4 * 1024 * 1024;
@@ -23,7 +23,6 @@ export interface View {
 
 export class ReplayedImage {
   readonly #log: WriteLog;
-  readonly #flushes: readonly number[];
   #durable = new Map<number, Uint8Array>();
   #overlay = new Map<number, Uint8Array>();
   #applied = 0;
@@ -31,7 +30,6 @@ export class ReplayedImage {
   /** `base`: a raw image as it was before the log; absent: blank. */
   constructor(log: WriteLog, base?: string) {
     this.#log = log;
-    this.#flushes = log.entries.flatMap(({ isFlush }, index) => (isFlush ? [index] : []));
     if (base !== undefined) this.#load(base);
   }
 
@@ -55,32 +53,21 @@ export class ReplayedImage {
 
   /** A cut behind all earlier ones. */
   cutAt(cut: Cut): void {
-    const flushes = this.#flushes.filter((index) => index < cut.at);
-    const durable = (flushes.at(-1 - (cut.ignoredFlushes ?? 0)) ?? -1) + 1;
+    const durable = durableCount(this.#log, cut);
     if (durable < this.#applied) throw new Error("cuts go forward only");
-    this.#overlay = new Map();
-    for (; this.#applied < durable; this.#applied += 1) {
-      const entry = this.#log.entries[this.#applied];
-      if (entry !== undefined) this.#apply(entry, entry.sectors, this.#durable);
-    }
-    const random = seeded(cut.seed);
-    for (let index = durable; index < cut.at; index += 1) {
-      const entry = this.#log.entries[index];
-      if (entry === undefined || entry.sectors === 0) continue;
-      const chance = entry.isFua ? 0 : random();
-      if (chance < 0.45) this.#apply(entry, entry.sectors, this.#overlay);
-      else if (chance >= 0.9 && !entry.isDiscard)
-        this.#apply(entry, Math.floor(random() * entry.sectors), this.#overlay);
-    }
+    this.#settle(durable);
+    for (const { entry, keptSectors } of survivors(this.#log, cut, durable)) this.#apply(entry, keptSectors, this.#overlay);
   }
 
   /** Nothing is lost: as the disks were at the end of the log. */
   finish(): void {
+    this.#settle(this.#log.entries.length);
+  }
+
+  #settle(count: number): void {
     this.#overlay = new Map();
-    for (; this.#applied < this.#log.entries.length; this.#applied += 1) {
-      const entry = this.#log.entries[this.#applied];
-      if (entry !== undefined) this.#apply(entry, entry.sectors, this.#durable);
-    }
+    for (const entry of this.#log.entries.slice(this.#applied, count)) this.#apply(entry, entry.sectors, this.#durable);
+    this.#applied = count;
   }
 
   #apply(entry: LogEntry, sectors: number, into: Map<number, Uint8Array>): void {

@@ -78,21 +78,22 @@ export interface Survivor {
   readonly keptSectors: number;
 }
 
-/** What of the log is on the disk after the cut, in order. */
-export function survivors(log: WriteLog, cut: Cut): readonly Survivor[] {
-  const sent = log.entries.slice(0, cut.at);
-  const flushes = sent.flatMap((entry, index) => (entry.isFlush ? [index] : []));
-  const durableUntil = flushes.at(-1 - (cut.ignoredFlushes ?? 0)) ?? -1;
+/** How many entries no cut at this place takes away. */
+export function durableCount(log: WriteLog, cut: Cut): number {
+  const flushes = log.entries.slice(0, cut.at).flatMap((entry, index) => (entry.isFlush ? [index] : []));
+  return (flushes.at(-1 - (cut.ignoredFlushes ?? 0)) ?? -1) + 1;
+}
+
+/** What of the log is on the disk after the cut, in order. `from`: leaves out so many of the durable entries. */
+export function survivors(log: WriteLog, cut: Cut, from = 0): readonly Survivor[] {
+  const durable = durableCount(log, cut);
   const random = seeded(cut.seed);
-  const result: Survivor[] = [];
-  for (const [index, entry] of sent.entries()) {
-    if (entry.sectors === 0) continue;
-    const chance = index <= durableUntil || entry.isFua ? 0 : random();
-    if (chance < 0.45) result.push({ entry, keptSectors: entry.sectors });
-    else if (chance >= 0.9 && !entry.isDiscard)
-      result.push({ entry, keptSectors: Math.floor(random() * entry.sectors) });
-  }
-  return result;
+  return log.entries.slice(from, cut.at).flatMap((entry, index): Survivor[] => {
+    if (entry.sectors === 0) return [];
+    const chance = from + index < durable || entry.isFua ? 0 : random();
+    if (chance < 0.45) return [{ entry, keptSectors: entry.sectors }];
+    return chance >= 0.9 && !entry.isDiscard ? [{ entry, keptSectors: Math.floor(random() * entry.sectors) }] : [];
+  });
 }
 
 /** Makes the disk as it is after the cut; `path` must be as the disk was before the log. */
