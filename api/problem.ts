@@ -1,4 +1,4 @@
-import type { AppError } from "../kit/app-error.ts";
+import { type AppError, withoutStop } from "../kit/app-error.ts";
 import type { ErrorBody } from "../contract/wire.ts";
 
 export type FailureStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 415 | 429 | 500 | 501 | 503;
@@ -22,7 +22,7 @@ export function sentence(error: AppError): string {
     chain.push(at.message, ...(at.details ?? []).slice(0, 8));
     if (at.hint !== undefined) hints.push(at.hint);
   }
-  return [chain.join(": "), ...hints].join("; ");
+  return [chain.map(withoutStop).join(": "), ...hints].join("; ");
 }
 
 export function json(status: number, body: unknown, headers: Readonly<Record<string, string>> = {}): Response {

@@ -123,8 +123,7 @@ function describeHost(running: Document, { node, access, logs }: Document): read
 /** What a person would notice of a difference that is not refused. */
 export function describeConsequences(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
-  if (diff.restarts.includes("k0sworker")) lines.push("k0sworker restarts: running pods go on");
-  if (diff.restarts.includes("k0scontroller")) {
+  if (diff.restarts.length > 0) {
     lines.push(
       proposal.role === "worker"
         ? "k0sworker restarts: the kubelet is away for a moment, running pods go on"

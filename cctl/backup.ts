@@ -9,6 +9,7 @@ import { formatSize } from "../disks/describe.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { ok, type Result } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
+import { claimedRole } from "../pki/verify.ts";
 import { printAnswer, printValue } from "./answers.ts";
 import type { Arguments } from "./arguments.ts";
 import { ownBackupKey, readBackupKey } from "./backup-key.ts";
@@ -120,6 +121,11 @@ async function makeAndFetch(context: Context, { positionals: [node = ""], flags,
   if (!free.ok) return free;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
+  // The node would refuse too, but by then a key would have been made.
+  const certificate = await context.store.readText("certificate");
+  if (!certificate.ok) return certificate;
+  if (certificate.value === undefined || claimedRole(certificate.value) !== "admin")
+    return fail("not-authorised", "a backup needs the role admin, which your certificate does not have");
   const key = await ownBackupKey(context);
   if (!key.ok) return key;
   const own = await recipientsOf(key.value);

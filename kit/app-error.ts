@@ -38,4 +38,8 @@ export function formatError(error: AppError): string {
   return [chain.join(": "), ...below].join("\n");
 }
 
-export const inOneLine = (error: AppError): string => formatError(error).replace(/\n\s*(?:hint: )?/g, "; ");
+/** A tool ends its sentence, and ours goes on behind it. */
+export const withoutStop = (text: string): string => text.replace(/(?<=[a-z])\.$/, "");
+
+export const inOneLine = (error: AppError): string =>
+  formatError(error).split(/\n\s*(?:hint: )?/).map(withoutStop).join("; ");

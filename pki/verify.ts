@@ -96,6 +96,10 @@ export function checkStanding(
   return ok(undefined);
 }
 
+/** What a certificate says of itself, for its holder; a node believes it only after `readClient`. */
+export const claimedRole = (pem: string): OperatorRole | undefined =>
+  highestRole(new x509.X509Certificate(pem).subjectName.getField("O"));
+
 function highestRole(organizations: readonly string[]): OperatorRole | undefined {
   return OPERATOR_ROLES.findLast((role) => organizations.includes(`${ROLE_PREFIX}${role}`));
 }

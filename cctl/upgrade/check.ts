@@ -60,12 +60,6 @@ export async function readPlan(client: Client, route: string, body: object): Pro
   return plan === undefined ? fail("protocol", `${client.label} answers without a plan`) : ok(plan);
 }
 
-/** No key for a backup is made before the operator has agreed, so a node that asks for one is asked again without. */
-async function readStart(client: Client, { way }: Wish): Promise<Result<UpgradePlan, AppError>> {
-  const plan = await readPlan(client, TRIAL_ROUTES[way], {});
-  return !plan.ok && plan.error.code === "backup" ? readPlan(client, TRIAL_ROUTES[way], { skipBackup: true }) : plan;
-}
-
 /** Joins what a command that was cut has left running, and gives the node as it is then. */
 export async function awaitRunning(context: Context, named: Named, wish: Wish): Promise<Result<Named, AppError>> {
   const {
@@ -99,7 +93,7 @@ export async function checkAll(
       checked.push(named);
       continue;
     }
-    const plan = await (wish.bundle === undefined ? readStart(client, wish) : bring(context, client, wish, file));
+    const plan = await (wish.bundle === undefined ? readPlan(client, TRIAL_ROUTES[wish.way], {}) : bring(context, client, wish, file));
     if (plan.ok) checked.push({ ...named, plan: plan.value });
     else if (plan.error.code === "already-running") checked.push(named);
     else if (nodes.length === 1 || context.io.signal.aborted) return plan;

@@ -35,10 +35,10 @@ test("the backup before another minor version is named in status, and the old re
   expect(await node.service().status()).not.toHaveProperty("value.backup");
 });
 
-test("without a key to encrypt it to, the dry run refuses too", async () => {
+test("without a key to encrypt it to nothing starts, but a dry run has its plan", async () => {
   const { node } = await staged();
   const refusal = { code: "backup", hint: expect.stringContaining("--no-backup"), cause: { code: "no-recipients" } };
-  expect(await node.service().apply({ ...ASKING, isDryRun: true })).toMatchObject({ error: refusal });
+  expect(await node.service().apply({ ...ASKING, isDryRun: true })).toMatchObject({ value: { plan: { backupFolder: ASKED_FOLDER } } });
   expect([await node.start(), node.last()?.kind]).toMatchObject([refusal, "stage"]);
 });
 

@@ -37,10 +37,11 @@ export async function beginTrial(
   const holds = await checkSlotHolds(ports, to.slot, to.release);
   if (!holds.ok) return holds;
   const plan = planUpgrade({ document: node.value.document, from: from.release, to: to.release });
+  // Before the backup is looked at: cctl makes its key only when the operator has agreed to the plan.
+  if (request.isDryRun) return ok({ plan, ended: Promise.resolve() });
   const isBackedUp = plan.backupFolder !== undefined && request.skipBackup !== true;
   const ready = isBackedUp ? await checkBackup(ports, request) : ok(undefined);
   if (!ready.ok) return ready;
-  if (request.isDryRun) return ok({ plan, ended: Promise.resolve() });
   const run = beginRun(ports, "upgrade", request.requester, isBackedUp ? [STEPS.backup, ...ALL_STEPS] : ALL_STEPS);
   if (!run.ok) return busy(run.error);
   const course = { isRollback, from, to, settleMs: (request.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 };

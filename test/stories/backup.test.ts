@@ -1,6 +1,7 @@
 /** Backups as an operator meets them: real client, wire, API, gate and database, over a machine in memory. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { BACKUP_TIMER } from "../../provision/backup-timer.ts";
+import { exitStatus } from "../../cctl/context.ts";
 import { beginRun } from "../../state/runner.ts";
 import { metricsOf } from "../../api/metrics.ts";
 import { CLEAR, type FakeBackups, fitBackups } from "../support/fake-backups.ts";
@@ -90,6 +91,15 @@ test("what is refused changes nothing", async () => {
   await refused("(drain) is running", "n1");
   expect(node.state.operations.list().filter(({ kind }) => kind === "backup")).toEqual([]);
   expect(operator.text("/b.age")).toBe("yesterday's");
+});
+
+test("a readonly operator was made a key, and refused afterwards", async () => {
+  await cctl("pki", "issue", "--to", "/bob", "--name", "bob", "--role", "readonly");
+  await cctl("--dir", "/bob", "trust", node.address, "--fingerprint", node.fingerprint);
+  const before = operator.paths("/bob");
+  const ran = await cctl("--dir", "/bob", "backup", node.address);
+  expect([ran.status, ran.err]).toEqual([exitStatus.notAuthorised, expect.stringContaining("needs the role admin")]);
+  expect(operator.paths("/bob")).toEqual(before);
 });
 
 test("a document from before is told what it lacks; with a key and a bucket it gets its timer", async () => {

@@ -89,9 +89,9 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
     slots.told.push(...Object.keys(request));
     if (other !== undefined) return fail("busy", inTheWay(other));
     if (to === undefined) return fail("nothing-staged", "the other slot has no such release");
+    if (request.isDryRun) return planned(to);
     const hasNoKey = request.skipBackup !== true && request.backupRecipients === undefined;
     if (planTo(to).backupFolder !== undefined && hasNoKey) return fail("backup", "there is no key to encrypt it to");
-    if (request.isDryRun) return planned(to);
     return begin("upgrade", request, async (run) => {
       const { running, failed, snapshots } = slots.is;
       if (planTo(to).backupFolder !== undefined && request.skipBackup !== true)
