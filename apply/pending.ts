@@ -93,7 +93,7 @@ export function secretChanged(field: string, file: string): ConfigReason {
   }
   const isOverlay = field.startsWith("wireguard");
   const what = isOverlay
-    ? "the overlay keeps its key until the next apply"
+    ? "the overlay keeps its key until an apply with --confirm-within"
     : "k0s keeps its password until the next apply, or `cctl cluster password` where there are several controllers";
   return {
     code: "secret-changed",

@@ -49,7 +49,7 @@ export interface PlanInput {
 /** A password or a key of an overlay, where it is to be another one than the node has. */
 export interface NewSecret {
   readonly field: string;
-  /** The file from which k0s or networkd reads it. */
+  /** The file from which k0s, containerd or networkd reads it. */
   readonly usedIn: string;
   /** For the field's placeholder; absent where the node has made it. */
   readonly secret?: Secret;

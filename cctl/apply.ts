@@ -14,7 +14,7 @@ import { jsonPrintable, printable } from "./printable.ts";
 import { asTooOld, givenSecrets, secretFlag, type Secrets, secretsBeside } from "./secrets.ts";
 import { applyToSeveral } from "./several/apply.ts";
 import { operationText } from "./text/lists.ts";
-import { configStatusText, planText } from "./text/plan.ts";
+import { configStatusText, planText, secretsLeftOut } from "./text/plan.ts";
 
 const ownPatch: FlagSpec = {
   name: "own-patch",
@@ -69,26 +69,32 @@ async function apply(context: Context, given: Arguments): Promise<Result<number,
     ...(confirmWithin === undefined ? {} : { confirmWithin }),
     ...(given.flags.has("own-patch") ? { acknowledge: true } : {}),
   };
-  const hasSecrets = Object.keys(explicit.value).length > 0;
-  // A plan needs none, but whether the node takes any must be known before anything is agreed to.
-  const planned = await client.value.post("/v1/config?dryRun=true", hasSecrets ? { ...body, secrets: {} } : body);
-  if (!planned.ok) return hasSecrets ? { ok: false, error: asTooOld(planned.error, client.value.label) } : planned;
-  const plan = planned.value.json as ApplyAnswer;
+  const { label } = client.value;
+  // The node plans as if it had the secrets, and keeps none of them.
+  const withSecrets = (secrets: Secrets): ApplyBody =>
+    Object.keys(secrets).length === 0 ? body : { ...body, secrets };
+  const planWith = (secrets: Secrets) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
+  const first = await planWith(explicit.value);
+  if (!first.ok) return { ok: false, error: asTooOld(first.error, label) };
+  const { status, missingSecrets = [] } = first.value.json as ApplyAnswer;
   const isDry = given.flags.has("dry-run");
-  if (!isDry && plan.status === "unchanged") {
+  if (!isDry && status === "unchanged") {
     const settled = await refuseWhileWaiting(client.value);
     if (!settled.ok) return settled;
   }
   // Only what the document here names: a node may not ask for any other file.
   const missing = (own?.value.secretFiles ?? [])
     .map(({ name }) => name)
-    .filter((name) => plan.missingSecrets?.includes(name) === true && !Object.hasOwn(explicit.value, name));
+    .filter((name) => missingSecrets.includes(name) && !Object.hasOwn(explicit.value, name));
   const beside = own === undefined || isDry ? ok({}) : await secretsBeside(context, own.value, missing);
   if (!beside.ok) return beside;
   const secrets: Secrets = { ...explicit.value, ...beside.value };
   const names = Object.keys(secrets);
+  const planned = Object.keys(beside.value).length === 0 ? first : await planWith(secrets);
+  if (!planned.ok) return planned;
+  const plan = planned.value.json as ApplyAnswer;
   if (isDry || (plan.status === "unchanged" && names.length === 0)) {
-    printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, client.value.label, context.paint));
+    printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, label, context.paint));
     return ok(exitStatus.done);
   }
   const guarded = plan.fields.filter((field) => field.class === "guarded").map(({ path }) => printable(path));
@@ -100,17 +106,16 @@ async function apply(context: Context, given: Arguments): Promise<Result<number,
     });
   }
   // With json, standard output holds the one answer of the apply; the plan is for the person who is asked.
-  if (context.output === "text") context.io.out(planText(plan, client.value.label, context.paint));
+  if (context.output === "text") context.io.out(planText(plan, label, context.paint));
   else if (context.io.ask !== undefined && !context.isAgreed) {
-    context.io.err(planText(plan, client.value.label, context.paint));
+    context.io.err(planText(plan, label, context.paint));
   }
   const along = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
-  const agreed = await agree(context, `Apply this${along} to ${client.value.label}`);
+  const agreed = await agree(context, `Apply this${along} to ${label}`);
   if (!agreed.ok) return agreed;
   const etag = quoted(given.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
   const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
-  const written = names.length === 0 ? body : { ...body, secrets };
-  const write = () => client.value.post("/v1/config", written, headers);
+  const write = () => client.value.post("/v1/config", withSecrets(secrets), headers);
   const follow = confirmWithin === undefined ? followOperation : settledOperation;
   const done = await runWrite(context, client.value, { kind: "apply", write, follow });
   if (!done.ok) return done;
@@ -216,6 +221,7 @@ async function diff(context: Context, given: Arguments): Promise<Result<number, 
   const planned = await client.value.post("/v1/config?dryRun=true", body);
   if (!planned.ok) return planned;
   printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, client.value.label, context.paint));
-  const isSame = (planned.value.json as ApplyAnswer).status === "unchanged";
+  const plan = planned.value.json as ApplyAnswer;
+  const isSame = plan.status === "unchanged" && secretsLeftOut(plan).length === 0;
   return ok(isSame ? exitStatus.done : exitStatus.notWished);
 }

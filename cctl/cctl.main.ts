@@ -35,6 +35,8 @@ import { resetCommand } from "./reset.ts";
 import { overruleCommand } from "./overrule.ts";
 import { restoreCommand } from "./restore.ts";
 import { keyCommands } from "./several/keys.ts";
+import { peerCommands } from "./several/overlay-peers.ts";
+import { registryCommand } from "./several/registry-password.ts";
 import { replaceCommand } from "./several/replace.ts";
 import { sharedCommands } from "./several/shared.ts";
 import { skewOf } from "./skew.ts";
@@ -102,7 +104,9 @@ export const commands: readonly CctlCommand[] = [
   ...applyCommands,
   baselineCommand,
   ...sharedCommands,
+  registryCommand,
   ...keyCommands,
+  ...peerCommands,
   replaceCommand,
   ...readingCommands,
   ...confirmCommands,

@@ -113,13 +113,16 @@ describe("apply", () => {
       return { body: { ...plan, status: "applied", secrets: ["vrrp"] } };
     }) satisfies (request: Received) => Scripted;
 
-  test("what the node misses is sent with the document, and nothing of it with the plan", async () => {
+  test("what the node misses is sent when the operator has agreed, with a second plan and with the document", async () => {
     const host = await enrolled(taking(["vrrp"]));
     const ran = await runCctl(host, ["apply", "node1", "--file", "/site/n.yaml"], { answers: ["y", "y"] });
     expect(ran.err).toContain("Apply this, with the secrets vrrp, to node1");
     expect(ran.out).toContain("secrets not on the node yet: vrrp");
     expect(ran.out).toContain("secrets taken: vrrp");
-    expect(node && bodies(node, "/v1/config?dryRun=true")).toEqual([{ document }]);
+    expect(node && bodies(node, "/v1/config?dryRun=true")).toEqual([
+      { document },
+      { document, secrets: { vrrp: "harbour1" } },
+    ]);
     expect(node && bodies(node, "/v1/config")).toEqual([{ document, secrets: { vrrp: "harbour1" } }]);
     expect(ran.all).not.toContain("harbour1");
   });

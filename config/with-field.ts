@@ -4,11 +4,13 @@ import { ok, type Result } from "../kit/result.ts";
 import { openText, writtenOut } from "./edited-text.ts";
 import { formatPath, type Path } from "./path.ts";
 
-/** `text` has been validated. */
+/** `text` has been validated. `undefined` takes the field, or the entry of a list, out. */
 export function withField(text: string, path: Path, value: unknown): Result<string, AppError> {
   const document = openText(text);
   try {
-    document.setIn(document.has("corium") ? ["corium", ...path] : path, document.createNode(writtenOut(value)));
+    const at = document.has("corium") ? ["corium", ...path] : path;
+    if (value === undefined) document.deleteIn(at);
+    else document.setIn(at, document.createNode(writtenOut(value)));
     return ok(document.toString({ lineWidth: 0 }));
   } catch {
     return fail("not-editable", `${formatPath(path)} can't be changed in the node's document`, {

@@ -42,4 +42,7 @@ export function formatError(error: AppError): string {
 export const withoutStop = (text: string): string => text.replace(/(?<=[a-z])\.$/, "");
 
 export const inOneLine = (error: AppError): string =>
-  formatError(error).split(/\n\s*(?:hint: )?/).map(withoutStop).join("; ");
+  formatError(error)
+    .split(/\n\s*(?:hint: )?/)
+    .map(withoutStop)
+    .join("; ");

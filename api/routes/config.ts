@@ -6,6 +6,7 @@ import { ANY_TIME } from "../../config/load.ts";
 import { withBlocks } from "../../config/with-blocks.ts";
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
 import { type Finding, hasErrors } from "../../kit/finding.ts";
+import { MAX_SECRET_BYTES } from "../../config/secret-files.ts";
 import { includesRole } from "../../kit/operator-role.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import type { Baseline, StoredDocument } from "../../state/model.ts";
@@ -37,7 +38,7 @@ const applySchema = z.strictObject({
     .optional()
     .meta({ description: "every controller gets it: written now, k0s restarts when the operation is confirmed" }),
   inTurn: z.boolean().optional().meta({ description: "the nodes that share it get it one after another" }),
-  rotate: z.record(z.string(), z.string().max(1024).nullable()).optional().meta({
+  rotate: z.record(z.string(), z.string().max(MAX_SECRET_BYTES).nullable()).optional().meta({
     description:
       "new secrets by field, such as ha.authPass, put back with the change; null: a generated key is made anew",
   }),
@@ -229,6 +230,7 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
     text: text.value,
     ownPatch: body.acknowledge === true,
     isDryRun,
+    secrets,
     ...(body.coordinated === true ? { isCoordinated: true } : {}),
     ...(body.inTurn === true ? { isInTurn: true } : {}),
     ...(body.rotate === undefined ? {} : { rotate: body.rotate }),

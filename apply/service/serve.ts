@@ -61,7 +61,7 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const whole = await planOnNode(dependencies, baseline, {
     running,
     proposal,
-    newSecrets: secrets.value,
+    newSecrets: secrets.value.taken,
     ownPatch: request.ownPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
@@ -91,7 +91,11 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const plan = await withHandEdits(dependencies, gated, { baseline, text: request.text });
   const { unicastSourceIp } = baseline.addresses;
   const answer = {
-    ...answerOf(plan, proposal, [...findings, ...lintLeftBehind(proposal, baseline.k0sVersion)]),
+    ...answerOf(plan, proposal, [
+      ...findings,
+      ...secrets.value.warnings,
+      ...lintLeftBehind(proposal, baseline.k0sVersion),
+    ]),
     ...(controlPlane === undefined ? {} : { controlPlane }),
     ...(request.isInTurn === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
@@ -172,7 +176,7 @@ async function lookAround(
     ? `this is one of the controllers ${found.value.members.join(", ")}`
     : `this may be one of several controllers (it can't be asked: ${found.error.message})`;
   if (isPassword) {
-    const error = `${who}, and with another VRRP password than the others it would hold the shared address beside them: give it to all of them with \`cctl cluster password N1 N2 N3 --file FILE\`, or put the old one back`;
+    const error = `${who}, and with another VRRP password than the others it would hold the shared address beside them: give it to all of them with \`cctl cluster password N1 N2 N3 --file FILE\``;
     return refused(409, "coordinated", error);
   }
   const error = `${who}, and k0s's leader applies its own add-ons and manifests: a change on one alone is undone at the next election; give it to all of them with \`cctl apply N1 N2 N3 --file FILE\``;

@@ -5,12 +5,11 @@ import type { NodeAnswer } from "../../contract/wire.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
-import type { Arguments, FlagSpec } from "../arguments.ts";
+import type { Arguments } from "../arguments.ts";
 import type { CctlCommand, Context } from "../context.ts";
-import { fileFlag, newSecretOf } from "./shared.ts";
+import { chooseOverlay, noPeer, overlayFlag } from "./overlay-peers.ts";
+import { fileFlag, newSecretOf, secretTurn } from "./shared.ts";
 import { type Care, type Member, openMembers, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
-
-const overlayFlag: FlagSpec = { name: "overlay", value: "NAME", help: "which one, where the first node has several" };
 
 export const keyCommands: readonly CctlCommand[] = [
   {
@@ -59,14 +58,13 @@ const endsOf = (member: Member): readonly End[] =>
   }));
 
 /** The overlay of the first node that was named. */
-function ownEnd(member: Member, { flags }: Arguments): Result<End, AppError> {
-  const [ends, name] = [endsOf(member), flags.get("overlay")];
-  const [end, ...more] = ends.filter(({ spec }) => name === undefined || spec.name === name);
-  if (end === undefined || more.length > 0) {
-    const has = ends.map(({ spec }) => spec.name).join(", ");
-    return fail("usage", has === "" ? `${member.label} has no overlay` : `--overlay names one of ${has}`);
-  }
-  return end.publicKey === undefined ? fail("overlay-down", `${end.spec.name} of ${member.label} is not up`) : ok(end);
+function ownEnd(member: Member, given: Arguments): Result<End, AppError> {
+  const chosen = chooseOverlay(member, given);
+  if (!chosen.ok) return chosen;
+  const { spec } = chosen.value;
+  const publicKey = reportOf(member.node, spec)?.publicKey;
+  if (publicKey === undefined) return fail("overlay-down", `${spec.name} of ${member.label} is not up`);
+  return ok({ ...chosen.value, member, publicKey });
 }
 
 /** Where the member has one of these keys as a peer. */
@@ -76,7 +74,7 @@ function linkTo(member: Member, keys: readonly (string | undefined)[]): Result<L
     const peer = reportOf(member.node, end.spec)?.peers.find(({ publicKey }) => keys.includes(publicKey));
     if (peerAt !== -1) return ok({ ...end, peerAt, wasUp: peer?.state === "up" || peer?.state === "narrow" });
   }
-  return fail("no-peer", `${member.label} has no peer with the key ${keys[0]}; nothing was changed on any node`);
+  return noPeer(member, keys[0]);
 }
 
 /** Asks until the node's overlay has something to say. */
@@ -182,9 +180,8 @@ async function ownKeyTurn(
   if (publicKey === undefined)
     return fail("secret", "--file FILE holds no key, as `wg genkey` prints it; nothing was sent");
   const isInline = spec.privateKey !== undefined;
-  const text = isInline ? withField(member.text, ["wireguard", at, "privateKey"], key.value) : ok(member.text);
-  if (!text.ok) return text;
-  return ok({ turn: { member, body: { document: text.value, rotate: { [field]: key.value } } }, publicKey });
+  const turn = secretTurn(member, key.value, [{ field, path: ["wireguard", at, "privateKey"], isInline }]);
+  return turn.ok ? ok({ turn: turn.value, publicKey }) : turn;
 }
 
 async function changePresharedKey(context: Context, given: Arguments): Promise<Result<number, AppError>> {
@@ -204,10 +201,10 @@ async function changePresharedKey(context: Context, given: Arguments): Promise<R
   for (const { member, spec, at, peerAt } of [forth.value, back.value]) {
     const isInline = spec.peers[peerAt]?.presharedKey !== undefined;
     const path = ["wireguard", at, "peers", peerAt, "presharedKey"];
-    const text = isInline ? withField(member.text, path, key.value) : ok(member.text);
-    if (!text.ok) return text;
-    const rotate = { [`wireguard[${spec.name}].peers[${peerAt}].presharedKey`]: key.value };
-    turns.push({ member, body: { document: text.value, rotate } });
+    const field = `wireguard[${spec.name}].peers[${peerAt}].presharedKey`;
+    const turn = secretTurn(member, key.value, [{ field, path, isInline }]);
+    if (!turn.ok) return turn;
+    turns.push(turn.value);
   }
   const care = keyCare(context, [back.value], () => end.value.publicKey);
   return takeTurns(context, given, turns, care);

@@ -1,4 +1,5 @@
 /** Another machine in the place of one that is gone for good: out of the cluster, a token, the join, and the VRRP peers. */
+import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, JoinTokenAnswer, NodeAnswer, RemoveNodeAnswer } from "../../contract/wire.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
@@ -106,6 +107,11 @@ async function plan(context: Context, given: Arguments): Promise<Result<Replacem
       "not-all",
       `all controllers get other unicast peers: name each of ${controllers.join(", ")} with --via`,
     );
+  }
+  if (hasPeers && parseDocument(document.value.text, { nowMs: ANY_TIME }).document?.ha.unicastPeers.length === 0) {
+    return fail("no-peers", `the controllers talk by unicast, and ${file} names none of them in ha.unicastPeers`, {
+      hint: "a node that has joined without can't be given peers, and holds the shared address beside the others",
+    });
   }
   const steps = [
     ...(hasNode ? [`the Node ${old} is deleted, and its pods are made anew elsewhere`] : []),

@@ -133,6 +133,24 @@ export async function newSecretOf(context: Context, { flags }: Arguments): Promi
   return text.ok ? ok(text.value.trim()) : text;
 }
 
+interface SecretPlace {
+  /** As a rotation names it: `ha.authPass`. */
+  readonly field: string;
+  readonly path: Path;
+  readonly isInline: boolean;
+}
+
+/** Into the document where that holds it; a file is written by the node. */
+export function secretTurn(member: Member, secret: string, places: readonly SecretPlace[]): Result<Turn, AppError> {
+  let document = member.text;
+  for (const { path } of places.filter(({ isInline }) => isInline)) {
+    const text = withField(document, path, secret);
+    if (!text.ok) return text;
+    document = text.value;
+  }
+  return ok({ member, body: { document, rotate: Object.fromEntries(places.map(({ field }) => [field, secret])) } });
+}
+
 async function changePassword(context: Context, given: Arguments): Promise<Result<number, AppError>> {
   const password = await newSecretOf(context, given);
   if (!password.ok) return password;
@@ -141,9 +159,9 @@ async function changePassword(context: Context, given: Arguments): Promise<Resul
   const turns: Turn[] = [];
   for (const member of members.value) {
     const isInline = member.document.ha.authPass !== undefined;
-    const text = isInline ? withField(member.text, ["ha", "authPass"], password.value) : ok(member.text);
-    if (!text.ok) return text;
-    turns.push({ member, body: { document: text.value, rotate: { "ha.authPass": password.value } } });
+    const turn = secretTurn(member, password.value, [{ field: "ha.authPass", path: ["ha", "authPass"], isInline }]);
+    if (!turn.ok) return turn;
+    turns.push(turn.value);
   }
   const care = restartCare(members.value);
   const split =

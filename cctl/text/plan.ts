@@ -1,10 +1,18 @@
 /** Plans and their state as text. Everything in them came from a node. */
 import type { ApplyAnswer, ConfigStatusAnswer, FieldChange } from "../../contract/wire.ts";
-import { formatFinding } from "../../kit/finding.ts";
+import { type Finding, formatFinding } from "../../kit/finding.ts";
 import { type Paint, printable } from "../printable.ts";
 
+/** Changed files that this apply does not take. */
+export const secretsLeftOut = ({ warnings }: ApplyAnswer): readonly Finding[] =>
+  warnings.filter(({ code }) => code === "secret-changed");
+
+const warningLines = (warnings: readonly Finding[]): readonly string[] =>
+  warnings.flatMap((warning) => formatFinding(warning).split("\n")).map((line) => `  ${printable(line)}`);
+
 export function planText(answer: ApplyAnswer, label: string, paint: Paint): string {
-  if (answer.status === "unchanged") return `${label}: unchanged, nothing to do\n`;
+  if (answer.status === "unchanged")
+    return [`${label}: unchanged, nothing to do`, ...warningLines(secretsLeftOut(answer)), ""].join("\n");
   const lines = [`plan for ${label}`];
   for (const field of answer.fields) lines.push(fieldLine(field, paint));
   for (const file of answer.files) {
@@ -17,13 +25,7 @@ export function planText(answer: ApplyAnswer, label: string, paint: Paint): stri
   for (const consequence of answer.consequences) lines.push(`  ${printable(consequence)}`);
   const missing = answer.missingSecrets ?? [];
   if (missing.length > 0) lines.push(`  secrets not on the node yet: ${printable(missing.join(", "))}`);
-  for (const warning of answer.warnings) {
-    lines.push(
-      ...formatFinding(warning)
-        .split("\n")
-        .map((line) => `  ${printable(line)}`),
-    );
-  }
+  lines.push(...warningLines(answer.warnings));
   return `${lines.join("\n")}\n`;
 }
 

@@ -93,7 +93,9 @@ export async function checkAll(
       checked.push(named);
       continue;
     }
-    const plan = await (wish.bundle === undefined ? readPlan(client, TRIAL_ROUTES[wish.way], {}) : bring(context, client, wish, file));
+    const plan = await (wish.bundle === undefined
+      ? readPlan(client, TRIAL_ROUTES[wish.way], {})
+      : bring(context, client, wish, file));
     if (plan.ok) checked.push({ ...named, plan: plan.value });
     else if (plan.error.code === "already-running") checked.push(named);
     else if (nodes.length === 1 || context.io.signal.aborted) return plan;

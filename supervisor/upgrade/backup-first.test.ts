@@ -38,7 +38,9 @@ test("the backup before another minor version is named in status, and the old re
 test("without a key to encrypt it to nothing starts, but a dry run has its plan", async () => {
   const { node } = await staged();
   const refusal = { code: "backup", hint: expect.stringContaining("--no-backup"), cause: { code: "no-recipients" } };
-  expect(await node.service().apply({ ...ASKING, isDryRun: true })).toMatchObject({ value: { plan: { backupFolder: ASKED_FOLDER } } });
+  expect(await node.service().apply({ ...ASKING, isDryRun: true })).toMatchObject({
+    value: { plan: { backupFolder: ASKED_FOLDER } },
+  });
   expect([await node.start(), node.last()?.kind]).toMatchObject([refusal, "stage"]);
 });
 

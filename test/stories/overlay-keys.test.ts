@@ -1,5 +1,5 @@
-/** A hub and two spokes get other keys. `wg` is a model that knows when two peers can shake hands. */
-import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+/** A hub and two spokes get other keys and other peers. `wg` is a model that knows when two peers can shake hands. */
+import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
 import { privateKeyPath } from "../../wireguard/render.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
@@ -151,8 +151,69 @@ test.each([
 test("a changed key file is a difference, which has to be confirmed", async () => {
   await cctl("apply b --secret wg=new.key --yes");
   operator.put("b.yaml", nodes.b.state.baseline.get()?.document.text ?? "");
-  expect((await cctl("apply b --file b.yaml --yes")).err).toContain("wireguard[wg0].privateKeyFrom could lock you out");
+  expect((await cctl("diff b --file b.yaml")).status).toBe(5);
+  const unconfirmed = await cctl("apply b --file b.yaml --yes");
+  expect([unconfirmed.status, wires.b.key]).toEqual([0, KEYS.b]);
+  expect(unconfirmed.out).toContain("an apply with --confirm-within 2m takes it");
   await cctl("apply b --file b.yaml --confirm-within 2m --yes");
   expect([(await cctl("confirm b")).status, wires.b.key]).toEqual([0, NEW]);
   expect((await cctl("diff b --file b.yaml")).status).toBe(0);
+});
+
+test("the preshared key of one peer was written into the file that another peer has too", async () => {
+  const from = ", presharedKeyFrom: { file: /etc/corium/secrets/psk }";
+  const overlay = `{ name: wg0, address: 10.9.0.1/24, generateKey: true, peers: [${peer("a", from)}, ${peer("b", from)}] }`;
+  nodes.hub.bootstrap(`role: single\nnode: { name: hub }\nwireguard: [${overlay}]\n`, { secretOf: () => SHARED });
+  const ran = await cctl("cluster preshared-key hub a --file new.key --yes");
+  expect(ran.err).toContain("is also the source of wireguard[wg0].peers[1].presharedKeyFrom");
+  expect(phases()).toEqual([undefined, undefined, undefined]);
+});
+
+describe("cctl peer", () => {
+  const SHIP = publicOf(NEW);
+  const ADD = `peer add hub a --key ${SHIP} --allowed-ip 10.9.0.9/32 --keepalive 25 --yes`;
+  const textOf = (name: Name): string => nodes[name].state.baseline.get()?.document.text ?? "";
+
+  test("a peer comes, moves and goes on two nodes, and the others keep their sessions", async () => {
+    const [text, sessions] = [textOf("hub"), [...wires.hub.peers]];
+    const added = await cctl(ADD);
+    expect([added.status, wires.hub.peers.has(SHIP), wires.a.peers.has(SHIP)]).toEqual([0, true, true]);
+    expect(added.out).toContain(`peer ${SHIP} is added`);
+    expect(nodes.hub.state.events.last().at(-1)?.kind).toBe("cluster-changed");
+    expect((await cctl(ADD)).out).toMatch(/^hub .*unchanged.*\na .*unchanged.*\n$/);
+    expect((await cctl(`peer endpoint hub a --key ${SHIP} --endpoint 203.0.113.9:51820 --yes`)).status).toBe(0);
+    expect(nodes.a.machine.calls.join("\n")).toContain("endpoint 203.0.113.9:51820");
+    expect((await cctl(`peer remove hub a --key ${SHIP} --yes`)).status).toBe(0);
+    expect([[...wires.hub.peers], links()]).toEqual([sessions, [true, true]]);
+    operator.put("hub.yaml", text);
+    expect((await cctl("diff hub --file hub.yaml")).status).toBe(0);
+  });
+
+  test("the second node fails, and the first loses the peer again", async () => {
+    const { machine } = nodes.a;
+    machine.programs.set("wg", ({ argv }) =>
+      argv.includes(SHIP) ? { exitCode: 1, stderr: "Invalid argument" } : wg(wires.a, machine, argv),
+    );
+    expect([(await cctl(ADD)).status, phases()]).toEqual([1, ["cancelled", "rolled-back", undefined]]);
+    expect([wires.hub.peers.has(SHIP), links()]).toEqual([false, [true, true]]);
+  });
+
+  test("the first peer of a node that has none", async () => {
+    expect((await cctl(`peer remove b --key ${publicOf(KEYS.hub)} --yes`)).err).not.toContain("cctl:");
+    expect([(await cctl(ADD.replace("hub a", "b"))).status, [...wires.b.peers.keys()]]).toEqual([0, [SHIP]]);
+  });
+
+  test.each([
+    [`add hub --key ${SHIP}`, "--allowed-ip"],
+    [`add hub --key ${SHIP} --allowed-ip 10.9.0.9/32 --keepalive soon`, "persistentKeepalive"],
+    [`add hub --key ${publicOf(KEYS.a)} --allowed-ip 10.9.0.9/32`, "has that peer already"],
+    ["add hub --key ship --allowed-ip 10.9.0.9/32", "--key takes"],
+    [`endpoint hub --key ${SHIP} --endpoint 203.0.113.9:1`, "has no peer with the key"],
+    [`endpoint hub --key ${publicOf(KEYS.a)} --endpoint nowhere`, "endpoint"],
+    [`remove hub --key ${SHIP}`, "has no peer with the key"],
+    [`remove hub --key ${publicOf(KEYS.a)} --overlay wg1`, "--overlay names one of wg0"],
+  ])("%s changes nothing", async (line, said) => {
+    expect((await cctl(`peer ${line} --yes`)).err).toContain(said);
+    expect(phases()).toEqual([undefined, undefined, undefined]);
+  });
 });

@@ -69,6 +69,7 @@ beforeEach(async () => {
   });
   operator.put("n4.yaml", NEW);
   operator.put("worker.yaml", `role: worker\nnode: { name: w1 }\ncluster: { name: shop }\n${JOIN}`);
+  operator.put("multicast.yaml", controllerText("n4", []) + JOIN);
   operator.put("vrrp.txt", "old-pass");
 });
 afterEach(() => site.close());
@@ -119,6 +120,7 @@ test.each([
   [REPLACE.replace("n4", "n2"), "in service already"],
   [REPLACE.replace(" --via n2", ""), "name each of n1, n2"],
   [REPLACE.replace(" --secret vrrp=vrrp.txt", ""), "lacks the secrets vrrp"],
+  [REPLACE.replace("n4.yaml", "multicast.yaml"), "names none of them in ha.unicastPeers"],
   [REPLACE.replace("--yes", "--dry-run"), "n3 is taken out of etcd"],
 ])("%s takes nobody out", async (line, said) => {
   const ran = await site.cctl(line);

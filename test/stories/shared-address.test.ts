@@ -147,16 +147,35 @@ describe("cctl cluster password", () => {
     expect([(await site.cctl(ROTATE)).status, site.passwordOf("n2")]).toEqual([0, "new-pass"]);
   });
 
-  test("a changed file is a difference: refused on one of several, not taken along by other changes, applied where it is alone", async () => {
-    await site.cctl("apply n1 --secret vrrp=new.txt --yes");
+  test.each([
+    ["new-pass", "cctl cluster password N1 N2 N3"],
+    ["far too long", "is not 1 to 8 printable"],
+  ])("a file that holds '%s' kept every other change from one of several controllers", async (password, why) => {
+    site.node("n1").machine.put(VRRP_FILE, password);
     site.operator.put("n1.yaml", textOf("n1"));
-    expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("cctl cluster password N1 N2 N3");
-    expect((await site.cctl("cluster names n1 n2 n3 --add a.example.net --yes")).status).toBe(0);
+    const same = await site.cctl("apply n1 --file n1.yaml --yes");
+    expect([same.status, same.out]).toEqual([0, expect.stringContaining(why)]);
+    expect((await site.cctl("diff n1 --file n1.yaml")).status).toBe(5);
+    site.operator.put("n1.yaml", textOf("n1").replace("name: shop", "name: shop, subjectAltNames: [a.example.net]"));
+    const ran = await site.cctl("apply n1 --file n1.yaml --yes");
+    expect([ran.status, ran.out, restarts()]).toEqual([0, expect.stringContaining(why), ["n1"]]);
+    expect((await site.cctl("cluster names n1 n2 n3 --add b.example.net --yes")).status).toBe(0);
     expect(site.passwordOf("n1")).toBe("old-pass");
+  });
+
+  test("another password in the document is refused on one of several", async () => {
+    site.operator.put("n3.yaml", textOf("n3").replace("old-pass", "new-pass"));
+    const ran = await site.cctl("apply n3 --file n3.yaml --yes");
+    expect([ran.status, ran.err, restarts()]).toEqual([1, expect.stringContaining("cctl cluster password"), []]);
+  });
+
+  test("the plan of an apply with --secret said 'unchanged', and then k0s restarted", async () => {
     site.controlPlane.members = ["n1"];
     site.operator.put("n1.yaml", textOf("n1"));
-    const ran = await site.cctl("apply n1 --file n1.yaml --yes");
-    expect(ran.out).toContain("~ ha.authPassFrom (safe)");
-    expect([ran.status, site.passwordOf("n1")]).toEqual([0, "new-pass"]);
+    const APPLY = "apply n1 --file n1.yaml --secret vrrp=new.txt";
+    const declined = await site.cctl(APPLY, { answers: ["n"] });
+    expect(declined.out).toMatch(/~ ha\.authPassFrom \(safe\)[^]*restarts k0scontroller/);
+    isAsBefore();
+    expect([(await site.cctl(`${APPLY} --yes`)).status, site.passwordOf("n1")]).toEqual([0, "new-pass"]);
   });
 });

@@ -146,7 +146,9 @@ async function planAgain(at: Underway, addition: Addition): Promise<Result<Addit
     disks.every(({ entry, isOverwritten }) => !isOverwritten || addition.overwritten.includes(entry));
   if (!isAgreed) return fail("other-disks", "it was cut off, and the disks are not those that were agreed to");
   const ours = madeUuids({ owned: addition.made, intents: [] });
-  const stranger = uuidsAtStake(plan.value).find((uuid) => !addition.shown.includes(uuid) && !ours.includes(mdUuid(uuid)));
+  const stranger = uuidsAtStake(plan.value).find(
+    (uuid) => !addition.shown.includes(uuid) && !ours.includes(mdUuid(uuid)),
+  );
   if (stranger === undefined) return plan;
   return fail("other-data", `it was cut off, and one of the disks has got data since, under the UUID ${stranger}`);
 }

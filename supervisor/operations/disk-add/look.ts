@@ -16,7 +16,14 @@ import type { Host } from "../../../kit/ports.ts";
 import { ok, type Result } from "../../../kit/result.ts";
 import type { Secret } from "../../../kit/secret.ts";
 import { sha256Of } from "../../../kit/sha256.ts";
-import { addedTo, type AdditionPlan, describeTaken, entriesOf, isStepOf, planAddition } from "../../../provision/add/plan.ts";
+import {
+  addedTo,
+  type AdditionPlan,
+  describeTaken,
+  entriesOf,
+  isStepOf,
+  planAddition,
+} from "../../../provision/add/plan.ts";
 import { resolveSecrets, type SecretSourceField } from "../../../provision/gather.ts";
 import { readHidden, readVolumeFacts, readWritten } from "../../../provision/run-storage.ts";
 import type { AddRequest, DiskAdding, PlannedAddition } from "./model.ts";

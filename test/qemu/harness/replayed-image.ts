@@ -56,7 +56,8 @@ export class ReplayedImage {
     const durable = durableCount(this.#log, cut);
     if (durable < this.#applied) throw new Error("cuts go forward only");
     this.#settle(durable);
-    for (const { entry, keptSectors } of survivors(this.#log, cut, durable)) this.#apply(entry, keptSectors, this.#overlay);
+    for (const { entry, keptSectors } of survivors(this.#log, cut, durable))
+      this.#apply(entry, keptSectors, this.#overlay);
   }
 
   /** Nothing is lost: as the disks were at the end of the log. */

@@ -1,0 +1,49 @@
+/** The password of a registry, changed on all nodes that pull with it. */
+import { type AppError, fail } from "../../kit/app-error.ts";
+import type { Result } from "../../kit/result.ts";
+import type { Arguments } from "../arguments.ts";
+import type { CctlCommand, Context } from "../context.ts";
+import { fileFlag, newSecretOf, secretTurn } from "./shared.ts";
+import { openMembers, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
+
+export const registryCommand: CctlCommand = {
+  words: ["cluster", "registry-password"],
+  operands: "ADDR…",
+  summary: "rotate the password of a registry, on these nodes",
+  flags: [
+    {
+      name: "registry",
+      value: "HOST",
+      help: "as in registries; each of those that share one file",
+      isRepeatable: true,
+    },
+    fileFlag("holds the new password"),
+    ...TURN_FLAGS,
+  ],
+  run: changePassword,
+};
+
+async function changePassword(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const hosts = given.repeated?.get("registry") ?? [];
+  if (hosts.length === 0) return fail("usage", "--registry HOST is needed");
+  const password = await newSecretOf(context, given);
+  if (!password.ok) return password;
+  const members = await openMembers(context, given.positionals);
+  if (!members.ok) return members;
+  const turns: Turn[] = [];
+  for (const member of members.value) {
+    const { registries = [] } = member.document;
+    const places = [];
+    for (const host of hosts) {
+      const at = registries.findIndex((one) => one.host === host && one.user !== undefined);
+      if (at === -1)
+        return fail("no-login", `${member.label} has no login for ${host}; nothing was changed on any node`);
+      const isInline = registries[at]?.password !== undefined;
+      places.push({ field: `registries[${host}].password`, path: ["registries", at, "password"], isInline });
+    }
+    const turn = secretTurn(member, password.value, places);
+    if (!turn.ok) return turn;
+    turns.push(turn.value);
+  }
+  return takeTurns(context, given, turns, { notes: ["nobody tries the new password before the next pull does"] });
+}
