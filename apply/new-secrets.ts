@@ -41,7 +41,7 @@ interface UsedSecret extends SecretField {
 
 export interface NewSecrets {
   readonly taken: readonly NewSecret[];
-  /** Of changed files that this apply can't take. They stay a difference, and keep no other change from being made. */
+  /** For changed files that this apply cannot take. They stay a difference, and keep no other change from being made. */
   readonly warnings: readonly Finding[];
 }
 

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import type { RemoveAddonAnswer } from "../../contract/cluster.ts";
 import { beginRemoval, planRemoval } from "../../supervisor/operations/addon-remove.ts";
+import { beginAgreed } from "../agreed-plan.ts";
 import { onController } from "../controller.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
@@ -36,14 +36,5 @@ async function remove(context: RouteContext<z.output<typeof removeSchema>>): Pro
   }
   const { answer } = planned.value;
   if (dryRun.value) return json(200, answer);
-  if (body.confirmation !== answer.confirmation) {
-    const error = "this is not the plan that was agreed to, and nothing was changed; look at the plan again";
-    return problem(409, error, { reason: "changed-in-between" });
-  }
-  const begun = beginRemoval(services, planned.value, requester);
-  const { operation } = begun;
-  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation });
-  // The database is gone, or closed under a daemon that ends: the next one closes the operation.
-  begun.ended.catch((thrown: unknown) => void process.stderr.write(`addon remove: ${String(thrown)}\n`));
-  return json(202, { ...answer, status: "removing", operation } satisfies RemoveAddonAnswer);
+  return beginAgreed(answer, body.confirmation, "removing", () => beginRemoval(services, planned.value, requester));
 }

@@ -2,11 +2,11 @@ import { z } from "zod";
 
 import { hasErrors } from "../../kit/finding.ts";
 import { inTheWay } from "../../state/model.ts";
+import { beginAgreed } from "../agreed-plan.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES, withBody } from "../route.ts";
-import type { AddStorageAnswer } from "../../contract/arrays.ts";
 import { answerOf } from "../../supervisor/operations/disk-add/look.ts";
 import type { ReplaceAnswer } from "../../contract/wire.ts";
 
@@ -90,14 +90,5 @@ async function add({ services, body, query, requester }: RouteContext<z.output<t
   if (planned.kind === "refused") return json(planned.status, planned.body);
   const answer = answerOf(planned);
   if (dryRun.value) return json(200, answer);
-  if (body.confirmation !== answer.confirmation) {
-    const error = "this is not the plan that was agreed to, and nothing was changed; look at the plan again";
-    return problem(409, error, { reason: "changed-in-between" });
-  }
-  const begun = diskAdditions.begin(planned, requester);
-  const { operation } = begun;
-  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation });
-  // The database is gone, or closed under a daemon that ends: the next one goes on.
-  begun.ended.catch((thrown: unknown) => void process.stderr.write(`disk add: ${String(thrown)}\n`));
-  return json(202, { ...answer, status: "adding", operation } satisfies AddStorageAnswer);
+  return beginAgreed(answer, body.confirmation, "adding", () => diskAdditions.begin(planned, requester));
 }

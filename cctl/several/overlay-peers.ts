@@ -75,7 +75,7 @@ export const noPeer = ({ label }: Member, key: string | undefined): Result<never
 interface Place extends Overlay {
   readonly member: Member;
   readonly key: string;
-  /** Of the peer's entry, where the node has it. */
+  /** The place of the peer in the document, where the node has it. */
   readonly path: Path | undefined;
 }
 

@@ -1,0 +1,21 @@
+/** An operation that destroys begins only for the plan that a dry run has shown. */
+import type { Begun } from "../state/runner.ts";
+import { json, problem } from "./problem.ts";
+
+export function beginAgreed<Answer extends { readonly confirmation: string; readonly status: string }>(
+  answer: Answer,
+  confirmation: string | undefined,
+  status: Answer["status"],
+  begin: () => Begun,
+): Response {
+  if (confirmation !== answer.confirmation) {
+    const error = "this is not the plan that was agreed to, and nothing was changed; look at the plan again";
+    return problem(409, error, { reason: "changed-in-between" });
+  }
+  const begun = begin();
+  const { operation } = begun;
+  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation });
+  // The database is gone, or closed under a daemon that ends: the next one sees to the operation.
+  begun.ended.catch((thrown: unknown) => void process.stderr.write(`operation ${operation}: ${String(thrown)}\n`));
+  return json(202, { ...answer, status, operation });
+}
