@@ -19,7 +19,7 @@ import type { OperationStep, RenderedDigests } from "../state/model.ts";
 import type { PlannedApply } from "./service/model.ts";
 import { findHandEdits, keepHandEdits } from "./keep-hand-edits.ts";
 import type { ApplyPlan, FileChange } from "./plan.ts";
-import { closeRecord, markAwaited, restoreInTime, takeSnapshot } from "./undo/undo.ts";
+import { closeRecord, holdAgain, markAwaited, restoreInTime, takeSnapshot } from "./undo/undo.ts";
 import type { Made, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { stacksOf, STEPS } from "./steps.ts";
@@ -38,7 +38,9 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
   /** The number of the baseline's document. */
   readonly baselineId?: number;
   /** What is recorded of all that was rendered with. */
-  readonly inputsWith: (secrets: ReadonlyMap<string, Secret>) => Pick<Made, "inputHash" | "secretFingerprints">;
+  readonly inputsWith: (
+    secrets: ReadonlyMap<string, Secret>,
+  ) => Pick<Made, "inputHash" | "secretFingerprints" | "moved">;
   /** How long k0s may take to answer before the files are put back. */
   readonly timeoutMs?: number;
 }
@@ -54,6 +56,8 @@ export interface ApplyPorts {
   readonly hold?: () => Promise<Result<void, AppError>>;
   /** After the restart: until the cluster has this controller again. */
   readonly settle?: () => Promise<Result<void, AppError>>;
+  /** After the record of a controller's move. */
+  readonly tellEtcd?: () => Promise<Result<void, AppError>>;
   /** Another controller leads: that one applies manifests, and alone knows what is refused of them. */
   readonly isFollower?: true;
   /** Between the change and its record: until somebody says that it may stay; an error takes it back. */
@@ -68,6 +72,8 @@ export type ApplyEnd =
   | { readonly status: "chart-failed"; readonly error: AppError }
   /** The document is what the node runs, but the cluster refuses objects of its manifests; nothing is undone. */
   | { readonly status: "manifests-refused"; readonly error: AppError }
+  /** The node has moved, but etcd has its old address still; nothing is undone. */
+  | { readonly status: "etcd-untold"; readonly error: AppError }
   /** Nothing was changed. */
   | { readonly status: "failed"; readonly error: AppError }
   /** The node was changed and is as before again. */
@@ -137,6 +143,11 @@ export async function concludeApply(
   const finished = await finish(made.text, ports, record);
   // Recorded: from here on it is what the node runs, and the next start finishes what is left.
   if (!finished.ok) ports.report(`recorded, but not yet tidied up: ${finished.error.message}`);
+  if (made.moved?.hasPeerAddress === true && ports.tellEtcd !== undefined) {
+    const told = await step(ports, STEPS.etcd, ports.tellEtcd);
+    const hint = "the node tries again by itself, and says so in an event; let no controller join before";
+    if (!told.ok) return { status: "etcd-untold", error: { ...told.error, hint } };
+  }
   const { names } = made.charts;
   if (names.length > 0) {
     const wanted = { names, before: new Map(made.charts.before) };
@@ -324,10 +335,8 @@ async function putBack(
   for (const unit of record.restarts) {
     // The very process from before has never read what was taken back.
     if (runs.has(unit) && runs.get(unit) === running.get(unit)) continue;
-    const back = await restartAndWait(ports, {
-      unit,
-      ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }),
-    });
+    const wait = { unit, ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }) };
+    const back = await (record.wasHeld ? holdAgain(ports.host, unit) : restartAndWait(ports, wait));
     // The files are as before, and that is what can be done: k0s goes on trying by itself.
     if (!back.ok) ports.report(`${unit} does not answer with the old files either: ${back.error.message}`);
   }

@@ -56,6 +56,8 @@ export interface DiffOptions {
   readonly handedOver?: string;
   /** Secrets that are others on the node than before, although the documents name the same source. */
   readonly secretChanges?: readonly FieldChange[];
+  /** The node moves to another address. */
+  readonly addressChange?: FieldChange;
 }
 
 const OBJECT_HINT =
@@ -218,9 +220,10 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const reason = isHandedOverEdited ? "handed-over" : mustOwn ? "patch-overrides" : undefined;
   const fields = changes
     .map((change) => publicChange(change, options.fingerprintKey, options))
-    .concat(options.secretChanges ?? [])
+    .concat(options.secretChanges ?? [], options.addressChange ?? [])
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
   const isSameForK0s = (): boolean =>
+    options.addressChange === undefined &&
     isSameConfig(configs.running, configs.proposal) &&
     isSame(renderOutbound(running), renderOutbound(proposal)) &&
     isSame(renderKubelet(running, addresses), renderKubelet(proposal, addresses));

@@ -11,6 +11,7 @@ import { applyDocument, type ApplyEnd, type ApplyPorts, concludeApply } from "./
 import { nodeFingerprintKey } from "./fingerprint-key.ts";
 import { type Hold, TAKEN_BACK, type Wait } from "./hold.ts";
 import { inputHash, secretFingerprints } from "./input-hash.ts";
+import { noteMove, tellEtcd, waitForArrival } from "./move/arrive.ts";
 import { recoverApplies } from "./recover.ts";
 import { type ApplyDependencies, busy, refused, type ApplyOutcome, type PlannedApply } from "./service/model.ts";
 import { applySteps } from "./steps.ts";
@@ -60,7 +61,10 @@ async function recoverAndApply(
     ...(hold === undefined ? {} : waitingPorts(dependencies, run, planned, hold)),
   };
   const before = planned.answer.controlPlane?.members;
-  const settle = before === undefined ? undefined : () => waitForMembers(ports, before);
+  const { move } = planned.plan;
+  const arrive =
+    move && (() => waitForArrival(ports, { document: proposal, hostname: baseline.hostname, to: move.to }));
+  const settle = arrive ?? (before && (() => waitForMembers(ports, before)));
   return applyDocument(
     {
       ...planned,
@@ -94,8 +98,9 @@ function portsOf(
   { report, onStep }: Run,
   author: Pick<PlannedApply, "requester" | "newCa">,
 ): ApplyPorts {
-  const { host, paths } = dependencies;
-  return { host, paths, report, onStep, record: (made) => recordBaseline(dependencies, author, made) };
+  const { host, paths, state } = dependencies;
+  const record: ApplyPorts["record"] = (made) => recordBaseline(dependencies, author, made);
+  return { host, paths, report, onStep, record, tellEtcd: () => tellEtcd(host, state) };
 }
 
 /** Where it waits, and for what. */
@@ -184,30 +189,34 @@ const fieldsOf = (proposal: Document): ReadonlySet<string> => new Set(secretFiel
 
 function inputsOf(
   { host, state }: ApplyDependencies,
-  { baseline, proposal }: PlannedApply,
+  { baseline, proposal, plan: { move } }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
-): Pick<Made, "inputHash" | "secretFingerprints"> {
+): Pick<Made, "inputHash" | "secretFingerprints" | "moved"> {
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
   // What an apply neither reads nor writes is as it was: keys of overlays, and files that an older release rendered.
   const known = Object.entries(baseline.secretFingerprints).filter(([field]) => fieldsOf(proposal).has(field));
   const fingerprints = { ...Object.fromEntries(known), ...secretFingerprints(secrets, fingerprintKey) };
   const isHandedOver = state.handover.done() !== undefined;
-  const hash = inputHash({ ...baseline, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver });
-  return { inputHash: hash, secretFingerprints: fingerprints };
+  const node = { ...baseline, addresses: move?.addresses ?? baseline.addresses };
+  const hash = inputHash({ ...node, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver });
+  const moved = move && { moved: { addresses: move.addresses, hasPeerAddress: move.hasPeerAddress } };
+  return { inputHash: hash, secretFingerprints: fingerprints, ...moved };
 }
 
 /** Document, baseline and, with a new CA, the claim: one moment. */
 function recordBaseline(
   { host, state }: ApplyDependencies,
   { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
-  { text, rendered, inputHash: hash, secretFingerprints: fingerprints }: Made,
+  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: Made,
 ): Result<void, AppError> {
   const atMs = host.clock.nowMs();
   return recordTogether(state, () => {
     const baseline = state.baseline.get();
     if (baseline === undefined) throw new Error("there is no baseline to replace");
     const document = state.documents.add({ text, atMs, requester, origin: "apply" });
-    state.baseline.set({ ...baseline, document, inputHash: hash, secretFingerprints: fingerprints, rendered, atMs });
+    const node = { ...baseline, addresses: moved?.addresses ?? baseline.addresses };
+    state.baseline.set({ ...node, document, inputHash: hash, secretFingerprints: fingerprints, rendered, atMs });
+    if (moved !== undefined) noteMove(state, baseline.addresses, moved, atMs);
     if (newCa === undefined) return;
     state.claim.replace({ ...newCa, atMs, by: "document" });
     const message = `the operator CA ${newCa.fingerprint} is obeyed from now on, and no other`;
@@ -233,6 +242,7 @@ function endOperation(run: Run, end: ApplyEnd, answer: PlannedApply["answer"]): 
         operation,
       });
     case "chart-failed":
+    case "etcd-untold":
     case "manifests-refused":
       return refused(409, end.status, `the document is applied, but ${failureReason}`, { operation });
     case "stuck":

@@ -105,7 +105,7 @@ export function secretChanged(field: string, file: string): ConfigReason {
 
 export const addressChanged = (addresses: readonly string[]): ConfigReason => ({
   code: "address-changed",
-  message: `this node entered service with ${addresses.join(", ")} and does not have it now: give it back to the machine, or reset the node`,
+  message: `this node entered service with ${addresses.join(", ")} and does not have it now: give it back to the machine, or move the node (\`cctl cluster move\`)`,
   class: "unsupported",
 });
 

@@ -17,7 +17,7 @@ export interface LiveNode {
 export async function planOnNode(
   { host, state }: Pick<LiveNode, "host" | "state">,
   baseline: Baseline,
-  change: Pick<PlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed" | "newSecrets">,
+  change: Pick<PlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed" | "newSecrets" | "move">,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;
   const input: PlanInput = {

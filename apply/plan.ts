@@ -14,6 +14,7 @@ import { renderNode, type RenderedNode } from "../provision/render.ts";
 import type { HandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
 import { describeConsequences, describeCutOff, describeUndo } from "./consequences.ts";
+import { addressChange, describeMove, type Move } from "./move/plan.ts";
 import { isSameConfig } from "./overrides.ts";
 import { unifiedDiff } from "./show.ts";
 import { partsOf } from "../provision/parts/table.ts";
@@ -44,6 +45,7 @@ export interface PlanInput {
   readonly standings?: ReadonlyMap<string, ChartStanding>;
   readonly handedOver?: string;
   readonly newSecrets?: readonly NewSecret[];
+  readonly move?: Move;
 }
 
 /** A password or a key of an overlay, where it is to be another one than the node has. */
@@ -74,6 +76,7 @@ export interface ApplyPlan {
   /** Sorted by path; empty when refused or unchanged. */
   readonly files: readonly FileChange[];
   readonly newSecrets?: readonly NewSecret[];
+  readonly move?: Move;
   /** Charts that helm has to install or upgrade for it. */
   readonly charts: readonly string[];
   /** Services, without suffix. */
@@ -87,12 +90,12 @@ export interface ApplyPlan {
 }
 
 export function planApply(input: PlanInput): ApplyPlan {
-  const { running, proposal, fingerprintKey, newSecrets = [] } = input;
+  const { running, proposal, fingerprintKey, newSecrets = [], move } = input;
   // Picked one by one: a recorded baseline passes for NodeFacts and has a document of its own.
   const { hostname, machineId, addresses } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
-  const render = (document: Document): RenderedNode =>
-    renderNode({ document, hostname, machineId, addresses, ...handedOver });
+  const render = (document: Document, at = addresses): RenderedNode =>
+    renderNode({ document, hostname, machineId, addresses: at, ...handedOver });
   const diff = diffDocuments(running, proposal, {
     addresses,
     k0sVersion: input.node.k0sVersion,
@@ -104,12 +107,13 @@ export function planApply(input: PlanInput): ApplyPlan {
         ? []
         : [{ path: field, class: usedIn === K0S_CONFIG || isPasswordField(field) ? "safe" : "guarded", ...change }],
     ),
+    ...(move === undefined ? {} : { addressChange: addressChange(move) }),
     ...(input.standings === undefined ? {} : { standings: input.standings }),
     ...handedOver,
   });
   const nothing = { files: [], charts: [], restarts: [], consequences: [], undo: [] };
   if (diff.result === "unchanged") return { diff, ...nothing, warnings: [] };
-  const after = render(proposal);
+  const after = render(proposal, move?.addresses);
   if (diff.result === "refused") return { diff, ...nothing, warnings: after.findings };
   const before = render(running);
   const files = changedFiles(before, after, input, diff);
@@ -117,9 +121,15 @@ export function planApply(input: PlanInput): ApplyPlan {
     diff,
     files,
     newSecrets,
+    ...(move === undefined ? {} : { move }),
     charts: changedCharts(proposal, diff),
-    restarts: partsOf(files).some(({ notice }) => notice === "restart-k0s") ? [unitOf(proposal)] : [],
-    consequences: [...describeConsequences(running, proposal, diff), ...describeCutOff(partsOf(files))],
+    restarts:
+      move !== undefined || partsOf(files).some(({ notice }) => notice === "restart-k0s") ? [unitOf(proposal)] : [],
+    consequences: [
+      ...describeConsequences(running, proposal, diff),
+      ...(move === undefined ? [] : describeMove(proposal, move)),
+      ...describeCutOff(partsOf(files)),
+    ],
     undo: describeUndo(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
   };
@@ -148,6 +158,11 @@ function changedFiles(
   }
   for (const { file } of input.newSecrets ?? []) {
     if (file !== undefined) changes.push({ action: "write", path: file.path, file, diff: "", isUnrecorded: true });
+  }
+  if (input.move?.unit !== undefined) {
+    const { old: text, file } = input.move.unit;
+    const diff = unifiedDiff(file.path, text, file.content, key);
+    changes.push({ action: "write", path: file.path, file, diff, isUnrecorded: true });
   }
   return changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));
 }

@@ -9,6 +9,7 @@ export const STEPS = {
   write: { id: "apply:write", title: "write what changed" },
   hold: { id: "apply:hold", title: "wait until every controller has it" },
   confirm: { id: "apply:confirm", title: "wait until somebody confirms it" },
+  etcd: { id: "apply:etcd", title: "tell etcd the new address" },
   charts: { id: "apply:charts", title: "wait for helm" },
   manifests: { id: "apply:manifests", title: "wait until k0s has applied the manifests" },
   record: { id: "apply:record", title: "record what the node runs" },
@@ -26,7 +27,7 @@ export function applySteps(
   const confirmed = waits === "confirm" ? [STEPS.confirm] : [];
   const written = plan.files.filter(({ action }) => action === "write");
   const manifests = isFollower || stacksOf(written).length === 0 ? [] : [STEPS.manifests];
-  const end = [STEPS.record, ...charts, ...manifests];
+  const end = [STEPS.record, ...(plan.move?.hasPeerAddress === true ? [STEPS.etcd] : []), ...charts, ...manifests];
   return [STEPS.check, STEPS.snapshot, STEPS.write, ...held, ...restarts, ...confirmed, ...end];
 }
 

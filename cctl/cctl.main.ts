@@ -37,6 +37,7 @@ import { restoreCommand } from "./restore.ts";
 import { keyCommands } from "./several/keys.ts";
 import { peerCommands } from "./several/overlay-peers.ts";
 import { registryCommand } from "./several/registry-password.ts";
+import { moveCommand } from "./move.ts";
 import { replaceCommand } from "./several/replace.ts";
 import { sharedCommands } from "./several/shared.ts";
 import { skewOf } from "./skew.ts";
@@ -108,6 +109,7 @@ export const commands: readonly CctlCommand[] = [
   ...keyCommands,
   ...peerCommands,
   replaceCommand,
+  moveCommand,
   ...readingCommands,
   ...confirmCommands,
   ...actingCommands,

@@ -218,6 +218,11 @@ export interface ApplyBody {
    * hold it already. `null`: a key of `generateKey` is made anew.
    */
   readonly rotate?: Readonly<Record<string, string | null>>;
+  /**
+   * The address by which the cluster knows the node changes with it, to `address` or else to the one that a first boot with
+   * this document would take. Needs `confirmWithin`.
+   */
+  readonly move?: { readonly address?: string };
   /** `30s`, `2m`: once it is made, the node takes it back unless the operation is confirmed in that time. */
   readonly confirmWithin?: string;
   /** Owns a patch that overrides what Corium models. */
@@ -247,6 +252,8 @@ export interface ApplyAnswer {
   readonly controlPlane?: ControlPlaneAnswer;
   /** For `inTurn`: the address by which the others have this controller in `ha.unicastPeers`. */
   readonly unicastSourceIp?: string;
+  /** For `move`. */
+  readonly move?: { readonly from?: string; readonly to: string };
   /** Names of the secrets that the node took with it. */
   readonly secrets?: readonly string[];
   /** For a dry run: names of secrets that the document wants from a file which is not on the node. */

@@ -6,6 +6,9 @@ import { overlayAddress } from "./addresses.ts";
 import { unitOf } from "./argv.ts";
 import { UNIT_FOLDER } from "./paths.ts";
 
+/** The units that a drop-in of `addressHold` waits for. */
+export const waitsIn = (text = ""): readonly string[] => [...new Set(text.match(/corium-address@\S+\.service/g))];
+
 /**
  * k0s is not started while an address is gone that this node was bootstrapped with: it would take another one, and etcd and
  * the certificates have the old one. corium-address@.service waits for it. That of an overlay has its own wait.

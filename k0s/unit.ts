@@ -53,3 +53,13 @@ export function execStart({ binary, command, flags }: UnitCommand): string {
 /** The unit that k0s has installed, with another command in it. All else of the unit stays. */
 export const withCommand = (unit: string, command: UnitCommand): string =>
   unit.replace(EXEC_START, () => execStart(command));
+
+/** The same command with other addresses for the kubelet. What somebody has added by hand stays. */
+export function withNodeIps(command: UnitCommand, ips: readonly string[]): UnitCommand {
+  const flag = "kubelet-extra-args";
+  const others = (command.flags.get(flag) ?? "").split(" ").filter((word) => !/^(?:$|--node-ip=)/.test(word));
+  return {
+    ...command,
+    flags: new Map([...command.flags, [flag, [`--node-ip=${ips.join(",")}`, ...others].join(" ")]]),
+  };
+}

@@ -1,5 +1,5 @@
 /**
- * Addresses that were true when the node entered service: recorded, never derived again at a later render.
+ * Addresses that were true when the node entered service, or was moved: recorded, never derived again at a later render.
  * All without a prefix length. Source: k0s facts, "first public address" and node-ip.
  */
 export interface RecordedAddresses {

@@ -1,4 +1,4 @@
-/** Which addresses are recorded when the node enters service (provision: Addresses). Pure; called once. */
+/** Which addresses are recorded when the node enters service (provision: Addresses). Pure. */
 import { Address4, Address6 } from "ip-address";
 import type { Document } from "../config/document.ts";
 import { isMac } from "../config/names.ts";
@@ -19,12 +19,16 @@ export const virtualAddressOf = (ha: Document["ha"] | undefined): string | undef
  */
 export function recordAddresses(document: Document, facts: Network): RecordedAddresses {
   const vip = document.ha.virtualIP?.split("/")[0];
-  const isDual = isDualStack(document);
   const own = document.ha.enabled ? vrrpAddress(document, facts, vip) : multiHomedAddress(document, facts, vip);
-  if (!isDual || own === undefined) return addressesToRecord(document, own);
+  return addressesAt(document, facts, own);
+}
+
+/** What is recorded of a node whose own address is this one. */
+export function addressesAt(document: Document, facts: Network, own: string | undefined): RecordedAddresses {
+  if (!isDualStack(document) || own === undefined) return addressesToRecord(document, own);
   const link = facts.links.find(({ addresses }) => addresses.some(({ address }) => isSameAddress(address, own)));
   const other = link === undefined ? [] : globalAddresses(link, familyOf(own) === 4 ? 6 : 4);
-  return addressesToRecord(document, own, pick(other, vip)?.address);
+  return addressesToRecord(document, own, pick(other, document.ha.virtualIP?.split("/")[0])?.address);
 }
 
 /** The interface that VRRP runs on: the one named, else the default route's (as k0s chooses). */

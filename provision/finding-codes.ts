@@ -216,7 +216,7 @@ export const PLANNING_CODES = {
   },
   "known-address": {
     meaning: "a change of links would take away the address by which the cluster knows the node",
-    cure: "keep that address; others may come and go",
+    cure: "keep that address, or move the node with `cctl cluster move`",
   },
   "no-link": {
     meaning: "there is no interface to hold the virtual address",

@@ -34,6 +34,8 @@ export type MetaKey =
   | "smart"
   /** Storage that is being added to the node in service (supervisor/operations/disk-add/model.ts). */
   | "disk-add"
+  /** The address of a move that etcd has not been told yet (apply/move/arrive.ts). */
+  | "peer-address-due"
   /** What the slots hold and which releases failed; the trial that is under way (supervisor/upgrade/records.ts). */
   | "releases"
   | "trial"

@@ -2,6 +2,7 @@ import { z } from "zod";
 
 import { CONFIRM_WITHIN, parseConfirmWithin } from "../../apply/confirmation.ts";
 import { documentJsonSchema } from "../../config/json-schema.ts";
+import { parseIp } from "../../config/ip.ts";
 import { ANY_TIME } from "../../config/load.ts";
 import { withBlocks } from "../../config/with-blocks.ts";
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
@@ -42,6 +43,15 @@ const applySchema = z.strictObject({
     description:
       "new secrets by field, such as ha.authPass, put back with the change; null: a generated key is made anew",
   }),
+  move: z
+    .strictObject({
+      address: z
+        .string()
+        .refine((text) => parseIp(text) !== undefined, "wanted an IP address without a prefix")
+        .optional(),
+    })
+    .optional()
+    .meta({ description: "the address by which the cluster knows the node changes with it; needs confirmWithin" }),
   confirmWithin: z
     .string()
     .optional()
@@ -213,6 +223,11 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
     if (body.rotate !== undefined) {
       return problem(409, "there is nothing to rotate before bootstrap; give it as secrets", { reason: "no-baseline" });
     }
+    if (body.move !== undefined) {
+      return problem(409, "no cluster knows this node yet; give it its links with cctl apply", {
+        reason: "no-baseline",
+      });
+    }
     if (confirmWithinMs !== undefined && !isDryRun) {
       return problem(409, "there is nothing to go back to before bootstrap; leave confirmWithin out", {
         reason: "no-baseline",
@@ -234,6 +249,7 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
     ...(body.coordinated === true ? { isCoordinated: true } : {}),
     ...(body.inTurn === true ? { isInTurn: true } : {}),
     ...(body.rotate === undefined ? {} : { rotate: body.rotate }),
+    ...(body.move === undefined ? {} : { move: body.move }),
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
     requester,
   };

@@ -41,6 +41,8 @@ export interface ApplyRequest {
   readonly rotate?: Readonly<Record<string, string | null>>;
   /** Files that come with the apply, as `ApplyBody.secrets` has them: a dry run plans as if they were there. */
   readonly secrets?: Readonly<Record<string, string>>;
+  /** The node's address changes with it, as `ApplyBody.move` says. */
+  readonly move?: { readonly address?: string | undefined };
   /** The change is taken back unless somebody confirms it in this time after it is made. */
   readonly confirmWithinMs?: number;
   /** With a new CA: the first connection with a certificate of it confirms it. */

@@ -15,6 +15,8 @@ import { objectionToPeers } from "../ha.ts";
 import { findNewSecrets } from "../new-secrets.ts";
 import { lintLeftBehind } from "../k0s-version.ts";
 import { refuseLinks } from "../links.ts";
+import { lookAtMove } from "../move/look.ts";
+import { CANNOT_MOVE } from "../move/plan.ts";
 import { planOnNode, withHandEdits } from "../plan-live.ts";
 import { runOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
@@ -58,10 +60,17 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
   const secrets = await findNewSecrets(host, { ...request, running, proposal, baseline, fingerprintKey });
   if (!secrets.ok) return refused(400, secrets.error.code, `nothing was changed: ${formatError(secrets.error)}`);
+  const looked = request.move && (await lookAtMove(host, baseline, { running, proposal, ...request.move }));
+  if (looked?.ok === false) {
+    const { code } = looked.error;
+    return refused(code === CANNOT_MOVE ? 409 : 503, code, `nothing was changed: ${formatError(looked.error)}`);
+  }
+  const move = looked?.value;
   const whole = await planOnNode(dependencies, baseline, {
     running,
     proposal,
     newSecrets: secrets.value.taken,
+    ...(move === undefined ? {} : { move }),
     ownPatch: request.ownPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
@@ -71,7 +80,11 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const index = () => parseKeptIndex(state.meta.get("index"));
   const no = refusalOf(gated, { ...request, index, ...(handedOver === undefined ? {} : { handedOver }) });
   if (no !== undefined) return no;
-  const noLinks = await refuseLinks(host, running, proposal, baseline.addresses);
+  if (request.move !== undefined && move === undefined && gated.diff.result !== "unchanged") {
+    const error = `with this document the node keeps ${baseline.addresses.nodeIp}: give it with \`cctl apply\`, or name another of its addresses with --address; nothing was changed`;
+    return refused(409, CANNOT_MOVE, error);
+  }
+  const noLinks = await refuseLinks(host, running, proposal, move?.addresses ?? baseline.addresses);
   if (noLinks !== undefined) return noLinks;
   const problems = await lintNewPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
@@ -97,6 +110,7 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
       ...lintLeftBehind(proposal, baseline.k0sVersion),
     ]),
     ...(controlPlane === undefined ? {} : { controlPlane }),
+    ...(move === undefined ? {} : { move: { to: move.to, ...(move.from === undefined ? {} : { from: move.from }) } }),
     ...(request.isInTurn === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {

@@ -17,6 +17,8 @@ export interface KeptFile {
 export interface Made extends Pick<Baseline, "rendered" | "inputHash" | "secretFingerprints"> {
   /** The document, as it was given. */
   readonly text: string;
+  /** What a move records in the place of the node's addresses, and whether etcd has to be told then. */
+  readonly moved?: { readonly addresses: Baseline["addresses"]; readonly hasPeerAddress: boolean };
   readonly charts: { readonly names: readonly string[]; readonly before: readonly (readonly [string, ChartState])[] };
 }
 
@@ -48,6 +50,8 @@ export interface UndoRecord {
   /** Those of them that are stacks of manifests, with what k0s makes of them; absent from those of an older release. */
   readonly newStacks?: readonly { readonly folder: string; readonly objects: readonly ObjectId[] }[];
   readonly restarts: readonly K0sUnit[];
+  /** k0s was held back for an address that is gone, and will be again with the old files: nobody waits for its start. */
+  readonly wasHeld?: true;
   /** This and `knownTimers` follow from `files`. An older release needs them to undo after a rollback. */
   readonly timers: { readonly gone: readonly string[]; readonly wanted: readonly string[] };
   /** Timers of `wanted` that the node had before. */

@@ -26,7 +26,7 @@ const PRIVATE = 0o600;
 interface SnapshotInput {
   readonly stateDir: string;
   readonly operation: string;
-  readonly plan: Pick<ApplyPlan, "files">;
+  readonly plan: Pick<ApplyPlan, "files" | "move">;
   readonly restarts: readonly K0sUnit[];
   readonly documentSha256: string;
   readonly sourceSha256?: string;
@@ -76,6 +76,7 @@ export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Re
     newFolders: [...newFolders],
     newStacks: newStacks([...newFolders], plan.files),
     restarts: input.restarts,
+    ...(plan.move?.isHeld === true ? { wasHeld: true } : {}),
     timers: { gone: timersIn(files.filter(({ after }) => after === undefined)), wanted: timersIn(staying) },
     knownTimers: timersIn(staying.filter(({ before }) => before !== null)),
     documentSha256: input.documentSha256,
@@ -305,8 +306,14 @@ async function undo(
     if (!status.ok) return status;
     // The program died, not the machine: k0s may run with what has just been taken back.
     if (status.value.activeState === "inactive") continue;
-    const restarted = await host.systemd.restart(service(unit));
+    const restarted = await (record.wasHeld ? holdAgain(host, unit) : host.systemd.restart(service(unit)));
     if (!restarted.ok) return restarted;
   }
   return ok(undefined);
+}
+
+/** A restart that does not wait: k0s starts when its address is back. */
+export async function holdAgain({ systemd }: Host, unit: K0sUnit): Promise<Result<void, AppError>> {
+  const stopped = await systemd.stop(service(unit));
+  return stopped.ok ? systemd.start(service(unit), { noBlock: true }) : stopped;
 }

@@ -1,5 +1,7 @@
 /** Asks the cluster as this node's kubelet does: for its own Node, and what else it may read. One request; no program is started. */
+import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Host, Http, HttpRequest } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
 import { Secret } from "../../kit/secret.ts";
 import { KUBELET_KUBECONFIG } from "../paths.ts";
 import {
@@ -8,6 +10,7 @@ import {
   type Pem,
   pemPart,
   type Readiness,
+  readInternalIps,
   readMembership,
   readReadiness,
   readWaitingPods,
@@ -40,6 +43,16 @@ export async function askWaitingPods(host: Host, node: string): Promise<readonly
   const path = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node}`)}&limit=100`;
   const answer = await askAsKubelet(host, path, READINESS_TIMEOUT_MS);
   return answer?.ok === true ? readWaitingPods(answer.value.status, new TextDecoder().decode(answer.value.body)) : [];
+}
+
+/** The addresses that the cluster has for it. */
+export async function askNodeAddresses(host: Host, node: string): Promise<Result<readonly string[], AppError>> {
+  const answer = await askAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
+  if (answer === undefined) return fail("kubernetes", "the kubelet has not joined");
+  if (!answer.ok) return answer;
+  const { status, body } = answer.value;
+  if (status !== 200) return fail("kubernetes", `the API server answered with status ${status}`);
+  return ok(readInternalIps(new TextDecoder().decode(body)));
 }
 
 const nodePath = (node: string): string => `/api/v1/nodes/${node}`;

@@ -85,6 +85,15 @@ export function readReadiness(status: number, text: string): Readiness {
   return { isReady: false, why: said === "" ? "the kubelet has not said why" : said };
 }
 
+const nodeAddresses = z.looseObject({
+  status: z.looseObject({ addresses: z.array(z.looseObject({ type: z.string(), address: z.string() })) }),
+});
+
+export const readInternalIps = (text: string): readonly string[] =>
+  (nodeAddresses.safeParse(parseJson(text)).data?.status.addresses ?? []).flatMap(({ type, address }) =>
+    type === "InternalIP" ? address : [],
+  );
+
 const containerStatus = z.looseObject({
   image: z.string().default(""),
   state: z.looseObject({ waiting: z.looseObject({ reason: z.string().default("") }).optional() }).default({}),

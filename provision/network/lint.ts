@@ -58,15 +58,20 @@ const hasFixed = ({ addresses }: LinkSpec, address: string): boolean =>
 const entryOf = ({ links = [] }: Document, link: Link): LinkSpec | undefined =>
   links.find((entry) => [idOf(entry), ...cardsOf(entry)].some((id) => isCalled(link, id)));
 
+/** The address of a node that has recorded none. */
+export function chosenByK0s(network: Network): string | undefined {
+  const route = defaultRoute(network.routes);
+  const routed = route && findLink(network, route.device);
+  return routed && globalAddresses(routed, route?.family).find(({ isPassing }) => isPassing !== true)?.address;
+}
+
 /**
  * The node's address is in certificates, in etcd and in its Node. Where none was recorded k0s has chosen that of the default
  * route, and would choose anew at its next start.
  */
 export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
   const { running, proposal, recorded, network } = change;
-  const route = Object.keys(recorded).length === 0 ? defaultRoute(network.routes) : undefined;
-  const routed = route && findLink(network, route.device);
-  const chosen = routed && globalAddresses(routed, route?.family).find(({ isPassing }) => isPassing !== true)?.address;
+  const chosen = Object.keys(recorded).length === 0 ? chosenByK0s(network) : undefined;
   return [...new Set<string | undefined>([...Object.values(recorded), chosen])].flatMap((address) => {
     if (address === undefined) return [];
     const link = network.links.find(({ addresses }) => addresses.some((own) => isSameAddress(own.address, address)));
@@ -76,7 +81,10 @@ export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
     ];
     const wasFixed = running.links?.some((entry) => hasFixed(entry, address)) === true;
     if (fixed === undefined && (wasFixed || (link !== undefined && !staysWithoutEntry(change, link, address)))) {
-      return refuse("which these links would take from it", "keep it among the addresses of its link");
+      return refuse(
+        "which these links would take from it",
+        "keep it among the addresses of its link, or move the node: cctl cluster move ADDR --file FILE",
+      );
     }
     if (link === undefined) return [];
     if (proposal.ha.enabled && fixed !== undefined && !isCalled(link, idOf(fixed))) {
@@ -85,7 +93,10 @@ export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
     const router = proposal.links?.find(({ gateway }) => gateway.some((via) => familyOf(via) === familyOf(address)));
     if (address === chosen && router !== undefined && router !== (fixed ?? entryOf(proposal, link))) {
       const what = `which k0s chose by the default route, and would not choose with a gateway on ${idOf(router)}`;
-      return refuse(what, "give that link routes instead of a gateway");
+      return refuse(
+        what,
+        "give that link routes instead of a gateway, or move the node: cctl cluster move ADDR --file FILE",
+      );
     }
     return [];
   });

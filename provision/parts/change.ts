@@ -11,6 +11,7 @@ import { dnsNotice, linksNotice, timeNotice } from "../network/notices.ts";
 import { checkKubelet } from "./check-kubelet.ts";
 import { modulesNotice } from "./load-modules.ts";
 import { logsNotice, sshNotice } from "./set-services.ts";
+import { holdsNotice } from "./set-holds.ts";
 import { hostnameNotice } from "./set-hostname.ts";
 import { timersNotice } from "./set-timers.ts";
 import { type Part, partOf, PARTS, partsOf } from "./table.ts";
@@ -28,6 +29,7 @@ const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   links: linksNotice,
   dns: dnsNotice,
   time: timeNotice,
+  holds: holdsNotice,
   hostname: hostnameNotice,
   images: imagesNotice,
   logs: logsNotice,

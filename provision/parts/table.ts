@@ -52,6 +52,7 @@ export interface Part {
     | "links"
     | "dns"
     | "time"
+    | "holds"
     | "hostname"
     | "images"
     | "logs"
@@ -214,6 +215,7 @@ export const PARTS: readonly Part[] = [
     name: "k0s-service",
     render: ({ k0s }) => k0s.files.filter((file) => file.path !== K0S_CONFIG && !isManifest(file)),
     places: ["/etc/k0s/*-token", `${UNIT_FOLDER}/k0s*.service`, `${UNIT_FOLDER}/k0s*.d/50-corium-address.conf`],
+    notice: "holds",
     isRerendered: false,
   },
   {

@@ -90,7 +90,7 @@ export function judgeHealth(found: Judged): readonly Check[] {
   }
   if (!isServing) return checks;
   if (found.gone.length > 0) {
-    const message = `this node entered service with ${found.gone.join(", ")} and does not have it: k0s is not started without; give it back to the machine (a fixed address, or a reservation), or reset the node`;
+    const message = `this node entered service with ${found.gone.join(", ")} and does not have it: k0s is not started without; give it back to the machine (a fixed address, or a reservation), or move the node (cctl cluster move)`;
     checks.push({ name: "address", ok: false, message });
   }
   if (found.lost !== undefined) checks.push({ name: "cluster", ok: false, message: found.lost });

@@ -21,6 +21,7 @@ async function live(plan: readonly (readonly [seconds: number, ...addresses: str
     host: timed,
     state,
     recorded: () => recorded,
+    isChanging: () => false,
     memoryPath: "/run/corium/addresses.json",
     say: () => {},
   };

@@ -6,6 +6,8 @@ import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watc
 export interface AddressWatch extends WatchPorts {
   /** None before the node is in service. */
   readonly recorded: () => RecordedAddresses;
+  /** An apply is under way, which may be a move: then the record is not what the node is meant to have. */
+  readonly isChanging: () => boolean;
 }
 
 const POLL_MS = 15_000;
@@ -16,7 +18,10 @@ export function addressWatcher(watch: AddressWatch): Watcher {
   const memory = remembered<readonly string[]>(watch, []);
   let before: readonly string[] = [];
   async function look(): Promise<void> {
-    const [told, gone] = [memory.value, await goneNow(watch)];
+    if (watch.isChanging()) return;
+    // One that the node has moved away from is not back.
+    const told = memory.value.filter((address) => Object.values(watch.recorded()).includes(address));
+    const gone = await goneNow(watch);
     // Twice, for a lease that is renewed may be without its address for a moment.
     const sure = gone.filter((address) => before.includes(address));
     before = gone;

@@ -19,6 +19,7 @@ import { halfMembers } from "./half-members.ts";
 import { manifestWatcher } from "./manifest-watch.ts";
 import { membershipWatcher } from "./membership-watch.ts";
 import { mirrorWatcher } from "./mirror-watch.ts";
+import { moveWatcher } from "./move-watch.ts";
 import { overlayWatcher } from "./overlay-watch.ts";
 import { peersWatcher } from "./peers-watch.ts";
 import { standDownWatcher } from "./stand-down-watch.ts";
@@ -60,7 +61,12 @@ export function daemonWatches(daemon: Daemon) {
   const onOwnBoard = {
     overlays: overlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: vipWatcher({ ...ports("vip.json"), document: serving }),
-    addresses: addressWatcher({ ...ports("addresses.json"), recorded: () => state.baseline.get()?.addresses ?? {} }),
+    addresses: addressWatcher({
+      ...ports("addresses.json"),
+      recorded: () => state.baseline.get()?.addresses ?? {},
+      isChanging: () => state.operations.running()?.kind === "apply",
+    }),
+    move: moveWatcher({ host, state, say }),
     certificates: certificateWatcher({ host, state, say, read: () => readCertificateEnds(host, paths, state) }),
     handover: handoverWatcher(daemon),
     membership: membershipWatcher({ ...ports("membership.json"), node }),

@@ -6,19 +6,25 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { shareOfRound } from "../runner/commit-turn.ts";
 import { testImage } from "./harness/image.ts";
-import { openOneNode } from "./harness/one-node.ts";
+import { type OneNode, openOneNode } from "./harness/one-node.ts";
 import * as grow from "./site/grow.ts";
 import * as host from "./site/host.ts";
 import * as images from "./site/images.ts";
 import * as links from "./site/links.ts";
+import * as move from "./site/move.ts";
 import * as outbound from "./site/outbound.ts";
 
 setDefaultTimeout(1_200_000);
 
+interface Subject {
+  readonly CASES: Record<string, (node: OneNode) => Promise<void>>;
+  readonly KEPT?: { readonly yaml: string; readonly expectIn: (node: OneNode) => Promise<void> };
+}
+
 const BARE = "role: single\nnode: { name: node1 }\napi: { enabled: true }\n";
 /** Storage that was added stays, so it comes last. */
-const due = shareOfRound([links, outbound, host, images, grow]);
-const kept = due.flatMap((subject) => ("KEPT" in subject ? [subject.KEPT] : []));
+const due = shareOfRound<Subject>([links, outbound, host, images, move, grow]);
+const kept = due.flatMap((subject) => subject.KEPT ?? []);
 
 const node = await openOneNode(await testImage(), { name: "site", ...links.MACHINE, ...grow.MACHINE });
 afterAll(() => node.close());

@@ -1,0 +1,64 @@
+/** What a move does beside the files: it sees that the cluster has the node at its new address, and tells etcd. */
+import { readOwnMember, setPeerAddress } from "../../k0s/cluster/peer-url.ts";
+import { askNodeAddresses } from "../../k0s/membership/ask.ts";
+import { waitFor, type Waiting } from "../../k0s/service/control.ts";
+import type { Document } from "../../config/document.ts";
+import type { RecordedAddresses } from "../../kit/addresses.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { isSameAddress } from "../../provision/addresses.ts";
+import type { State } from "../../state/open.ts";
+import { mayBeSeveral } from "../cluster-content.ts";
+import type { Made } from "../undo/model.ts";
+import { notAlone } from "./look.ts";
+
+const ARRIVAL_MS = 5 * 60_000;
+
+/** After the restart, and before anybody may confirm. */
+export async function waitForArrival(
+  context: Waiting,
+  { document, hostname, to }: { readonly document: Document; readonly hostname: string; readonly to: string },
+): Promise<Result<void, AppError>> {
+  const { host } = context;
+  if (mayBeSeveral(document)) {
+    const own = await readOwnMember(host);
+    if (!own.ok) return own;
+    if (own.value.count > 1) return notAlone(`etcd has ${own.value.count} members`);
+  }
+  if (document.role === "controller") return ok(undefined);
+  return waitFor(context, {
+    what: `its Node to have ${to}`,
+    timeoutMs: ARRIVAL_MS,
+    probe: async () => {
+      const found = await askNodeAddresses(host, hostname.toLowerCase());
+      if (!found.ok) return ok(found.error.message);
+      const isThere = found.value.some((address) => isSameAddress(address, to));
+      return ok(isThere ? undefined : `it has ${found.value.join(", ") || "no address"}`);
+    },
+  });
+}
+
+/** In the transaction that records it. */
+export function noteMove(
+  { meta, events }: Pick<State, "meta" | "events">,
+  before: RecordedAddresses,
+  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<Made["moved"]>,
+  atMs: number,
+): void {
+  if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);
+  const message = `the cluster knows this node by ${nodeIp} now, in the place of ${before.nodeIp ?? "k0s's own choice"}`;
+  events.add({ atMs, kind: "moved", severity: "info", message });
+}
+
+/**
+ * etcd is told only of a move that is recorded, so no undo has to reach into it. What is due is recorded with the move; the
+ * operation does it, and a watch where that failed or was cut off.
+ */
+export async function tellEtcd(host: Host, { meta }: Pick<State, "meta">): Promise<Result<void, AppError>> {
+  const address = meta.get("peer-address-due");
+  if (address === undefined) return ok(undefined);
+  const told = await setPeerAddress(host, address);
+  if (told.ok && meta.get("peer-address-due") === address) meta.remove("peer-address-due");
+  return told;
+}

@@ -1,0 +1,225 @@
+/** A node in service moves to another address. */
+import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { K0S_CONFIG } from "../../k0s/paths.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { gateService, removeServices } from "../../test/support/gate-service.ts";
+import { linksAt, makeMovable, NEW, OLD } from "../../test/support/moving-node.ts";
+import { goOnWaiting } from "../operation.ts";
+import type { ApplyOutcome } from "../service/model.ts";
+import { serveApply } from "../service/serve.ts";
+import { resumeApply } from "../waiting.ts";
+
+setDefaultTimeout(60_000);
+afterEach(removeServices);
+
+const SINGLE = "role: single";
+const LONE = "role: controller+worker";
+const JOIN = "join: {tokenFrom: {file: /etc/corium/secrets/token}}";
+const WORKER = `role: worker\n${JOIN}`;
+const LEASE = "192.0.2.50";
+const BOTH = `links: [{match: eno1, addresses: [${OLD}/24, ${NEW}/24], gateway: 192.0.2.1}]`;
+
+/** `address`: null where k0s chose. */
+function nodeOf(head: string, links = linksAt(OLD), address: string | null = OLD) {
+  const textWith = (fields: string): string =>
+    `${head}\n${head.includes("node:") ? "" : "node: {name: n1}\n"}${fields}\n`;
+  const k0s = fakeK0s({ slowness: 0 });
+  const service = gateService(textWith(links), k0s);
+  const { fake } = service;
+  const moving = makeMovable(fake, k0s, service.state(), address ?? undefined);
+  fake.put("/proc/meminfo", "MemTotal: 4000000 kB\n");
+  fake.put("/proc/stat", "cpu0 1\n");
+  const holdFor = () => new Promise<void>(() => undefined);
+  let dependencies = { ...service.dependencies, holdFor };
+  const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 } as const;
+  const move = (next = linksAt(NEW), more: object = {}) =>
+    serveApply(dependencies, { ...request, text: textWith(next), move: {}, ...more });
+  const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back" = "confirm") => {
+    expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
+    const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
+    return resumeApply(dependencies, id, { word, teller: { connection: 2, isOfNewCa: false } });
+  };
+  const restartDaemon = () => goOnWaiting((dependencies = { ...service.reopen(), holdFor }));
+  const etc = () => fake.paths("/etc").map((path) => [path, fake.text(path)] as const);
+  const naming = (wanted: string) =>
+    etc().flatMap(([path, text]) => (text?.includes(wanted) ? path.split("/").slice(-1) : []));
+  const recorded = () => service.state().baseline.get()?.addresses;
+  return Object.assign(moving, { k0s, fake, service, move, tell, restartDaemon, etc, naming, recorded });
+}
+
+const errorOf = (outcome: ApplyOutcome): string => (outcome.kind === "refused" ? JSON.stringify(outcome.body) : "");
+
+describe.each([
+  ["a single node", SINGLE, ["k0s.yaml", "k0scontroller.service"]],
+  ["a worker", WORKER, ["k0sworker.service"]],
+  ["a lone controller", LONE, ["k0s.yaml", "k0scontroller.service"]],
+  [
+    "one with limits of its kubelet",
+    `${SINGLE}\nnode: {name: n1, kubelet: {maxPods: 50}}`,
+    ["k0s.yaml", "k0scontroller.service", "60-corium-kubelet.conf"],
+  ],
+])("%s", (_, head, files) => {
+  test("has the new address everywhere, the old one nowhere, and says so", async () => {
+    const one = nodeOf(head);
+    expect(await one.tell(await one.move())).toMatchObject({ answer: { move: { from: OLD, to: NEW } } });
+    const everywhere = ["config.yaml", "40-corium-eno1.network", "50-corium-address.conf", ...files];
+    expect([one.naming(OLD), one.naming(NEW).toSorted()]).toEqual([[], everywhere.toSorted()]);
+    expect([one.recorded()?.nodeIp, one.node.address]).toEqual([NEW, NEW]);
+    expect(one.etcd.peerUrl).toBe(`https://${head === LONE ? NEW : OLD}:2380`);
+    const message = `the cluster knows this node by ${NEW} now, in the place of ${OLD}`;
+    expect(one.service.state().events.last()).toContainEqual(expect.objectContaining({ kind: "moved", message }));
+    expect(await one.move()).toMatchObject({ answer: { status: "unchanged" } });
+  });
+
+  test("is as before when it is taken back", async () => {
+    const one = nodeOf(head);
+    const before = one.etc();
+    const made = await one.move();
+    expect([one.node.address, one.recorded()?.nodeIp]).toEqual([NEW, OLD]);
+    await one.tell(made, "take-back");
+    expect(one.etc()).toEqual(before);
+    expect([one.node.address, one.recorded()?.nodeIp, one.etcd.peerUrl]).toEqual([OLD, OLD, `https://${OLD}:2380`]);
+  });
+});
+
+test("a plain apply refuses it and names the verb, and a move has to be confirmed", async () => {
+  const { move } = nodeOf(SINGLE);
+  expect(errorOf(await move(linksAt(NEW), { move: undefined }))).toMatch(/known-address.*cctl cluster move/);
+  expect(errorOf(await move(BOTH, { move: { address: NEW }, confirmWithinMs: undefined }))).toContain("needs-conf");
+});
+
+test("between two addresses that it has, with the document as it is", async () => {
+  const one = nodeOf(SINGLE, BOTH);
+  await one.tell(await one.move(BOTH, { move: { address: NEW } }));
+  expect(await one.move(BOTH)).toMatchObject({ answer: { status: "unchanged" } });
+  expect(one.recorded()?.nodeIp).toBe(NEW);
+  expect(await one.move(linksAt(NEW), { move: undefined })).toMatchObject({ kind: "answer" });
+});
+
+test("a node whose address k0s chose gets a recorded one, and none again by the undo", async () => {
+  const one = nodeOf(SINGLE, "", null);
+  const before = one.etc();
+  const made = await one.move();
+  expect(made).toMatchObject({ answer: { move: { from: LEASE, to: NEW } } });
+  await one.tell(made, "take-back");
+  expect([one.etc(), one.recorded()]).toEqual([before, {}]);
+});
+
+test("arguments that somebody gave k0s by hand stay", async () => {
+  const one = nodeOf(SINGLE);
+  one.fake.put(one.unitPath, one.fake.text(one.unitPath)?.replace(OLD, String.raw`${OLD}\x20--v=4 --debug=true`) ?? "");
+  await one.move();
+  expect(one.fake.text(one.unitPath)).toMatch(/--debug=true .*--node-ip=192\.0\.2\.11\\x20--v=4 /);
+});
+
+test("a daemon that is started again records the move, and tells etcd", async () => {
+  const one = nodeOf(LONE);
+  const made = await one.move();
+  await one.restartDaemon();
+  await one.tell(made);
+  expect([one.recorded()?.peerAddress, one.etcd.peerUrl]).toEqual([NEW, `https://${NEW}:2380`]);
+});
+
+test.each([
+  ["k0s does not come up", (one: ReturnType<typeof nodeOf>) => (one.k0s.poison = NEW), "again and again"],
+  ["the Node keeps the old address", (one: ReturnType<typeof nodeOf>) => (one.node.isStuck = true), `it has ${OLD}`],
+])("it goes back by itself where %s", async (_, spoil, said) => {
+  const one = nodeOf(SINGLE);
+  spoil(one);
+  expect(errorOf(await one.move())).toMatch(new RegExp(`taken back.*${said}`));
+  expect(one.naming(NEW)).toEqual([]);
+});
+
+test("where etcd can't be told afterwards the move stays, and the operation fails", async () => {
+  const one = nodeOf(LONE);
+  one.etcd.refuses = "update";
+  expect(await one.tell(await one.move())).toMatchObject({ body: { reason: "etcd-untold" } });
+  expect([one.recorded()?.peerAddress, one.service.state().meta.get("peer-address-due")]).toEqual([NEW, NEW]);
+});
+
+describe("a node whose lease has changed under it", () => {
+  async function held(head: string) {
+    const one = nodeOf(head, "");
+    one.network.lease = `${NEW}/24`;
+    await one.fake.systemd.stop(one.unit);
+    await one.fake.systemd.start(`corium-address@${OLD}.service`);
+    return one;
+  }
+
+  test("takes the new one, whatever workers it had, and no longer waits for the old", async () => {
+    const one = await held(LONE);
+    one.workers = ["w1"];
+    const made = await one.move("");
+    expect(made).toMatchObject({
+      answer: { consequences: expect.arrayContaining([expect.stringContaining("is leased")]) },
+    });
+    await one.tell(made);
+    expect([one.naming(OLD), one.etcd.peerUrl]).toEqual([[], `https://${NEW}:2380`]);
+    expect(one.fake.unitTable.get(`corium-address@${OLD}.service`)?.activeState).toBe("inactive");
+  });
+
+  test("a founder that turns out to be one of several goes back, and nobody waits for its k0s then", async () => {
+    const one = await held(LONE);
+    one.k0s.controlPlane.members = ["n1", "n2"];
+    expect(errorOf(await one.move(""))).toMatch(/taken back.*etcd has 2 members/);
+    expect(one.fake.text(K0S_CONFIG)).not.toContain(NEW);
+    const ofK0s = one.fake.calls.filter((call) => /^systemd\.(?:start|stop|restart) k0s/.test(call));
+    expect(ofK0s.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual(["restart", "stop", "start"]);
+  });
+
+  test("a controller that has joined is refused", async () => {
+    expect(errorOf(await (await held(`${LONE}\n${JOIN}`)).move(""))).toContain("has joined others");
+  });
+});
+
+interface Refusal {
+  readonly head?: string;
+  readonly links?: string;
+  readonly address?: string;
+  readonly prepare?: (one: ReturnType<typeof nodeOf>) => unknown;
+}
+function leaseAmongPods({ network, fake }: ReturnType<typeof nodeOf>): void {
+  network.lease = "10.244.0.9/24";
+  fake.drop("/etc/systemd/network/40-corium-eno1.network");
+  network.boot();
+}
+const HA = "cluster: {endpoint: 192.0.2.99}\nha: {enabled: true, virtualIP: 192.0.2.99/24, authPass: secret12}";
+const OVERLAY =
+  "wireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true, nodeAddress: true, listenPort: 51820}]";
+
+test.each<readonly [string, Refusal]>([
+  ["one of the controllers n1, n2", { head: LONE, prepare: ({ k0s }) => (k0s.controlPlane.members = ["n1", "n2"]) }],
+  ["whether there are other controllers", { head: LONE, prepare: ({ fake, unit }) => fake.systemd.stop(unit) }],
+  ["etcd could not be told", { head: LONE, prepare: ({ etcd }) => (etcd.refuses = "list") }],
+  [`workers know this controller by ${OLD} alone: w1`, { head: LONE, prepare: (one) => (one.workers = ["w1"]) }],
+  ["is cluster.endpoint", { head: `${LONE}\ncluster: {endpoint: ${OLD}}` }],
+  ["shares an address", { head: `${LONE}\n${HA}` }],
+  ["of its overlay", { head: `${SINGLE}\n${OVERLAY}` }],
+  ["sets spec.api.address", { head: `${SINGLE}\nk0s: {patch: {spec: {api: {address: ${OLD}}}}}` }],
+  [`answers for ${NEW} already`, { prepare: ({ network }) => (network.routers = [NEW]) }],
+  [`do not give the node ${OLD}`, { address: OLD }],
+  ["do not say which address", { links: "links: [{match: eno1}, {match: eno2, dhcp4: true}]" }],
+  ["of another family", { links: 'links: [{match: eno1, addresses: ["2001:db8::1/64"]}]' }],
+  [
+    "network.podCIDR",
+    {
+      links: "links: [{match: eno1, dhcp4: true, addresses: [192.0.2.10/24]}]",
+      address: "10.244.0.9",
+      prepare: leaseAmongPods,
+    },
+  ],
+  [`the node keeps ${OLD}`, { links: BOTH }],
+])("refused, with nothing changed: %s", async (said, { head = SINGLE, links, address, prepare }) => {
+  const one = nodeOf(head);
+  await prepare?.(one);
+  expect(errorOf(await one.move(links, { move: { address } }))).toContain(said);
+  expect(one.fake.calls.filter((call) => /files\.(?:write|remove)|reload/.test(call))).toEqual([]);
+});
+
+test("workers that call it by a name are no obstacle, and the plan says what the name has to do", async () => {
+  const one = nodeOf(`${LONE}\ncluster: {endpoint: k8s.example.net}`);
+  one.workers = ["w1"];
+  const planned = await one.move(linksAt(NEW), { isDryRun: true });
+  expect(JSON.stringify(planned)).toContain(`k8s.example.net has to lead to ${NEW}`);
+  expect(one.naming(NEW)).toEqual([]);
+});

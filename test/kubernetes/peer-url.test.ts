@@ -1,0 +1,77 @@
+// budget: 120 s
+/** A lone member of the real etcd, with certificates and flags like those that k0s gives it, moves to another address. */
+import { afterAll, expect } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { realHost } from "../../host/real.ts";
+import { ETCD_FILES, ETCD_URL, readOwnMember, setPeerAddress } from "../../k0s/cluster/peer-url.ts";
+import type { Host } from "../../kit/ports.ts";
+import { freePort } from "../qemu/harness/vm.ts";
+import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
+import { kubernetesPath, testNeeding } from "../runner/needs.ts";
+import { until } from "../support/until.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "corium-etcd-"));
+const env = { PATH: kubernetesPath };
+let etcd: Bun.Subprocess | undefined;
+
+async function stop(): Promise<void> {
+  etcd?.kill("SIGKILL");
+  await etcd?.exited;
+}
+afterAll(() => stop().then(() => rmSync(folder, { recursive: true })));
+
+function file(path: string, text?: string): string {
+  const own = join(folder, basename(path));
+  if (text !== undefined) writeFileSync(own, text, { mode: 0o600 });
+  return own;
+}
+
+testNeeding(
+  ["etcd"],
+  "it runs at another address with the old URL in its list, and has the new one for good once it is told",
+  async () => {
+    const authority = await createAuthority("etcd-ca");
+    const server = await issue(authority, { commonName: "etcd-server", sans: ["127.0.0.1"] });
+    const client = await issue(authority, { commonName: "apiserver-etcd-client" });
+    const ca = file(ETCD_FILES.authority, authority.cert);
+    const [cert, key] = [file("server.crt", server.cert), file("server.key", server.key)];
+    const own = ["--cert", file(ETCD_FILES.certificate, client.cert), "--key", file(ETCD_FILES.key, client.key)];
+    const [url, peerPort] = [`https://127.0.0.1:${await freePort()}`, await freePort()];
+    const real = realHost();
+    const host: Host = {
+      ...real,
+      files: { ...real.files, readText: (path) => real.files.readText(file(path)) },
+      http: (request) => real.http({ ...request, url: request.url.replace(ETCD_URL, url) }),
+    };
+    const startAt = async (address: string): Promise<void> => {
+      await stop();
+      const peer = `https://${address}:${peerPort}`;
+      const tls = ["", "peer-"].flatMap((side) =>
+        [`trusted-ca-file=${ca}`, `cert-file=${cert}`, `key-file=${key}`, "client-cert-auth"].map(
+          (flag) => side + flag,
+        ),
+      );
+      const urls = [`listen-client-urls=${url}`, `advertise-client-urls=${url}`, `listen-peer-urls=${peer}`];
+      const flags = ["name=n1", `data-dir=${file("data")}`, `initial-advertise-peer-urls=${peer}`, ...urls, ...tls];
+      const argv = ["setpriv", "--pdeathsig", "KILL", "etcd", ...flags.map((flag) => `--${flag}`)];
+      etcd = Bun.spawn(argv, { env, stdout: "ignore", stderr: "ignore" });
+      await until("etcd answers", async () => (await readOwnMember(host)).ok);
+    };
+    const listed = (): Promise<string> =>
+      Bun.spawn(["etcdctl", "--endpoints", url, "--cacert", ca, ...own, "member", "list"], { env }).stdout.text();
+
+    await startAt("127.0.0.1");
+    await startAt("127.0.0.2");
+    expect(await readOwnMember(host)).toMatchObject({ value: { count: 1 } });
+    expect(await listed()).toContain(`n1, https://127.0.0.1:${peerPort},`);
+    expect([await setPeerAddress(host, "127.0.0.2"), await setPeerAddress(host, "127.0.0.2")]).toMatchObject([
+      { ok: true },
+      { ok: true },
+    ]);
+    await startAt("127.0.0.2");
+    expect(await listed()).toContain("n1, https://127.0.0.2:2380,");
+  },
+  100_000,
+);

@@ -1,0 +1,115 @@
+/** cctl follows a node to its new address. Two ports of the loopback stand for its addresses, each open while it has that one. */
+import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { fakeHost, type FakeHost } from "../support/fake-host.ts";
+import { linksAt, makeMovable, type Moving, NEW } from "../support/moving-node.ts";
+import { runCctl } from "../support/run-cctl.ts";
+import { until } from "../support/until.ts";
+import { type StoryNode, startStoryNode } from "./story-node.ts";
+
+setDefaultTimeout(180_000);
+
+const LEASED = "127.0.0.1";
+const HEAD = "role: single\nnode: { name: n1 }\n";
+let node: StoryNode;
+let moving: Moving;
+let operator: FakeHost;
+let [oldPlace, newPlace] = ["", ""];
+const servers: Server[] = [];
+const sockets: Socket[] = [];
+
+const cctl = (line: string) => runCctl(operator, line.split(" "));
+const known = (): unknown => operator.paths().flatMap((path) => operator.text(path)?.match(/127\.0\.0\.1:\d+/g) ?? []);
+const recorded = (): string | undefined => node.state.baseline.get()?.addresses.nodeIp;
+
+/** A connection whose address has gone is not closed: it hears nothing more. */
+async function placeOf(address: string): Promise<string> {
+  const isThere = (): boolean => moving.network.addressesOf("eno1").some((cidr) => cidr.startsWith(`${address}/`));
+  const server = createServer((near) => {
+    if (!isThere()) return void near.destroy();
+    const far = connect(Number(node.address.split(":")[1]), "127.0.0.1");
+    for (const each of [near, far]) sockets.push(each.on("error", () => {}));
+    near.pipe(far);
+    far.on("data", (bytes) => isThere() && near.write(bytes)).on("end", () => isThere() && near.end());
+  });
+  servers.push(server);
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+beforeEach(async () => {
+  [node, operator] = [await startStoryNode(), fakeHost({ nowMs: Date.now() })];
+  await cctl("pki init");
+  await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name n1`);
+  node.bootstrap(HEAD);
+  moving = makeMovable(node.machine, node.k0s, node.state, LEASED);
+  moving.network.lease = `${LEASED}/8`;
+  [oldPlace, newPlace] = [await placeOf(LEASED), await placeOf(NEW)];
+  await cctl(`trust ${oldPlace}`);
+  await cctl(`forget ${node.address} --yes`);
+  operator.put("n1.yaml", `${HEAD}${linksAt(NEW)}\n`);
+});
+
+afterEach(async () => {
+  for (const socket of sockets.splice(0)) socket.destroy();
+  for (const server of servers.splice(0)) server.close();
+  await node.close();
+});
+
+test("the answer is lost with the old address; cctl confirms at the new one, where the name leads from then on", async () => {
+  const ran = await cctl(`cluster move n1 --file n1.yaml --to ${newPlace} --yes`);
+  expect(ran).toMatchObject({
+    status: 0,
+    out: expect.stringContaining(`moved to ${NEW}; n1 is reached at ${newPlace}`),
+  });
+  expect([recorded(), known()]).toEqual([NEW, [newPlace]]);
+  expect((await cctl("cluster move n1 --file n1.yaml --yes")).out).toContain("unchanged");
+});
+
+test("the plan says where cctl will confirm: at the new address, with the port as it is", async () => {
+  const { status, out } = await cctl("cluster move n1 --file n1.yaml --dry-run");
+  expect(out).toContain(`~ address (guarded) "${LEASED}" → "${NEW}"`);
+  expect(out).toContain(`it is confirmed at ${oldPlace.replace(LEASED, NEW)};`);
+  expect([status, recorded(), node.state.operations.list().some(({ kind }) => kind === "apply")]).toEqual([
+    0,
+    LEASED,
+    false,
+  ]);
+});
+
+test("a node that goes back is found where it was, and says why", async () => {
+  node.k0s.poison = NEW;
+  const ran = await cctl(`cluster move n1 --file n1.yaml --to ${newPlace} --yes`);
+  expect(ran).toMatchObject({ status: 1, err: expect.stringContaining("again and again") });
+  expect([recorded(), known()]).toEqual([LEASED, [oldPlace]]);
+});
+
+test("nothing is confirmed where the new place does not answer, though the old one does", async () => {
+  operator.put("n1.yaml", `${HEAD}links: [{match: eno1, dhcp4: true}, {match: eno2, addresses: [${NEW}/24]}]\n`);
+  const running = cctl(`cluster move n1 --file n1.yaml --address ${NEW} --to ${newPlace} --yes`);
+  await until("it waits", async () => node.state.operations.running()?.phase === "awaiting-confirmation");
+  const asked = sockets.length;
+  await until("cctl has looked again and again", async () => sockets.length > asked + 10);
+  await cctl("cancel n1 --yes");
+  expect([(await running).status, recorded(), known()]).toEqual([1, LEASED, [oldPlace]]);
+});
+
+test("another machine at the new place is not taken for the node", async () => {
+  const other = await startStoryNode();
+  const ran = await cctl(`cluster move n1 --file n1.yaml --to ${other.address} --yes`);
+  await other.close();
+  expect(ran.err).toContain("answers at neither address");
+  expect([recorded(), known()]).toEqual([LEASED, [oldPlace]]);
+});
+
+test.each([
+  ["--address 192.0.2.11/24 --yes", 2, "no IP address"],
+  ["--to a:b --yes", 2, "--to"],
+  ["--confirm-within 2h --yes", 1, "confirmWithin"],
+  ["--address 192.0.2.12 --yes", 1, "do not give the node 192.0.2.12"],
+  ["--confirm-within 1m", 1, "nobody is here to agree"],
+])("%s changes nothing", async (flags, status, said) => {
+  const ran = await cctl(`cluster move n1 --file n1.yaml ${flags}`);
+  expect(ran).toMatchObject({ status, err: expect.stringContaining(said) });
+  expect(moving.network.addressesOf("eno1")).toEqual([`${LEASED}/8`]);
+});

@@ -1,0 +1,97 @@
+/**
+ * What a move needs of a machine in memory that is in service: two cards, the unit of k0s, a Node that has the address with
+ * which its kubelet was started last, and the two calls of etcd's gateway.
+ */
+import { stringify } from "yaml";
+import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { addressesToRecord } from "../../k0s/addresses.ts";
+import { installArgv, unitOf } from "../../k0s/argv.ts";
+import { ETCD_FILES } from "../../k0s/cluster/peer-url.ts";
+import { KUBELET_KUBECONFIG, unitFile } from "../../k0s/paths.ts";
+import { execStart, wantedCommand } from "../../k0s/unit.ts";
+import { fail } from "../../kit/app-error.ts";
+import { ok } from "../../kit/result.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import { renderNode } from "../../provision/render.ts";
+import type { State } from "../../state/open.ts";
+import type { FakeHost } from "./fake-host.ts";
+import type { FakeK0s } from "./fake-k0s.ts";
+import { type FakeNetwork, fakeNetwork } from "./fake-network.ts";
+
+export const [OLD, NEW] = ["192.0.2.10", "192.0.2.11"];
+export const linksAt = (address: string): string =>
+  `links: [{match: eno1, addresses: [${address}/24], gateway: 192.0.2.1}]`;
+
+export interface Moving {
+  readonly network: FakeNetwork;
+  /** The name of k0s's service, and its file. */
+  readonly unit: string;
+  readonly unitPath: string;
+  /** What the Node has; `isStuck`: it stays so. */
+  readonly node: { address: string | undefined; isStuck: boolean };
+  readonly etcd: { peerUrl: string; refuses?: "list" | "update" | undefined };
+  workers: readonly string[];
+}
+
+const PEM = ["CERTIFICATE", "EC PRIVATE KEY"]
+  .map((what) => `-----BEGIN ${what}-----\nx\n-----END ${what}-----\n`)
+  .join("");
+
+/** `address`: the one that it entered service with; none where k0s chose. */
+export function makeMovable(fake: FakeHost, k0s: FakeK0s, state: State, address: string | undefined): Moving {
+  const baseline = state.baseline.get();
+  const document = baseline && parseDocument(baseline.document.text, { nowMs: ANY_TIME }).document;
+  if (baseline === undefined || document === undefined) throw new Error("not in service");
+  const addresses = addressesToRecord(document, address);
+  const { files } = renderNode({ ...baseline, document, addresses });
+  const rendered = Object.fromEntries(files.map(({ path, content }) => [path, sha256Of(content)]));
+  state.baseline.set({ ...baseline, addresses, rendered });
+  const [unit, unitPath] = [`${unitOf(document)}.service`, unitFile(unitOf(document))];
+  const content = `[Service]\n${execStart(wantedCommand(installArgv(document, addresses) ?? []))}\nRestart=always\n`;
+  for (const file of [...files, { path: unitPath, content, mode: 0o644 }]) {
+    for (const root of ["", "/var/lib/corium"]) fake.put(root + file.path, file.content, { mode: file.mode });
+  }
+  for (const path of [...Object.values(ETCD_FILES), "/var/lib/k0s/kubelet.pem"]) fake.put(path, PEM);
+  const [server, own] = ["https://localhost:6443", "/var/lib/k0s/kubelet.pem"];
+  const clusters = [{ cluster: { server, "certificate-authority": own } }];
+  fake.put(
+    KUBELET_KUBECONFIG,
+    stringify({ clusters, users: [{ user: { "client-certificate": own, "client-key": own } }] }),
+  );
+  fake.sync();
+
+  const made: Moving = {
+    network: fakeNetwork(fake),
+    unit,
+    unitPath,
+    node: { address, isStuck: false },
+    etcd: { peerUrl: `https://${address}:2380` },
+    workers: [],
+  };
+  const running = fake.unitTable.get("k0scontroller.service");
+  if (running === undefined) throw new Error("k0s does not run");
+  fake.unitTable.delete("k0scontroller.service");
+  const onStart = () => {
+    if (!made.node.isStuck) made.node.address = /--node-ip=([\d.]+)/.exec(fake.text(unitPath) ?? "")?.[1];
+    return ok(undefined);
+  };
+  fake.unitTable.set(unit, { ...running, onStart });
+  for (const each of [OLD, NEW]) {
+    fake.unitTable.set(`corium-address@${each}.service`, { ...running, activeState: "inactive", isEnabled: false });
+  }
+  fake.programs.set("k0s", (call, host) =>
+    call.argv.includes("nodes")
+      ? JSON.stringify({ kind: "List", items: ["n1", ...made.workers].map((name) => ({ metadata: { name } })) })
+      : k0s.program(call, host),
+  );
+  fake.setHttp(async ({ url, post = "{}" }) => {
+    const answer = (json: object) => ok({ status: 200, url, body: new TextEncoder().encode(JSON.stringify(json)) });
+    if (url.startsWith(server)) {
+      return answer({ status: { addresses: [{ type: "InternalIP", address: made.node.address }] } });
+    }
+    if (url.endsWith(`/${made.etcd.refuses}`)) return fail("refused", "connection refused");
+    made.etcd.peerUrl = (JSON.parse(post) as { peerURLs?: string[] }).peerURLs?.[0] ?? made.etcd.peerUrl;
+    return answer({ header: { member_id: "0" }, members: k0s.controlPlane.members.map((_, at) => ({ ID: `${at}` })) });
+  });
+  return made;
+}
