@@ -1,10 +1,11 @@
 /** The cluster's own certificate authority and what it signs. */
 import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import { dirname } from "node:path";
+import { writeWhole } from "./write-whole.ts";
 
 x509.cryptoProvider.set(webcrypto as unknown as Crypto);
 
@@ -121,8 +122,8 @@ export const readPair = (base: string): Pair | undefined =>
 
 export function writePair(base: string, pair: Pair): void {
   mkdirSync(dirname(base), { recursive: true, mode: 0o751 });
-  writeFileSync(`${base}.crt`, pair.cert, { mode: 0o644 });
-  writeFileSync(`${base}.key`, pair.key, { mode: 0o640 });
+  writeWhole(`${base}.crt`, pair.cert, 0o644);
+  writeWhole(`${base}.key`, pair.key, 0o640);
 }
 
 export async function keepPair(base: string, make: () => Promise<Pair>): Promise<Pair> {

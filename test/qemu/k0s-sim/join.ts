@@ -1,5 +1,5 @@
 /** The join API on 9443: the CA and a place in etcd for who has a controller token; and the one who asks for them. */
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { bootstrapToken } from "./api-server.ts";
 import { callApi, type ApiReply, type KubeConfig } from "./api-client.ts";
@@ -21,6 +21,7 @@ import { fault, log, SimError } from "./stand-in.ts";
 import type { KubeObject } from "./resources.ts";
 import { DATASTORES, openStore, type Store } from "./store.ts";
 import { listenTls, type TlsListener } from "./tls-server.ts";
+import { writeWhole } from "./write-whole.ts";
 
 /** What a joining controller takes over. */
 const SHARED = ["ca.crt", "ca.key", "sa.key", "sa.pub", "etcd/ca.crt", "etcd/ca.key"] as const;
@@ -89,7 +90,7 @@ export async function joinControlPlane(token: KubeConfig, dataDir: string, confi
     const content = (shared as Record<string, string>)[name] ?? "";
     const path = join(dataDir, "pki", name);
     mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, content, { mode: name.endsWith(".key") ? 0o640 : 0o644 });
+    writeWhole(path, content, name.endsWith(".key") ? 0o640 : 0o644);
   }
   log("info", `Synchronizing etcd config with existing cluster via ${token.server}`);
   const peerAddress = peerUrl(textAt(config, "spec", "storage", "etcd", "peerAddress"));

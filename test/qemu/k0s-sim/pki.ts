@@ -1,5 +1,5 @@
 /** The certificates under <data-dir>/pki; what k0s made itself is issued anew when names ask for it. */
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { generateKeyPairSync } from "node:crypto";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
@@ -7,6 +7,7 @@ import { kubeConfigYaml } from "./api-client.ts";
 import { createAuthority, issue, keepPair, readPair, sansOf, writePair, type Pair } from "./certificates.ts";
 import type { ClusterConfig } from "./config.ts";
 import { listAt, numberAt, textAt, hostIn } from "./config-values.ts";
+import { writeWhole } from "./write-whole.ts";
 
 export interface Pki {
   readonly ca: Pair;
@@ -53,8 +54,8 @@ export async function preparePki(dataDir: string, config: ClusterConfig, hostnam
   await keepPair(join(pki, "etcd/ca"), () => createAuthority("etcd-ca"));
   if (!existsSync(join(pki, "sa.key"))) {
     const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
-    writeFileSync(join(pki, "sa.key"), keys.privateKey.export({ type: "pkcs8", format: "pem" }), { mode: 0o640 });
-    writeFileSync(join(pki, "sa.pub"), keys.publicKey.export({ type: "spki", format: "pem" }), { mode: 0o640 });
+    writeWhole(join(pki, "sa.key"), keys.privateKey.export({ type: "pkcs8", format: "pem" }), 0o640);
+    writeWhole(join(pki, "sa.pub"), keys.publicKey.export({ type: "spki", format: "pem" }), 0o640);
   }
   const sans = wantedSans(config, hostname);
   const server = await withSans(join(pki, "server"), ca, "kubernetes", sans);
@@ -68,7 +69,7 @@ export async function preparePki(dataDir: string, config: ClusterConfig, hostnam
     "Default",
     "local",
   );
-  writeFileSync(join(pki, "admin.conf"), adminConf, { mode: 0o600 });
+  writeWhole(join(pki, "admin.conf"), adminConf, 0o600);
   return { ca, server, joinApi };
 }
 

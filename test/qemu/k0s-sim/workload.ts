@@ -12,6 +12,7 @@ import { findResource, pathOf, type KubeObject, type Resource } from "./resource
 import { isRecord } from "./schema.ts";
 import { BANNER, log, rooted, SimError } from "./stand-in.ts";
 import type { Store } from "./store.ts";
+import { writeWhole } from "./write-whole.ts";
 
 const NODES: Resource = { group: "", version: "v1", kind: "Node", plural: "nodes", isNamespaced: false };
 const HEARTBEAT_MS = 5000;
@@ -148,7 +149,7 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
         }
         bootstrapped.resolve();
         if (options.hasAgent) agent ??= startAgent(config, { node: name, isController: options.isController });
-        if (!existsSync(kubelet)) writeFileSync(kubelet, kubeConfigYaml(config, "default-context"), { mode: 0o600 });
+        if (!existsSync(kubelet)) writeWhole(kubelet, kubeConfigYaml(config, "default-context"), 0o600);
         if (!isRegistered) isRegistered = await register(config, options, name);
         const reply = await callApi(config, "PATCH", pathOf(NODES, undefined, name), { status: status(options, name) });
         // As a kubelet, which registers when it starts and never again.

@@ -1,11 +1,12 @@
 /** Who is in etcd, as each member has it written down. */
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { callApi, type KubeConfig } from "../api-client.ts";
 import { readPair } from "../certificates.ts";
 import type { ClusterConfig } from "../config.ts";
 import { textAt } from "../config-values.ts";
+import { writeWhole } from "../write-whole.ts";
 
 export interface Member {
   /** Empty until it has started for the first time. */
@@ -25,10 +26,7 @@ export function readMembers(dataDir: string): Members {
 
 export function writeMembers(dataDir: string, members: Members): void {
   mkdirSync(dirname(membersPath(dataDir)), { recursive: true, mode: 0o700 });
-  // `k0s etcd` is another process, and neither may read half a list.
-  const fresh = `${membersPath(dataDir)}.${process.pid}`;
-  writeFileSync(fresh, `${JSON.stringify(members)}\n`);
-  renameSync(fresh, membersPath(dataDir));
+  writeWhole(membersPath(dataDir), `${JSON.stringify(members)}\n`);
 }
 
 /** What etcd says against one more, before anything is changed. */

@@ -1,11 +1,12 @@
 /** The agent on a node: it keeps a way back open to each controller that it reaches. */
-import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
 import { callApi, kubeConfigYaml, type KubeConfig } from "../api-client.ts";
 import { at, listAt, textAt } from "../config-values.ts";
 import { pause } from "../pace.ts";
 import { log, rooted } from "../stand-in.ts";
 import { AGENT, BALANCER_HOST, WORKER_CONFIG } from "./settings.ts";
+import { writeWhole } from "../write-whole.ts";
 
 const EACH_MS = 10_000;
 /** There while the node has a balancer. */
@@ -24,7 +25,7 @@ async function startBalancer(config: KubeConfig): Promise<boolean> {
   const file = rooted(BALANCER_KUBECONFIG);
   if (isWanted) {
     mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, kubeConfigYaml(config), { mode: 0o600 });
+    writeWhole(file, kubeConfigYaml(config), 0o600);
   } else if (existsSync(file)) rmSync(file);
   return isWanted;
 }
