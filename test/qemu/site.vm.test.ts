@@ -22,6 +22,7 @@ interface Subject {
 }
 
 const BARE = "role: single\nnode: { name: node1 }\napi: { enabled: true }\n";
+const K0S_JOURNAL = "journalctl -b -n 40 --no-pager -u k0scontroller; ls -lR /var/lib/k0s/pki";
 /** Storage that was added stays, so it comes last. */
 const due = shareOfRound<Subject>([links, outbound, host, images, move, grow]);
 const kept = due.flatMap((subject) => subject.KEPT ?? []);
@@ -31,14 +32,18 @@ afterAll(() => node.close());
 
 test("the first boot has them", async () => {
   await node.switchOn(BARE + kept.map(({ yaml }) => yaml).join(""));
-  for (const { expectIn } of kept) await expectIn(node);
+  for (const each of kept) await each.expectIn(node);
 });
 
 test.skipIf(kept.length === 0)("they are there after a power cut, and are taken out again", async () => {
   await node.shell.must("journalctl --sync", 60_000);
   await node.cut();
   await node.switchOn();
-  for (const { expectIn } of kept) await expectIn(node);
+  for (const each of kept) await each.expectIn(node);
+  await node.shell.must(
+    `timeout 200 sh -c 'until k0s status; do sleep 1; done' || { ${K0S_JOURNAL}; false; }`,
+    300_000,
+  );
   const flags = ["--file", node.file("bare.yaml", BARE), "--yes", "--confirm-within", "1h"];
   await node.operator.must(["apply", "node1", ...flags], 300_000);
   if ((await node.operations()).some(({ endedAtMs }) => endedAtMs === undefined))

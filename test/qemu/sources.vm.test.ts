@@ -4,12 +4,14 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { until } from "../support/until.ts";
 import { createRaw, runTool } from "./harness/disk.ts";
 import { createTestCa, startServer } from "./harness/http.ts";
 import { liveBoot, testImage } from "./harness/image.ts";
 import { synchronizeClock } from "./harness/inside.ts";
 import type { DiskOptions } from "./harness/options.ts";
-import { withVm } from "./harness/vm.ts";
+import { freePort, withVm } from "./harness/vm.ts";
+import { openWire } from "./harness/wire.ts";
 
 const LONG_MS = 900_000;
 const DOCUMENT = `role: single
@@ -73,25 +75,43 @@ const untilPartitioned =
 
 describe("a seed medium", () => {
   test(
-    "a stick labelled CORIUM: the machine installs itself with nobody there, and needs the stick no more",
+    "a stick labelled CORIUM at a site without DHCP: the machine installs itself with nobody there, and needs the stick no more",
     async () => {
       const system = disk("stick");
       const live = liveBoot(image);
-      const media = [...(live.media ?? []), { path: await seedStick(DOCUMENT), as: "usb" } as const];
-      const install = { name: "sources-stick", memoryMiB: 1536, disks: [system], isRebootExit: true } as const;
-      await withVm({ ...install, ...live, media }, async (vm) => {
+      const lan = { port: await freePort(), mac: "52:54:00:20:00:21" };
+      const links = `links: [{ match: "${lan.mac}", addresses: [192.168.77.21/24, "2001:db8:77::21/64"] }]\n`;
+      const media = [...(live.media ?? []), { path: await seedStick(DOCUMENT + links), as: "usb" } as const];
+      const machine = { memoryMiB: 1536, lan } as const;
+      await withVm(
+        { ...machine, name: "sources-stick", disks: [system], isRebootExit: true, ...live, media },
+        async (vm) => {
+          // QEMU leases an address on the first card, so that one has no cable.
+          await vm.setLink(false);
+          await vm.shell.waitReady(LONG_MS);
+          await vm.shell.must(untilPartitioned, LONG_MS);
+          expect(await vm.shell.must("grep -c /run/corium/seed /proc/mounts || true")).toBe("0");
+          expect(await vm.shell.must("ip -o -4 address show scope global")).toBe("");
+          await vm.console.expect(/reboot: Restarting system/, LONG_MS);
+          await vm.waitExit(120_000);
+        },
+      );
+      await withVm({ ...machine, name: "sources-stickless", disks: [{ ...system, bootIndex: 0 }] }, async (vm) => {
+        await vm.setLink(false);
         await vm.shell.waitReady(LONG_MS);
-        await vm.shell.must(untilPartitioned, LONG_MS);
-        expect(await vm.shell.must("grep -c /run/corium/seed /proc/mounts || true")).toBe("0");
-        await vm.console.expect(/reboot: Restarting system/, LONG_MS);
-        await vm.waitExit(120_000);
-      });
-      const installed = { ...system, bootIndex: 0 };
-      await withVm({ name: "sources-stickless", memoryMiB: 1536, disks: [installed] }, async (vm) => {
-        await vm.shell.waitReady(LONG_MS);
-        expect(await vm.shell.must("cat /etc/corium/config.yaml")).toBe(DOCUMENT.trim());
+        expect(await vm.shell.must("cat /etc/corium/config.yaml")).toBe((DOCUMENT + links).trim());
         await synchronizeClock(vm.shell);
-        await vm.shell.must("until [ $(cat /proc/sys/kernel/hostname) = unattended ]; do sleep 1; done", LONG_MS);
+        await vm.console.expect(/phase: in-service/, LONG_MS, { unless: /phase: failed/ });
+        const known = "k0s kubectl get node unattended -o 'jsonpath={.status.addresses[0].address}'";
+        expect(await vm.shell.must(known, LONG_MS)).toBe("192.168.77.21");
+        expect(await vm.shell.must("ip -br address show scope global")).toMatch(
+          /^\S+ +UP +192.168.77.21\/24 2001:db8:77::21\/64 *$/,
+        );
+        const wire = await openWire(lan.port);
+        wire.ask("192.168.77.21", "192.168.77.250", 200);
+        await until("an answer on the wire", async () => wire.claims.some(({ isAnswer }) => isAnswer), {
+          limitMs: LONG_MS,
+        }).finally(() => wire.close());
       });
     },
     3 * LONG_MS,

@@ -48,6 +48,8 @@ const ROWS: Readonly<Record<string, Row>> = {
   parts: { seconds: 300, turns: [6] },
   // One of its five subjects in each round.
   site: { seconds: 500, turns: [6] },
+  // One subject and one cut in each round.
+  "site-cuts": { seconds: 400, turns: [7] },
   "cluster/add-ons": { seconds: 1700, turns: [7], isAlone: true },
   "array-cuts": { seconds: 1000, turns: [8] },
   cuts: { seconds: 950, turns: [8] },
@@ -55,7 +57,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   renew: { seconds: 450, turns: [8] },
   backup: { seconds: 550, turns: [9] },
   handover: { seconds: 350, turns: [9] },
-  // One of its four outages in each round.
+  // One of its six outages in each round.
   "cluster/outages": { seconds: 1550, turns: [9], isAlone: true },
   "harness/vm": { seconds: 100, turns: [10] },
   "cluster/namesakes": { seconds: 1900, turns: [10], isAlone: true },

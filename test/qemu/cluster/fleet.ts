@@ -121,16 +121,21 @@ export async function claim(machine: Member, text?: string): Promise<void> {
   await operator.enroll(machine.vm(), machine.name, LONG_MS, text);
 }
 
-/** Until it is in service. It waits for its token, as `joining` has told it. */
-export async function letJoin(number: number, through: number): Promise<void> {
+/** Where `joining` has told the node to wait for it. */
+export async function layToken(number: number, through: number): Promise<void> {
   const role = number === WORKER ? "worker" : "controller";
   const token = await operator.must(["join-token", `n${through}`, "--role", role, "--expiry", "1h"], 120_000);
   await Bun.write(join(directory, "tokens", `n${number}`), token);
+}
+
+/** Until it is in service. */
+export async function letJoin(number: number, through: number): Promise<void> {
+  await layToken(number, through);
   await operator.waitInService(`n${number}`, LONG_MS);
 }
 
-export function testFounding({ hasWorker = true } = {}): void {
-  const founded = roles.filter(([number]) => hasWorker || number !== WORKER);
+export function testFounding({ hasWorker = true, controllers = CONTROLLERS } = {}): void {
+  const founded = roles.filter(([number]) => (number === WORKER ? hasWorker : controllers.includes(number)));
   const joiners = founded.slice(1).map(([number]) => number);
   test(
     "all are started at once: the founder comes into service, the others wait for their tokens and say so",
@@ -141,7 +146,7 @@ export function testFounding({ hasWorker = true } = {}): void {
             name: `n${number}`,
             number,
             site,
-            document: document(role, number, join),
+            document: document(role, number, join, controllers),
           }),
         );
       await Promise.all(members.map((each) => each.start().then(() => claim(each, each.document))));
@@ -162,11 +167,9 @@ export function testFounding({ hasWorker = true } = {}): void {
       const listed = await member(12).vm().shell.must("k0s kubectl get nodes -o name", 120_000);
       // A controller without a kubelet is no Node.
       expect(listed.split("\n").toSorted()).toEqual(["node/n11", "node/n12", ...(hasWorker ? ["node/n14"] : [])]);
-      expect(await etcdMembers(13)).toEqual({
-        n11: "https://192.168.77.11:2380",
-        n12: "https://192.168.77.12:2380",
-        n13: "https://192.168.77.13:2380",
-      });
+      expect(await etcdMembers(controllers.at(-1) ?? 0)).toEqual(
+        Object.fromEntries(controllers.map((number) => [`n${number}`, `https://192.168.77.${number}:2380`])),
+      );
     },
     LONG_MS,
   );

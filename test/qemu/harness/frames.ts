@@ -11,6 +11,14 @@ export const ipOf = (bytes: Buffer): string => [...bytes].join(".");
 export const macBytes = (mac: string): Buffer => Buffer.from(mac.replaceAll(":", ""), "hex");
 export const ipBytes = (address: string): Buffer => Buffer.from(address.split(".").map(Number));
 
+/** RFC 1071. */
+export function checksum(header: Buffer): number {
+  let sum = 0;
+  for (let at = 0; at < header.length; at += 2) sum += header.readUInt16BE(at);
+  while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);
+  return ~sum & 0xffff;
+}
+
 interface Card {
   readonly mac: string;
   readonly address: string;

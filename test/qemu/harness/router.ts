@@ -4,7 +4,17 @@
  */
 import type { Socket } from "node:dgram";
 import { GROUP } from "./argv.ts";
-import { arpFrame, ETHERTYPE_ARP, ETHERTYPE_IPV4, ipBytes, ipOf, joinSegment, macBytes, macOf } from "./frames.ts";
+import {
+  arpFrame,
+  checksum,
+  ETHERTYPE_ARP,
+  ETHERTYPE_IPV4,
+  ipBytes,
+  ipOf,
+  joinSegment,
+  macBytes,
+  macOf,
+} from "./frames.ts";
 
 const UDP = 17;
 const WIREGUARD_PORT = 51820;
@@ -67,14 +77,6 @@ export function readIpv4(frame: Buffer): Ipv4 | undefined {
     headerBytes: ((packet[0] ?? 0) & 15) * 4,
     bytes: packet.readUInt16BE(2),
   };
-}
-
-/** RFC 1071. */
-function checksum(header: Buffer): number {
-  let sum = 0;
-  for (let at = 0; at < header.length; at += 2) sum += header.readUInt16BE(at);
-  while (sum > 0xffff) sum = (sum & 0xffff) + (sum >>> 16);
-  return ~sum & 0xffff;
 }
 
 export interface Rewrite {

@@ -9,10 +9,8 @@ import { join } from "node:path";
 import { parse, stringify } from "yaml";
 import { createRaw } from "../harness/disk.ts";
 import type { OneNode } from "../harness/one-node.ts";
-import { seeded } from "../harness/write-log.ts";
 
 const SLOW_MS = 300_000;
-const SEED = 20261226;
 const LOOK = "lsblk -o +SERIAL; cat /proc/mdstat; journalctl -b -n 60 --no-pager -u corium-apid -u 'srv-*.mount'";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-grow-"));
@@ -21,9 +19,7 @@ process.on("exit", () => rmSync(directory, { recursive: true, force: true }));
 const disksOf = (serials: readonly string[]) =>
   serials.map((serial) => ({ serial, path: createRaw(join(directory, `${serial}.raw`), 128) }));
 
-const CUT_SERIALS = Array.from({ length: 11 }, (_, at) => `cut${at}`);
 export const MACHINE = { disks: disksOf(["grow-plain", "grow-a", "grow-b"]) };
-export const CUTS_MACHINE = { disks: disksOf(CUT_SERIALS) };
 
 const run = (node: OneNode, script: string): Promise<string> =>
   node.shell.must(`(set -e; ${script}) || { ${LOOK}; false; }`, SLOW_MS);
@@ -70,47 +66,5 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
     expect(await node.operator.must(["status", "node1"], SLOW_MS)).toContain("grown");
     await expectInSync(node);
     expect(await run(node, k0s)).toBe(before);
-  },
-};
-
-/** For `CUTS_MACHINE`; ten boots. */
-export const CUTS: Record<string, (node: OneNode) => Promise<void>> = {
-  async "power is cut at ten seeded moments, each while another disk is added"(node) {
-    const [first = "", ...others] = CUT_SERIALS;
-    const newest = async () => (await node.operations()).find(({ kind }) => kind === "disk-add");
-    const keep = (name: string) => run(node, `mountpoint /srv/${name}; echo ${name} >/srv/${name}/precious; sync`);
-    // An addition without a cut shows when the operation begins after cctl is started, and how long it takes.
-    const uncut = await grown(node, { disks: plainDisk(first) });
-    const startedMs = performance.now();
-    await add(node, uncut);
-    const wholeMs = performance.now() - startedMs;
-    const { createdAtMs = 0, endedAtMs = 0 } = (await newest()) ?? {};
-    await keep(first);
-    const random = seeded(SEED);
-    let resumed = 0;
-    for (const name of others) {
-      const [file, earlier] = [await grown(node, { disks: plainDisk(name) }), await newest()];
-      const following = add(node, file).catch(() => undefined);
-      await Bun.sleep(Math.max(0, wholeMs - (endedAtMs - createdAtMs) * random()));
-      await node.cut();
-      await node.switchOn();
-      await following;
-      const over = await node.until("the addition is over", async () => {
-        const last = await newest();
-        return last?.endedAtMs !== undefined && last;
-      });
-      if (over.id === earlier?.id || over.steps.length === 0) await mustAdd(node, file);
-      else expect(over.failureReason, await run(node, LOOK)).toBeUndefined();
-      const bootMs = Number(await run(node, "awk '/^btime/ { print $2 }' /proc/stat")) * 1000;
-      if (over.steps.length > 0 && (over.endedAtMs ?? 0) > bootMs) resumed += 1;
-      for (const each of CUT_SERIALS.slice(0, CUT_SERIALS.indexOf(name))) {
-        const unit = `srv-${each}.mount`;
-        await run(node, `systemctl is-enabled ${unit}; systemctl start ${unit}; grep -x ${each} /srv/${each}/precious`);
-      }
-      await run(node, `systemctl start srv-${name}.mount`);
-      await keep(name);
-      await expectInSync(node);
-    }
-    expect(resumed, "no cut fell into an operation").toBeGreaterThan(0);
   },
 };

@@ -30,7 +30,8 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
       `modprobe -a iscsi_tcp dm_multipath
 for unit in iscsid multipathd; do timeout 150 sh -c "until systemctl -q is-active $unit; do sleep 1; done"; done`,
     );
-    expect(await run(node, "multipathd show paths raw format %d"), await run(node, JOURNAL)).toBe("");
+    // An empty list is answered with "ok".
+    expect(await run(node, "multipathd show paths raw format %d"), await run(node, JOURNAL)).toBe("ok");
     await run(node, "systemctl stop iscsid.socket iscsid multipathd.socket multipathd");
   },
 

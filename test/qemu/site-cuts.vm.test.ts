@@ -1,0 +1,33 @@
+// budget: 6000 s
+/** A node in service grows while its power is cut. A turn has one subject and one cut; by name the file runs all. */
+import { afterAll, test } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { shareOfRound } from "../runner/commit-turn.ts";
+import { growUnderCuts } from "./harness/cut-growth.ts";
+import { createRaw } from "./harness/disk.ts";
+import { testImage } from "./harness/image.ts";
+import { openOneNode } from "./harness/one-node.ts";
+import * as disk from "./site/gain-disk.ts";
+import * as peer from "./site/gain-peer.ts";
+
+const image = await testImage();
+const directory = mkdtempSync(join(tmpdir(), "corium-site-cuts-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+const SUBJECTS = [
+  { title: "a hub gains a peer", growth: peer.GROWTH, serials: [] },
+  { title: "a node gains a data disk", growth: disk.GROWTH, serials: disk.SERIALS },
+];
+
+for (const { title, growth, serials } of shareOfRound(SUBJECTS))
+  test(`${title}: no packet is lost, and after each cut it is as before or as after`, async () => {
+    const disks = serials.map((serial) => ({ serial, path: createRaw(join(directory, serial), 128) }));
+    const node = await openOneNode(image, { name: `gain-${growth.name}`, disks });
+    try {
+      await growUnderCuts(node, growth);
+    } finally {
+      await node.close();
+    }
+  }, 3_000_000);

@@ -1,0 +1,41 @@
+/** A node gains data disks, and keeps what is on those that it has. */
+import { expect } from "bun:test";
+import type { Growth } from "../harness/cut-growth.ts";
+import { layPod } from "../harness/pings.ts";
+
+const SLOW_MS = 300_000;
+
+/** The first is there from the first boot on. */
+export const SERIALS = Array.from({ length: 12 }, (_, at) => `data${at}`);
+const upTo = (number: number): readonly string[] => SERIALS.slice(0, number + 2);
+
+const documentWith = (names: readonly string[]): string => `role: single
+node: { name: node1 }
+api: { enabled: true }
+disks:
+${names.map((name) => `  - { name: ${name}, device: { serial: ${name} }, mountPoint: /srv/${name} }\n`).join("")}`;
+
+export const GROWTH: Growth = {
+  name: "disk",
+  kind: "disk-add",
+  document: documentWith(upTo(-1)),
+  layWorkload: (node) => node.shell.must(layPod(1), SLOW_MS).then(() => "10.0.2.2"),
+  async prepare(node, number) {
+    const last = `/srv/${SERIALS[number]}`;
+    await node.shell.must(`mountpoint ${last} && echo ${last} >${last}/precious && sync`, SLOW_MS);
+    const file = node.file("grown.yaml", documentWith(upTo(number)));
+    return () => node.operator.must(["disk", "add", "node1", "--file", file, "--yes"], SLOW_MS);
+  },
+  async expectGained(node, number) {
+    const places = upTo(number).map((name) => `/srv/${name}`);
+    await node.shell.must(`for each in ${places.join(" ")}; do mountpoint $each || exit 1; done`, SLOW_MS);
+    expect((await node.shell.must("cat /srv/*/precious", SLOW_MS)).split("\n").toSorted()).toEqual(
+      places.slice(0, -1).toSorted(),
+    );
+  },
+  /** Once its first step is written, it goes on by itself. */
+  async judge(_node, _number, { phase, steps, failureReason }) {
+    if (steps.length > 0) expect(failureReason).toBeUndefined();
+    return phase === "succeeded";
+  },
+};
