@@ -1,4 +1,4 @@
-/** Asks the cluster as this node's kubelet does: for its own Node, and what else it may read. One request; no program is started. */
+/** Asks the cluster as this node's kubelet does: for its own Node, and what else it may read. No program is started. */
 import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Host, Http, HttpRequest } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
@@ -12,13 +12,17 @@ import {
   type Readiness,
   readInternalIps,
   readMembership,
+  readPodPage,
   readReadiness,
-  readWaitingPods,
 } from "./parse.ts";
 
 const MEMBERSHIP_TIMEOUT_MS = 10_000;
 /** Somebody waits for the answer. */
 const READINESS_TIMEOUT_MS = 4_000;
+/** A hundred pods of a usual size are more than a mebibyte. */
+const POD_PAGE_BYTES = 16 * 1024 * 1024;
+/** Pods that have ended are listed too, and Kubernetes keeps 12,500 of them. */
+const POD_PAGES = 150;
 
 type Answer = Awaited<ReturnType<Http>>;
 
@@ -38,11 +42,21 @@ export async function askReadiness(host: Host, node: string): Promise<Readiness 
   return readReadiness(answer.value.status, new TextDecoder().decode(answer.value.body));
 }
 
-/** What of its pods has not started yet, in words; a kubelet may ask for its own. Empty where that can't be had. */
-export async function askWaitingPods(host: Host, node: string): Promise<readonly string[]> {
-  const path = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node}`)}&limit=100`;
-  const answer = await askAsKubelet(host, path, READINESS_TIMEOUT_MS);
-  return answer?.ok === true ? readWaitingPods(answer.value.status, new TextDecoder().decode(answer.value.body)) : [];
+/** What of its pods has not started yet, in words; a kubelet may ask for its own. Undefined where that can't be had. */
+export async function askWaitingPods(host: Host, node: string): Promise<readonly string[] | undefined> {
+  const first = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node}`)}&limit=100`;
+  const request = { timeoutMs: READINESS_TIMEOUT_MS, maxBytes: POD_PAGE_BYTES };
+  const waiting: string[] = [];
+  for (let pages = 0, path = first; pages < POD_PAGES; pages += 1) {
+    const answer = await askAs(host, KUBELET_KUBECONFIG, path, request);
+    if (answer?.ok !== true) break;
+    const page = readPodPage(answer.value.status, new TextDecoder().decode(answer.value.body));
+    if (page === undefined) break;
+    waiting.push(...page.waiting);
+    if (page.next === "") return waiting;
+    path = `${first}&continue=${encodeURIComponent(page.next)}`;
+  }
+  return undefined;
 }
 
 /** The addresses that the cluster has for it. */

@@ -100,6 +100,7 @@ const containerStatus = z.looseObject({
 });
 
 const podList = z.looseObject({
+  metadata: z.looseObject({ continue: z.string().optional() }).optional(),
   items: z.array(
     z.looseObject({
       metadata: z.looseObject({ name: z.string() }),
@@ -116,11 +117,18 @@ const podList = z.looseObject({
 /** Waits of a container that is on its way: most often its image is being pulled. */
 const ON_THE_WAY = new Set(["ContainerCreating", "PodInitializing"]);
 
-/** `GET /api/v1/pods` of one node: those that have a container which has not started, with the first of them. */
-export function readWaitingPods(status: number, text: string): readonly string[] {
+export interface PodPage {
+  /** Those that have a container which has not started, with the first of them. */
+  readonly waiting: readonly string[];
+  /** What asks for the next page; empty on the last. */
+  readonly next: string;
+}
+
+/** One page of `GET /api/v1/pods`; undefined: the answer is none. */
+export function readPodPage(status: number, text: string): PodPage | undefined {
   const parsed = status === 200 ? podList.safeParse(parseJson(text)) : undefined;
-  if (parsed?.success !== true) return [];
-  return parsed.data.items.flatMap(({ metadata, status: pod }) => {
+  if (parsed?.success !== true) return undefined;
+  const pods = parsed.data.items.flatMap(({ metadata, status: pod }) => {
     const containers = [...(pod?.initContainerStatuses ?? []), ...(pod?.containerStatuses ?? [])];
     const waiting = containers.find(({ state }) => state.waiting !== undefined);
     if (waiting === undefined) return [];
@@ -128,4 +136,5 @@ export function readWaitingPods(status: number, text: string): readonly string[]
     const what = ON_THE_WAY.has(reason) || reason === "" ? "is being started" : `has ${reason}`;
     return [`${metadata.name} ${what}${waiting.image === "" ? "" : ` (image ${waiting.image})`}`];
   });
+  return { waiting: pods, next: parsed.data.metadata?.continue ?? "" };
 }

@@ -69,8 +69,8 @@ export async function readNode(
   const seen = seenOf(state);
   // One that was there and is gone was deleted, also before it was ever ready.
   if (seen === "ready" || (seen === "registered" && found?.isAbsent === true)) return found;
-  const pods = isThere(found) ? (await askWaitingPods(host, node.name)).slice(0, PODS_SHOWN) : [];
-  return { isReady: false, isStarting: true, why: [whatFor(found), ...pods].join("; ") };
+  const pods = isThere(found) ? await askWaitingPods(host, node.name) : undefined;
+  return { isReady: false, isStarting: true, why: [whatFor(found), ...(pods ?? []).slice(0, PODS_SHOWN)].join("; ") };
 }
 
 function whatFor(found: Readiness | undefined): string {

@@ -22,8 +22,8 @@ export interface Cluster {
   readonly silence?: string;
   /** Why the Node is not ready; absent when it is, or where there is no kubelet. */
   readonly notReady?: string;
-  /** Pods of this node with a container that does not run, in words. */
-  readonly waitingPods: readonly string[];
+  /** Pods of this node with a container that does not run, in words; absent where they could not be listed. */
+  readonly waitingPods?: readonly string[];
 }
 
 export interface Outlook {
@@ -54,6 +54,8 @@ export function clusterLacks(before: Cluster, now: Cluster): readonly string[] {
   if (before.silence !== undefined) return [];
   if (now.silence !== undefined) return [`k0s does not answer: ${now.silence}`];
   if (before.notReady === undefined && now.notReady !== undefined) return [`the Node is not ready: ${now.notReady}`];
+  if (before.waitingPods === undefined) return [];
+  if (now.waitingPods === undefined) return ["the pods of this node can't be listed"];
   const [was, is] = [before.waitingPods.length, now.waitingPods.length];
   return is > was ? [`${is} pods do not run, before ${was}: ${now.waitingPods.slice(0, PODS_SHOWN).join(", ")}`] : [];
 }

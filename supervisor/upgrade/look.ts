@@ -62,12 +62,13 @@ export async function readGround(ports: Looking, document: Document): Promise<Re
 
 export async function readCluster({ host, state }: Looking, { role }: Document): Promise<Cluster> {
   const silence = await whatIsMissing(host);
-  if (silence !== undefined) return { silence, waitingPods: [] };
+  if (silence !== undefined) return { silence };
   const node = kubeletOf(state, role)?.name;
   if (node === undefined) return { waitingPods: [] };
   const readiness = await askReadiness(host, node);
   const waitingPods = await askWaitingPods(host, node);
-  return readiness?.isReady === true
-    ? { waitingPods }
-    : { notReady: readiness?.why ?? "its kubelet has not joined", waitingPods };
+  return {
+    ...(waitingPods === undefined ? {} : { waitingPods }),
+    ...(readiness?.isReady === true ? {} : { notReady: readiness?.why ?? "its kubelet has not joined" }),
+  };
 }

@@ -57,11 +57,20 @@ describe("the gates", () => {
     [{ k0sLoops: true }, "k0s ends and is started again and again: no such flag"],
     [{ isReady: false }, "the Node is not ready: no network plugin"],
     [{ waitingPods: 2 }, "2 pods do not run, before 0: web-0 has CrashLoopBackOff"],
+    [{ waitingPods: 230 }, "230 pods do not run, before 0"],
+    [{ listsPods: false }, "the pods of this node can't be listed"],
   ])("with %j gate B is not passed", async (health, why) => {
     const node = Object.assign(new TwoSlots(QUICK), { ails: onTrial(health) });
     await node.upgrade(NEW);
     expect(versionsOfK0s(node)).toEqual(["1.0.0", "1.1.0", "1.0.0"]);
     expect((await statusOf(node)).failed).toMatchObject([{ version: "1.1.0", reason: expect.stringContaining(why) }]);
+  });
+
+  test("pods that could not be listed before an upgrade were taken for running, and their waits blamed on the release", async () => {
+    const node = new TwoSlots(QUICK);
+    node.ails = (release) => (release === OLD ? { listsPods: false } : { waitingPods: 2 });
+    await node.upgrade(NEW);
+    expect(await statusOf(node)).toMatchObject({ running: { version: "1.1.0" }, failed: [] });
   });
 
   test("what did not work before is not asked for, an API that is turned off included", async () => {

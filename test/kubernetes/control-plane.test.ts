@@ -143,7 +143,7 @@ describe("a node asks as its kubelet", () => {
       await cluster.patchStatus("pod", name, { phase: "Pending", containerStatuses }, NAMESPACE);
     }
     expect(await askWaitingPods(host, "w1")).toEqual(["router-1 is being started (image router:2)"]);
-    expect(await askWaitingPods(host, "w2")).toEqual([]);
+    expect(await askWaitingPods(host, "w2")).toBeUndefined();
   });
 
   testNeeding(KUBERNETES, "whether there is to be a load balancer on it", async () => {

@@ -67,6 +67,7 @@ export const HEALTHY = {
   hasController: true,
   isReady: true,
   waitingPods: 0,
+  listsPods: true,
 };
 
 export type Health = typeof HEALTHY;
@@ -103,11 +104,17 @@ export function nodePrograms(health: () => Health, k0sVersion: () => string): Re
 export const nodeHttp =
   (health: () => Health): Http =>
   async ({ url }) => {
-    const { hasApi, isReady, waitingPods } = health();
+    const { hasApi, isReady, waitingPods, listsPods } = health();
+    if (url.includes("/pods") && !listsPods) return fail("timeout", "no answer");
     if (url.endsWith("/v1/health") && !hasApi) return fail("refused", "connection refused");
     const status = { containerStatuses: [{ state: { waiting: { reason: "CrashLoopBackOff" } } }] };
     const items = Array.from({ length: waitingPods }, (_, at) => ({ metadata: { name: `web-${at}` }, status }));
+    const from = Number(URL.parse(url)?.searchParams.get("continue"));
+    const pods = {
+      items: items.slice(from, from + 100),
+      metadata: { continue: from + 100 < waitingPods ? `${from + 100}` : "" },
+    };
     const conditions = [{ type: "Ready", status: isReady ? "True" : "False", message: "no network plugin" }];
-    const body = url.includes("/pods") ? { items } : { kind: "Node", status: { conditions } };
+    const body = url.includes("/pods") ? pods : { kind: "Node", status: { conditions } };
     return ok({ status: 200, url, body: Buffer.from(JSON.stringify(body)) });
   };
