@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { parseDocument } from "../config/load.ts";
 import { Secret } from "../kit/secret.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { type HashedInputs, inputHash, secretFingerprints } from "./input-hash.ts";
@@ -24,6 +25,29 @@ test("another order of a named list, or a spelt-out default, is the same input",
     backup: { enabled: false, schedule: "daily", path: "/var/lib/corium/backups", keep: 7 },
   };
   expect(inputHash(inputs({ document: spelt }))).toBe(inputHash(inputs()));
+});
+
+const PROXY = "proxy: {https: 'http://p:3128'";
+const KEY = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"A".repeat(43)}`;
+const BUNDLE = `images: [{name: a, sha256: ${"ab".repeat(32)}`;
+
+test.each([
+  [`${PROXY}, exceptions: ['2001:db8::1', a.net]}`, `${PROXY}, exceptions: [A.net, '2001:DB8:0::1', a.net]}`],
+  [`${PROXY}, user: me, password: sesame}`, `${PROXY}, user: me, password: "sesame\\n"}`],
+  [
+    "links: [{match: eno1, routes: [{to: 10.1.0.0/16}, {to: 10.2.0.0/16}]}]",
+    "links: [{match: eno1, routes: [{to: 10.2.0.0/16, metric: 100}, {to: 10.1.0.7/16}]}]",
+  ],
+  [`${BUNDLE}, url: 'http://d.lan/a'}]`, `${BUNDLE}, url: 'http://D.lan:80/a'}]`],
+  ["logs: {upload: 'https://l.lan'}", "logs: {upload: 'HTTPS://L.lan:443/'}"],
+  [`access: {ssh: [${KEY} ann]}`, `access: {ssh: ["${KEY}\\tann\\r\\n"]}`],
+])("%s counted as a change when it was spelt %s", (...spellings) => {
+  const hashes = spellings.map((blocks) => {
+    const { document, findings } = parseDocument(`role: single\n${blocks}`, { nowMs: 0 });
+    expect(findings).toEqual([]);
+    return document && inputHash(inputs({ document }));
+  });
+  expect(hashes[1]).toBe(hashes[0] ?? "no document");
 });
 
 test("each input counts", () => {

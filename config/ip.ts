@@ -72,3 +72,14 @@ export function isHostAddress({ family, value }: Ip): boolean {
   const first = value >> 24n;
   return first !== 0n && first !== 127n && first < 224n;
 }
+
+/** `::ffff:192.0.2.1` is how a program sees an IPv4 address. No link has it, and no packet comes from it. */
+export const isMapped = ({ family, value }: Ip): boolean => family === 6 && value >> 32n === 0xff_ffn;
+
+/** A host address in the form in which a link has it. */
+export const isMachineAddress = (ip: Ip): boolean => isHostAddress(ip) && !isMapped(ip);
+
+/** In the network, and neither its own address nor that of its broadcasts. */
+export const isMachineIn = (network: Cidr, ip: Ip): boolean =>
+  contains(network, ip) &&
+  (network.last - network.first < 2n || (ip.value !== network.first && (ip.family === 6 || ip.value !== network.last)));

@@ -63,8 +63,8 @@ export function quote(text: string): string {
   const safe = line.replace(/((?:token|pass|passphrase|key)["']?\s*[:\s]\s*)\S[^]*/i, "$1…");
   // `ID.SECRET` is the token that a join token holds.
   const bare = safe.replace(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/g, "…");
-  // `user:password@` of an address.
-  const nameless = bare.replace(/:\/\/\S*@(?!sha256:)/g, "://…@");
+  // `user:password@` of an address, with its scheme or without.
+  const nameless = bare.replace(/(:\/\/|^(?=[^\s:]+:(?!\/\/)))\S*@(?!sha256:)/g, "$1…@");
   const shown = nameless.replace(ENCODED, (word) => (isEncoded(word) ? "…" : word));
   return JSON.stringify(shown.length <= 60 ? shown : `${shown.slice(0, 56)}…`);
 }

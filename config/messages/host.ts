@@ -39,7 +39,11 @@ export const hostSays = {
   privateSshKey: (): Problem =>
     problem("compromised", "this is a private key", "make a new pair, and give the line of its .pub file"),
   caller: (text: string): Problem =>
-    problem("value", `${quote(text)} is neither an address nor a range`, "192.0.2.7, 192.0.2.0/24 or 2001:db8::/32"),
+    problem(
+      "value",
+      `${quote(text)} is no address or range that calls come from`,
+      "192.0.2.7, 192.0.2.0/24 or 2001:db8::/32",
+    ),
   listenAddress: (text: string): Problem =>
     problem(
       "value",

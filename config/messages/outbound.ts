@@ -34,6 +34,8 @@ export const outboundSays = {
     ),
   user: (): Problem =>
     problem("value", "wanted one line of at most 255 characters without a colon", "the password has its own field"),
+  longPassword: (most: number): Problem =>
+    problem("value", `wanted at most ${most} characters`, "give the password alone, not a file that holds it"),
   userMissing: (): Problem => problem("missing", "a password needs a user", "give user too"),
   proxyMissing: (): Problem =>
     problem("missing", "one of http and https is required", "registries and most else are reached by https"),
@@ -41,6 +43,4 @@ export const outboundSays = {
     problem("conflict", `a second entry for ${quote(host)}`, "put what both say into one"),
   plainMirror: (host: string): Problem =>
     problem("conflict", `the password of ${quote(host)} would go there unencrypted`, "reach this mirror by https"),
-  tooMany: (count: number, most: number): Problem =>
-    problem("value", `wanted at most ${most} entries, got ${count}`, "leave some out"),
 };

@@ -65,8 +65,6 @@ export const ruleSays = {
     problem("value", `wanted at most ${most} senders, got ${count}`, "let another node keep the backups of some"),
   duplicateSender: (): Problem =>
     problem("conflict", "a second sender with the same fingerprint", "a fingerprint is one node: keep one of them"),
-  tooManyBundles: (most: number): Problem =>
-    problem("value", `a node takes at most ${most} image bundles`, "put the images of several into one"),
   imagesWithoutPods: (): Problem =>
     problem(
       "no-effect",

@@ -7,6 +7,8 @@ export const valueSays = {
   empty: (): Problem => problem("value", "it is empty", "give it a value, or take it out"),
   range: (min: number, max: number, got: number): Problem =>
     problem("value", `wanted ${min} to ${max}, got ${got}`, "a whole number between the two"),
+  tooMany: (most: number, got: number): Problem =>
+    problem("value", `wanted at most ${most} entries, got ${got}`, "take some out"),
   inexact: (): Problem =>
     problem("value", "a whole number beyond 2^53 would be changed on the way to its reader", "quote it"),
   notFinite: (): Problem =>

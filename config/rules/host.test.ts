@@ -28,11 +28,24 @@ test.each([
   ["api: {listen: ['192.0.2.1:7443']}", "api.listen[0]"],
   ["api: {allowFrom: [192.0.2.7/8]}", "api.allowFrom[0]"],
   ["api: {allowFrom: [office]}", "api.allowFrom[0]"],
+  ["api: {allowFrom: ['::ffff:192.0.2.7']}", "api.allowFrom[0]"],
+  ["logs: {upload: 'https://logs.example.net/upload/.'}", "logs.upload"],
+  ["logs: {upload: 'https://logs.example.net:0'}", "logs.upload"],
   ["api: {allowFrom: []}", "api.allowFrom"],
   ["api: {allowFrom: }", "api.allowFrom"],
   ["api: {enabled: false, listen: [192.0.2.1]}", "api.listen"],
 ])("%s is refused at %s", (blocks, path) => {
   expect(findingsOf(single(blocks))).toMatchObject([{ severity: "error", path }]);
+});
+
+test.each([
+  ["node", "modules", "nbd"],
+  ["access", "ssh", ANN],
+  ["api", "listen", "192.0.2.1"],
+  ["api", "allowFrom", "192.0.2.1"],
+])("%s.%s took a list of any length", (block, field, entry) => {
+  const findings = findingsOf(single(`${block}: {${field}: [${`${entry},`.repeat(257)}]}`));
+  expect(findings).toMatchObject([{ path: `${block}.${field}`, message: "wanted at most 256 entries, got 257" }]);
 });
 
 test("a private key is called one, and not shown", () => {

@@ -45,6 +45,19 @@ ruleCases([
   links("one address twice", `{${FIXED}}, {match: eno2, addresses: [192.0.2.10/25]}`, "conflict links[1].addresses[0]"),
   links("a gateway elsewhere", `{${FIXED}, gateway: 198.51.100.1}`, "conflict links[0].gateway"),
   links("itself as its gateway", `{${FIXED}, gateway: 192.0.2.10}`, "conflict links[0].gateway"),
+  links("the broadcast address as its gateway", `{${FIXED}, gateway: 192.0.2.255}`, "conflict links[0].gateway"),
+  links("IPv4 written as IPv6", '{match: eno1, addresses: ["::ffff:192.0.2.10/120"]}', "value links[0].addresses[0]"),
+  links(
+    "one route in two spellings",
+    `{${FIXED}, routes: [{to: 10.1.0.0/16}, {to: 10.1.0.5/16}]}`,
+    "conflict links[0].routes[1].to",
+  ),
+  links(
+    "a default route that ties with the gateway",
+    `{${FIXED}, gateway: 192.0.2.1, routes: [{to: 0.0.0.0/0, via: 192.0.2.2}]}`,
+    "conflict links[0].routes[0].to",
+  ),
+  links("a spare gateway", `{${FIXED}, gateway: 192.0.2.1, routes: [{to: 0.0.0.0/0, via: 192.0.2.2, metric: 101}]}`),
   links("two gateways", `{${FIXED}, gateway: [192.0.2.1, 192.0.2.2]}`, "conflict links[0].gateway[1]"),
   links(
     "a router of another family",

@@ -1,7 +1,7 @@
-import { contains, isLinkLocal, parseCidr, parseIp } from "../ip.ts";
+import { isLinkLocal, isMachineIn, parseCidr, parseIp } from "../ip.ts";
 import { linkSays } from "../messages/links.ts";
 import { formatPath, type Path } from "../path.ts";
-import { ETHERNET_MTU, plainCard, ROUTE_METRIC } from "../schema/links.ts";
+import { ETHERNET_MTU, plainCard, plainNetwork, ROUTE_METRIC } from "../schema/links.ts";
 import type { DocumentDraft } from "../schema/root.ts";
 import { checkExclusive, entries, type RuleContext } from "./rule.ts";
 
@@ -28,13 +28,10 @@ export function checkLinks(context: RuleContext): void {
   ];
   checkOnce(context, [...names, ...members], plainCard);
   checkOnce(context, links.flatMap(tagOf));
-  checkOnce(context, links.flatMap(routesOf));
+  const gateways = links.flatMap(([at, { gateway }]) => placed([...at, "gateway"], gateway));
+  checkOnce(context, [...firstGateways(context, gateways), ...links.flatMap(routesOf)]);
   const addresses = links.flatMap(([at, link]) => placed([...at, "addresses"], link.addresses));
   checkOnce(context, addresses, (text) => String(parseCidr(text)?.ip.value));
-  checkGateways(
-    context,
-    links.flatMap(([at, { gateway }]) => placed([...at, "gateway"], gateway)),
-  );
   const virtual = parseCidr(context.draft.ha?.virtualIP ?? "")?.ip.value;
   for (const [path, text] of addresses) {
     if (virtual !== undefined && parseCidr(text)?.ip.value === virtual) context.report(path, linkSays.virtual(text));
@@ -54,9 +51,11 @@ const tagOf = ([at, { vlan }]: readonly [Path, LinkDraft]): readonly Placed[] =>
     ? []
     : [[[...at, "vlan", "id"], `${vlan.id} on ${plainCard(vlan.link)}`]];
 
+const routeName = (to: string, metric: number): string => `${plainNetwork(to)}, metric ${metric}`;
+
 const routesOf = ([at, { routes }]: readonly [Path, LinkDraft]): readonly Placed[] =>
   entries(routes).flatMap(([index, { to, metric = ROUTE_METRIC }]) =>
-    placed([...at, "routes", index, "to"], to && `${to}, metric ${metric}`),
+    placed([...at, "routes", index, "to"], to && routeName(to, metric)),
   );
 
 function checkOnce(context: RuleContext, all: readonly Placed[], keyOf = (text: string): string => text): void {
@@ -106,14 +105,17 @@ function checkRouters(context: RuleContext, at: Path, link: LinkDraft): void {
     // What a lease will be is not known here.
     if (ip === undefined || (ip.family === 4 ? link.dhcp4 : link.dhcp6) === true) continue;
     const isNear = own.some(
-      (cidr) => contains(cidr, ip) || (cidr.ip.family === 6 && ip.family === 6 && isLinkLocal(ip)),
+      (cidr) => isMachineIn(cidr, ip) || (cidr.ip.family === 6 && ip.family === 6 && isLinkLocal(ip)),
     );
     if (!isNear || own.some((cidr) => cidr.ip.value === ip.value)) context.report(path, linkSays.offLink(text));
   }
 }
 
-function checkGateways(context: RuleContext, gateways: readonly Placed[]): void {
-  for (const [family, [first, ...more]] of Map.groupBy(gateways, ([, text]) => (text.includes(":") ? 6 : 4))) {
-    for (const [path] of more) context.report(path, linkSays.secondGateway(family, formatPath(first?.[0] ?? [])));
-  }
+/** The routes that gateways are. A second one of a family is reported, and is not among them. */
+function firstGateways(context: RuleContext, gateways: readonly Placed[]): readonly Placed[] {
+  return [...Map.groupBy(gateways, ([, text]) => (text.includes(":") ? 6 : 4))].map(([family, [first, ...more]]) => {
+    const at = first?.[0] ?? [];
+    for (const [path] of more) context.report(path, linkSays.secondGateway(family, formatPath(at)));
+    return [at, routeName(family === 6 ? "::/0" : "0.0.0.0/0", ROUTE_METRIC)];
+  });
 }

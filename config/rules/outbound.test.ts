@@ -22,6 +22,11 @@ ruleCases([
   ["two exceptions in one", proxy({ exceptions: ["a.net,b.net"] }), "value proxy.exceptions[0]"],
   ["a star", proxy({ exceptions: ["*.a.net"] }), "value proxy.exceptions[0]"],
   ["too many", proxy({ exceptions: Array.from({ length: 257 }, (_, n) => `h${n}`) }), "value proxy.exceptions"],
+  [
+    "a password that k0s could not be started with",
+    proxy({ ...login, password: "x".repeat(8193) }),
+    "value proxy.password",
+  ],
   ["a user alone", proxy({ user: "me" }), "missing proxy.password"],
   ["a password alone", registry({ password: "open sesame" }), "missing registries[0].user"],
   ["a user with a colon", registry({ ...login, user: "a:b" }), "value registries[0].user"],
@@ -42,9 +47,13 @@ ruleCases([
   ],
 ]);
 
-test("a password in an address is refused, and not shown", () => {
-  const { findings } = parseDocument(proxy({ https: "http://me:sesame@proxy:3128" }), { nowMs: 0 });
-  expect(findings).toMatchObject([{ path: "proxy.https", hint: expect.stringContaining("passwordFrom") }]);
+test.each([
+  ["proxy.https", proxy({ https: "http://me:sesame@proxy:3128" }), "passwordFrom"],
+  ["registries[0].host", registry({ host: "me:sesame@r.example.net" }), "docker.io"],
+  ["proxy.exceptions[0]", proxy({ exceptions: ["me:sesame@r.example.net"] }), "example.net"],
+])("a password in the address of %s is refused, and not shown", (path, text, cure) => {
+  const { findings } = parseDocument(text, { nowMs: 0 });
+  expect(findings).toMatchObject([{ path, hint: expect.stringContaining(cure) }]);
   expect(JSON.stringify(findings)).not.toContain("sesame");
 });
 

@@ -1,7 +1,6 @@
 import { outboundSays } from "../messages/outbound.ts";
 import { ruleSays } from "../messages/rules.ts";
 import type { Path } from "../path.ts";
-import { MAX_ENTRIES } from "../schema/outbound.ts";
 import { checkExclusive, checkSource, entries, type RuleContext } from "./rule.ts";
 
 export function checkProxy(context: RuleContext): void {
@@ -10,12 +9,10 @@ export function checkProxy(context: RuleContext): void {
   if (!context.given(["proxy", "http"]) && !context.given(["proxy", "https"])) {
     context.report(["proxy", "https"], outboundSays.proxyMissing());
   }
-  checkCount(context, ["proxy", "exceptions"], proxy.exceptions);
   checkLogin(context, ["proxy"]);
 }
 
 export function checkRegistries(context: RuleContext): void {
-  checkCount(context, ["registries"], context.draft.registries);
   const registries = entries(context.draft.registries);
   const withUser = new Set(registries.flatMap(([, { host, user }]) => (user && host?.toLowerCase()) ?? []));
   const seen = new Set<string>();
@@ -23,7 +20,6 @@ export function checkRegistries(context: RuleContext): void {
     const path = ["registries", index];
     checkLogin(context, path);
     checkSource(context, [...path, "passwordFrom"], registry.passwordFrom);
-    checkCount(context, [...path, "mirrors"], registry.mirrors);
     for (const [at, mirror] of entries(registry.mirrors)) {
       const { protocol, host } = new URL(mirror);
       if (protocol === "http:" && withUser.has(host)) {
@@ -35,10 +31,6 @@ export function checkRegistries(context: RuleContext): void {
     if (seen.has(host)) context.report([...path, "host"], outboundSays.duplicateHost(host));
     seen.add(host);
   }
-}
-
-function checkCount(context: RuleContext, path: Path, list: readonly unknown[] = []): void {
-  if (list.length > MAX_ENTRIES) context.report(path, outboundSays.tooMany(list.length, MAX_ENTRIES));
 }
 
 /** A user and exactly one password, or neither. */

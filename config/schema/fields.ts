@@ -43,6 +43,25 @@ export function wholeNumber(min: number, max: number): z.ZodInt {
     .meta({ minimum: min, maximum: max });
 }
 
+/** The most entries of a list that no program limits. */
+export const MAX_ENTRIES = 256;
+
+export const atMost = <T extends z.ZodType>(most: number, item: T) =>
+  z
+    .array(item)
+    .superRefine(({ length }, context) => {
+      if (length <= most) return;
+      const found = valueSays.tooMany(most, length);
+      context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
+    })
+    .meta({ maxItems: most });
+
+/** The normal form of a list whose order means nothing: sorted and each once, as `spell` writes it. An empty list is none. */
+export const asSet =
+  (spell: (entry: string) => string) =>
+  (list: readonly string[] = []): readonly string[] | undefined =>
+    list.length === 0 ? undefined : [...new Set(list.map(spell))].toSorted();
+
 export const label = text((value) => (isLabel(value) ? undefined : valueSays.label(value)), {
   pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$",
   maxLength: 63,
@@ -78,6 +97,15 @@ function isUrl(value: string, protocols: readonly string[]): boolean {
   const url = new URL(value);
   return protocols.includes(url.protocol) && url.hostname !== "" && url.username === "" && url.password === "";
 }
+
+/** Host, port and path, of which nothing needs quoting in a unit's environment or in TOML. */
+export const isPlainUrl = (value: string): boolean =>
+  value.length <= 2048 &&
+  /^https?:\/\/(?:\w[\w.-]*|\[[0-9a-f:.]+\])(?::[1-9]\d{0,4})?(?:\/[\w.~-]+)*\/?$/i.test(value) &&
+  URL.canParse(value);
+
+/** The host in lower case, without a default port or a last slash. */
+export const plainUrl = (given?: string): string | undefined => given && new URL(given).href.replace(/\/$/, "");
 
 export const absolutePath = text((value) => (isNormalPath(value) ? undefined : valueSays.absolutePath()), {
   pattern: "^/.*[^/]$",

@@ -1,18 +1,12 @@
 /** Settings of the host: kernel modules, the kubelet, the journal, SSH, and who reaches the API. */
 import * as z from "zod";
 import { hasPrivateKey } from "../certificate.ts";
-import { isHostAddress, isLinkLocal, maskCidr, parseCidr, parseIp } from "../ip.ts";
+import { isLinkLocal, isMachineAddress, isMapped, maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
 import { hostSays } from "../messages/host.ts";
 import { valueSays } from "../messages/values.ts";
 import { formatMebibytes, parseMebibytes } from "../size.ts";
 import { isSshKey } from "../ssh-key.ts";
-import { text, wholeNumber } from "./fields.ts";
-
-/** In order and each once, as `spell` writes it; an empty list is none. */
-const asSet =
-  (spell: (entry: string) => string) =>
-  (list: readonly string[] = []): readonly string[] | undefined =>
-    list.length === 0 ? undefined : [...new Set(list.map(spell))].toSorted();
+import { asSet, atMost, isPlainUrl, MAX_ENTRIES, plainUrl, text, wholeNumber } from "./fields.ts";
 
 function size(leastMiB: number, mostMiB: number) {
   const range = `${formatMebibytes(leastMiB)} to ${formatMebibytes(mostMiB)}`;
@@ -30,14 +24,16 @@ function size(leastMiB: number, mostMiB: number) {
 /** To the kernel a hyphen in a module's name is an underscore. */
 export const moduleName = (written: string): string => written.replaceAll("-", "_");
 
-export const modules = z
-  .array(text((value) => (/^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostSays.moduleName(value))))
+export const modules = atMost(
+  MAX_ENTRIES,
+  text((value) => (/^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostSays.moduleName(value))),
+)
   .optional()
   .meta({
     class: "host",
     normal: asSet(moduleName),
     description: "Kernel modules that are loaded at once and at each boot. One that is removed stays until the next.",
-    rule: "names of modules that the image has",
+    rule: `names of modules that the image has; at most ${MAX_ENTRIES}`,
     examples: [["ip_vs", "nbd"]],
   });
 
@@ -104,8 +100,7 @@ export const kubelet = z
   });
 
 /** systemd-journal-upload puts `/upload` behind it. */
-const isCollector = (value: string): boolean =>
-  /^https?:\/\/[\w.:[\]-]+(?:\/[\w.-]+)*\/?$/.test(value) && URL.canParse(value) && !/\/upload\/?$/.test(value);
+const isCollector = (value: string): boolean => isPlainUrl(value) && !/\/upload\/?$/.test(new URL(value).pathname);
 
 export const logs = z
   .strictObject({
@@ -119,7 +114,7 @@ export const logs = z
       .meta({
         class: "host",
         valueless: "told",
-        normal: (url?: string) => url && new URL(url).href.replace(/\/$/, ""),
+        normal: plainUrl,
         description: "A collector that is sent the whole journal, in the protocol of systemd-journal-upload.",
         rule: "an https or http URL without /upload at its end",
         examples: ["https://logs.example.net:19532"],
@@ -128,21 +123,22 @@ export const logs = z
   .optional()
   .meta({ description: "The node's journal.", examples: [{ maxSize: "1Gi" }] });
 
+const spellKey = (line: string): string => line.trim().replace(/[ \t]+/g, " ");
+
 const sshKey = text((value) => {
   if (hasPrivateKey(value)) return hostSays.privateSshKey();
-  return isSshKey(value.trim()) ? undefined : hostSays.sshKey();
+  return isSshKey(spellKey(value)) ? undefined : hostSays.sshKey();
 });
 
 export const access = z
   .strictObject({
-    ssh: z
-      .array(sshKey)
+    ssh: atMost(MAX_ENTRIES, sshKey)
       .optional()
       .meta({
         class: "host",
-        normal: asSet((line) => line.trim().replace(/ +/g, " ")),
+        normal: asSet(spellKey),
         description: "Public keys that may log in as root, on port 22. The daemon runs only while there is one.",
-        rule: "lines of .pub files (ssh-ed25519 AAAA… ann@example.net), without options",
+        rule: `lines of .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_ENTRIES}`,
         // No key is short enough for the 80 columns of `explain`.
         examples: [[]],
       }),
@@ -150,45 +146,41 @@ export const access = z
   .optional()
   .meta({ description: "Ways into the node beside the API.", examples: [{ ssh: [] }] });
 
-/** As URLs have it: the shortest form, in lower case. */
-const spellAddress = (address: string): string => URL.parse(`http://[${address}]`)?.hostname.slice(1, -1) ?? address;
+const spellRange = (written: string): string =>
+  plainIp(written.includes("/") ? written : `${written}/${written.includes(":") ? 128 : 32}`);
 
-function spellRange(written: string): string {
-  const [address = "", prefix = address.includes(":") ? "128" : "32"] = written.split("/");
-  return `${spellAddress(address)}/${prefix}`;
-}
-
-export const listen = z
-  .array(
-    text((value) => {
-      const ip = parseIp(value);
-      return ip !== undefined && isHostAddress(ip) && !isLinkLocal(ip) ? undefined : hostSays.listenAddress(value);
-    }),
-  )
+export const listen = atMost(
+  MAX_ENTRIES,
+  text((value) => {
+    const ip = parseIp(value);
+    return ip !== undefined && isMachineAddress(ip) && !isLinkLocal(ip) ? undefined : hostSays.listenAddress(value);
+  }),
+)
   .optional()
   .meta({
     class: "guarded",
     valueless: "refused",
-    normal: asSet(spellAddress),
+    normal: asSet(plainIp),
     description: "The node's addresses at which operators are served. Default, and while it has none of these: all.",
-    rule: "IPs, at least one; the port is always 7443",
+    rule: `1 to ${MAX_ENTRIES} IPs; the port is always 7443`,
     examples: [["192.0.2.11"]],
   });
 
-export const allowFrom = z
-  .array(
-    text((value) => {
-      const cidr = parseCidr(value);
-      if (cidr?.hasHostBits === true) return valueSays.hostBits(value, maskCidr(value));
-      return (cidr ?? parseIp(value)) === undefined ? hostSays.caller(value) : undefined;
-    }),
-  )
+export const allowFrom = atMost(
+  MAX_ENTRIES,
+  text((value) => {
+    const cidr = parseCidr(value);
+    if (cidr?.hasHostBits === true) return valueSays.hostBits(value, maskCidr(value));
+    const ip = cidr?.ip ?? parseIp(value);
+    return ip === undefined || isMapped(ip) ? hostSays.caller(value) : undefined;
+  }),
+)
   .optional()
   .meta({
     class: "guarded",
     valueless: "refused",
     normal: asSet(spellRange),
     description: "Where operators may call from. Default: anywhere. Calls between nodes need no entry.",
-    rule: "IPs and ranges, at least one",
+    rule: `1 to ${MAX_ENTRIES} IPs and ranges`,
     examples: [["192.0.2.0/24", "2001:db8::7"]],
   });

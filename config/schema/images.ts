@@ -1,8 +1,8 @@
 import * as z from "zod";
 import { valueSays } from "../messages/values.ts";
-import { label, text, webUrl } from "./fields.ts";
+import { absentIfEmpty, atMost, label, text, webUrl } from "./fields.ts";
 
-export const MAX_IMAGE_BUNDLES = 32;
+const MAX_IMAGE_BUNDLES = 32;
 
 const SHA256 = /^[0-9A-Fa-f]{64}$/;
 const FILE_NAME = /^\w[\w.+-]{0,127}$/;
@@ -28,19 +28,19 @@ const bundle = z.strictObject({
       examples: ["k0s-images.tar"],
     }),
   url: webUrl.optional().meta({
+    normal: (given?: string) => given && new URL(given).href,
     description: "Where the node downloads it.",
     rule: "http or https, no user or password in it; at most one of seed and url",
     examples: ["http://depot.example.net/k0s-images.tar"],
   }),
 });
 
-export const images = z
-  .array(bundle)
+export const images = atMost(MAX_IMAGE_BUNDLES, bundle)
   .optional()
   .meta({
     class: "safe",
     isSet: true,
-    normal: (given?: readonly unknown[]) => (given?.length === 0 ? undefined : given),
+    normal: absentIfEmpty,
     description:
       "Bundles of container images, plain tar files, that are on the node before k0s starts. One without seed and url is sent with `cctl images push`.",
     rule: `at most ${MAX_IMAGE_BUNDLES}`,

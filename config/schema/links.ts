@@ -1,9 +1,9 @@
 import * as z from "zod";
-import { isHostAddress, maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
+import { isMachineAddress, isMachineIn, maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
 import { linkSays } from "../messages/links.ts";
 import { valueSays } from "../messages/values.ts";
 import { isDnsName, isInterfaceName, isLinkName, isMac } from "../names.ts";
-import { CIDR_FORM, host, text, wholeNumber } from "./fields.ts";
+import { atMost, CIDR_FORM, host, text, wholeNumber } from "./fields.ts";
 
 /** The metric of a gateway, and of a route that names none: it wins over what DHCP and router advertisements offer. */
 export const ROUTE_METRIC = 100;
@@ -19,27 +19,15 @@ const card = text((value) => (isLinkName(value) || isMac(value) ? undefined : va
 
 const address = text((value) => {
   const ip = parseIp(value);
-  return ip !== undefined && isHostAddress(ip) ? undefined : linkSays.address(value);
+  return ip !== undefined && isMachineAddress(ip) ? undefined : linkSays.address(value);
 });
 
 function isOwnAddress(value: string): boolean {
   const cidr = parseCidr(value);
-  if (cidr === undefined || cidr.prefix === 0 || !isHostAddress(cidr.ip)) return false;
-  const { ip, first, last } = cidr;
-  return last - first < 2n || (ip.value !== first && (ip.family === 6 || ip.value !== last));
+  return cidr !== undefined && cidr.prefix > 0 && isMachineAddress(cidr.ip) && isMachineIn(cidr, cidr.ip);
 }
 
 const isNewName = (value: string): boolean => /^[a-z]/.test(value) && isInterfaceName(value.replaceAll(".", "-"));
-
-const atMost = <T extends z.ZodType>(most: number, item: T) =>
-  z
-    .array(item)
-    .superRefine(({ length }, context) => {
-      if (length <= most) return;
-      const problem = linkSays.tooMany(most, length);
-      context.addIssue({ code: "custom", message: problem.message, params: { problem } });
-    })
-    .meta({ maxItems: most });
 
 const distinct =
   (plain: (text: string) => string) =>
@@ -69,9 +57,11 @@ const vlan = z.strictObject({
   id: wholeNumber(1, 4094).meta({ description: "Its tag.", rule: "1 to 4094; once on a link", examples: [7] }),
 });
 
+export const plainNetwork = (cidr: string): string => plainIp(maskCidr(cidr));
+
 const route = z.strictObject({
   to: text((value) => (parseCidr(value) === undefined ? valueSays.ipWithPrefix(value) : undefined), CIDR_FORM).meta({
-    normal: (to: string) => plainIp(maskCidr(to)),
+    normal: plainNetwork,
     description: "The network that it leads to.",
     rule: "IP/prefix",
     examples: ["198.51.100.0/24"],
@@ -87,6 +77,11 @@ const route = z.strictObject({
     .default(ROUTE_METRIC)
     .meta({ description: "Of two routes to one network the lower wins.", rule: "1 to 65535", examples: [200] }),
 });
+
+function sortedRoutes(routes: readonly z.input<typeof route>[] = []): readonly unknown[] {
+  const keyOf = ({ to, metric = ROUTE_METRIC }: z.input<typeof route>): string => `${plainNetwork(to)} ${metric}`;
+  return routes.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
+}
 
 const link = z.strictObject({
   match: card.optional().meta({
@@ -114,7 +109,7 @@ const link = z.strictObject({
     .default([])
     .meta({
       normal: distinct(plainIp),
-      description: "Its fixed addresses.",
+      description: "Its fixed addresses. Their order counts: the node may be known by the first.",
       rule: "IP/prefix, at most 16; in no range of the cluster or of an overlay",
       examples: [["192.0.2.10/24", "2001:db8::10/64"]],
     }),
@@ -127,7 +122,7 @@ const link = z.strictObject({
     .default(false)
     .meta({ description: "Whether it takes router advertisements and asks DHCPv6.", examples: [true] }),
   gateway: z
-    .union([address, z.array(address)])
+    .union([address, atMost(2, address)])
     .default([])
     .meta({
       valueless: "told",
@@ -139,6 +134,7 @@ const link = z.strictObject({
   routes: atMost(64, route)
     .default([])
     .meta({
+      normal: sortedRoutes,
       description: "Further routes.",
       rule: "at most 64",
       examples: [[{ to: "198.51.100.0/24", via: "192.0.2.254" }]],

@@ -1,15 +1,27 @@
 /** What leaves the node: whom it trusts, through which proxy it goes, and where its images come from. */
 import * as z from "zod";
 import { canonicalCertificates, hasPrivateKey, readCertificates } from "../certificate.ts";
-import { maskCidr, parseCidr, parseIp } from "../ip.ts";
+import { maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
 import type { Problem } from "../messages/codes.ts";
 import { outboundSays } from "../messages/outbound.ts";
 import { ruleSays } from "../messages/rules.ts";
 import { isDnsName } from "../names.ts";
-import { absentIfEmpty, absolutePath, anyText, secretSource, text } from "./fields.ts";
+import {
+  absentIfEmpty,
+  absolutePath,
+  asSet,
+  atMost,
+  isPlainUrl,
+  MAX_ENTRIES,
+  plainUrl,
+  secretSource,
+  text,
+} from "./fields.ts";
 
-/** The most registries, mirrors of one, and exceptions. */
-export const MAX_ENTRIES = 256;
+/** The proxy's is in the environment of k0s, and the kernel starts no program with a variable of 128 KiB. */
+const LONGEST_PASSWORD = 8192;
+
+const MAX_MIRRORS = 16;
 
 const CA_EXAMPLE = `-----BEGIN CERTIFICATE-----
 MIIBhTCCASugAwIBAgIUCiUjLRKgqMuNJ5UO+PYgNY9nRHgwCgYIKoZIzj0EAwIw
@@ -34,38 +46,30 @@ const certificates = text((pem) => {
 
 export const trust = z
   .strictObject({
-    certificates: z
-      .array(certificates)
+    certificates: atMost(MAX_ENTRIES, certificates)
       .optional()
       .meta({
         class: "safe",
         normal: (given?: readonly string[]) => absentIfEmpty(canonicalCertificates(given?.join("\n") ?? "")),
         description: "CAs that Corium, k0s, helm and containerd trust beside the public ones. A change restarts k0s.",
-        rule: "PEM, one or more certificates in each entry, no key",
+        rule: `PEM, one or more certificates in each entry, no key; at most ${MAX_ENTRIES} entries`,
         examples: [[CA_EXAMPLE]],
       }),
   })
   .optional()
   .meta({ description: "Whom the node trusts when it calls out.", examples: [{ certificates: [CA_EXAMPLE] }] });
 
-/** Nothing in these needs quoting, in a unit's environment or in TOML. */
-const PROXY_URL = /^https?:\/\/(?:[a-z0-9.-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?\/?$/i;
-const MIRROR_URL = /^https?:\/\/(?:[a-z0-9.-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?(?:\/[\w.~-]+)*\/?$/i;
-
-const url = (form: RegExp, wrong: () => Problem) =>
+const url = (isRight: (value: string) => boolean, wrong: () => Problem) =>
   text(
     (value) => {
       if (value.includes("@")) return outboundSays.passwordInUrl();
-      return value.length <= 2048 && form.test(value) && URL.canParse(value) ? undefined : wrong();
+      return isRight(value) ? undefined : wrong();
     },
     { pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$" },
   );
 
-/** Lower case, without a default port or a last slash. */
-const plainUrl = (given?: string): string | undefined => given && new URL(given).href.replace(/\/$/, "");
-
 const proxyUrl = (scheme: string) =>
-  url(PROXY_URL, outboundSays.proxyUrl)
+  url((value) => isPlainUrl(value) && new URL(value).pathname === "/", outboundSays.proxyUrl)
     .optional()
     .meta({
       class: "safe",
@@ -88,26 +92,32 @@ const login = (where: string) => ({
       rule: "one line without a colon; with exactly one of password and passwordFrom",
       examples: ["harbour"],
     }),
-  password: anyText.optional().meta({
-    class: "safe",
-    hidden: "always",
-    description: "The password of that user. White space around it is not part of it.",
-    rule: "only with user",
-    examples: ["from-your-admin"],
-  }),
+  password: text((value) =>
+    value.length <= LONGEST_PASSWORD ? undefined : outboundSays.longPassword(LONGEST_PASSWORD),
+  )
+    .optional()
+    .meta({
+      class: "safe",
+      hidden: "always",
+      normal: (given?: string) => given?.trim(),
+      description: "The password of that user. White space around it is not part of it.",
+      rule: `only with user; at most ${LONGEST_PASSWORD} characters`,
+      examples: ["from-your-admin"],
+    }),
 });
 
 export const proxy = z
   .strictObject({
     http: proxyUrl("http"),
     https: proxyUrl("https"),
-    exceptions: z
-      .array(text((value) => (isException(value) ? undefined : outboundSays.exception(value))))
+    exceptions: atMost(
+      MAX_ENTRIES,
+      text((value) => (isException(value) ? undefined : outboundSays.exception(value))),
+    )
       .optional()
       .meta({
         class: "safe",
-        isSet: true,
-        normal: (given?: readonly string[]) => absentIfEmpty(given?.map((one) => maskCidr(one.toLowerCase()))),
+        normal: asSet((one) => plainIp(maskCidr(one.toLowerCase()))),
         description: "What is called directly, beside the cluster's own ranges and the networks that the node is on.",
         rule: `a name (with all below it), .name (only those below), an address or a range; at most ${MAX_ENTRIES}`,
         examples: [["example.net", "192.0.2.0/24"]],
@@ -148,14 +158,13 @@ const registry = z.strictObject({
     rule: "a name or an IPv4 address, with a port or without; unique",
     examples: ["docker.io", "registry.example.net:5000"],
   }),
-  mirrors: z
-    .array(url(MIRROR_URL, outboundSays.mirrorUrl))
+  mirrors: atMost(MAX_MIRRORS, url(isPlainUrl, outboundSays.mirrorUrl))
     .optional()
     .meta({
       class: "safe",
       normal: (given?: readonly string[]) => absentIfEmpty([...new Set(given?.map(plainUrl))]),
       description: "Asked first, in this order. A mirror has the CA and the user of the entry for its own host.",
-      rule: `https or http, no user or password in it; a path that begins with /v2/ is the root of its API; at most ${MAX_ENTRIES}`,
+      rule: `https or http, no user or password in it; a path that begins with /v2/ is the root of its API; at most ${MAX_MIRRORS}`,
       examples: [["https://registry.example.net:5000"]],
     }),
   ca: certificates.optional().meta({
@@ -169,8 +178,7 @@ const registry = z.strictObject({
   passwordFrom: secretSource("that password", "safe"),
 });
 
-export const registries = z
-  .array(registry)
+export const registries = atMost(MAX_ENTRIES, registry)
   .optional()
   .meta({
     entry: "safe",

@@ -71,6 +71,7 @@ const decodeSamples: Samples<typeof decodeSays> = {
 const valueSamples: Samples<typeof valueSays> = {
   empty: [[]],
   range: [[1, 255, 300]],
+  tooMany: [[3, 4]],
   inexact: [[]],
   notFinite: [[]],
   label: [["Harbour"]],
@@ -156,7 +157,6 @@ const ruleSamples: Samples<typeof ruleSays> = {
   noRecipients: [[]],
   manySenders: [[70, 64]],
   duplicateSender: [[]],
-  tooManyBundles: [[32]],
   imagesWithoutPods: [[]],
   imagesPulledAlways: [[]],
   sendersWithoutApi: [[]],
@@ -240,7 +240,6 @@ const linkSamples: Samples<typeof linkSays> = {
   ownAddress: [["192.0.2.0/24"]],
   name: [["Bond 0"]],
   domain: [["a b"]],
-  tooMany: [[3, 4]],
   kindMissing: [[]],
   nameMissing: [[]],
   membersMissing: [[]],
@@ -269,7 +268,7 @@ const outboundSamples: Samples<typeof outboundSays> = {
   proxyMissing: [[]],
   duplicateHost: [["docker.io"]],
   plainMirror: [["mirror.example.net"]],
-  tooMany: [[300, 256]],
+  longPassword: [[8192]],
 };
 
 const hostSamples: Samples<typeof hostSays> = {
