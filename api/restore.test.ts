@@ -3,6 +3,9 @@ import { describe, expect, test } from "bun:test";
 import type { BackupFacts } from "../backup/model.ts";
 import { fail } from "../kit/app-error.ts";
 import { ok } from "../kit/result.ts";
+import { IMAGE_LIST } from "../provision/images/render.ts";
+import { PROXY_FILE } from "../provision/outbound/passwords.ts";
+import { TRUST_FILE } from "../provision/outbound/render.ts";
 import { isOver } from "../state/model.ts";
 import { readDates } from "../state/restored.ts";
 import { beginRun } from "../state/runner.ts";
@@ -203,6 +206,14 @@ describe("a machine that waits for a document", () => {
     ).toEqual(["as in the backup", "hunter2", "given since"]);
     expect(host.paths().filter((path) => host.text(path) === "the former machine's")).toEqual([]);
     expect([state.claim.get()?.fingerprint, host.paths("/run/corium/restore")]).toEqual(["SHA256:own", []]);
+  });
+
+  test("the former machine's proxy, CAs and bundles came along, though its new document has none", async () => {
+    const { host, api, firstBoot } = await machine();
+    const rendered = [PROXY_FILE, TRUST_FILE, IMAGE_LIST];
+    const backup = await openedBackup({}, { files: rendered.map((path) => file(path, "the former machine's")) });
+    await askToRestore(api, backup, { document: SINGLE });
+    expect([await firstBoot(), rendered.filter((path) => host.node(path) !== undefined)]).toEqual([0, []]);
   });
 
   test("disks that it does not have are said beforehand, and a given document has others", async () => {

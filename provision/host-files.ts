@@ -3,7 +3,6 @@ import type { Document } from "../config/document.ts";
 import { parseMebibytes } from "../config/size.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
 
-// None is in /etc/corium: a restore takes that folder to another machine, whatever the document there says.
 export const MODULES_FILE = "/etc/modules-load.d/90-corium.conf";
 export const JOURNAL_FILE = "/etc/systemd/journald.conf.d/90-corium.conf";
 export const UPLOAD_FILE = "/etc/default/corium-log-upload";

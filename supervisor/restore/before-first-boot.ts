@@ -3,6 +3,7 @@ import type { NodeFile } from "../../backup/model.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
+import { partOf } from "../../provision/parts/table.ts";
 import { givenArchive } from "../../provision/restore/first-boot.ts";
 import { inTurn } from "../../provision/restore/in-turn.ts";
 import { workFolder } from "../../provision/restore/swap.ts";
@@ -12,13 +13,16 @@ import type { PlannedRestore, RestorePorts } from "./model.ts";
 
 const PRIVATE = { mode: 0o600 } as const;
 
+/** What the former machine was given. What its document rendered there is for the next one's to render, or not. */
+const isGiven = (path: string): boolean => /^\/etc\/corium(?:\/[^./][^/]*)+$/.test(path) && partOf(path) === undefined;
+
 /** Once this has returned no first boot founds a cluster here, whichever document it is given. */
 export function stageRestore(ports: RestorePorts, planned: PlannedRestore): Promise<Result<void, AppError>> {
   const { host, paths, state } = ports;
   const { files, k0s } = planned.backup;
   const keyPaths = overlayKeys(planned);
   const keys = files.filter(({ path }) => keyPaths.includes(path));
-  const secrets = files.filter(({ path }) => /^\/etc\/corium(?:\/[^./][^/]*)+$/.test(path) && path !== paths.config);
+  const secrets = files.filter(({ path }) => isGiven(path) && path !== paths.config);
   return inTurn([
     () => host.files.mkdir(workFolder(paths), { mode: 0o700 }),
     () => host.files.write(givenArchive(paths), k0s, PRIVATE),
