@@ -228,17 +228,32 @@ describe("readInventory", () => {
     expect(disks).toMatchObject([{ path: "/dev/mapper/mpatha", identity: { wwn: "0x5000c5" }, users: [] }]);
   });
 
-  test("volumes that pods have by iSCSI, nbd or rbd are no disks of the machine; that of an iSCSI adapter is one", async () => {
+  test("volumes that pods have by iSCSI, nbd, rbd, DRBD or ublk are no disks of the machine; that of an iSCSI adapter is one", async () => {
     const overTcp = { tran: "iscsi", subsystems: "block:scsi:platform" };
     const mapping = { ...block("/dev/mapper/mpatha"), kname: "dm-0", type: "mpath" };
     const { disks } = await machineOf([
       block("/dev/nbd0"),
       block("/dev/rbd12"),
+      block("/dev/drbd1000"),
+      block("/dev/ublkb0"),
       block("/dev/sda", overTcp),
       block("/dev/sdb", { ...overTcp, children: [mapping] }),
       block("/dev/sdc", { tran: "iscsi", subsystems: "block:scsi:pci" }),
     ]);
     expect(disks.map(({ path }) => path)).toEqual(["/dev/sdc"]);
+  });
+
+  test("a selector for NVMe found the volume that a pod has over TCP", async () => {
+    const { disks } = await machineOf(
+      [0, 1, 2, 3].map((number) => block(`/dev/nvme${number}n1`, { tran: "nvme" })),
+      {
+        "/sys/class/block/nvme0n1/device/transport": "pcie\n",
+        "/sys/class/block/nvme1n1/device/nvme1/transport": "pcie\n",
+        "/sys/class/block/nvme2n1/device/transport": "rdma\n",
+        "/sys/class/block/nvme3n1/device/nvme7/transport": "tcp\n",
+      },
+    );
+    expect(disks.map(({ path }) => path)).toEqual(["/dev/nvme0n1", "/dev/nvme1n1"]);
   });
 
   test("a program that has a raw disk open makes it busy; udev looking at it does not", async () => {

@@ -80,7 +80,7 @@ export const isDiskNode = (node: BlockNode, types: readonly string[]): boolean =
 
 /** Attached over the network by a storage driver. What an iSCSI adapter brings is there from power-on, and is a disk. */
 const isVolumeOfPod = ({ kernelName, transport, subsystems }: BlockNode): boolean =>
-  /^(nbd|rbd)\d+$/.test(kernelName) || (transport === "iscsi" && !subsystems.includes("pci"));
+  /^(nbd|rbd|drbd|ublkb)\d+$/.test(kernelName) || (transport === "iscsi" && !subsystems.includes("pci"));
 
 /** Two paths of one disk below a multipath mapping are that one disk, and the mapping is the way to it. */
 export function physicalDisks(raw: Pick<RawInventory, "tree" | "diskTypes">): readonly Physical[] {

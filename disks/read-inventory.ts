@@ -52,27 +52,29 @@ async function readDisks(
   const diskTypes = options.diskTypes ?? ["disk"];
   // Disks that are still being discovered would be missing; without udev there is nothing to wait for.
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
-  const tree = await readTree(host);
-  if (!tree.ok) return tree;
+  const all = await readTree(host);
+  if (!all.ok) return all;
+  const tree: BlockNode[] = [];
+  for (const node of all.value) if (!(await isNvmeOfPod(host, node))) tree.push(node);
 
   // Before our own probes open each disk.
   const openers = await readOpeners(host);
   const unknown: string[] = [];
-  const tops = physicalDisks({ tree: tree.value, diskTypes });
+  const tops = physicalDisks({ tree, diskTypes });
   const probed = tops.flatMap(({ top }) => nodesToProbe(top));
   const known = [...new Set([...tops.flatMap(({ top, paths }) => [top, ...paths]), ...probed])];
   const [probes, udev, holders, mappings, medium] = await Promise.all([
     mapNodes(probed, (node) => probe(host, node, unknown)),
     mapNodes(known, async ({ path }) => (await readUdev(host, path)) ?? new Map<string, string>()),
-    readHolders(host, tree.value),
-    readMappings(host, tree.value),
+    readHolders(host, tree),
+    readMappings(host, tree),
     mediumPaths(host, boot),
   ]);
   const signatures = new Map([...probes].map(([path, each]) => [path, each.signatures] as const));
   const arrays = await readMembers(host, probed, signatures, holders, unknown);
   return ok(
     buildInventory({
-      tree: tree.value,
+      tree,
       signatures,
       entries: new Map([...probes].map(([path, each]) => [path, each.entry] as const)),
       udev,
@@ -92,6 +94,19 @@ export async function readTree(host: Pick<Host, "exec">): Promise<Result<readonl
   const result = await host.exec({ argv: ["lsblk", "--json", "-b", "-O"], timeoutMs: 60_000 });
   if (result.exitCode !== 0) return err(appError("lsblk", `lsblk failed: ${howItEnded(result)}`));
   return parseLsblk(result.stdout);
+}
+
+/**
+ * To lsblk all NVMe is alike; only the controller says how it is reached. A namespace hangs on its controller, or on a
+ * subsystem that lists them (sysfs-nvme). What a Fibre Channel adapter brings is a disk.
+ */
+async function isNvmeOfPod({ files }: Host, { kernelName }: BlockNode): Promise<boolean> {
+  if (!kernelName.startsWith("nvme")) return false;
+  const device = `/sys/class/block/${kernelName}/device`;
+  const names = await files.list(device);
+  const controller = (names.ok ? names.value : []).find((name) => /^nvme\d+$/.test(name));
+  const transport = await files.readText(`${device}/${controller === undefined ? "" : `${controller}/`}transport`);
+  return transport.ok && ["tcp", "rdma", "loop"].includes(transport.value.trim());
 }
 
 async function mapNodes<T>(
