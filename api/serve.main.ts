@@ -13,7 +13,6 @@ import { rerender } from "../apply/rerender/rerender.ts";
 import { readInventory } from "../disks/read-inventory.ts";
 import { judgeDisk } from "../disks/select.ts";
 import { hardwareReader } from "../host/hardware.ts";
-import { realLargeFiles } from "../host/large-files.ts";
 import { createUpgradeService } from "../supervisor/upgrade/service.ts";
 import { realNotify } from "../host/notify.ts";
 import { realHost } from "../host/real.ts";
@@ -189,9 +188,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   wakeWatches = watches.wake;
   const backups = { host, state, paths, version, openBucket: realBucket };
   const upgrades =
-    options.isNode && boot?.mode === "disk"
-      ? createUpgradeService({ ...gate, boot, backups, large: realLargeFiles })
-      : undefined;
+    options.isNode && boot?.mode === "disk" ? createUpgradeService({ ...gate, boot, backups }) : undefined;
   const status = createStatus({
     upgrades,
     host,
@@ -263,7 +260,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
             ...gate,
             say,
             readInventory: inventoryOf,
-            freeBytes: (path) => realLargeFiles.freeBytes(path),
+            freeBytes: (path) => host.large.freeBytes(path),
             upload: newUpload(),
           },
         }),

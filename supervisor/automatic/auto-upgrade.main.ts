@@ -3,7 +3,6 @@
  * corium-upgrade-finish.service, and `grant` is corium-upgrade-grant.service. Composition root.
  */
 import { parseDocument } from "../../config/load.ts";
-import { realLargeFiles } from "../../host/large-files.ts";
 import { realHost } from "../../host/real.ts";
 import { type AppError, fail, formatError } from "../../kit/app-error.ts";
 import type { Command } from "../../kit/command.ts";
@@ -51,7 +50,7 @@ async function carryOut(
   try {
     if (verb === "stopped") return ok(await afterTimer(ports));
     const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs });
-    const upgrades = createUpgradeService({ ...ports, boot, parse, large: realLargeFiles });
+    const upgrades = createUpgradeService({ ...ports, boot, parse });
     if (verb === "finish") return await finishTurn({ ...ports, upgrades });
     const booted = await readBooted({ host, boot });
     if (!booted.ok) return booted;

@@ -55,7 +55,7 @@ export async function download(
 }
 
 async function fetchMissing(job: Download, pieces: readonly Piece[]): Promise<Result<void, AppError>> {
-  const { large } = job.ports;
+  const { large } = job.ports.host;
   const missing = await prepareInbox(job.ports, pieces);
   if (!missing.ok) return missing;
   const sizeBytes = sizeOfPieces(pieces);

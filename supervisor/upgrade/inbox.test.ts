@@ -29,9 +29,9 @@ function nodeWith(image: Buffer) {
     let [readBytes, sentBytes] = [0, 0];
     const readAt: LargeFiles["readAt"] = (path, offset, length) => {
       if (path === root) readBytes += length;
-      return ports.large.readAt(path, offset, length);
+      return ports.host.large.readAt(path, offset, length);
     };
-    const service = createUpgradeService({ ...ports, large: { ...ports.large, readAt } });
+    const service = createUpgradeService({ ...ports, host: { ...ports.host, large: { ...ports.host.large, readAt } } });
     const missing = await service.offer(cutPieces(BUNDLE, true));
     for (const [offset, length] of missing.ok ? missing.value : []) {
       await service.receive(offset, BUNDLE.subarray(offset, offset + length));

@@ -33,9 +33,9 @@ export const emptyInbox = ({ host }: Pick<UpgradePorts, "host">): Promise<Result
   host.files.remove(INBOX);
 
 /** Refuses unless the data partition takes this many bytes more. */
-export async function checkRoom({ host, large }: UpgradePorts, moreBytes: number): Promise<Result<void, AppError>> {
+export async function checkRoom({ host }: UpgradePorts, moreBytes: number): Promise<Result<void, AppError>> {
   const made = await host.files.mkdir(UPGRADE_FOLDER, { mode: 0o700 });
-  const free = made.ok ? await large.freeBytes(UPGRADE_FOLDER) : made;
+  const free = made.ok ? await host.large.freeBytes(UPGRADE_FOLDER) : made;
   if (!free.ok) return free;
   const needed = moreBytes + SPARED_BYTES;
   if (free.value >= needed) return ok(undefined);
@@ -53,7 +53,7 @@ export async function appendToInbox(
   if (offset + bytes.length > LARGEST_BUNDLE_BYTES) return tooLarge();
   const emptied = offset === 0 ? await emptyInbox(ports) : ok(undefined);
   const room = emptied.ok ? await checkRoom(ports, bytes.length) : emptied;
-  if (room.ok) return ports.large.writeAt(INBOX, offset, bytes);
+  if (room.ok) return ports.host.large.writeAt(INBOX, offset, bytes);
   // A stream is not gone on with: its beginning would only keep the disk full.
   await emptyInbox(ports);
   return room;
@@ -71,7 +71,8 @@ export async function prepareInbox(
   ports: UpgradePorts,
   wanted: readonly Piece[],
 ): Promise<Result<readonly Stretch[], AppError>> {
-  const { host, large } = ports;
+  const { host } = ports;
+  const { large } = host;
   const sizeBytes = sizeOfPieces(wanted);
   if (sizeBytes > LARGEST_BUNDLE_BYTES) return tooLarge();
   const had = await sizeOfInbox(ports);
@@ -136,14 +137,18 @@ export interface InboxPorts extends UpgradePorts {
  * Our own writes forget the verdict; those of another process, such as the timer, show in the file's time.
  */
 export function rememberingVerdict(ports: UpgradePorts): InboxPorts {
-  const { host, large } = ports;
+  const { host } = ports;
+  const { large } = host;
   let known: { readonly stat: FileStat; readonly info: BundleInfo } | undefined;
   return {
     ...ports,
-    large: {
-      ...large,
-      writeAt: (...given) => ((known = undefined), large.writeAt(...given)),
-      resize: (...given) => ((known = undefined), large.resize(...given)),
+    host: {
+      ...host,
+      large: {
+        ...large,
+        writeAt: (...given) => ((known = undefined), large.writeAt(...given)),
+        resize: (...given) => ((known = undefined), large.resize(...given)),
+      },
     },
     async checkInbox() {
       const found = await host.files.stat(INBOX);

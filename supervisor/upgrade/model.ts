@@ -1,7 +1,6 @@
 /** What may be asked of a node's upgrades: by the API, and by the timer of `upgrades.automatic`. */
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import type { BootFacts, Paths } from "../../kit/paths.ts";
-import type { LargeFiles } from "../../kit/ports.ts";
 import type { Piece } from "../../bundle/pieces.ts";
 import type { Range, StageBody, TrialBody, UpgradeAnswer, UpgradeBegun } from "../../contract/upgrade.ts";
 import type { AppError } from "../../kit/app-error.ts";
@@ -15,7 +14,6 @@ export interface NodePorts extends ApplyDependencies {
 
 export interface UpgradePorts extends NodePorts {
   readonly paths: NodePorts["paths"] & Pick<Paths, "database">;
-  readonly large: LargeFiles;
   /** The timer has none: it takes no other minor version of k0s. */
   readonly backups?: BackupPorts;
 }

@@ -42,7 +42,7 @@ export function createUpgradeService(given: UpgradePorts): UpgradeService {
     receive: (offset, bytes, isStream = false) =>
       alone(async () => {
         if (isStream) return appendToInbox(ports, offset, bytes);
-        if (offset + bytes.length <= (await sizeOfInbox(ports))) return ports.large.writeAt(INBOX, offset, bytes);
+        if (offset + bytes.length <= (await sizeOfInbox(ports))) return ports.host.large.writeAt(INBOX, offset, bytes);
         return fail("not-offered", "these bytes lie beyond the bundle that was offered", { hint: "offer it again" });
       }),
     stage: (request) => alone(() => stage(ports, request)),

@@ -99,13 +99,10 @@ export async function takeSnapshot(ports: UpgradePorts, node: NodeSlots): Promis
   return ok(path);
 }
 
-async function copyDatabase(
-  { host, large, paths, state }: UpgradePorts,
-  folder: string,
-): Promise<Result<void, AppError>> {
+async function copyDatabase({ host, paths, state }: UpgradePorts, folder: string): Promise<Result<void, AppError>> {
   const database = await host.files.stat(paths.database);
   if (!database.ok) return database;
-  const free = await large.freeBytes(paths.stateDir);
+  const free = await host.large.freeBytes(paths.stateDir);
   if (!free.ok) return free;
   const needed = (database.value?.sizeBytes ?? 0) + SPARED_BYTES;
   if (free.value < needed) {

@@ -36,7 +36,6 @@ import {
   nodePrograms,
   parse,
 } from "./two-slots-node.ts";
-import { largeFilesOn } from "./fake-large-files.ts";
 import { bundleOf, SlotDisks } from "./two-slots-tools.ts";
 
 export const releaseOf = (version: string, more: Partial<Release> = {}): Release => ({
@@ -101,6 +100,7 @@ export class TwoSlots {
     this.disks = new SlotDisks(OLD, options.isMirrored === true);
     const health = () => this.#health();
     this.host = fakeHost({
+      freeBytes: () => this.freeBytes,
       files: { ...this.disks.sysfs(), "/var/lib/k0s/kubelet.conf": KUBELET_CONFIG, [DATASTORE]: "36" },
       programs: {
         ...this.disks.programs(),
@@ -174,7 +174,6 @@ export class TwoSlots {
       isMirrored: this.#options.isMirrored === true,
       problems: this.#health().problems,
     };
-    const large = largeFilesOn(host, () => this.freeBytes);
     const renderer = { renderVersion: running.renderVersion };
     const { version } = running;
     return {
@@ -183,7 +182,6 @@ export class TwoSlots {
       paths,
       parse,
       boot,
-      large,
       version,
       ...renderer,
       ...(backups && { backups: { ...backups, version } }),
