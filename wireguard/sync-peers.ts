@@ -129,7 +129,8 @@ async function listCommands(
   }
   if (!isUnresolved) return ok(commands);
   warn(`a peer's name does not resolve, so networkd reads overlay ${name} anew: every peer shakes hands again`);
-  return ok([...commands, RELOAD]);
+  // It goes by the time of the netdev alone, and would keep the former keys where only their files have changed.
+  return ok([...commands, ["touch", netdevPath(name)], RELOAD]);
 }
 
 const isNamed = (endpoint: string | undefined): boolean =>

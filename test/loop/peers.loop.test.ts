@@ -121,7 +121,7 @@ beforeAll(async () => {
   inside(node, `ip route add 10.9.0.2/32 dev ${node.name} proto static`);
   inside(node, "ping -c1 -w60 10.9.0.2");
   fake.programs.set("getent", ({ argv }) => (argv[2] === "guest.example.net" ? "10.0.3.2 STREAM\n" : { exitCode: 2 }));
-  fake.programs.set("systemctl", () => "");
+  for (const program of ["systemctl", "touch"]) fake.programs.set(program, () => "");
   fake.put("/usr/lib/systemd/system/systemd-networkd.service", "");
   await fake.systemd.start("systemd-networkd.service");
   ping = Bun.spawn(["ip", "netns", "exec", node.name, "ping", "-i0.01", "10.9.0.2"], {
