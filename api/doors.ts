@@ -1,21 +1,20 @@
 /** Both ways in: the port, over TLS, and the socket on the node itself. */
 import { type AppError, fail } from "../kit/app-error.ts";
-import type { Files } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
 import type { Connections } from "./connections.ts";
 import { type Listener, listenOnSocket, listenOnTls, ownAddresses, type TlsOptions } from "./listener.ts";
-import { withinReach } from "./reach.ts";
+import { type ReachPorts, withinReach } from "./reach.ts";
 import type { ServeOptions } from "./serve-options.ts";
 
 /** The port first: a second daemon must not take the socket of the first. */
 export async function openDoors(
   { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
   tls: Omit<TlsOptions, "port" | "address"> & { readonly connections: Connections },
-  files: Files,
+  reach: Omit<ReachPorts, "ownAddresses">,
 ): Promise<Result<{ readonly remote: Listener; readonly local: Listener }, AppError>> {
   let remote: Listener | undefined;
   try {
-    const handle = withinReach(tls.handle, files, ownAddresses);
+    const handle = withinReach(tls.handle, { ...reach, ownAddresses });
     remote = await listenOnTls({ ...tls, handle, port, ...(address === undefined ? {} : { address }) });
     return ok({
       remote,

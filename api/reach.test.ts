@@ -16,7 +16,8 @@ import { refuseLockOut, withinReach } from "./reach.ts";
 
 const fake = fakeHost();
 const echo: Handle = (_, { isInReach }) => json(200, isInReach === true ? "in reach" : "excepted");
-const handle = withinReach(echo, fake.files, () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"]);
+const ports = { files: fake.files, ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"] };
+const handle = withinReach(echo, { ...ports, wasReKeyed: false });
 const server = await mintServer({ hostname: "n1", nowMs: Date.now(), random: realRandom });
 const listener = await listenOnTls({ ...server, port: 0, door: () => ({ kind: "unclaimed" }), handle });
 afterAll(() => listener.close());
@@ -52,6 +53,19 @@ test("other nodes need no entry", async () => {
   expect(await ask("127.0.2.5", "127.0.0.3", GREETING_PATH)).toContain("excepted");
   const wire = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as Wire;
   expect((await handle(new Request("https://n1/v1/backup-store"), wire)).status).toBe(200);
+});
+
+test("limits that shut everybody out cost a reset: after re-keying they rest until they let an operator in", async () => {
+  fake.put(REACH_FILE, "allowFrom 198.51.100.0/24\n");
+  const reKeyed = withinReach(echo, { ...ports, wasReKeyed: true });
+  const call = async (kind: Caller["kind"], address: string): Promise<string> =>
+    (await reKeyed(new Request("https://n1/v1/node"), { address, caller: { kind } } as Wire)).text();
+  expect(await call("unclaimed", "198.51.100.1")).toContain("in reach");
+  expect(await call("unclaimed", "192.0.2.7")).toContain("excepted");
+  expect(await call("operator", "192.0.2.7")).toContain("excepted");
+  fake.put(REACH_FILE, "allowFrom 192.0.2.7/32\n");
+  expect(await call("operator", "192.0.2.7")).toContain("in reach");
+  expect(await call("operator", "192.0.2.8")).toContain("api.allowFrom does not have");
 });
 
 test("a first document that would lock its sender out is refused", () => {

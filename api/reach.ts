@@ -26,8 +26,16 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
 
 const notInReach = (why: string): Response => problem(403, why, { reason: "not-in-reach" });
 
+export interface ReachPorts {
+  readonly files: Files;
+  readonly ownAddresses: () => readonly string[];
+  /** Somebody at the console has asked to be let in: the limits rest until they have let an operator in themselves. */
+  readonly wasReKeyed: boolean;
+}
+
 /** For the port alone: the local socket is served whatever the document says. */
-export function withinReach(handle: Handle, files: Files, ownAddresses: () => readonly string[]): Handle {
+export function withinReach(handle: Handle, { files, ownAddresses, wasReKeyed }: ReachPorts): Handle {
+  let isResting = wasReKeyed;
   return async (request, wire) => {
     const file = await files.readText(REACH_FILE);
     if (!file.ok && file.error.code !== "ENOENT") return problem(503, `${REACH_FILE} can't be read; try again`);
@@ -38,10 +46,13 @@ export function withinReach(handle: Handle, files: Files, ownAddresses: () => re
     const isListed = (address: string): boolean => listen.some((one) => isSameAddress(one, address));
     const isRightCaller = isAllowed(valuesOf("allowFrom"), wire.address);
     const isRightAddress = listen.length === 0 || (wire.calledAt !== undefined && isListed(wire.calledAt));
-    if (isRightCaller && isRightAddress) return handle(request, { ...wire, isInReach: true });
+    if (isRightCaller && isRightAddress) {
+      if (wire.caller.kind === "operator") isResting = false;
+      return handle(request, { ...wire, isInReach: true });
+    }
     // Other nodes prove who they are with keys of their own, and nobody knows the address of a restored controller beforehand.
     const isNode = wire.caller.kind === "sender" || new URL(request.url).pathname === GREETING_PATH;
-    if (isNode || wire.address === OWN) return handle(request, wire);
+    if (isNode || isResting || wire.address === OWN) return handle(request, wire);
     if (!isRightCaller) return notInReach(`api.allowFrom does not have ${wire.address}, which this call comes from`);
     // A node that has lost its addresses is not left without its API.
     if (!ownAddresses().some(isListed)) return handle(request, wire);

@@ -280,7 +280,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
       handle,
       connections,
     },
-    host.files,
+    { files: host.files, wasReKeyed: isReKeyed(state) },
   );
   if (!doors.ok) {
     say(formatError(doors.error));
