@@ -41,6 +41,21 @@ export async function dropUnjudgedLinks(ports: NetworkPorts): Done {
   return dropped.ok ? ports.host.files.remove(trialPath(ports)) : dropped;
 }
 
+/** A reset leaves the links, and the machine may have been carried to another site since. */
+export async function judgeKeptLinks(ports: NetworkPorts): Done {
+  const paths = await listLinks(ports.host);
+  if (!paths.ok || paths.value.length === 0) return paths.ok ? ok(undefined) : paths;
+  const files: RenderedFile[] = [];
+  for (const path of paths.value) {
+    const text = await ports.host.files.readText(path);
+    if (!text.ok) return text;
+    files.push({ path, mode: 0o644, content: text.value });
+  }
+  const judged = await judgeLinks(ports, files);
+  if (judged.ok && !judged.value.ok) ports.warn(`from before the reset: ${judged.value.error.message}`);
+  return judged.ok ? ok(undefined) : judged;
+}
+
 /** Also removes what an earlier document of this first boot had set. May be run again. */
 export async function raiseNetwork(ports: NetworkPorts, document: Document): Done {
   const { host, warn } = ports;
@@ -113,14 +128,17 @@ async function judgeLinks(
 
 /** These files, and no others of links. What is as it should be stays untouched, and so does its link. */
 async function setLinks({ host, warn }: NetworkPorts, files: readonly RenderedFile[]): Done {
-  const names = await host.files.list(NETWORK_FOLDER);
-  if (!names.ok && names.error.code !== "ENOENT") return names;
-  const gone = (names.ok ? names.value : [])
-    .filter((name) => name.startsWith(LINK_PREFIX))
-    .map((name) => ({ path: `${NETWORK_FOLDER}/${name}` }))
-    .filter(({ path }) => !files.some((file) => file.path === path));
+  const there = await listLinks(host);
+  if (!there.ok) return there;
+  const gone = there.value.filter((path) => !files.some((file) => file.path === path)).map((path) => ({ path }));
   const unwritten = await findUnwritten(host, files);
   return unwritten.ok ? changeParts({ host, reason: "first-boot", warn }, [...unwritten.value, ...gone]) : unwritten;
+}
+
+async function listLinks({ files }: Host): Promise<Result<readonly string[], AppError>> {
+  const names = await files.list(NETWORK_FOLDER);
+  if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
+  return ok(names.value.filter((name) => name.startsWith(LINK_PREFIX)).map((name) => `${NETWORK_FOLDER}/${name}`));
 }
 
 /** By ARP or neighbour discovery, which a router answers even where it drops pings. */

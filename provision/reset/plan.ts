@@ -23,6 +23,7 @@ export interface ResetInput {
   readonly owned: readonly OwnedStorage[];
   readonly inventory: Inventory;
   readonly mounts: readonly MountUnit[];
+  readonly hasLinks?: boolean;
   /** Volumes whose passphrase is kept in a file. */
   readonly passphraseVolumes: readonly string[];
 }
@@ -70,6 +71,7 @@ export function planReset(input: ResetInput): ResetPlan {
     ],
     kept: [
       `the installed system, both slots, the boot environment${isClone ? "" : ", the machine-id"}`,
+      ...(input.hasLinks === true && !isClone ? ["its links and their addresses, until it is given a document"] : []),
       ...(isWipingDisks ? [] : keptOnes(input)),
     ],
     left: [

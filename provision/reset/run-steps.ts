@@ -15,6 +15,7 @@ import { ok } from "../../kit/result.ts";
 import type { Executors, StepContext, StepState } from "../../kit/step.ts";
 import { closeArgv, mappingName } from "../../luks/argv.ts";
 import { isOpen } from "../../luks/volumes.ts";
+import { LINK_PREFIX, NETWORK_FOLDER } from "../network/render.ts";
 import type { EraseStep, ResetPorts, ResetScrubStep } from "./model.ts";
 import type { MountUnit } from "./mounts.ts";
 import { K0S_FOLDERS, mountPoints, pointsToFree, readMountUnit } from "./mounts.ts";
@@ -317,7 +318,12 @@ async function filesToRemove(
   ];
   const state = await namesIn(host, paths.stateDir);
   if (!state.ok) return state;
-  const etc = await namesIn(host, paths.keptEtc);
+  const links = await namesIn(host, keptPath(NETWORK_FOLDER, paths));
+  if (!links.ok) return links;
+  // By its links the machine is reached, to be claimed again. Those of a clone are its original's.
+  const own = links.value.filter((name) => name.startsWith(LINK_PREFIX)).map((name) => `${NETWORK_FOLDER}/${name}`);
+  const kept = isClone ? [] : ["/etc/machine-id", ...own].map((path) => keptPath(path, paths));
+  const etc = await allBut(host, paths.keptEtc, kept);
   if (!etc.ok) return etc;
   const bundles = await namesIn(host, UPGRADE_FOLDER);
   if (!bundles.ok) return bundles;
@@ -327,9 +333,26 @@ async function filesToRemove(
   return ok([
     ...bundles.value.map((name) => `${UPGRADE_FOLDER}/${name}`),
     ...images.value.map((name) => `${WAITING_IMAGES}/${name}`),
-    ...etc.value.filter((name) => isClone || name !== "machine-id").map((name) => `${paths.keptEtc}/${name}`),
+    ...etc.value,
     ...state.value.map((name) => `${paths.stateDir}/${name}`).filter((path) => !staying.includes(path)),
   ]);
+}
+
+/** What has to be removed so that of a folder only these paths are left. */
+async function allBut(
+  host: Host,
+  folder: string,
+  kept: readonly string[],
+): Promise<Result<readonly string[], AppError>> {
+  const names = await namesIn(host, folder);
+  if (!names.ok) return names;
+  const found: string[] = [];
+  for (const path of names.value.map((name) => `${folder}/${name}`).filter((each) => !kept.includes(each))) {
+    const below = kept.some((each) => each.startsWith(`${path}/`)) ? await allBut(host, path, kept) : ok([path]);
+    if (!below.ok) return below;
+    found.push(...below.value);
+  }
+  return ok(found);
 }
 
 const API_UNIT = "corium-apid.service";

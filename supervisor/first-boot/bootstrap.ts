@@ -35,7 +35,7 @@ import { type Earlier, earlierThan } from "../../provision/earlier/plan.ts";
 import type { MachineFacts } from "../../provision/facts.ts";
 import { isTokenOf, JOIN_TOKEN_FROM, noteJoinToken } from "./join-token.ts";
 import { HELD, isHeld, networkPorts, obtainDocument, passGate, refusedBy } from "./obtain-document.ts";
-import { dropUnjudgedLinks } from "../../provision/network/first-boot.ts";
+import { dropUnjudgedLinks, judgeKeptLinks } from "../../provision/network/first-boot.ts";
 import { foreseeNetwork } from "../../provision/network/foresee.ts";
 import { setsNetwork } from "../../provision/network/render.ts";
 import { installFromLive } from "./install.ts";
@@ -75,6 +75,9 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> 
     return { ok: true };
   }
   await healTable(services);
+  const judged = (await isHeld(services)) ? await judgeKeptLinks(networkPorts(services)) : undefined;
+  if (judged?.ok === false) reporter.warn(judged.error.message);
+  // Asked again: that takes minutes where a link is down, and a document may have come meanwhile.
   if (await isHeld(services)) {
     reporter.say({ state: "idle", message: HELD });
     return { ok: true };

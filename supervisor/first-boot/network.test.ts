@@ -1,11 +1,12 @@
 /** The document's network at first boot. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
-import { DNS_FILE } from "../../provision/network/render.ts";
+import { DNS_FILE, renderLinks } from "../../provision/network/render.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeNetwork } from "../../test/support/fake-network.ts";
 import { paths, powerOn, services, statusOf, world } from "../../test/support/first-boot.ts";
 import { bootstrap, inspectAndPlan } from "./bootstrap.ts";
+import { HELD } from "./obtain-document.ts";
 
 setDefaultTimeout(120_000);
 
@@ -90,6 +91,22 @@ test("the links are up while it waits to be claimed, and a document without them
   expect(await bootstrap(given)).toBe(0);
   expect(seen).toEqual([["waiting to be claimed", ["192.0.2.10/24"]]]);
   expect([outcome(), of.host.text(DNS_FILE)]).toEqual([TAKEN_BACK, undefined]);
+});
+
+test.each([
+  ["a site without DHCP", { lease: undefined }, ["192.0.2.10/24"]],
+  ["its own site", {}, ["192.0.2.10/24"]],
+  ["another site", { routers: ["192.0.2.1"] }, []],
+])("the links that a reset has left, at %s", async (_, more, addresses) => {
+  const { of, network } = site("role: single\n");
+  const { document } = parseDocument(bonded("192.0.2.254"), { nowMs: 0 });
+  for (const { path, content } of renderLinks(document ?? {}))
+    await of.host.files.write(path, content, { mode: 0o644 });
+  Object.assign(network, { routers: ["192.0.2.1", "192.0.2.254"] }, more).boot();
+  of.state.meta.set("held", "1");
+  of.host.drop(paths.config);
+  expect([await bootstrap(services(of)), statusOf(of)?.message]).toEqual([0, HELD]);
+  expect([network.addressesOf("bond0"), network.addressesOf("eno1").length]).toEqual([addresses, 1 - addresses.length]);
 });
 
 test("with time.wait nothing goes on until a server has answered", async () => {

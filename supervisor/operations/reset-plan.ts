@@ -69,6 +69,7 @@ export async function readReset(
     owned: state?.owned.list() ?? [],
     inventory: inventory.value,
     mounts: mounts.value,
+    hasLinks: (document?.links ?? []).length > 0,
     passphraseVolumes: (document?.luks ?? []).filter(({ unlock }) => unlock === "passphrase").map(({ name }) => name),
     ...(document === undefined ? {} : { cluster: document.cluster.name }),
     ...(document?.role === undefined ? {} : { role: document.role }),

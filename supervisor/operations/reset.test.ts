@@ -124,6 +124,18 @@ describe("a reset", () => {
     expect(await run()).toBe(0);
   });
 
+  test.each([
+    [false, ["40-corium-eno1.network"]],
+    [true, []],
+  ])("left a machine without a network where there is no DHCP; as a clone (%p) it keeps %j", async (isClone, names) => {
+    const { run, host } = await resetting({}, isClone ? { isClone } : {});
+    const folder = `${paths.keptEtc}/systemd/network`;
+    for (const name of ["40-corium-eno1.network", "50-corium-wg0.netdev", "corium-keys/wg0.key"])
+      host.put(`${folder}/${name}`, "");
+    host.put(`${paths.keptEtc}/systemd/resolved.conf.d/90-corium.conf`, "");
+    expect([await run(), host.paths(paths.keptEtc)]).toEqual([0, names.map((name) => `${folder}/${name}`)]);
+  });
+
   test("of a controller that stood down needs no k0s that runs, and leaves nothing of the hold", async () => {
     const k0s = (argv: string) => (argv === "reset" ? "" : { exitCode: 1 });
     const { run, host, state } = await resetting({ role: "controller", k0s }, { mayDestroyCluster: true });
