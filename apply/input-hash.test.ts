@@ -41,8 +41,8 @@ test.each([
   [`${BUNDLE}, url: 'http://d.lan/a'}]`, `${BUNDLE}, url: 'http://D.lan:80/a'}]`],
   ["logs: {upload: 'https://l.lan'}", "logs: {upload: 'HTTPS://L.lan:443/'}"],
   [`access: {ssh: [${KEY} ann]}`, `access: {ssh: ["${KEY}\\tann\\r\\n"]}`],
-])("%s counted as a change when it was spelt %s", (...spellings) => {
-  const hashes = spellings.map((blocks) => {
+])("%s counted as a change when it was spelt %s", (one, other) => {
+  const hashes = [one, other].map((blocks) => {
     const { document, findings } = parseDocument(`role: single\n${blocks}`, { nowMs: 0 });
     expect(findings).toEqual([]);
     return document && inputHash(inputs({ document }));

@@ -35,6 +35,15 @@ test.each([
   ["node.name", "role: single\nnode:\n  name:\n"],
   ["wireguard[0].peers[0].endpoint", peer("endpoint:")],
   ["ha.interface", "role: controller\nha:\n  interface:\n"],
+  ["links", "role: single\nlinks:\n"],
+  ["links[0].addresses", "role: single\nlinks:\n  - match: eno1\n    addresses:\n"],
+  ["dns.servers", "role: single\ndns:\n  servers:\n"],
+  ["time.servers", "role: single\ntime:\n  servers:\n"],
+  ["trust.certificates", "role: single\ntrust:\n  certificates:\n"],
+  ["proxy.https", "role: single\nproxy:\n  http: http://proxy:3128\n  https:\n"],
+  ["registries[0].mirrors", "role: single\nregistries:\n  - host: docker.io\n    mirrors:\n"],
+  ["registries[0].ca", "role: single\nregistries:\n  - host: r.lan\n    ca:\n"],
+  ["access.ssh", "role: single\naccess:\n  ssh:\n"],
 ])("an unset %s was lost without a warning", (path, text) => {
   const { document, findings } = parseDocument(text, { nowMs: 0 });
   expect(document).toBeDefined();

@@ -137,6 +137,7 @@ export const access = z
       .meta({
         class: "host",
         normal: asSet(spellKey),
+        valueless: "told",
         description: "Public keys that may log in as root, on port 22. The daemon runs only while there is one.",
         rule: `lines of .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_ENTRIES}`,
         // No key is short enough for the 80 columns of `explain`.

@@ -109,6 +109,7 @@ const link = z.strictObject({
     .default([])
     .meta({
       normal: distinct(plainIp),
+      valueless: "told",
       description: "Its fixed addresses. Their order counts: the node may be known by the first.",
       rule: "IP/prefix, at most 16; in no range of the cluster or of an overlay",
       examples: [["192.0.2.10/24", "2001:db8::10/64"]],
@@ -157,6 +158,7 @@ export const links = atMost(64, link)
   .meta({
     class: "guarded",
     isSet: true,
+    valueless: "told",
     description: "Cards, bonds and VLANs. A card that is not named here stays as the machine was booted.",
     rule: "at most 64; the address that the node is known by can't be changed or dropped",
     examples: [[{ match: "eno1", addresses: ["192.0.2.10/24"], gateway: "192.0.2.1" }]],
@@ -169,6 +171,7 @@ export const dns = z
       .meta({
         class: "safe",
         normal: distinct(plainIp),
+        valueless: "told",
         description: "Name servers, asked instead of those of DHCP and nameserver=.",
         rule: "at most 3 addresses, which is all that pods are given",
         examples: [["192.0.2.53"]],
@@ -196,6 +199,7 @@ export const time = z
       .meta({
         class: "safe",
         normal: distinct((server) => plainIp(server).toLowerCase()),
+        valueless: "told",
         description: "Time servers, asked instead of those of DHCP and corium.ntp=.",
         rule: "at most 8 names or addresses",
         examples: [["ntp.example.net"]],

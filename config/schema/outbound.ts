@@ -51,6 +51,7 @@ export const trust = z
       .meta({
         class: "safe",
         normal: (given?: readonly string[]) => absentIfEmpty(canonicalCertificates(given?.join("\n") ?? "")),
+        valueless: "told",
         description: "CAs that Corium, k0s, helm and containerd trust beside the public ones. A change restarts k0s.",
         rule: `PEM, one or more certificates in each entry, no key; at most ${MAX_ENTRIES} entries`,
         examples: [[CA_EXAMPLE]],
@@ -74,6 +75,7 @@ const proxyUrl = (scheme: string) =>
     .meta({
       class: "safe",
       normal: plainUrl,
+      valueless: "told",
       description: `The proxy for ${scheme}:// addresses. Absent: they are called directly.`,
       rule: "http or https, a host and a port; no user or password in it",
       examples: ["http://proxy.example.net:3128"],
@@ -163,6 +165,7 @@ const registry = z.strictObject({
     .meta({
       class: "safe",
       normal: (given?: readonly string[]) => absentIfEmpty([...new Set(given?.map(plainUrl))]),
+      valueless: "told",
       description: "Asked first, in this order. A mirror has the CA and the user of the entry for its own host.",
       rule: `https or http, no user or password in it; a path that begins with /v2/ is the root of its API; at most ${MAX_MIRRORS}`,
       examples: [["https://registry.example.net:5000"]],
@@ -170,6 +173,7 @@ const registry = z.strictObject({
   ca: certificates.optional().meta({
     class: "safe",
     normal: (given?: string) => given && canonicalCertificates(given).join(""),
+    valueless: "told",
     description: "CAs that containerd trusts for this host, beside all others.",
     rule: "PEM, one or more certificates, no key",
     examples: [CA_EXAMPLE],
