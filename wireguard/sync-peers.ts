@@ -129,7 +129,7 @@ async function listCommands(
   }
   if (!isUnresolved) return ok(commands);
   warn(`a peer's name does not resolve, so networkd reads overlay ${name} anew: every peer shakes hands again`);
-  // It goes by the time of the netdev alone, and would keep the former keys where only their files have changed.
+  // networkd goes by the time of the netdev alone, and would keep the former keys where only their files have changed.
   return ok([...commands, ["touch", netdevPath(name)], RELOAD]);
 }
 

@@ -12,6 +12,7 @@ const HA = "cluster: {endpoint: 192.0.2.100}\nha: {enabled: true, virtualIP: 192
 ruleCases([
   links("a VLAN on a bond", `${BOND}, {name: bond0.7, vlan: {link: bond0, id: 7}}`),
   links("a link-local router", '{match: eno1, addresses: ["2001:db8::2/64"], gateway: "fe80::1"}'),
+  links("any router of an IPv6 network", '{match: eno1, addresses: ["2001:db8::2/64"], gateway: "2001:db8::"}'),
   links("a gateway beside a lease", "{match: eno1, dhcp4: true, gateway: 192.0.2.1}"),
   links("no kind", "{dhcp4: true}", "missing links[0].match"),
   links("two kinds", "{match: eno3, bond: {members: [eno1]}}", "conflict links[0].bond"),

@@ -1,4 +1,4 @@
-import { isLinkLocal, isMachineIn, parseCidr, parseIp } from "../ip.ts";
+import { contains, isLinkLocal, isMachineIn, parseCidr, parseIp } from "../ip.ts";
 import { linkSays } from "../messages/links.ts";
 import { formatPath, type Path } from "../path.ts";
 import { ETHERNET_MTU, plainCard, plainNetwork, ROUTE_METRIC } from "../schema/links.ts";
@@ -104,8 +104,9 @@ function checkRouters(context: RuleContext, at: Path, link: LinkDraft): void {
     const ip = parseIp(text);
     // What a lease will be is not known here.
     if (ip === undefined || (ip.family === 4 ? link.dhcp4 : link.dhcp6) === true) continue;
-    const isNear = own.some(
-      (cidr) => isMachineIn(cidr, ip) || (cidr.ip.family === 6 && ip.family === 6 && isLinkLocal(ip)),
+    // With IPv6 the network's own address is that of its routers (RFC 4291, 2.6.1).
+    const isNear = own.some((cidr) =>
+      ip.family === 4 ? isMachineIn(cidr, ip) : contains(cidr, ip) || (cidr.ip.family === 6 && isLinkLocal(ip)),
     );
     if (!isNear || own.some((cidr) => cidr.ip.value === ip.value)) context.report(path, linkSays.offLink(text));
   }
