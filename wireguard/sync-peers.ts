@@ -18,6 +18,8 @@ const NETWORKD = "systemd-networkd.service";
 const RELOAD = ["systemctl", "reload", NETWORKD];
 /** For all overlays together: the daemon has two minutes to start. */
 const SETTLE_MS = 30_000;
+/** networkd waits up to 26 seconds between two tries of a name, and the resolver may take two minutes to give up. */
+const NEXT_TRY_MS = 180_000;
 
 export const peersNotice: Notice = {
   async after(files, context) {
@@ -90,9 +92,9 @@ async function listCommands(
   const set = (key: string, ...words: readonly string[]): string[] => ["wg", "set", name, "peer", key, ...words];
   const commands: string[][] = [];
   // networkd tries a name until it resolves, and then sets all peers as it last read them.
-  let isUnresolved = running.some(
-    (peer) => peer.endpoint === undefined && isNamed(withKey(old, peer.publicKey)?.endpoint),
-  );
+  let isUnresolved =
+    running.some((peer) => peer.endpoint === undefined && isNamed(withKey(old, peer.publicKey)?.endpoint)) ||
+    ([...old, ...wanted].some((peer) => isNamed(peer.endpoint)) && (await mayStillResolve(host, name)));
   for (const peer of wanted) {
     const { publicKey } = peer;
     const [before, found] = [withKey(old, publicKey), withKey(running, publicKey)];
@@ -131,6 +133,20 @@ async function listCommands(
   warn(`a peer's name does not resolve, so networkd reads overlay ${name} anew: every peer shakes hands again`);
   // networkd goes by the time of the netdev alone, and would keep the former keys where only their files have changed.
   return ok([...commands, ["touch", netdevPath(name)], RELOAD]);
+}
+
+/**
+ * A peer that has called has an endpoint though its name never resolved, so the interface does not show that networkd is
+ * still trying. Nor does asking the resolver: what fails now may have resolved at boot. But networkd warns at each try.
+ */
+async function mayStillResolve(host: Host, name: string): Promise<boolean> {
+  const filter = ["--boot", `--unit=${NETWORKD}`, "--priority=warning", "--lines=500"];
+  const journal = await run(host, ["journalctl", "--no-pager", "--output=short-monotonic", ...filter]);
+  // New handshakes cost less than a removed peer that comes back.
+  if (!journal.ok) return true;
+  const tries = journal.value.matchAll(/^\[ *([\d.]+)\] .*? (\S+): (?:Failed to resolve host|Neither IPv4 nor IPv6)/gm);
+  const sinceMs = host.clock.monotonicMs() - NEXT_TRY_MS;
+  return [...tries].some(([, seconds, overlay]) => overlay === name && Number(seconds) * 1000 > sinceMs);
 }
 
 const isNamed = (endpoint: string | undefined): boolean =>

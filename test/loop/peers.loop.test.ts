@@ -67,6 +67,7 @@ const documentWith = (...peers: readonly object[]): string =>
 
 const one = gateService(documentWith(STEADY));
 const { fake } = one;
+fake.programs.set("journalctl", () => "");
 const commands: string[] = [];
 const exec: Exec = (request) => {
   commands.push(request.argv.join(" "));
