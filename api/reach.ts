@@ -61,8 +61,12 @@ export function withinReach(handle: Handle, { files, ownAddresses, wasReKeyed }:
 }
 
 /** Nothing takes a first boot back, so its document must let in whoever sends it. */
-export function refuseLockOut(document: Document | undefined, { address }: Wire): Response | undefined {
+export function refuseLockOut(
+  document: Document | undefined,
+  { address }: Wire,
+  cure = "add it",
+): Response | undefined {
   if (address === "" || address === OWN || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
-  const error = `api.allowFrom does not have ${address}, which this call comes from, so the node would lock you out; add it, and take it out with an apply once the node is in service`;
+  const error = `api.allowFrom does not have ${address}, which this call comes from, so the node would lock you out; ${cure}, and take it out with an apply once the node is in service`;
   return problem(409, error, { reason: "not-in-reach" });
 }

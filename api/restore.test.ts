@@ -208,6 +208,19 @@ describe("a machine that waits for a document", () => {
     expect([state.claim.get()?.fingerprint, host.paths("/run/corium/restore")]).toEqual(["SHA256:own", []]);
   });
 
+  test("the backup's api.allowFrom locked out whoever restored it from another network", async () => {
+    const { api, snapshot } = await machine();
+    const backup = await openedBackup({}, { document: `${SINGLE}api: { allowFrom: [198.51.100.0/24] }\n` });
+    const before = snapshot();
+    for (const isDry of [true, false]) {
+      const { status, json } = await askToRestore(api, backup, { isDry });
+      expect([status, json]).toMatchObject([409, { error: expect.stringMatching(/192\.0\.2\.1.*--config/) }]);
+    }
+    expect([snapshot(), api.pokes.count]).toEqual([before, 0]);
+    const document = `${SINGLE}api: { allowFrom: [192.0.2.0/24] }\n`;
+    expect((await askToRestore(api, backup, { document })).status).toBe(202);
+  });
+
   test("the former machine's proxy, CAs and bundles came along, though its new document has none", async () => {
     const { host, api, firstBoot } = await machine();
     const rendered = [PROXY_FILE, TRUST_FILE, IMAGE_LIST];

@@ -16,6 +16,7 @@ import { bodyRefusal } from "../body.ts";
 import { readDryRun } from "../dry-run.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem } from "../problem.ts";
+import { refuseLockOut } from "../reach.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -66,7 +67,7 @@ async function receive({ services, query, wire }: RouteContext): Promise<Respons
   return added.ok ? json(200, { receivedBytes: added.value } satisfies UploadAnswer) : refused(added.error);
 }
 
-async function restore({ services, body, query, requester, note }: RouteContext<Body>): Promise<Response> {
+async function restore({ services, body, query, requester, note, wire }: RouteContext<Body>): Promise<Response> {
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;
   const ports = services.restore;
@@ -76,6 +77,10 @@ async function restore({ services, body, query, requester, note }: RouteContext<
   const planned = await planRestore(ports, plain.value, body.document);
   if (!planned.ok) return refused(planned.error);
   const answer = describeRestore(planned.value);
+  if (answer.onto === "first-boot") {
+    const lockOut = refuseLockOut(planned.value.document, wire, "give a document that has it with --config");
+    if (lockOut !== undefined) return lockOut;
+  }
   if (dryRun.value) return json(200, { status: "planned", ...answer } satisfies RestoreAnswer);
 
   const alone = refuseAnswering(planned.value.answering);
