@@ -328,3 +328,7 @@ export type DisksAnswer = { readonly disks: readonly DiskAnswer[] };
 export type ServicesAnswer = { readonly services: readonly ServiceAnswer[] };
 export type EventsLine = EventRecord;
 export type AuditLine = AuditRecord;
+
+/** What a registry says to the password that a node pulls with. `unknown` is no proof either way. */
+export type LoginAnswer =
+  { readonly verdict: "accepted" } | { readonly verdict: "refused" | "unknown"; readonly why: string };

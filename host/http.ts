@@ -2,7 +2,7 @@ import { rootCertificates } from "node:tls";
 
 import type { AppError } from "../kit/app-error.ts";
 import { appError } from "../kit/app-error.ts";
-import type { Http, HttpRequest } from "../kit/ports.ts";
+import type { Http, HttpAnswer, HttpRequest } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
 import { proxyFor } from "./http-proxy.ts";
@@ -42,11 +42,10 @@ async function follow(request: HttpRequest, signal: AbortSignal): ReturnType<Htt
     }
     const answer = await fetchOnce(url, request, url.origin === origin, signal);
     if (!answer.ok) return answer;
-    if (answer.value.location === undefined || request.post !== undefined) {
-      return ok({ status: answer.value.status, body: answer.value.body, url: url.href });
-    }
+    const { location, ...rest } = answer.value;
+    if (location === undefined || request.post !== undefined) return ok({ ...rest, url: url.href });
     try {
-      url = new URL(answer.value.location, url);
+      url = new URL(location, url);
     } catch {
       return err(appError("redirect", `${shown(url)} redirects to something that is not a URL`));
     }
@@ -54,9 +53,7 @@ async function follow(request: HttpRequest, signal: AbortSignal): ReturnType<Htt
   return err(appError("redirect", `${shown(url)} redirects more than ${MAX_REDIRECTS} times`));
 }
 
-interface Answer {
-  readonly status: number;
-  readonly body: Uint8Array;
+interface Answer extends Omit<HttpAnswer, "url"> {
   readonly location?: string;
 }
 
@@ -71,6 +68,8 @@ async function fetchOnce(
   const { range } = request;
   if (range !== undefined) headers.set("range", `bytes=${range.offset}-${range.offset + range.length - 1}`);
   if (request.bearer !== undefined && isSameOrigin) headers.set("authorization", `Bearer ${request.bearer.reveal()}`);
+  if (request.basic !== undefined && isSameOrigin)
+    headers.set("authorization", `Basic ${Buffer.from(request.basic.reveal()).toString("base64")}`);
   const [method, type] = request.isPatch === true ? ["PATCH", "merge-patch+json"] : ["POST", "json"];
   if (request.post !== undefined) headers.set("content-type", `application/${type}`);
   const proxy = request.proxy && proxyFor(url, request.proxy);
@@ -105,7 +104,8 @@ async function fetchOnce(
     if (body === undefined) {
       return err(appError("too-large", `${shown(url)} is larger than ${request.maxBytes} bytes`));
     }
-    return ok({ status: response.status, body });
+    const challenge = response.headers.get("www-authenticate");
+    return ok({ status: response.status, body, ...(challenge === null ? {} : { challenge }) });
   } catch (thrown) {
     return err(fetchError(url, thrown, proxy));
   }

@@ -175,8 +175,10 @@ export interface HttpRequest extends Outbound {
    * is wanted. `timeoutMs` is then how long the server may be silent.
    */
   readonly take?: (bytes: Uint8Array, of: { readonly status: number; readonly before: number }) => Promise<boolean>;
-  /** Only here may a secret be: sent as `Authorization: Bearer …`, dropped when redirected to another host. */
+  /** Only here and in `basic` may a secret be: sent as `Authorization: Bearer …`, dropped when redirected to another host. */
   readonly bearer?: Secret;
+  /** `USER:PASSWORD`, sent as `Authorization: Basic …` and dropped alike. */
+  readonly basic?: Secret;
   readonly timeoutMs: number;
   readonly maxBytes: number;
   /** Nothing but `trust` is. */
@@ -195,9 +197,16 @@ export interface HttpRequest extends Outbound {
  * GET, POST or PATCH. Redirects only to https (any scheme when pinned). `error.code`: `dns`, `refused`, `timeout`, `tls`,
  * `tls-not-yet-valid`, `tls-expired`, `too-large`, `redirect`, `protocol`. Any HTTP status is a success here.
  */
-export type Http = (
-  request: HttpRequest,
-) => Promise<Result<{ readonly status: number; readonly body: Uint8Array; readonly url: string }, AppError>>;
+export type Http = (request: HttpRequest) => Promise<Result<HttpAnswer, AppError>>;
+
+export interface HttpAnswer {
+  readonly status: number;
+  readonly body: Uint8Array;
+  /** After all redirects. */
+  readonly url: string;
+  /** The header `WWW-Authenticate`. */
+  readonly challenge?: string;
+}
 
 /** Everything a step may use. */
 export interface Host {

@@ -22,6 +22,7 @@ import { METRICS_ROUTES } from "./metrics.ts";
 import { MOVED_ROUTES } from "./moved.ts";
 import { openApiRoute } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
+import { REGISTRY_ROUTES } from "./registries.ts";
 import { REMOVE_NODE_ROUTES } from "./remove-node.ts";
 import { RESET_ROUTES } from "./reset.ts";
 import { RESTORE_ROUTES } from "./restore.ts";
@@ -45,6 +46,7 @@ export const ROUTES: readonly Route[] = [
   ...LIFECYCLE_ROUTES,
   ...UPGRADE_ROUTES,
   ...IMAGE_ROUTES,
+  ...REGISTRY_ROUTES,
   ...TIME_ROUTES,
   ...CORDON_ROUTES,
   ...MEMBER_ROUTES,

@@ -1,10 +1,12 @@
 /** The password of a registry, changed on all nodes that pull with it. */
+import type { LoginAnswer } from "../../contract/wire.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
+import { ok, type Result } from "../../kit/result.ts";
 import type { Arguments } from "../arguments.ts";
 import type { CctlCommand, Context } from "../context.ts";
+import { printable } from "../printable.ts";
 import { fileFlag, newSecretOf, secretTurn } from "./shared.ts";
-import { openMembers, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
+import { type Member, openMembers, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
 
 export const registryCommand: CctlCommand = {
   words: ["cluster", "registry-password"],
@@ -45,5 +47,33 @@ async function changePassword(context: Context, given: Arguments): Promise<Resul
     if (!turn.ok) return turn;
     turns.push(turn.value);
   }
-  return takeTurns(context, given, turns, { notes: ["nobody tries the new password before the next pull does"] });
+  return takeTurns(context, given, turns, {
+    notes: ["each node then tries the new password, so the registry must take it already"],
+    prove: () => tryLogins(context, members.value, hosts),
+  });
+}
+
+/** Only a refusal fails: a node may pull from a mirror, and never reach the registry itself. */
+async function tryLogins(
+  { io, output }: Context,
+  members: readonly Member[],
+  hosts: readonly string[],
+): Promise<Result<void, AppError>> {
+  for (const { client, label } of members) {
+    for (const host of hosts) {
+      const asked = await client.post("/v1/registries/login", { host });
+      const login = asked.ok
+        ? (asked.value.json as LoginAnswer)
+        : ({ verdict: "unknown", why: asked.error.message } as const);
+      if (login.verdict === "refused") {
+        return fail("login-refused", `${host} refuses the new password from ${label}: ${login.why}`, {
+          hint: "check the file, and give the registry the new password first",
+        });
+      }
+      if (login.verdict === "unknown")
+        io.err(`cctl: warning: ${printable(`${label} could not try the new password at ${host}: ${login.why}`)}\n`);
+      else if (output === "text") io.err(`${printable(`${label}: ${host} takes the new password`)}\n`);
+    }
+  }
+  return ok(undefined);
 }

@@ -17,6 +17,8 @@ config_path = "${REGISTRIES_FOLDER}"
 
 const caFile = (host: string): string => `${REGISTRIES_FOLDER}/${host}/ca.pem`;
 
+export const serverOf = (host: string): string => `https://${host === "docker.io" ? "registry-1.docker.io" : host}`;
+
 export function renderRegistries({ registries = [] }: Document): readonly RenderedFile[] {
   if (registries.length === 0) return [];
   const byHost = new Map(registries.map((registry) => [registry.host, registry]));
@@ -31,7 +33,6 @@ export function renderRegistries({ registries = [] }: Document): readonly Render
 
 function hostsOf(registry: Registry, byHost: ReadonlyMap<string, Registry>): string {
   const { host, mirrors = [] } = registry;
-  const server = host === "docker.io" ? "registry-1.docker.io" : host;
   const tables = mirrors.flatMap((mirror) => {
     const url = new URL(mirror);
     const own = byHost.get(url.host) ?? byHost.get(`${url.host}:443`);
@@ -44,7 +45,7 @@ function hostsOf(registry: Registry, byHost: ReadonlyMap<string, Registry>): str
     ];
   });
   // containerd 1 ignores a file without the table `host`.
-  return [WRITTEN_BY, `server = "https://${server}"`, ...accessTo(registry), "", "[host]", ...tables, ""].join("\n");
+  return [WRITTEN_BY, `server = "${serverOf(host)}"`, ...accessTo(registry), "", "[host]", ...tables, ""].join("\n");
 }
 
 /** A header is the one way to give containerd a password that it reads at each pull. */

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { createConnection } from "node:net";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import { parseDocument } from "../../config/load.ts";
 import { inlineSecrets } from "../../config/secrets.ts";
 import { DROP_IN, renderOutbound } from "../../provision/outbound/render.ts";
@@ -156,6 +156,26 @@ testNeeding(needs, "trust.certificates does for the CA, and a mirror has the use
 testNeeding(needs, "a wrong password of the proxy is refused there", async () => {
   await startNode({ proxy: { ...proxy, password: "wrong @ #/" }, registries: [registry()] });
   expect(await pull()).toMatch(/Unauthorized|Proxy Authentication Required/);
+});
+
+/** Corium's own try of the password, in the node's network and with its files. */
+function tryLoginWith(blocks: object): unknown {
+  writeFiles(blocks);
+  const source = (path: string): string => JSON.stringify(join(import.meta.dir, "../..", path));
+  const script = `
+    const { files, http } = (await import(${source("host/real.ts")})).realHost();
+    const { tryLogin } = await import(${source("provision/outbound/try-login.ts")});
+    const below = { readText: (path) => files.readText(${JSON.stringify(site.folder)} + path) };
+    const registry = ${JSON.stringify(registry({ password: undefined }))};
+    console.log(JSON.stringify(await tryLogin({ files: below, http }, registry)));`;
+  return JSON.parse(must(site.within("node", process.execPath, "-e", script)));
+}
+
+testNeeding(needs, "the node tries a password through the proxy, and the proxy's refusal is not the registry's", () => {
+  expect(tryLoginWith({ proxy, registries: [registry()] })).toEqual({ verdict: "accepted" });
+  expect(tryLoginWith({ proxy, registries: [registry({ password: "wrong" })] })).toMatchObject({ verdict: "refused" });
+  const shutOut = { proxy: { ...proxy, password: "wrong" }, registries: [registry()] };
+  expect(tryLoginWith(shutOut)).toEqual({ verdict: "unknown", why: expect.stringContaining("the proxy") });
 });
 
 testNeeding(needs, "an exception, and the node's own network, are called directly", async () => {

@@ -1,5 +1,6 @@
 /** Two nodes get another password for their registry: one has it in a file, the other in its document. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { ok } from "../../kit/result.ts";
 import { hostsFile, storedPassword } from "../../provision/outbound/passwords.ts";
 import { openSharing, type Sharing } from "./sharing-controllers.ts";
 
@@ -43,6 +44,30 @@ test("both get it where their document has it, nothing restarts, and nobody is s
   );
   expect((await site.cctl("diff n1 --file n1.yaml")).status).toBe(0);
   expect((await site.cctl(ROTATE)).out.match(/unchanged/g)).toHaveLength(2);
+});
+
+/** Stands in for the registry, as this node reaches it. */
+function registryTakes(name: string, password: string): void {
+  site.node(name).machine.setHttp(async ({ url, basic }) => {
+    const status = basic?.reveal() === `me:${password}` ? 200 : 401;
+    return ok({ url, status, body: new Uint8Array(), challenge: 'Basic realm="site"' });
+  });
+}
+
+test("a wrong password was kept until the next pull failed: one refusal takes it back on all", async () => {
+  registryTakes("n2", "old-word");
+  const ran = await site.cctl(ROTATE);
+  expect([ran.status, found()]).toEqual([1, ["old-word", "old-word", "old-word"]]);
+  expect(ran.err).toMatch(/r\.net refuses the new password from n2 .*answers 401/);
+  expect(JSON.stringify(ran)).not.toContain("-word");
+});
+
+test("a registry that one node can't reach is said, and takes nothing back", async () => {
+  registryTakes("n1", NEW);
+  const ran = await site.cctl(ROTATE);
+  expect([ran.status, found()]).toEqual([0, [NEW, NEW, NEW]]);
+  expect(ran.err).toMatch(/n1 .*r\.net takes the new password/);
+  expect(ran.err).toMatch(/warning: n2 .*could not try the new password at r\.net: no address is known/);
 });
 
 test("the second is busy when its turn comes, and the first goes back, with its file", async () => {
