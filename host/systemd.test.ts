@@ -45,3 +45,11 @@ test("without systemctl the error says so", async () => {
   const result = await realSystemd(fake.exec, fake.files).restart("x.service");
   expect(!result.ok && result.error.code).toBe("systemd-missing");
 });
+
+test("a k0s that ended without a word was given the last words of another release, from an earlier boot", async () => {
+  const fake = fakeHost({
+    programs: { journalctl: ({ argv }) => `${argv.includes("--boot") ? "" : "Error: long ago\n"}Started k0s\n` },
+  });
+  const tail = await realSystemd(fake.exec, fake.files).journalTail("k0scontroller.service", 300);
+  expect(tail).toEqual({ ok: true, value: ["Started k0s"] });
+});

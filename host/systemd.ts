@@ -40,7 +40,7 @@ export function realSystemd(exec: Exec, files: Pick<Files, "keep">): Systemd {
       return shown.ok ? ok(parseUnitStatus(shown.value)) : shown;
     },
     async journalTail(unit, lines) {
-      const argv = ["journalctl", "--no-pager", "--output=cat", `--lines=${lines}`, `--unit=${unit}`];
+      const argv = ["journalctl", "--boot", "--no-pager", "--output=cat", `--lines=${lines}`, `--unit=${unit}`];
       const result = await exec({ argv, timeoutMs: 20_000 });
       if (result.exitCode !== 0) {
         return err(appError("journal", `the journal of ${unit} can't be read`, { details: lastLines(result.stderr) }));

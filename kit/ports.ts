@@ -161,7 +161,7 @@ export interface Systemd {
   disable(unit: string): Promise<Result<void, AppError>>;
   resetFailed(unit: string): Promise<Result<void, AppError>>;
   status(unit: string): Promise<Result<UnitStatus, AppError>>;
-  /** The last lines of the unit's journal, oldest first. */
+  /** The last lines of the unit's journal in this boot, oldest first. */
   journalTail(unit: string, lines: number): Promise<Result<readonly string[], AppError>>;
 }
 

@@ -94,7 +94,8 @@ done
       [`${UNITS}/k0scontroller.service.d/99-fault.conf`]:
         "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo spoilt >/var/lib/k0s/db/state.db; exit 1'\n",
     },
-    says: /k0s ends and is started again and again/,
+    // Those are the words of another release, in an earlier boot.
+    says: /k0s ends and is started again and again(?!: no way)/,
   },
 ];
 
