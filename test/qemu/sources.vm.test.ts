@@ -104,9 +104,8 @@ describe("a seed medium", () => {
         await vm.console.expect(/phase: in-service/, LONG_MS, { unless: /phase: failed/ });
         const known = "k0s kubectl get node unattended -o 'jsonpath={.status.addresses[0].address}'";
         expect(await vm.shell.must(known, LONG_MS)).toBe("192.168.77.21");
-        expect(await vm.shell.must("ip -br address show scope global")).toMatch(
-          /^\S+ +UP +192.168.77.21\/24 2001:db8:77::21\/64 *$/,
-        );
+        const addresses = await vm.shell.must("ip -o address show scope global | awk '{ print $4 }'");
+        expect(addresses).toBe("192.168.77.21/24\n2001:db8:77::21/64");
         const wire = await openWire(lan.port);
         wire.ask("192.168.77.21", "192.168.77.250", 200);
         await until("an answer on the wire", async () => wire.claims.some(({ isAnswer }) => isAnswer), {

@@ -46,7 +46,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   refusals: { seconds: 1100, turns: [6] },
   reset: { seconds: 700, turns: [6] },
   parts: { seconds: 300, turns: [6] },
-  // One of its five subjects in each round.
+  // One of its six subjects in each round.
   site: { seconds: 500, turns: [6] },
   // One subject and one cut in each round.
   "site-cuts": { seconds: 400, turns: [7] },

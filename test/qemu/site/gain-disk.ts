@@ -1,12 +1,13 @@
 /** A node gains data disks, and keeps what is on those that it has. */
 import { expect } from "bun:test";
 import type { Growth } from "../harness/cut-growth.ts";
+import { cutMoments } from "../harness/cut-moments.ts";
 import { layPod } from "../harness/pings.ts";
 
 const SLOW_MS = 300_000;
 
-/** The first is there from the first boot on. */
-export const SERIALS = Array.from({ length: 12 }, (_, at) => `data${at}`);
+/** One for the first boot, one that is added in peace, and one for each cut. */
+export const SERIALS = Array.from({ length: cutMoments().length + 2 }, (_, at) => `data${at}`);
 const upTo = (number: number): readonly string[] => SERIALS.slice(0, number + 2);
 
 const documentWith = (names: readonly string[]): string => `role: single
@@ -19,7 +20,7 @@ export const GROWTH: Growth = {
   name: "disk",
   kind: "disk-add",
   document: documentWith(upTo(-1)),
-  layWorkload: (node) => node.shell.must(layPod(1), SLOW_MS).then(() => "10.0.2.2"),
+  layWorkload: (node) => node.shell.must(layPod(1), SLOW_MS).then(() => "10.0.2.15"),
   async prepare(node, number) {
     const last = `/srv/${SERIALS[number]}`;
     await node.shell.must(`mountpoint ${last} && echo ${last} >${last}/precious && sync`, SLOW_MS);
