@@ -1,11 +1,9 @@
 /** A new VRRP password comes with the document as it was. Power goes at every call: the node is all old or all new. */
 import { afterAll, expect, test } from "bun:test";
 import { recoverApplies } from "../../apply/recover.ts";
-import { serveApply } from "../../apply/service/serve.ts";
-import { resumeApply } from "../../apply/waiting.ts";
-import { MachineDied } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../support/gate-service.ts";
+import { applyAndConfirm } from "./apply-and-confirm.ts";
 
 const [SOURCE, CONFIG] = ["/etc/corium/secrets/vrrp", "/etc/k0s/k0s.yaml"];
 const text = `role: controller
@@ -27,22 +25,6 @@ function open(): GateService {
   return one;
 }
 
-/** False where the machine died. */
-async function rotate(one: GateService): Promise<boolean> {
-  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => undefined) };
-  const request = { text, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
-  const turn = { isInTurn: true, confirmWithinMs: 60_000, rotate: { "ha.authPass": "new-pass" } };
-  try {
-    await serveApply(dependencies, { ...request, ...turn });
-    const told = { word: "confirm", teller: { connection: 2, isOfNewCa: false } } as const;
-    await resumeApply(dependencies, one.state().operations.running()?.id ?? "", told);
-    return true;
-  } catch (thrown) {
-    if (!(thrown instanceof MachineDied)) throw thrown;
-    return false;
-  }
-}
-
 test.each(["before", "after"] as const)(
   "dead %s each call: k0s.yaml, the secret's file and the record agree",
   async (fate) => {
@@ -50,7 +32,7 @@ test.each(["before", "after"] as const)(
     for (let at = 1, isThrough = false; !isThrough; at += 1) {
       const one = open();
       one.fake.dieAt(at, fate);
-      isThrough = await rotate(one);
+      isThrough = await applyAndConfirm(one, { text, isInTurn: true, rotate: { "ha.authPass": "new-pass" } });
       one.fake.boot();
       expect(await recoverApplies(one.reopen("the-next-boot"))).toMatchObject({ ok: true });
       const recorded = one.state().baseline.get()?.document.id === 1 ? "old-pass" : "new-pass";
