@@ -26,6 +26,8 @@ import { handoverCommand } from "./handover.ts";
 import { commandHelp, completion, overview } from "./help.ts";
 import { arrayStartCommand } from "./array-start.ts";
 import { imagesCommands } from "./images.ts";
+import { logCommands } from "./logs.ts";
+import { operationsCommand } from "./operations.ts";
 import { luksCommands } from "./luks.ts";
 import { pkiCommands } from "./pki.ts";
 import { coloured, plain, printable } from "./printable.ts";
@@ -111,6 +113,8 @@ export const commands: readonly CctlCommand[] = [
   replaceCommand,
   moveCommand,
   ...readingCommands,
+  operationsCommand,
+  ...logCommands,
   ...confirmCommands,
   ...actingCommands,
   ...upgradeCommands,
