@@ -24,6 +24,15 @@ describe("parseArguments", () => {
     expect(parse("apply", "-", "--file", "-")).toEqual([["apply", "-"], { file: "-" }]);
   });
 
+  test("-ojson was no flag", () => {
+    for (const argv of [["-o", "json", "-y"], ["-ojson", "-y"], ["-o=json", "-y"], ["-yojson"], ["-yo", "json"]]) {
+      expect(parse(...argv)).toEqual([[], { output: "json", yes: "" }]);
+    }
+    expect(parse("-y=no")).toBe("-y takes no value");
+    expect(parse("-yx")).toBe("no such flag: -yx");
+    expect(parse("-output", "json")).toBe("no such flag: -output");
+  });
+
   test("wrong flags are named", () => {
     expect(parse("--fiel", "a")).toBe("no such flag: --fiel");
     expect(parse("--file")).toBe("--file needs FILE");

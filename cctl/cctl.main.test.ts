@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { type FakeHost, fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
-import { commands } from "./cctl.main.ts";
+import { commands, interpret } from "./cctl.main.ts";
 import { globalFlags } from "./context.ts";
 
 const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCctl> => runCctl(host, argv);
@@ -15,6 +15,18 @@ describe("usage", () => {
       expect(seen.get(name) ?? shape).toBe(shape);
       seen.set(name, shape);
     }
+  });
+
+  test.each([
+    ["logs n1 -f", { follow: "" }],
+    ["-f events n1", { follow: "" }],
+    ["operations -f n1 op1", { follow: "" }],
+    ["apply n1 -f logs", { file: "logs" }],
+    ["-f a.yaml apply n1", { file: "a.yaml" }],
+    ["logs apply -fojson", { follow: "", output: "json" }],
+  ])("-f is what the command makes of it: %s", (line, flags) => {
+    const read = interpret(line.split(" "));
+    expect(read.ok && "given" in read.value ? Object.fromEntries(read.value.given.flags) : read).toEqual(flags);
   });
 
   test.each([

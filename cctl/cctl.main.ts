@@ -14,7 +14,7 @@ import { addonRemoveCommand } from "./addon-remove.ts";
 import { caCommand } from "./ca.ts";
 import { confirmCommands } from "./confirm.ts";
 import { applyCommands } from "./apply.ts";
-import { type Arguments, parseArguments } from "./arguments.ts";
+import { type Arguments, type FlagSpec, parseArguments } from "./arguments.ts";
 import { backupCommands } from "./backup.ts";
 import { baselineCommand } from "./baseline.ts";
 import { clientFor } from "./client.ts";
@@ -197,9 +197,22 @@ type Meaning =
   | { readonly help: string; readonly isAsked: boolean }
   | { readonly command: CctlCommand; readonly given: Arguments; readonly output: Output };
 
+/** A letter means what the command makes of it: `-f` is `--follow` for logs and `--file` for apply. */
+function flagsFor(argv: readonly string[]): readonly FlagSpec[] {
+  const named = commands
+    .filter(({ words }) => words.every((word) => argv.includes(word)))
+    .toSorted((a, b) => argv.indexOf(a.words[0] ?? "") - argv.indexOf(b.words[0] ?? ""))
+    .map(({ words, flags }) => ({ words, specs: [...flags, ...allFlags] }));
+  const fitting = named.find(({ words, specs }) => {
+    const parsed = parseArguments(argv, specs);
+    return parsed.ok && words.every((word, at) => parsed.value.positionals[at] === word);
+  });
+  return (fitting ?? named[0])?.specs ?? allFlags;
+}
+
 /** What a command line asks for; nothing is done yet. */
 export function interpret(argv: readonly string[]): Result<Meaning, AppError> {
-  const parsed = parseArguments(argv, allFlags);
+  const parsed = parseArguments(argv, flagsFor(argv));
   if (!parsed.ok) return fail("usage", parsed.error, { hint: "cctl --help" });
   const { positionals, flags, repeated } = parsed.value;
   const command = commands.find(({ words }) => words.every((word, at) => positionals[at] === word));

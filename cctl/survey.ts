@@ -1,0 +1,68 @@
+/** A look at several nodes at once: for each its status, or the reason why there is none. Nothing is printed. */
+import type { NodeAnswer } from "../contract/wire.ts";
+import { type AppError, fail } from "../kit/app-error.ts";
+import { formatAddress } from "../kit/node-address.ts";
+import { type Result, ok } from "../kit/result.ts";
+import { type ApiAnswer, clientFor } from "./client.ts";
+import type { Context } from "./context.ts";
+import type { PinnedNode } from "./store.ts";
+
+export interface Sighting {
+  /** What it is called here, or else its address. */
+  readonly name: string;
+  /** Absent where the store does not know it. */
+  readonly pinned?: PinnedNode;
+  readonly status: Result<{ readonly node: NodeAnswer; readonly answer: ApiAnswer }, AppError>;
+}
+
+export interface SurveyOptions {
+  /** Names or addresses; without any, all nodes that are known here. */
+  readonly names?: readonly string[];
+  /** A node that takes longer counts as unreachable; default: as long as any other call may take. */
+  readonly withinMs?: number;
+  /** What a command would say on standard error, each text once: that the client certificate ends soon. */
+  readonly onWarning?: (text: string) => void;
+}
+
+/** In the order of the names; all known nodes come by name. Fails only where the store can't be read. */
+export async function survey(
+  context: Context,
+  { names = [], withinMs, onWarning }: SurveyOptions = {},
+): Promise<Result<readonly Sighting[], AppError>> {
+  const known = await context.store.nodes();
+  if (!known.ok) return known;
+  const warnings = new Set<string>();
+  const quiet = { ...context, io: { ...context.io, out: () => {}, err: (text: string) => void warnings.add(text) } };
+  const wanted = names.length > 0 ? names : eachOnce(known.value).map(({ address }) => address);
+  const sightings = await Promise.all(wanted.map((text) => look(quiet, text, withinMs)));
+  for (const text of warnings) onWarning?.(text);
+  return ok(sightings);
+}
+
+/** A node that is known at several addresses is looked for where its name leads. */
+export function eachOnce(known: readonly PinnedNode[]): readonly PinnedNode[] {
+  const best = (node: PinnedNode): PinnedNode | undefined => {
+    const own = known.filter(({ fingerprint }) => fingerprint === node.fingerprint);
+    return own.find(({ name }) => name !== undefined) ?? own[0];
+  };
+  const called = ({ name, address }: PinnedNode): string => name ?? address;
+  return known
+    .filter((node) => best(node) === node)
+    .toSorted((a, b) => called(a).localeCompare(called(b), "en", { numeric: true }));
+}
+
+async function look(context: Context, text: string, withinMs: number | undefined): Promise<Sighting> {
+  const target = await context.store.resolve(text);
+  if (!target.ok) return { name: text, status: target };
+  const { address, pinned } = target.value;
+  const name = pinned?.name ?? formatAddress(address);
+  const who = { name, ...(pinned === undefined ? {} : { pinned }) };
+  const { io } = context;
+  const signal = withinMs === undefined ? io.signal : AbortSignal.any([io.signal, AbortSignal.timeout(withinMs)]);
+  const client = await clientFor({ ...context, io: { ...io, signal } }, text);
+  if (!client.ok) return { ...who, status: client };
+  const answer = await client.value.get("/v1/node");
+  if (answer.ok) return { ...who, status: ok({ node: answer.value.json as NodeAnswer, answer: answer.value }) };
+  const isLate = answer.error.code === "interrupted" && !io.signal.aborted;
+  return { ...who, status: isLate ? fail("unreachable", `${client.value.label} does not answer in time`) : answer };
+}
