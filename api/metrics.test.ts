@@ -89,3 +89,25 @@ test("the hand-over of the CNI is 1 when GitOps has it; no line where there is n
   const waiting = { ...handover, status: "False", reason: "WaitingForArgoCD" } as const;
   expect(metricsOf({ ...node, handover: waiting })).toContain('corium_handover{reason="WaitingForArgoCD"} 0\n');
 });
+
+test("processor, memory, disks and sensors are numbers, and the system's filesystems stand among the mounts", () => {
+  const usage = {
+    processor: { count: 2, busySeconds: 2.5, load: [0.5, 1, 2] },
+    memory: { totalBytes: 8, availableBytes: 3 },
+    filesystems: [{ path: "/var", sizeBytes: 9, availableBytes: 5 }],
+    disks: [{ device: "/dev/sda", readBytes: 512, writtenBytes: 1024 }],
+    temperatures: [{ sensor: "coretemp", celsius: 55.5 }],
+  };
+  expect(metricsOf({ ...node, usage }).split("\n")).toEqual(
+    expect.arrayContaining([
+      "# TYPE corium_processor_busy_seconds_total counter",
+      "corium_processor_busy_seconds_total 2.5",
+      'corium_load{minutes="15"} 2',
+      "corium_memory_available_bytes 3",
+      'corium_mount_available_bytes{mount="/var"} 5',
+      'corium_disk_written_bytes_total{device="/dev/sda"} 1024',
+      'corium_temperature_celsius{sensor="coretemp"} 55.5',
+    ]),
+  );
+  expect(metricsOf(node)).not.toMatch(/processor|memory|corium_load/);
+});

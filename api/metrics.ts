@@ -2,6 +2,7 @@
 import type { AutomaticAnswer } from "../contract/automatic.ts";
 import type { BackupStanding } from "../contract/backup.ts";
 import type { CareAnswer } from "../contract/care.ts";
+import type { UsageAnswer } from "../contract/usage.ts";
 import type { NodeAnswer } from "../contract/wire.ts";
 
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
@@ -38,6 +39,8 @@ export function metricsOf(node: NodeAnswer): string {
   const { arrays, mounts, volumes = [] } = node.storage;
   const peers = node.overlay.flatMap(({ name, peers: of }) => of.map((peer) => ({ name, ...peer })));
   const { os, health, config, kubernetes } = node;
+  const own = (node.usage?.filesystems ?? []).filter(({ path }) => mounts.every((mount) => mount.path !== path));
+  const filesystems = [...own, ...mounts];
   const lines = [
     ...family("corium_build_info", "1, with what runs as labels.", [
       [{ version: os.booted.version, slot: os.booted.slot ?? "", kernel: os.kernel }, 1],
@@ -67,6 +70,7 @@ export function metricsOf(node: NodeAnswer): string {
       "1 while an operation runs.",
       node.operation === undefined ? [] : [[{ kind: node.operation.kind }, 1]],
     ),
+    ...usageFamilies(node.usage ?? {}),
     ...(node.automatic === undefined ? [] : automaticFamilies(node.automatic)),
     ...family(
       "corium_kubernetes_active",
@@ -112,14 +116,14 @@ export function metricsOf(node: NodeAnswer): string {
     ...family(
       "corium_mount_size_bytes",
       "Of the filesystem.",
-      mounts.flatMap(({ path, sizeBytes }): Sample[] =>
+      filesystems.flatMap(({ path, sizeBytes }): Sample[] =>
         sizeBytes === undefined ? [] : [[{ mount: path }, sizeBytes]],
       ),
     ),
     ...family(
       "corium_mount_available_bytes",
       "What is free for use.",
-      mounts.flatMap(({ path, availableBytes }): Sample[] =>
+      filesystems.flatMap(({ path, availableBytes }): Sample[] =>
         availableBytes === undefined ? [] : [[{ mount: path }, availableBytes]],
       ),
     ),
@@ -191,10 +195,31 @@ const familiesOver =
         const value = valueOf(item);
         return value === undefined ? [] : [[labels(item), value]];
       }),
+      name.endsWith("_total") ? "counter" : "gauge",
     );
 
 const unixTime = (time: string | undefined): number | undefined =>
   time === undefined ? undefined : Date.parse(time) / 1000;
+
+function usageFamilies({ processor, memory, disks = [], temperatures = [] }: UsageAnswer): readonly string[] {
+  const one = familiesOver([{}], () => ({}));
+  const load = familiesOver(
+    [1, 5, 15].map((minutes, at) => ({ minutes, at })),
+    ({ minutes }) => ({ minutes: `${minutes}` }),
+  );
+  const disk = familiesOver(disks, ({ device }) => ({ device }));
+  const chip = familiesOver(temperatures, ({ sensor }) => ({ sensor }));
+  return [
+    ...one("corium_processors", "Threads of all cores.", () => processor?.count),
+    ...one("corium_processor_busy_seconds_total", "Summed over all threads.", () => processor?.busySeconds),
+    ...load("corium_load", "Tasks that ran or waited to, on average.", ({ at }) => processor?.load?.[at]),
+    ...one("corium_memory_size_bytes", "What the kernel manages.", () => memory?.totalBytes),
+    ...one("corium_memory_available_bytes", "Free, or cache that would be given up.", () => memory?.availableBytes),
+    ...disk("corium_disk_read_bytes_total", "Since the machine was started.", ({ readBytes }) => readBytes),
+    ...disk("corium_disk_written_bytes_total", "Since the machine was started.", ({ writtenBytes }) => writtenBytes),
+    ...chip("corium_temperature_celsius", "The warmest reading of a sensor chip.", ({ celsius }) => celsius),
+  ];
+}
 
 function automaticFamilies(automatic: AutomaticAnswer): readonly string[] {
   const { available, withheld, postponed } = automatic;

@@ -13,6 +13,7 @@ import type { AutomaticAnswer } from "./automatic.ts";
 import type { BackupStanding } from "./backup.ts";
 import type { CareAnswer } from "./care.ts";
 import type { UpgradeAnswer } from "./upgrade.ts";
+import type { UsageAnswer } from "./usage.ts";
 
 export interface HealthAnswer {
   readonly status: "ok" | "degraded" | "maintenance";
@@ -42,6 +43,8 @@ export interface NodeAnswer {
   readonly upgrade?: UpgradeAnswer;
   readonly automatic?: AutomaticAnswer;
   readonly machine?: Hardware;
+  /** Absent in what an older node says. */
+  readonly usage?: UsageAnswer;
   readonly kubernetes?: K0sStanding;
   readonly health: {
     readonly verdict: "healthy" | "degraded" | "unhealthy";

@@ -36,4 +36,9 @@ export const realLargeFiles: LargeFiles = {
       const { bavail, bsize } = await statfs(path);
       return bavail * bsize;
     }),
+  sizeBytes: (path) =>
+    attempt(path, async () => {
+      const { blocks, bsize } = await statfs(path);
+      return blocks * bsize;
+    }),
 };

@@ -85,6 +85,8 @@ export interface LargeFiles {
   resize(path: string, sizeBytes: number): Promise<Result<void, AppError>>;
   /** What may still be written to the filesystem that holds this path. */
   freeBytes(path: string): Promise<Result<number, AppError>>;
+  /** How large that filesystem is. */
+  sizeBytes(path: string): Promise<Result<number, AppError>>;
 }
 
 /** A bucket of an S3-compatible store. An object is there whole or not at all. */

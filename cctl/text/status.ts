@@ -5,6 +5,7 @@ import { type Paint, duration, printable } from "../printable.ts";
 import { automaticRows } from "./automatic.ts";
 import { standingText } from "./backup.ts";
 import { careRows } from "./care.ts";
+import { usageRows } from "./usage.ts";
 import { countMembers } from "../../raid/report.ts";
 import { releaseLines } from "../../supervisor/status/upgrade-lines.ts";
 
@@ -40,6 +41,7 @@ export function statusText(node: NodeAnswer, paint: Paint): string {
     add(label, label === "target" || label === "failed" ? paint(printable(text), "yellow") : printable(text));
   }
   rows.push(...automaticRows(node.automatic, paint));
+  rows.push(...usageRows(node.usage, paint));
   const { claimedBy, unauthenticated } = node.management;
   add(
     "managed by",

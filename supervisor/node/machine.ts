@@ -50,7 +50,7 @@ export function k0sVersionReader(host: Host): () => Promise<string | undefined> 
   };
 }
 
-async function readTrimmed(host: Host, path: string): Promise<string | undefined> {
+export async function readTrimmed(host: Host, path: string): Promise<string | undefined> {
   const text = await host.files.readText(path, { maxBytes: 65_536 });
   return text.ok ? text.value.trim() : undefined;
 }

@@ -27,6 +27,7 @@ import { readKubernetes } from "./kubernetes-status.ts";
 import { k0sVersionReader, readMachine } from "../node/machine.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
 import { part } from "./part.ts";
+import { usageReader } from "./usage.ts";
 import { isErasing } from "../node/reset-files.ts";
 import { fullDisk } from "../node/state-disk.ts";
 
@@ -82,6 +83,7 @@ export function createStatus(input: StatusInput): Status {
   const readKnown = documentReader(state);
   const readAwaited = awaitedReader(host, paths.stateDir, state);
   const readBackups = standingReader(input);
+  const readUsage = usageReader(host, paths);
   const readK0sVersion = k0sVersionReader(host);
   const isInService = (): boolean =>
     state.baseline.get() !== undefined && state.meta.get("in-service-at-ms") !== undefined;
@@ -127,6 +129,7 @@ export function createStatus(input: StatusInput): Status {
       return found ?? [];
     };
     const overlays = readAwaited().then((awaited) => collectors.overlay(awaited ?? document));
+    const using = part(readUsage(), undefined);
     const caring = part(collectors.care(), null);
     const backingUp = part(readBackups(document), null);
     const [digest, bootstrap, kubernetes, arrays, mounts, volumes, overlay, ha, addresses, hardware, ends] =
@@ -191,6 +194,7 @@ export function createStatus(input: StatusInput): Status {
     const upgrade = await input.upgrades?.status();
     const automatic = await readAutomatic(input, document, upgrade?.ok === true ? upgrade.value : undefined);
     const handover = handoverOf(state, document);
+    const usage = await using;
     return {
       hostname: machine.hostname,
       machineID: machine.machineId,
@@ -201,6 +205,7 @@ export function createStatus(input: StatusInput): Status {
       ...(upgrade?.ok === true && { upgrade: upgrade.value }),
       ...(automatic && { automatic }),
       ...(hardware === undefined ? {} : { machine: hardware }),
+      ...(usage && { usage }),
       ...(kubernetes === undefined ? {} : { kubernetes }),
       health: { verdict: verdictOf(checks), uptimeSeconds: machine.uptimeSeconds, checks },
       management: {

@@ -27,5 +27,6 @@ export function largeFilesOn(
       change(path, Math.max(contentOf(path).length, offset + bytes.length), offset, bytes),
     resize: (path, sizeBytes) => change(path, sizeBytes),
     freeBytes: async () => ok(freeBytes()),
+    sizeBytes: async () => ok(2 ** 40),
   };
 }

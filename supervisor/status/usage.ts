@@ -1,0 +1,90 @@
+/** The figures of `top`, from /proc and /sys. No program is started, and nothing is read until somebody asks. */
+import type { UsageAnswer } from "../../contract/usage.ts";
+import type { Paths } from "../../kit/paths.ts";
+import type { Host } from "../../kit/ports.ts";
+import { readTrimmed } from "../node/machine.ts";
+import { type Counters, parseCounters, parseLoad, parseMemoryUse, sharesBetween } from "./usage-figures.ts";
+
+/** The kernel counts in hundredths of a second: a shorter span says little. */
+const LEAST_SPAN_MS = 1_000;
+const SENSORS = "/sys/class/hwmon";
+/** Asking these is a command to a disk, and may keep it awake. */
+const DISK_SENSORS = new Set(["drivetemp", "nvme"]);
+
+export function usageReader(host: Host, paths: Pick<Paths, "stateDir">): () => Promise<UsageAnswer | undefined> {
+  let older: Counters | undefined;
+  let newer: Counters | undefined;
+  return async () => {
+    const [[stat, diskstats, loadavg, meminfo], filesystems, temperatures] = await Promise.all([
+      Promise.all(["stat", "diskstats", "loadavg", "meminfo"].map((name) => readProc(host, name))),
+      readFilesystems(host, ["/var", paths.stateDir]),
+      readTemperatures(host),
+    ]);
+    const now = parseCounters(stat ?? "", diskstats ?? "", host.clock.monotonicMs());
+    if (newer === undefined || now.atMs - newer.atMs >= LEAST_SPAN_MS) [older, newer] = [newer, now];
+    const { processor, disks, overSeconds } = sharesBetween(older, now);
+    const load = parseLoad(loadavg ?? "");
+    const memory = parseMemoryUse(meminfo ?? "");
+    const usage = {
+      ...((processor !== undefined || disks.length > 0) && { overSeconds }),
+      ...(processor && { processor: { ...processor, ...(load && { load }) } }),
+      ...(memory && { memory }),
+      ...(filesystems.length > 0 && { filesystems }),
+      ...(disks.length > 0 && { disks }),
+      ...(temperatures.length > 0 && { temperatures }),
+    };
+    return Object.keys(usage).length === 0 ? undefined : usage;
+  };
+}
+
+/** Whole: these files grow with processors, disks and pods. */
+async function readProc(host: Host, name: string): Promise<string | undefined> {
+  const text = await host.files.readText(`/proc/${name}`);
+  return text.ok ? text.value : undefined;
+}
+
+/** Those of `points` that are mounts of their own. */
+async function readFilesystems(
+  host: Host,
+  points: readonly string[],
+): Promise<NonNullable<UsageAnswer["filesystems"]>> {
+  const mounts = await readProc(host, "self/mounts");
+  const mounted = points.filter((path) => mounts?.includes(` ${path} `));
+  const found = await Promise.all(
+    mounted.map(async (path) => {
+      const [size, free] = await Promise.all([host.large.sizeBytes(path), host.large.freeBytes(path)]);
+      return size.ok && free.ok ? [{ path, sizeBytes: size.value, availableBytes: free.value }] : [];
+    }),
+  );
+  return found.flat();
+}
+
+type Temperature = NonNullable<UsageAnswer["temperatures"]>[number];
+
+async function readTemperatures(host: Host): Promise<readonly Temperature[]> {
+  const chips = await host.files.list(SENSORS);
+  const read = await Promise.all((chips.ok ? chips.value : []).map((chip) => readChip(host, `${SENSORS}/${chip}`)));
+  const found = read.filter((each) => each !== undefined);
+  // Each socket has a chip of the same name.
+  return found.map((each, at) => {
+    const earlier = found.slice(0, at).filter(({ sensor }) => sensor === each.sensor).length;
+    return earlier === 0 ? each : { ...each, sensor: `${each.sensor} ${earlier + 1}` };
+  });
+}
+
+async function readChip(host: Host, folder: string): Promise<Temperature | undefined> {
+  const sensor = await readTrimmed(host, `${folder}/name`);
+  if (sensor === undefined || DISK_SENSORS.has(sensor)) return undefined;
+  const celsiusIn = async (name: string): Promise<number | undefined> => {
+    const celsius = Math.round(Number.parseInt((await readTrimmed(host, `${folder}/${name}`)) ?? "", 10) / 100) / 10;
+    // An input that nothing is wired to says 0, 127 or -128.
+    return celsius !== 0 && celsius > -60 && celsius < 127 ? celsius : undefined;
+  };
+  const names = await host.files.list(folder);
+  const inputs = (names.ok ? names.value : []).filter((name) => /^temp\d+_input$/.test(name));
+  const readings = await Promise.all(inputs.map(async (name) => ({ name, celsius: await celsiusIn(name) })));
+  const [warmest] = readings.toSorted((a, b) => (b.celsius ?? -273) - (a.celsius ?? -273));
+  if (warmest?.celsius === undefined) return undefined;
+  const criticalCelsius = await celsiusIn(warmest.name.replace("_input", "_crit"));
+  return { sensor, celsius: warmest.celsius, ...(criticalCelsius !== undefined && { criticalCelsius }) };
+}
