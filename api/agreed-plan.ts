@@ -1,13 +1,14 @@
 /** An operation that destroys begins only for the plan that a dry run has shown. */
 import type { Begun } from "../state/runner.ts";
 import { json, problem } from "./problem.ts";
+import type { Answer } from "./reply.ts";
 
-export function beginAgreed<Answer extends { readonly confirmation: string; readonly status: string }>(
-  answer: Answer,
+export function beginAgreed<Plan extends { readonly confirmation: string; readonly status: string }>(
+  answer: Plan,
   confirmation: string | undefined,
-  status: Answer["status"],
+  status: Plan["status"],
   begin: () => Begun,
-): Response {
+): Answer<202, Plan> | Response {
   if (confirmation !== answer.confirmation) {
     const error = "this is not the plan that was agreed to, and nothing was changed; look at the plan again";
     return problem(409, error, { reason: "changed-in-between" });

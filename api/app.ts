@@ -6,10 +6,13 @@ import { heldError } from "../supervisor/node/board-hold.ts";
 import { GREETING_PATH } from "../supervisor/restore/greeting.ts";
 import { checkBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
+import type { OperationId } from "../contract/answers.ts";
 import { STORE_PATH } from "../contract/backup.ts";
 import type { ErrorBody } from "../contract/wire.ts";
+import { unlessHeld } from "./etag.ts";
 import type { Handle, Wire } from "./http-server.ts";
 import { problem, sentence } from "./problem.ts";
+import { type Reply, responseOf } from "./reply.ts";
 import type { Route, SenderRoute } from "./route.ts";
 import { ENROLL_PATH, enroll } from "./routes/enroll.ts";
 import { ALL_ROUTES } from "./routes/all.ts";
@@ -22,14 +25,14 @@ export function createApi(services: ApiServices): { readonly handle: Handle } {
   const app = new Hono<{ Bindings: Wire }>();
 
   // Before the door: its body says who sends it.
-  app.on("POST", GREETING_PATH, (context) => greeting(services, context.req.raw, context.env));
+  app.on("POST", GREETING_PATH, async ({ req, env }) => responseOf(await greeting(services, req.raw, env)));
   app.use(async (context, next) => {
     const refusal = refuseCaller(context.env.caller, services, context.req.method, context.req.path);
     if (refusal === undefined) await next();
     else context.res = refusal;
   });
 
-  app.on("POST", ENROLL_PATH, (context) => enroll(services, context.req.raw, context.env));
+  app.on("POST", ENROLL_PATH, async ({ req, env }) => responseOf(await enroll(services, req.raw, env)));
   for (const route of ALL_ROUTES) {
     app.on(route.method, route.path, ({ req, env }) =>
       route.role === "sender"
@@ -142,7 +145,10 @@ async function runForSender(
   if (wire.caller.kind !== "sender") {
     return problem(403, "this is for nodes that send their backups; operators have /v1/backup", { reason: "role" });
   }
-  return refuseUnfit(services, route) ?? route.run({ services, params, headers, wire, sender: wire.caller.name });
+  return (
+    refuseUnfit(services, route) ??
+    responseOf(await route.run({ services, params, headers, wire, sender: wire.caller.name }))
+  );
 }
 
 async function runRoute(
@@ -160,7 +166,7 @@ async function runRoute(
   const { pathname, searchParams: query } = new URL(request.url);
   const isChange = route.method !== "GET";
   let noted = "done";
-  const answer = async (): Promise<Response> => {
+  const answer = async (): Promise<Reply<OperationId>> => {
     if (!includesRole(caller.role, route.role)) {
       return problem(403, `this needs the role ${route.role}, and the certificate has ${caller.role}`, {
         reason: "role",
@@ -192,8 +198,9 @@ async function runRoute(
       },
     });
   };
-  const response = await answer();
-  if (isChange && services.stateProblem === undefined) {
+  const response = responseOf(await answer());
+  if (!isChange) return route.hasEtag === true ? unlessHeld(request.headers, response) : response;
+  if (services.stateProblem === undefined) {
     const isDryRun = query.has("dryRun");
     const outcome = response.status < 400 ? noted : ((await reasonOf(response)) ?? "refused");
     try {

@@ -51,7 +51,7 @@ const handle: Handle = async (request, wire) => {
     });
   }
   const body = request.method === "POST" ? await wire.readBody(1_000) : undefined;
-  return json(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection });
+  return json(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection }).response;
 };
 
 beforeAll(async () => {

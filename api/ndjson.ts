@@ -1,5 +1,7 @@
+import type { Answer } from "./reply.ts";
+
 /** Newline-delimited JSON, one line per value; pulled as fast as the client reads. */
-export function ndjson(lines: AsyncGenerator<unknown>): Response {
+export function ndjson<T>(lines: AsyncGenerator<T>): Answer<"lines", T> {
   const encoder = new TextEncoder();
   const stream = new ReadableStream<Uint8Array>(
     {
@@ -14,7 +16,8 @@ export function ndjson(lines: AsyncGenerator<unknown>): Response {
     },
     { highWaterMark: 0 },
   );
-  return new Response(stream, { headers: { "content-type": "application/x-ndjson", "cache-control": "no-store" } });
+  const headers = { "content-type": "application/x-ndjson", "cache-control": "no-store" };
+  return { response: new Response(stream, { headers }) };
 }
 
 export async function* fromArray<T>(values: readonly T[]): AsyncGenerator<T> {

@@ -1,7 +1,8 @@
 import { type AppError, withoutStop } from "../kit/app-error.ts";
 import type { ErrorBody } from "../contract/wire.ts";
+import type { Answer } from "./reply.ts";
 
-export type FailureStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 415 | 429 | 500 | 501 | 503;
+export type FailureStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 414 | 415 | 429 | 431 | 500 | 503;
 
 /** A refusal: `error` is a sentence that says what to do. */
 export function problem(
@@ -11,8 +12,12 @@ export function problem(
   headers: Readonly<Record<string, string>> = {},
 ): Response {
   const body: ErrorBody = { error, ...more };
-  return json(status, body, headers);
+  return jsonResponse(status, body, headers);
 }
+
+/** A refusal that a service has worded. */
+export const refusalOf = ({ status, body }: { readonly status: FailureStatus; readonly body: ErrorBody }): Response =>
+  jsonResponse(status, body, {});
 
 /** The chain on one line and the cure behind it. */
 export function sentence(error: AppError): string {
@@ -25,7 +30,19 @@ export function sentence(error: AppError): string {
   return [chain.map(withoutStop).join(": "), ...hints].join("; ");
 }
 
-export function json(status: number, body: unknown, headers: Readonly<Record<string, string>> = {}): Response {
+export function json<Status extends 200 | 202, const Body>(
+  status: Status,
+  body: Body,
+  headers: Readonly<Record<string, string>> = {},
+): Answer<Status, Body> {
+  return { response: jsonResponse(status, body, headers) };
+}
+
+export function plainText(text: string, type: string): Answer<"text", string> {
+  return { response: new Response(text, { headers: { "content-type": type, "cache-control": "no-store" } }) };
+}
+
+function jsonResponse(status: number, body: unknown, headers: Readonly<Record<string, string>>): Response {
   const text = `${JSON.stringify(body)}\n`;
   return new Response(text, {
     status,
@@ -41,11 +58,11 @@ export function json(status: number, body: unknown, headers: Readonly<Record<str
 /** The server gives a reader a limited time for each piece. */
 const PIECE_BYTES = 64 * 1024;
 
-export function file(bytes: Uint8Array): Response {
+export function file(bytes: Uint8Array): Answer<"bytes", string> {
   let at = 0;
   const pieces = new ReadableStream<Uint8Array>({
     pull: (stream) => (at < bytes.length ? stream.enqueue(bytes.subarray(at, (at += PIECE_BYTES))) : stream.close()),
   });
   const headers = { "content-type": "application/octet-stream", "cache-control": "no-store" };
-  return new Response(pieces, { headers: { ...headers, "content-length": String(bytes.length) } });
+  return { response: new Response(pieces, { headers: { ...headers, "content-length": String(bytes.length) } }) };
 }

@@ -15,7 +15,7 @@ import { json } from "./problem.ts";
 import { refuseLockOut, withinReach } from "./reach.ts";
 
 const fake = fakeHost();
-const echo: Handle = (_, { isInReach }) => json(200, isInReach === true ? "in reach" : "excepted");
+const echo: Handle = (_, { isInReach }) => json(200, isInReach === true ? "in reach" : "excepted").response;
 const ports = { files: fake.files, ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"] };
 const handle = withinReach(echo, { ...ports, wasReKeyed: false });
 const server = await mintServer({ hostname: "n1", nowMs: Date.now(), random: realRandom });

@@ -1,9 +1,12 @@
 /** One table of routes: authorisation, bounds, 404, 405 and the OpenAPI page all come from it. */
 import type { ZodType, z } from "zod";
 
+import type { OperationId } from "../contract/answers.ts";
 import type { OperatorRole } from "../kit/operator-role.ts";
 import type { Requester } from "../state/model.ts";
 import type { Wire } from "./http-server.ts";
+import type { FailureStatus } from "./problem.ts";
+import type { Reply } from "./reply.ts";
 import type { ApiServices } from "./services.ts";
 
 export interface RouteContext<B = unknown> {
@@ -21,52 +24,61 @@ export interface RouteContext<B = unknown> {
   readonly isStillAllowed: () => boolean;
 }
 
-export interface Route {
+export interface QueryParameter {
+  readonly name: string;
+  readonly type: "boolean" | "integer" | "string";
+  readonly isRequired?: true;
+  readonly description: string;
+}
+
+/** All of a route but who may call it, and what it does. */
+export interface RouteFacts<I extends OperationId = OperationId> {
+  /** Its row of contract/answers.ts, which says what `run` may answer. */
+  readonly id: I;
   readonly method: "GET" | "POST" | "DELETE" | "PUT";
   /** hono's pattern: `/v1/operations/:id`. */
   readonly path: string;
-  readonly role: OperatorRole;
   readonly summary: string;
   /** For the reference; what they may be is checked by `run`. */
-  readonly query?: readonly { readonly name: string; readonly description: string }[];
-  /** Answers with newline-delimited JSON. */
-  readonly isStream?: true;
-  /** Answers with the bytes of a file. */
-  readonly isFile?: true;
+  readonly query?: readonly QueryParameter[];
+  /** What a status means here, beside those that every route, and every one with a query or a body, may refuse with. */
+  readonly refuses?: Readonly<Partial<Record<FailureStatus, string>>>;
+  /** Its answer has an ETag. A GET is then answered 304 by If-None-Match; any other looks at the conditions itself. */
+  readonly hasEtag?: true;
   readonly body?: { readonly schema: ZodType; readonly limitBytes: number };
   /** The body is no JSON, and `run` reads it with `wire.readBytes`: what it is, for the reference. */
   readonly bytes?: string;
   /** The route answers without the state database, however broken that is. */
   readonly needsNoState?: true;
-  readonly run: (context: RouteContext) => Response | Promise<Response>;
 }
+
+interface RouteOf<I extends OperationId, B = unknown> extends RouteFacts<I> {
+  readonly role: OperatorRole;
+  readonly run: (context: RouteContext<B>) => Reply<NoInfer<I>> | Promise<Reply<NoInfer<I>>>;
+}
+
+export type Route = { [I in OperationId]: RouteOf<I> }[OperationId];
 
 export interface SenderContext extends Pick<RouteContext, "services" | "params" | "headers" | "wire"> {
   /** Its name in `backupStore.senders`. */
   readonly sender: string;
 }
 
-/** A route for another node. `sender` is no operator's role: it includes none, and none includes it. */
-export interface SenderRoute extends Omit<Route, "role" | "run"> {
+interface SenderRouteOf<I extends OperationId> extends RouteFacts<I> {
   readonly role: "sender";
-  readonly run: (context: SenderContext) => Promise<Response>;
+  readonly run: (context: SenderContext) => Promise<Reply<I>>;
 }
+
+/** A route for another node. `sender` is no operator's role: it includes none, and none includes it. */
+export type SenderRoute = { [I in OperationId]: SenderRouteOf<I> }[OperationId];
 
 export const SMALL_BODY_BYTES = 64 * 1024;
 export const DOCUMENT_BODY_BYTES = 1024 * 1024;
 
 /** A route with a body: `run` gets what its schema parsed. */
-export function withBody<S extends ZodType>(
-  route: Omit<Route, "body" | "run"> & {
-    readonly schema: S;
-    readonly limitBytes: number;
-    readonly run: (context: RouteContext<z.output<S>>) => Response | Promise<Response>;
-  },
+export function withBody<I extends OperationId, S extends ZodType>(
+  route: Omit<RouteOf<I, z.output<S>>, "body"> & { readonly schema: S; readonly limitBytes: number },
 ): Route {
-  const { schema, limitBytes, run, ...rest } = route;
-  return {
-    ...rest,
-    body: { schema, limitBytes },
-    run: (context) => run(context as RouteContext<z.output<S>>),
-  };
+  const { schema, limitBytes, ...rest } = route;
+  return { ...rest, body: { schema, limitBytes } } as Route;
 }

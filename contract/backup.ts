@@ -45,3 +45,7 @@ export interface BackupStanding {
   /** That the last one failed, that one is overdue, or that none can be made. */
   readonly problem?: string;
 }
+
+/** A backup that is kept for the node that asks. */
+export type KeptAnswer = { readonly name: string; readonly sizeBytes: number };
+export type KeptBackupsAnswer = { readonly backups: readonly KeptAnswer[] };

@@ -36,3 +36,9 @@ export interface RestoreAnswer {
   readonly isOnDataDisk: boolean;
   readonly operation?: string;
 }
+
+/** `POST /v1/restore/overrule`. */
+export type OverruleAnswer = { readonly starting: true };
+
+/** `POST /v1/restore/greeting`: sealed as the greeting was. */
+export type GreetingAnswer = { readonly text: string; readonly mac: string };

@@ -8,6 +8,9 @@ export interface ReleaseAnswer {
   readonly k0sVersion: string;
 }
 
+/** What was saved before an upgrade from the release `version`. */
+export type SavedAnswer = { readonly path: string; readonly at: string; readonly version: string };
+
 /** GET /v1/upgrade, and `upgrade` of GET /v1/node. */
 export interface UpgradeAnswer {
   /** The release that was booted. During a trial it is still the old one, and the booted one is the `target`. */
@@ -21,9 +24,9 @@ export interface UpgradeAnswer {
   /** Releases that failed their trial or were rolled back from, the newest first; staged again only with `retryFailed`. */
   readonly failed: readonly (ReleaseAnswer & { readonly at: string; readonly reason: string })[];
   /** What the node was before its last upgrades, the newest first. */
-  readonly snapshots: readonly { readonly path: string; readonly at: string; readonly version: string }[];
+  readonly snapshots: readonly SavedAnswer[];
   /** Made before another minor version of k0s, by the release `version`; for as long as the file is there. */
-  readonly backup?: UpgradeAnswer["snapshots"][number];
+  readonly backup?: SavedAnswer;
   /** The operation that stages or upgrades right now; `message` is what it waits for. */
   readonly operation?: { readonly id: string; readonly kind: string; readonly message?: string };
 }
@@ -47,6 +50,12 @@ export type Range = readonly [number, number];
 /** POST /v1/upgrade/offer: what the node neither has from an earlier try nor finds in its running release. */
 export interface OfferAnswer {
   readonly missing: readonly Range[];
+}
+
+/** PUT /v1/upgrade/stage with an `offset`. */
+export interface PartAnswer {
+  /** Where the part ended. */
+  readonly reached: number;
 }
 
 /** POST /v1/upgrade/stage. Without `url` it is about the bundle that was uploaded or downloaded last. */

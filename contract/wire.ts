@@ -142,6 +142,7 @@ export interface ConfigAnswer {
   readonly document: string;
   readonly sha256: string;
   readonly at: string;
+  /** For If-Match; the same for every role. If-None-Match takes that of the header. */
   readonly etag: string;
 }
 
@@ -297,6 +298,14 @@ export interface CancelAnswer {
   /** The operation, whose files are as before. */
   readonly cancelled: string;
 }
+
+/** What became of an apply that waited: it went on, or it was taken back. */
+export type ResumeAnswer = ApplyAnswer | CancelAnswer;
+export type RetryAnswer = { readonly retried: string };
+
+/** `operation` succeeds with the next boot; it is absent where a bootstrap waits. */
+export type RebootAnswer = { readonly rebooting: true; readonly operation?: string };
+export type ShutdownAnswer = { readonly shuttingDown: true; readonly operation?: string };
 
 export interface ControlPlaneAnswer {
   /** The members of etcd: host names, unless a patch gives others. */

@@ -138,7 +138,7 @@ const acts = (text: string): boolean =>
 const DECIDING = /(^|[/-])(argv|classify|judge|lint|model|parse|render|select)\.ts$|\/plan\.ts$|^(kit|contract)\//;
 
 /** Tables that list what acts, and call none of it. */
-const TABLES = ["api/routes/all.ts", "api/openapi.ts", "host/real.ts"];
+const TABLES = ["api/routes/all.ts", "host/real.ts"];
 
 /** Edges from a file that decides to one that acts; without any, no longer way leads there either. */
 function decidersThatAct(sources: Sources): string[] {

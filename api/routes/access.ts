@@ -10,6 +10,7 @@ import type { JoinTokenAnswer, KubeconfigAnswer } from "../../contract/wire.ts";
 import { virtualAddressOf } from "../../provision/addresses.ts";
 import { type OnController, onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -28,14 +29,22 @@ type Body = z.output<typeof tokenSchema>;
 
 export const ACCESS_ROUTES: readonly Route[] = [
   {
+    id: "getKubeconfig",
     method: "GET",
     path: "/v1/kubeconfig",
     role: "admin",
     summary: "on a controller: the kubeconfig of the cluster's administrator",
-    query: [{ name: "server", description: "where it leads: host or host:port; default the cluster's endpoint" }],
+    query: [
+      {
+        name: "server",
+        type: "string",
+        description: "where it leads: host or host:port; default the cluster's endpoint",
+      },
+    ],
     run: kubeconfig,
   },
   withBody({
+    id: "createJoinToken",
     method: "POST",
     path: "/v1/join-token",
     role: "admin",
@@ -46,7 +55,7 @@ export const ACCESS_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function kubeconfig({ services, query, requester }: RouteContext): Promise<Response> {
+async function kubeconfig({ services, query, requester }: RouteContext): Promise<Reply<"getKubeconfig">> {
   const { host, state } = services;
   const given = query.get("server");
   const wanted = given === null ? undefined : parseServer(given);
@@ -88,7 +97,7 @@ function clusterServer({ document, baseline }: OnController, own: URL): URL {
   return server;
 }
 
-async function joinToken({ services, body, note }: RouteContext<Body>): Promise<Response> {
+async function joinToken({ services, body, note }: RouteContext<Body>): Promise<Reply<"createJoinToken">> {
   const expiry = body.expiry ?? DEFAULT_EXPIRY;
   const lifetimeMs = parseDuration(expiry);
   if (lifetimeMs === undefined || lifetimeMs < SHORTEST_MS || lifetimeMs > LONGEST_MS) {

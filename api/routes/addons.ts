@@ -4,6 +4,7 @@ import { beginAgreed } from "../agreed-plan.ts";
 import { onController } from "../controller.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 
 const removeSchema = z.strictObject({
@@ -12,18 +13,19 @@ const removeSchema = z.strictObject({
 
 export const ADDON_ROUTES: readonly Route[] = [
   withBody({
+    id: "removeAddon",
     method: "POST",
     path: "/v1/addons/:name/remove",
     role: "admin",
     summary: "on a controller: uninstall an add-on, so that it may leave the document; the plan names its volumes",
-    query: [{ name: "dryRun", description: "true: only plan" }],
+    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: removeSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: remove,
   }),
 ];
 
-async function remove(context: RouteContext<z.output<typeof removeSchema>>): Promise<Response> {
+async function remove(context: RouteContext<z.output<typeof removeSchema>>): Promise<Reply<"removeAddon">> {
   const { services, params, body, query, requester } = context;
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;

@@ -20,7 +20,7 @@ import { LOG_ROUTES } from "./logs.ts";
 import { MEMBER_ROUTES } from "./members.ts";
 import { METRICS_ROUTES } from "./metrics.ts";
 import { MOVED_ROUTES } from "./moved.ts";
-import { openApiRoute } from "./openapi.ts";
+import { OPENAPI_ROUTE } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
 import { REGISTRY_ROUTES } from "./registries.ts";
 import { REMOVE_NODE_ROUTES } from "./remove-node.ts";
@@ -66,7 +66,7 @@ export const ROUTES: readonly Route[] = [
   ...DISK_ROUTES,
   ...ARRAY_START_ROUTES,
   ...METRICS_ROUTES,
-  openApiRoute(() => ALL_ROUTES),
+  OPENAPI_ROUTE,
 ];
 
 /** All but enrolment, which is for strangers. */

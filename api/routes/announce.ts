@@ -3,10 +3,12 @@ import type { AnnounceAnswer } from "../../contract/wire.ts";
 import { announceVip } from "../../supervisor/watches/vip-watch.ts";
 import { onController } from "../controller.ts";
 import { json } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 export const ANNOUNCE_ROUTES: readonly Route[] = [
   {
+    id: "announce",
     method: "POST",
     path: "/v1/lifecycle/announce",
     role: "operator",
@@ -15,7 +17,7 @@ export const ANNOUNCE_ROUTES: readonly Route[] = [
   },
 ];
 
-async function announce({ services }: RouteContext): Promise<Response> {
+async function announce({ services }: RouteContext): Promise<Reply<"announce">> {
   const controller = onController(services);
   if (!controller.ok) return controller.error;
   const announced = await announceVip(services.host, controller.value.document);

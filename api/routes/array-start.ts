@@ -18,6 +18,7 @@ const refused = (error: AppError): Response =>
 
 export const ARRAY_START_ROUTES: readonly Route[] = [
   {
+    id: "listStoppedArrays",
     method: "GET",
     path: "/v1/arrays/stopped",
     role: "readonly",
@@ -28,6 +29,7 @@ export const ARRAY_START_ROUTES: readonly Route[] = [
     },
   },
   withBody({
+    id: "startArray",
     method: "POST",
     path: "/v1/arrays/:name/start",
     role: "admin",

@@ -6,12 +6,14 @@ import { giveBack, hasStore, judgeName, noTransfers, receive, senderPlace } from
 import type { Transfers, Visit } from "../../supervisor/backup/store.ts";
 import type { Wire } from "../http-server.ts";
 import { file, type FailureStatus, json, problem, sentence } from "../problem.ts";
+import type { Answer } from "../reply.ts";
 import type { SenderContext, SenderRoute } from "../route.ts";
 import { runningDocument } from "../controller.ts";
 import type { ApiServices } from "../services.ts";
 
 export const SENDER_ROUTES: readonly SenderRoute[] = [
   {
+    id: "listKeptBackups",
     method: "GET",
     path: STORE_PATH,
     role: "sender",
@@ -22,6 +24,7 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     }),
   },
   {
+    id: "keepBackup",
     method: "PUT",
     path: `${STORE_PATH}/:name`,
     role: "sender",
@@ -35,21 +38,24 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     }),
   },
   {
+    id: "getKeptBackup",
     method: "GET",
     path: `${STORE_PATH}/:name`,
     role: "sender",
     summary: "one of them, as it was sent",
-    isFile: true,
+    refuses: { 404: "there is no such backup" },
     run: visiting(async (visit, name, { wire }) => {
       const bytes = await giveBack(visit, name, wire.signal);
       return bytes.ok ? ok(file(bytes.value)) : bytes;
     }),
   },
   {
+    id: "removeKeptBackup",
     method: "DELETE",
     path: `${STORE_PATH}/:name`,
     role: "sender",
     summary: "remove one of them",
+    refuses: { 404: "there is no such backup" },
     run: visiting(async ({ ports, document, sender }, name) => {
       const place = senderPlace(ports, document, sender);
       // Refuses a folder whose disk is away.
@@ -73,9 +79,9 @@ const STATUS: Readonly<Record<string, FailureStatus>> = {
 
 const transfersOf = new WeakMap<ApiServices, Transfers>();
 
-function visiting(
-  work: (visit: Visit, name: string, context: SenderContext) => Promise<Result<Response, AppError>>,
-): SenderRoute["run"] {
+function visiting<A extends Answer<unknown, unknown>>(
+  work: (visit: Visit, name: string, context: SenderContext) => Promise<Result<A, AppError>>,
+): (context: SenderContext) => Promise<A | Response> {
   return async (context) => {
     const { services, params, sender } = context;
     const [ports, document] = [services.backups, runningDocument(services)];

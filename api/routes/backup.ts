@@ -11,6 +11,7 @@ import { hasStore } from "../../supervisor/backup/store.ts";
 import { listBackups, readStored } from "../../supervisor/backup/stored.ts";
 import { onController, runningDocument } from "../controller.ts";
 import { file, json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -32,6 +33,7 @@ const backupSchema = z.strictObject({
 
 export const BACKUP_ROUTES: readonly Route[] = [
   {
+    id: "listBackups",
     method: "GET",
     path: "/v1/backup",
     role: "readonly",
@@ -42,6 +44,7 @@ export const BACKUP_ROUTES: readonly Route[] = [
     },
   },
   withBody({
+    id: "createBackup",
     method: "POST",
     path: "/v1/backup",
     role: "admin",
@@ -51,12 +54,19 @@ export const BACKUP_ROUTES: readonly Route[] = [
     run: make,
   }),
   {
+    id: "getBackup",
     method: "GET",
     path: "/v1/backup/:name",
     role: "admin",
     summary: "one of those backups, as the encrypted file that it is",
-    query: [{ name: "sender", description: "the other node that it is kept for; without it, one of the node's own" }],
-    isFile: true,
+    refuses: { 404: "there is no such backup" },
+    query: [
+      {
+        name: "sender",
+        type: "string",
+        description: "the other node that it is kept for; without it, one of the node's own",
+      },
+    ],
     run: send,
   },
 ];
@@ -74,7 +84,13 @@ function keeping(services: ApiServices): ReturnType<typeof backedUp> {
   return services.backups !== undefined && hasStore(document) ? ok([services.backups, document]) : backedUp(services);
 }
 
-async function make({ services, body, query, requester, note }: RouteContext<BackupBody>): Promise<Response> {
+async function make({
+  services,
+  body,
+  query,
+  requester,
+  note,
+}: RouteContext<BackupBody>): Promise<Reply<"createBackup">> {
   if (query.has("dryRun")) return problem(400, "a backup has no dry run", { reason: "dry-run" });
   const node = backedUp(services);
   if (!node.ok) return node.error;
@@ -91,7 +107,7 @@ async function make({ services, body, query, requester, note }: RouteContext<Bac
   return json(202, { operation: begun.operation, name } satisfies BackupBegun);
 }
 
-async function send({ services, params, query }: RouteContext): Promise<Response> {
+async function send({ services, params, query }: RouteContext): Promise<Reply<"getBackup">> {
   const node = keeping(services);
   if (!node.ok) return node.error;
   const read = await readStored(...node.value, params["name"] ?? "", query.get("sender") ?? undefined);

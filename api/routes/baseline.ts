@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { readDryRun } from "../dry-run.ts";
-import { json, problem } from "../problem.ts";
+import { json, problem, refusalOf } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
 
@@ -11,11 +12,12 @@ const adoptSchema = z.strictObject({
 /** Routes that answer while the state is incomplete, for they mend it. */
 export const BASELINE_ROUTES: readonly Route[] = [
   withBody({
+    id: "adoptBaseline",
     method: "POST",
     path: "/v1/baseline",
     role: "admin",
     summary: "a node that lost the record of what it runs takes a document for it, if its files are what that renders",
-    query: [{ name: "dryRun", description: "true: only compare" }],
+    query: [{ name: "dryRun", type: "boolean", description: "true: only compare" }],
     schema: adoptSchema,
     limitBytes: DOCUMENT_BODY_BYTES,
     needsNoState: true,
@@ -23,7 +25,7 @@ export const BASELINE_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function adopt(context: RouteContext<z.output<typeof adoptSchema>>): Promise<Response> {
+async function adopt(context: RouteContext<z.output<typeof adoptSchema>>): Promise<Reply<"adoptBaseline">> {
   const { services, body, requester, query } = context;
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;
@@ -41,5 +43,5 @@ async function adopt(context: RouteContext<z.output<typeof adoptSchema>>): Promi
   // The general audit is off while the state is incomplete; this part of it is there.
   const route = `POST /v1/baseline${query.has("dryRun") ? "?dryRun" : ""}`;
   state.audit.add({ atMs: host.clock.nowMs(), requester, route, status, outcome: said });
-  return json(status, outcome.kind === "refused" ? outcome.body : outcome.answer);
+  return outcome.kind === "refused" ? refusalOf(outcome) : json(200, outcome.answer);
 }

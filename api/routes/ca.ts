@@ -3,7 +3,8 @@ import { z } from "zod";
 import { withOperatorCa } from "../../config/with-operator-ca.ts";
 import { checkProof } from "../../pki/proof.ts";
 import type { CaNonceAnswer } from "../../contract/wire.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, refusalOf, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -20,6 +21,7 @@ const ROTATE_WITHIN_MS = 10 * 60_000;
 
 export const CA_ROUTES: readonly Route[] = [
   {
+    id: "getCaNonce",
     method: "GET",
     path: "/v1/ca/rotate",
     role: "admin",
@@ -27,6 +29,7 @@ export const CA_ROUTES: readonly Route[] = [
     run: ({ services }) => json(200, { nonce: services.caChallenge.give() } satisfies CaNonceAnswer),
   },
   withBody({
+    id: "rotateCa",
     method: "POST",
     path: "/v1/ca/rotate",
     role: "admin",
@@ -37,7 +40,7 @@ export const CA_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function rotate({ services, body, requester }: RouteContext<Body>): Promise<Response> {
+async function rotate({ services, body, requester }: RouteContext<Body>): Promise<Reply<"rotateCa">> {
   const { state, host, caChallenge } = services;
   const nonce = caChallenge.take();
   if (nonce === undefined) {
@@ -66,5 +69,5 @@ async function rotate({ services, body, requester }: RouteContext<Body>): Promis
     isConfirmedByConnection: true,
     requester,
   });
-  return outcome.kind === "answer" ? json(200, outcome.answer) : json(outcome.status, outcome.body);
+  return outcome.kind === "answer" ? json(200, outcome.answer) : refusalOf(outcome);
 }

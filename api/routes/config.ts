@@ -23,8 +23,10 @@ import type {
 import { oneAtATime } from "../one-at-a-time.ts";
 import { acceptDocument } from "../accept-document.ts";
 import { readDryRun } from "../dry-run.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { isHeld, jsonWithEtag, tagsIn } from "../etag.ts";
+import { json, problem, refusalOf, sentence } from "../problem.ts";
 import { refuseLockOut } from "../reach.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
 import { applyWithSecrets, missingIn, refuseSecrets, secretsSchema, takeSecrets } from "../secrets.ts";
@@ -74,39 +76,49 @@ function currentEtag({ baseline, documents }: State): string | undefined {
   return latest === undefined ? undefined : `"${latest.id}"`;
 }
 
-const ETAG = /^(?:W\/)?"[^"]*"$/;
+/** Below admin the same document has another body. */
+const forReaders = (etag: string): string => `${etag.slice(0, -1)}-redacted"`;
 
-/** RFC 9110, section 13.1.1: any one of a list. */
+/** RFC 9110, section 13.1: any one of a list. Either ETag of the document stands for it. */
 function refuseStale({ services, headers }: RouteContext<Body>): Response | undefined {
-  const wanted = headers
-    .get("if-match")
-    ?.split(",")
-    .map((tag) => tag.trim());
-  if (wanted === undefined || wanted.includes("*")) return undefined;
-  if (wanted.some((tag) => tag === currentEtag(services.state))) return undefined;
-  if (!wanted.some((tag) => ETAG.test(tag))) {
+  const etag = currentEtag(services.state);
+  const own = etag === undefined ? [] : [etag, forReaders(etag)];
+  const wanted = tagsIn(headers.get("if-match") ?? "*");
+  if (wanted.length === 0) {
     const error = "If-Match holds no ETag; give one as the node gave it, its double quotes included; nothing was done";
     return problem(400, error, { reason: "invalid-header" });
   }
-  return problem(412, "somebody applied in between; look at the plan again", { reason: "changed-in-between" });
+  if (!wanted.some((tag) => tag === "*" || own.includes(tag))) {
+    return problem(412, "somebody applied in between; look at the plan again", { reason: "changed-in-between" });
+  }
+  if (!own.some((tag) => isHeld(headers, tag))) return undefined;
+  return problem(412, "the node has a document that If-None-Match rules out; nothing was done", {
+    reason: "has-document",
+  });
 }
 
 export const CONFIG_ROUTES: readonly Route[] = [
   {
+    id: "getConfig",
     method: "GET",
     path: "/v1/config",
     role: "readonly",
     summary: "the document that the node runs; secrets as fingerprints below admin",
+    refuses: { 404: "the node has no document yet" },
+    hasEtag: true,
     run: getConfig,
   },
   {
+    id: "getPreviousConfig",
     method: "GET",
     path: "/v1/config/previous",
     role: "admin",
     summary: "the document that the node was given before the one it runs, to apply it again",
+    refuses: { 404: "the node keeps no earlier document" },
     run: getPrevious,
   },
   {
+    id: "getConfigStatus",
     method: "GET",
     path: "/v1/config/status",
     role: "readonly",
@@ -114,26 +126,31 @@ export const CONFIG_ROUTES: readonly Route[] = [
     run: getStatus,
   },
   {
+    id: "getConfigSchema",
     method: "GET",
     path: "/v1/config/schema",
     role: "readonly",
     summary: "JSON Schema of the document, as this node's version reads it",
+    hasEtag: true,
     needsNoState: true,
-    run: () => json(200, documentJsonSchema()),
+    run: () => jsonWithEtag(documentJsonSchema()),
   },
   withBody({
+    id: "applyConfig",
     method: "POST",
     path: "/v1/config",
     role: "admin",
     summary: "before bootstrap the node's answer, afterwards a gated apply",
-    query: [{ name: "dryRun", description: "true: only plan" }],
+    refuses: { 412: "If-Match or If-None-Match does not hold: somebody applied in between" },
+    hasEtag: true,
+    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: applySchema,
     limitBytes: DOCUMENT_BODY_BYTES,
     run: postConfig,
   }),
 ];
 
-function getConfig({ services, role, requester }: RouteContext): Response {
+function getConfig({ services, role, requester, headers }: RouteContext): Reply<"getConfig"> {
   const baseline = services.state.baseline.get();
   const stored: StoredDocument | undefined = baseline?.document ?? services.state.documents.latest();
   if (stored === undefined) {
@@ -141,7 +158,7 @@ function getConfig({ services, role, requester }: RouteContext): Response {
   }
   const etag = currentEtag(services.state) ?? "";
   // The document holds secrets, so the audit records who read it.
-  if (includesRole(role, "admin")) {
+  if (includesRole(role, "admin") && !isHeld(headers, etag)) {
     const atMs = services.host.clock.nowMs();
     services.state.audit.add({ atMs, requester, route: "GET /v1/config", status: 200, outcome: "done" });
   }
@@ -151,10 +168,10 @@ function getConfig({ services, role, requester }: RouteContext): Response {
     at: new Date(stored.atMs).toISOString(),
     etag,
   };
-  return json(200, answer, { etag });
+  return json(200, answer, { etag: includesRole(role, "admin") ? etag : forReaders(etag) });
 }
 
-async function getStatus({ services, role }: RouteContext): Promise<Response> {
+async function getStatus({ services, role }: RouteContext): Promise<Reply<"getConfigStatus">> {
   const baseline = services.state.baseline.get();
   const { state, reasons } = await services.status.config();
   const answer: ConfigStatusAnswer = {
@@ -174,7 +191,7 @@ function withoutPrivateDiff(reason: ConfigReason): ConfigReason {
 }
 
 /** Older than what runs, and not the same: applied twice, the two change places. */
-function getPrevious({ services, requester }: RouteContext): Response {
+function getPrevious({ services, requester }: RouteContext): Reply<"getPreviousConfig"> {
   const { state, host } = services;
   const running = state.baseline.get()?.document;
   const stored = state.documents.list().find(
@@ -195,7 +212,7 @@ function getPrevious({ services, requester }: RouteContext): Response {
   return json(200, { document: text, sha256, at, by: nameOf(stored.requester) } satisfies PreviousAnswer);
 }
 
-async function postConfig(context: RouteContext<Body>): Promise<Response> {
+async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConfig">> {
   const { services, body, requester, query } = context;
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;
@@ -258,7 +275,7 @@ async function postConfig(context: RouteContext<Body>): Promise<Response> {
     run: () => services.apply.apply(request),
   });
   if (outcome instanceof Response) return outcome;
-  if (outcome.kind === "refused") return json(outcome.status, outcome.body);
+  if (outcome.kind === "refused") return refusalOf(outcome);
   const now = services.state.baseline.get();
   const etag = now === undefined ? undefined : etagOf(now);
   const { document } = isDryRun ? services.config.parse(text.value, ANY_TIME) : {};
@@ -296,7 +313,11 @@ function textOf({ services, body }: RouteContext<Body>): Result<string, Response
 }
 
 /** No baseline yet: the document becomes source 1, and bootstrap is started again with it. */
-async function answerBeforeBootstrap(context: RouteContext<Body>, text: string, isDryRun: boolean): Promise<Response> {
+async function answerBeforeBootstrap(
+  context: RouteContext<Body>,
+  text: string,
+  isDryRun: boolean,
+): Promise<Reply<"applyConfig">> {
   const { services, requester } = context;
   const { findings, document } = services.config.parse(text);
   const lockOut = refuseLockOut(document, context.wire);

@@ -9,6 +9,7 @@ import { beginDrain } from "../../supervisor/operations/drain.ts";
 import type { CordonAnswer, DrainAnswer } from "../../contract/wire.ts";
 import { onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 import { isTrue } from "./operations.ts";
@@ -24,23 +25,27 @@ type Context = RouteContext<z.output<typeof nodeSchema>>;
 
 export const CORDON_ROUTES: readonly Route[] = [
   withBody({
+    id: "cordon",
     method: "POST",
     path: "/v1/lifecycle/cordon",
     role: "operator",
     summary: "on a controller: let no new pods come to a node, or again",
+    refuses: { 404: "the cluster has no such node" },
     query: [
-      { name: "undo", description: "true: let them come again; only to a node that was cordoned so" },
-      { name: "upgrade", description: "true: note that it is for an upgrade, whose end undoes it" },
+      { name: "undo", type: "boolean", description: "true: let them come again; only to a node that was cordoned so" },
+      { name: "upgrade", type: "boolean", description: "true: note that it is for an upgrade, whose end undoes it" },
     ],
     schema: nodeSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: cordon,
   }),
   withBody({
+    id: "drain",
     method: "POST",
     path: "/v1/lifecycle/drain",
     role: "operator",
     summary: "on a controller: cordon a node and have its pods go elsewhere; never forced",
+    refuses: { 404: "the cluster has no such node" },
     schema: nodeSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: drain,
@@ -72,7 +77,7 @@ async function targetOf({ services, body }: Context): Promise<Result<Target, Res
   return err(problem(404, `the cluster has no node ${name}; it has ${names}`, { reason: "unknown-node" }));
 }
 
-async function cordon(context: Context): Promise<Response> {
+async function cordon(context: Context): Promise<Reply<"cordon">> {
   const target = await targetOf(context);
   if (!target.ok) return target.error;
   const { node } = target.value;
@@ -95,7 +100,7 @@ async function cordon(context: Context): Promise<Response> {
   return json(200, { node: node.name, cordoned: !isUndo, changed: true } satisfies CordonAnswer);
 }
 
-async function drain(context: Context): Promise<Response> {
+async function drain(context: Context): Promise<Reply<"drain">> {
   const target = await targetOf(context);
   if (!target.ok) return target.error;
   const { node, all } = target.value;

@@ -4,7 +4,8 @@ import { hasErrors } from "../../kit/finding.ts";
 import { inTheWay } from "../../state/model.ts";
 import { beginAgreed } from "../agreed-plan.ts";
 import { readDryRun } from "../dry-run.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, refusalOf, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES, withBody } from "../route.ts";
 import { answerOf } from "../../supervisor/operations/disk-add/look.ts";
@@ -26,28 +27,30 @@ const addSchema = z.strictObject({
 
 export const DISK_ROUTES: readonly Route[] = [
   withBody({
+    id: "replaceDisk",
     method: "POST",
     path: "/v1/disks/replace",
     role: "admin",
     summary: "put one disk in the place of another in an array",
-    query: [{ name: "dryRun", description: "true: only plan" }],
+    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: replaceSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: replace,
   }),
   withBody({
+    id: "addStorage",
     method: "POST",
     path: "/v1/disks/add",
     role: "admin",
     summary: "add the new disks, arrays and volumes of a document to a node in service",
-    query: [{ name: "dryRun", description: "true: only plan" }],
+    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: addSchema,
     limitBytes: DOCUMENT_BODY_BYTES,
     run: add,
   }),
 ];
 
-async function replace({ services, body, query, requester }: RouteContext<Body>): Promise<Response> {
+async function replace({ services, body, query, requester }: RouteContext<Body>): Promise<Reply<"replaceDisk">> {
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;
   const request = { array: body.array, old: body.old, new: body.new, isWipeAllowed: body.wipe === true };
@@ -77,7 +80,12 @@ async function replace({ services, body, query, requester }: RouteContext<Body>)
   return json(202, { ...answer, status: "replacing", operation: begun.operation } satisfies ReplaceAnswer);
 }
 
-async function add({ services, body, query, requester }: RouteContext<z.output<typeof addSchema>>): Promise<Response> {
+async function add({
+  services,
+  body,
+  query,
+  requester,
+}: RouteContext<z.output<typeof addSchema>>): Promise<Reply<"addStorage">> {
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;
   const { diskAdditions } = services;
@@ -87,7 +95,7 @@ async function add({ services, body, query, requester }: RouteContext<z.output<t
   const running = services.state.operations.running();
   if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
   const planned = await diskAdditions.plan({ text: body.document, isOwnLost: body.wipeOwn === true });
-  if (planned.kind === "refused") return json(planned.status, planned.body);
+  if (planned.kind === "refused") return refusalOf(planned);
   const answer = answerOf(planned);
   if (dryRun.value) return json(200, answer);
   return beginAgreed(answer, body.confirmation, "adding", () => diskAdditions.begin(planned, requester));

@@ -21,6 +21,7 @@ import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, sentence } from "../problem.ts";
 import { refuseLockOut } from "../reach.ts";
 import { refuseSecrets, secretsSchema } from "../secrets.ts";
+import type { Reply } from "../reply.ts";
 import { DOCUMENT_BODY_BYTES } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
@@ -43,7 +44,7 @@ type Body = z.output<typeof enrollSchema>;
 const AUDITED_WRONG_CODES = 100;
 const wrongCodes = new WeakMap<ApiServices, number>();
 
-export async function enroll(services: ApiServices, request: Request, wire: Wire): Promise<Response> {
+export async function enroll(services: ApiServices, request: Request, wire: Wire): Promise<Reply<"enroll">> {
   const { state, enrolment } = services;
   if (services.stateProblem !== undefined) {
     return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
@@ -122,7 +123,7 @@ const hasUsedItsTime = (state: ApiServices["state"]): boolean =>
   isMember(state) ||
   (state.operations.running()?.steps.some(({ id, state: at }) => id === "clock" && at === "done") ?? false);
 
-async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wire: Wire): Promise<Response> {
+async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wire: Wire): Promise<Reply<"enroll">> {
   const { state, host } = services;
   const nowMs = host.clock.nowMs();
   const authority = checkAuthority(body.operatorCA, Math.max(nowMs, state.meta.timeFloorMs()));

@@ -1,6 +1,7 @@
 import type { AuditRecord, EventRecord } from "../../state/model.ts";
 import { fromArray, ndjson } from "../ndjson.ts";
 import { problem } from "../problem.ts";
+import type { Answer } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { parseSince } from "../since.ts";
 import { isTrue } from "./operations.ts";
@@ -8,27 +9,27 @@ import { isTrue } from "./operations.ts";
 const POLL_MS = 500;
 
 const QUERY: NonNullable<Route["query"]> = [
-  { name: "since", description: "a sequence number, an age like 15m, or a time" },
-  { name: "follow", description: "true: go on as more comes" },
+  { name: "since", type: "string", description: "a sequence number, an age like 15m, or a time" },
+  { name: "follow", type: "boolean", description: "true: go on as more comes" },
 ];
 
 export const EVENT_ROUTES: readonly Route[] = [
   {
+    id: "listEvents",
     method: "GET",
     path: "/v1/events",
     role: "readonly",
     summary: "what happened",
     query: QUERY,
-    isStream: true,
     run: (context) => lines(context, context.services.state.events),
   },
   {
+    id: "listAudit",
     method: "GET",
     path: "/v1/audit",
     role: "admin",
     summary: "who asked for what and what came of it",
     query: QUERY,
-    isStream: true,
     run: (context) => lines(context, context.services.state.audit),
   },
 ];
@@ -38,7 +39,7 @@ interface Log<T> {
   last(limit?: number): readonly T[];
 }
 
-function lines<T extends EventRecord | AuditRecord>(context: RouteContext, log: Log<T>): Response {
+function lines<T extends EventRecord | AuditRecord>(context: RouteContext, log: Log<T>): Answer<"lines", T> | Response {
   const since = context.query.get("since");
   const isSeq = since !== null && /^\d{1,15}$/.test(since);
   const fromMs = since === null || isSeq ? undefined : parseSince(since, context.services.host.clock.nowMs());

@@ -4,11 +4,13 @@ import { GREETING_BYTES } from "../../supervisor/restore/greeting.ts";
 import { readJsonBody } from "../body.ts";
 import type { Wire } from "../http-server.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
 export const FORMER_ROUTES: readonly Route[] = [
   {
+    id: "overruleRestore",
     method: "POST",
     path: "/v1/restore/overrule",
     role: "admin",
@@ -18,14 +20,14 @@ export const FORMER_ROUTES: readonly Route[] = [
 ];
 
 /** Its caller is a node, which has no operator's certificate. One refusal for all, so that a stranger learns nothing. */
-export async function greeting({ standDown }: ApiServices, request: Request, wire: Wire): Promise<Response> {
+export async function greeting({ standDown }: ApiServices, request: Request, wire: Wire): Promise<Reply<"greet">> {
   const body = await readJsonBody(request, wire, GREETING_BYTES);
   if (!body.ok) return body.error;
   const answer = await standDown?.answer(body.value);
   return answer === undefined ? problem(401, "not authorised", { reason: "not-greeted" }) : json(200, answer);
 }
 
-async function overrule({ services, requester }: RouteContext): Promise<Response> {
+async function overrule({ services, requester }: RouteContext): Promise<Reply<"overruleRestore">> {
   if (services.standDown === undefined) return problem(409, "this is no node in service", { reason: "not-stood-down" });
   const done = await services.standDown.overrule(nameOf(requester));
   if (done.ok) return json(202, { starting: true });

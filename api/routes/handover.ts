@@ -5,6 +5,7 @@ import type { HandoverAnswer } from "../../contract/wire.ts";
 import { onController } from "../controller.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -13,18 +14,19 @@ type Body = z.output<typeof handoverSchema>;
 
 export const HANDOVER_ROUTES: readonly Route[] = [
   withBody({
+    id: "handOver",
     method: "POST",
     path: "/v1/handover",
     role: "admin",
     summary: "on a controller: let go of the bootstrap CNI, which GitOps has; nothing of it is deleted",
-    query: [{ name: "dryRun", description: "true: only plan" }],
+    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: handoverSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: handover,
   }),
 ];
 
-async function handover({ services, query, requester }: RouteContext<Body>): Promise<Response> {
+async function handover({ services, query, requester }: RouteContext<Body>): Promise<Reply<"handOver">> {
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;
   const controller = onController(services);

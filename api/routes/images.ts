@@ -13,6 +13,7 @@ import { readInBatches } from "../body.ts";
 import { runningDocument } from "../controller.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
@@ -25,8 +26,8 @@ const partSchema = offerSchema.extend({ offset: z.int().min(0) });
 const refused = (error: AppError): Response => problem(409, sentence(error), { reason: error.code });
 
 const onNode =
-  <B>(run: (context: RouteContext<B>) => Promise<Response>) =>
-  (context: RouteContext<B>): Response | Promise<Response> => {
+  <B, R>(run: (context: RouteContext<B>) => Promise<R>) =>
+  (context: RouteContext<B>): Response | Promise<R> => {
     const { name } = context.params;
     if (name !== undefined && !isLabel(name))
       return problem(400, "the name of a bundle is of a-z, 0-9 and hyphens, at most 63", { reason: "invalid-name" });
@@ -38,6 +39,7 @@ const onNode =
 
 export const IMAGE_ROUTES: readonly Route[] = [
   {
+    id: "listImages",
     method: "GET",
     path: "/v1/images",
     role: "readonly",
@@ -48,6 +50,7 @@ export const IMAGE_ROUTES: readonly Route[] = [
     }),
   },
   withBody({
+    id: "offerImages",
     method: "POST",
     path: "/v1/images/:name/offer",
     role: "admin",
@@ -57,14 +60,15 @@ export const IMAGE_ROUTES: readonly Route[] = [
     run: onNode((context) => push(context, context.body)),
   }),
   {
+    id: "uploadImages",
     method: "PUT",
     path: "/v1/images/:name",
     role: "admin",
     summary: "send an image bundle or a part of it; with its last byte it is checked and put in place",
     query: [
-      { name: "sha256", description: "the hash of the whole bundle" },
-      { name: "sizeBytes", description: "the size of the whole bundle" },
-      { name: "offset", description: "where this part belongs; default 0" },
+      { name: "sha256", type: "string", isRequired: true, description: "the hash of the whole bundle" },
+      { name: "sizeBytes", type: "integer", isRequired: true, description: "the size of the whole bundle" },
+      { name: "offset", type: "integer", description: "where this part belongs; default 0" },
     ],
     bytes: `a plain tar of at most ${LARGEST_IMAGES_BYTES} bytes, or a part of it`,
     run: onNode(async (context) => {
@@ -77,10 +81,12 @@ export const IMAGE_ROUTES: readonly Route[] = [
     }),
   },
   withBody({
+    id: "removeImages",
     method: "POST",
     path: "/v1/images/:name/remove",
     role: "admin",
     summary: "remove the image bundles of this name that the document does not name",
+    refuses: { 404: "the node has no such bundle" },
     schema: z.strictObject({}),
     limitBytes: SMALL_BODY_BYTES,
     run: onNode(remove),
@@ -91,7 +97,7 @@ export const IMAGE_ROUTES: readonly Route[] = [
 async function push(
   { services, params, wire, note }: RouteContext,
   { sha256, sizeBytes, offset }: z.output<typeof offerSchema> & { readonly offset?: number },
-): Promise<Response> {
+): Promise<Reply<"uploadImages">> {
   const { host, state } = services;
   if (runningDocument(services)?.role === "controller")
     return problem(409, "this node is a controller and runs no pods; send the bundle to the workers", {
@@ -118,7 +124,7 @@ async function push(
   return json(200, answer.value);
 }
 
-async function remove({ services, params: { name } }: RouteContext): Promise<Response> {
+async function remove({ services, params: { name } }: RouteContext): Promise<Reply<"removeImages">> {
   const found = await findBundles(services);
   if (!found.ok) return refused(found.error);
   const called = found.value.filter((bundle) => bundle.name === name);
@@ -142,7 +148,7 @@ async function remove({ services, params: { name } }: RouteContext): Promise<Res
 
 type Found = ImageBundleAnswer & { readonly path: string };
 
-const listOf = (found: readonly Found[]): Response =>
+const listOf = (found: readonly Found[]): Reply<"listImages"> =>
   json(200, {
     bundles: found.map(({ name, sha256, sizeBytes, state, isNamed }) => ({ name, sha256, sizeBytes, state, isNamed })),
   } satisfies ImagesAnswer);

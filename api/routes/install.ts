@@ -11,6 +11,7 @@ import { acceptDocument } from "../accept-document.ts";
 import type { InstallAnswer, InstallOffersAnswer } from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -31,6 +32,7 @@ type Body = z.output<typeof installSchema>;
 
 export const INSTALL_ROUTES: readonly Route[] = [
   {
+    id: "listInstallOffers",
     method: "GET",
     path: "/v1/install",
     role: "readonly",
@@ -38,6 +40,7 @@ export const INSTALL_ROUTES: readonly Route[] = [
     run: listOffers,
   },
   withBody({
+    id: "install",
     method: "POST",
     path: "/v1/install",
     role: "admin",
@@ -51,14 +54,14 @@ export const INSTALL_ROUTES: readonly Route[] = [
 const notLive = (): Response =>
   problem(409, "only a live system installs; start this machine from the ISO or by PXE", { reason: "not-live" });
 
-async function listOffers({ services }: RouteContext): Promise<Response> {
+async function listOffers({ services }: RouteContext): Promise<Reply<"listInstallOffers">> {
   if (services.install === undefined) return notLive();
   const offers = await services.install.offers();
   if (!offers.ok) return problem(503, sentence(offers.error), { reason: offers.error.code });
   return json(200, offers.value satisfies InstallOffersAnswer);
 }
 
-async function install({ services, body, requester }: RouteContext<Body>): Promise<Response> {
+async function install({ services, body, requester }: RouteContext<Body>): Promise<Reply<"install">> {
   const { install: installer, state, host } = services;
   if (installer === undefined) return notLive();
   const { disk, mirror, wipe = false, wipeOwn = false } = body;

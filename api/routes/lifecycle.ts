@@ -1,6 +1,7 @@
 import { inTheWay, type OperationKind } from "../../state/model.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import { json, problem } from "../problem.ts";
+import type { Answer } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 /** The answer leaves first. */
@@ -8,18 +9,20 @@ const ANSWER_FIRST_MS = 1_000;
 
 export const LIFECYCLE_ROUTES: readonly Route[] = [
   {
+    id: "reboot",
     method: "POST",
     path: "/v1/lifecycle/reboot",
     role: "admin",
     summary: "answer, then restart the machine",
-    run: (context) => leave(context, "reboot"),
+    run: (context) => leave(context, "reboot", { rebooting: true } as const),
   },
   {
+    id: "shutdown",
     method: "POST",
     path: "/v1/lifecycle/shutdown",
     role: "admin",
     summary: "answer, then switch the machine off",
-    run: (context) => leave(context, "shutdown"),
+    run: (context) => leave(context, "shutdown", { shuttingDown: true } as const),
   },
 ];
 
@@ -32,7 +35,11 @@ const WAYS = {
 } as const;
 type Way = keyof typeof WAYS;
 
-async function leave({ services, requester }: RouteContext, way: Way): Promise<Response> {
+async function leave<A>(
+  { services, requester }: RouteContext,
+  way: Way,
+  answer: A,
+): Promise<Answer<202, A> | Response> {
   const { state, host } = services;
   const atMs = host.clock.nowMs();
   const bootstrap = await services.bootstrap.state();
@@ -43,7 +50,6 @@ async function leave({ services, requester }: RouteContext, way: Way): Promise<R
   }
   state.events.add({ atMs, kind: way, severity: "info", message: `the machine ${WAYS[way].says} on request` });
   void leaveSoon(services, way, begun.ok ? begun.value : undefined);
-  const answer = way === "reboot" ? { rebooting: true } : { shuttingDown: true };
   return json(202, { ...answer, ...(begun.ok ? { operation: begun.value.id } : {}) });
 }
 

@@ -3,6 +3,7 @@ import type { LogLine } from "../../contract/wire.ts";
 import { SSH_UNIT, UPLOAD_UNIT } from "../../provision/parts/set-services.ts";
 import { fromArray, ndjson } from "../ndjson.ts";
 import { problem } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { parseSince } from "../since.ts";
 import { isTrue } from "./operations.ts";
@@ -15,20 +16,22 @@ const FOLLOW_MAX_MS = 3_600_000;
 
 export const LOG_ROUTES: readonly Route[] = [
   {
+    id: "listLogs",
     method: "GET",
     path: "/v1/logs",
     role: "readonly",
     summary: "the journal of one service, or of all",
+    refuses: { 404: "the node has no such unit" },
     query: [
       {
         name: "unit",
+        type: "string",
         description: "one of /v1/services, corium-ssh, corium-log-upload, corium-trial or rauc; default all of them",
       },
-      { name: "lines", description: `1 to ${MAX_LINES}, default ${DEFAULT_LINES}` },
-      { name: "since", description: "an age like 15m, or a time" },
-      { name: "follow", description: "true: go on for at most an hour" },
+      { name: "lines", type: "integer", description: `1 to ${MAX_LINES}, default ${DEFAULT_LINES}` },
+      { name: "since", type: "string", description: "an age like 15m, or a time" },
+      { name: "follow", type: "boolean", description: "true: go on for at most an hour" },
     ],
-    isStream: true,
     needsNoState: true,
     run: logs,
   },
@@ -55,7 +58,7 @@ function unitsNamed(name: string | null): readonly string[] | undefined {
 }
 
 /** Everything is checked before the 200: afterwards a stream can only break. */
-async function logs(context: RouteContext): Promise<Response> {
+async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
   const { query, services } = context;
   const name = query.get("unit");
   const units = unitsNamed(name);

@@ -2,10 +2,12 @@
 import type { FreeMemberAnswer } from "../../contract/wire.ts";
 import { onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 export const MEMBER_ROUTES: readonly Route[] = [
   {
+    id: "freeMember",
     method: "POST",
     path: "/v1/lifecycle/free-member",
     role: "operator",
@@ -14,7 +16,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
   },
 ];
 
-async function freeMember({ services, note }: RouteContext): Promise<Response> {
+async function freeMember({ services, note }: RouteContext): Promise<Reply<"freeMember">> {
   const controller = onController(services);
   if (!controller.ok) return controller.error;
   const freed = await services.halfMembers.free();

@@ -1,8 +1,10 @@
 import { METRICS_TYPE, metricsOf } from "../metrics.ts";
+import { plainText } from "../problem.ts";
 import type { Route } from "../route.ts";
 
 export const METRICS_ROUTES: readonly Route[] = [
   {
+    id: "getMetrics",
     method: "GET",
     path: "/metrics",
     role: "readonly",
@@ -10,7 +12,7 @@ export const METRICS_ROUTES: readonly Route[] = [
     needsNoState: true,
     async run({ services }) {
       const text = metricsOf(await services.status.node());
-      return new Response(text, { headers: { "content-type": METRICS_TYPE, "cache-control": "no-store" } });
+      return plainText(text, METRICS_TYPE);
     },
   },
 ];

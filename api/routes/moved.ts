@@ -1,6 +1,7 @@
 import { nameOf } from "../../state/requester.ts";
 import { recordMove, restartMoved } from "../../supervisor/node/board.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 const ANSWER_FIRST_MS = 1_000;
@@ -8,6 +9,7 @@ const CONFLICTS = ["same-board", "resetting"];
 
 export const MOVED_ROUTES: readonly Route[] = [
   {
+    id: "recordMove",
     method: "POST",
     path: "/v1/lifecycle/moved",
     role: "admin",
@@ -22,7 +24,7 @@ const LOCAL_CHANGES = /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown)$|time$|l
 export const isOpenOnOtherBoard = ({ method, path }: Pick<Route, "method" | "path">): boolean =>
   method === "GET" || LOCAL_CHANGES.test(path);
 
-async function moved({ services, requester }: RouteContext): Promise<Response> {
+async function moved({ services, requester }: RouteContext): Promise<Reply<"recordMove">> {
   const { host, paths, state } = services;
   const board = await recordMove(host, paths);
   if (!board.ok) {

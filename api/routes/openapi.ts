@@ -1,13 +1,17 @@
-import { openApi } from "../openapi.ts";
-import { json } from "../problem.ts";
-import type { Route, SenderRoute } from "../route.ts";
+import { jsonWithEtag } from "../etag.ts";
+import type { Route } from "../route.ts";
 
-/** `all`: asked for when called, because this route is one of them. */
-export const openApiRoute = (all: () => readonly (Route | SenderRoute)[]): Route => ({
+export const OPENAPI_ROUTE: Route = {
+  id: "getOpenApi",
   method: "GET",
   path: "/v1/openapi.json",
   role: "readonly",
   summary: "this page",
+  hasEtag: true,
   needsNoState: true,
-  run: ({ services }) => json(200, openApi(all(), services.version)),
-});
+  async run({ services }) {
+    // Not before it is asked for: most nodes never are, and keep the memory.
+    const { default: page } = await import("../openapi.json");
+    return jsonWithEtag({ ...page, info: { ...page.info, version: services.version } });
+  },
+};

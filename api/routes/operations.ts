@@ -5,13 +5,15 @@ import { nameOf } from "../../state/requester.ts";
 import { giveConsent } from "../../supervisor/node/own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../contract/wire.ts";
 import { ndjson } from "../ndjson.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, refusalOf, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 const POLL_MS = 200;
 
 export const OPERATION_ROUTES: readonly Route[] = [
   {
+    id: "listOperations",
     method: "GET",
     path: "/v1/operations",
     role: "readonly",
@@ -19,11 +21,13 @@ export const OPERATION_ROUTES: readonly Route[] = [
     run: ({ services }) => json(200, { operations: services.state.operations.list() } satisfies OperationsAnswer),
   },
   {
+    id: "getOperation",
     method: "GET",
     path: "/v1/operations/:id",
     role: "readonly",
     summary: "one operation",
-    query: [{ name: "follow", description: "true: a line of NDJSON at each change until it is over" }],
+    refuses: { 404: "there is no such operation" },
+    query: [{ name: "follow", type: "boolean", description: "true: a line of NDJSON at each change until it is over" }],
     run(context) {
       const operation = context.services.state.operations.get(context.params["id"] ?? "");
       if (operation === undefined) return unknownOperation(context);
@@ -31,27 +35,34 @@ export const OPERATION_ROUTES: readonly Route[] = [
     },
   },
   {
+    id: "confirmOperation",
     method: "POST",
     path: "/v1/operations/:id/confirm",
     role: "admin",
     summary: "keep what an apply did that waits for it; if coordinated, restart k0s with what it wrote",
+    refuses: { 404: "there is no such operation" },
     run: (context) => resume(context, "confirm"),
   },
   {
+    id: "cancelOperation",
     method: "POST",
     path: "/v1/operations/:id/cancel",
     role: "admin",
     summary: "take an apply back that waits to be confirmed: everything is as before",
+    refuses: { 404: "there is no such operation" },
     run: (context) => resume(context, "take-back"),
   },
   {
+    id: "retryOperation",
     method: "POST",
     path: "/v1/operations/:id/retry",
     role: "admin",
     summary: "go on with a failed installation or bootstrap from its journal",
+    refuses: { 404: "there is no such operation" },
     query: [
       {
         name: "wipeOwn",
+        type: "boolean",
         description: "true: what this node itself made may be lost, once, where its document says wipe",
       },
     ],
@@ -86,7 +97,7 @@ async function* follow(context: RouteContext, first: Operation): AsyncGenerator<
   }
 }
 
-async function resume(context: RouteContext, word: Word): Promise<Response> {
+async function resume(context: RouteContext, word: Word): Promise<Reply<"confirmOperation">> {
   const { services, params, wire } = context;
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperation(context);
@@ -95,10 +106,10 @@ async function resume(context: RouteContext, word: Word): Promise<Response> {
   const outcome = await services.apply.resume(operation.id, { word, teller });
   if (outcome.kind === "answer") return json(200, outcome.answer);
   if (outcome.body.reason === TAKEN_BACK) return json(200, { cancelled: operation.id } satisfies CancelAnswer);
-  return json(outcome.status, outcome.body);
+  return refusalOf(outcome);
 }
 
-async function retry(context: RouteContext): Promise<Response> {
+async function retry(context: RouteContext): Promise<Reply<"retryOperation">> {
   const { services, params } = context;
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperation(context);

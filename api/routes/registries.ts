@@ -5,6 +5,7 @@ import type { LoginAnswer } from "../../contract/wire.ts";
 import { tryLogin } from "../../provision/outbound/try-login.ts";
 import { runningDocument } from "../controller.ts";
 import { json, problem } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -12,6 +13,7 @@ const loginSchema = z.strictObject({ host: z.string().meta({ description: "as in
 
 export const REGISTRY_ROUTES: readonly Route[] = [
   withBody({
+    id: "tryRegistryLogin",
     method: "POST",
     path: "/v1/registries/login",
     role: "admin",
@@ -22,7 +24,10 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function login({ services, body }: RouteContext<z.output<typeof loginSchema>>): Promise<Response> {
+async function login({
+  services,
+  body,
+}: RouteContext<z.output<typeof loginSchema>>): Promise<Reply<"tryRegistryLogin">> {
   const registry = runningDocument(services)?.registries?.find(
     ({ host, user }) => host === body.host && user !== undefined,
   );

@@ -9,15 +9,17 @@ import type { AppError } from "../../kit/app-error.ts";
 import { onController } from "../controller.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 
 export const REMOVE_NODE_ROUTES: readonly Route[] = [
   withBody({
+    id: "removeNode",
     method: "POST",
     path: "/v1/lifecycle/remove-node",
     role: "admin",
     summary: "on a controller: take a node without a sign of life out of Kubernetes and etcd; takes up to a minute",
-    query: [{ name: "dryRun", description: "true: only say what the cluster has of it" }],
+    query: [{ name: "dryRun", type: "boolean", description: "true: only say what the cluster has of it" }],
     schema: z.strictObject({
       node: z.string().refine(isDnsName, "no host name").meta({ description: "its host name" }),
     }),
@@ -29,7 +31,11 @@ export const REMOVE_NODE_ROUTES: readonly Route[] = [
 const refusal = (error: AppError): Response =>
   problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, sentence(error), { reason: error.code });
 
-async function removeNode({ services, body, query }: RouteContext<{ readonly node: string }>): Promise<Response> {
+async function removeNode({
+  services,
+  body,
+  query,
+}: RouteContext<{ readonly node: string }>): Promise<Reply<"removeNode">> {
   const isDryRun = readDryRun(query);
   if (!isDryRun.ok) return isDryRun.error;
   const own = onController(services);

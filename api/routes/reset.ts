@@ -4,6 +4,7 @@ import { readMachine } from "../../supervisor/node/machine.ts";
 import type { ResetAnswer } from "../../contract/wire.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -20,11 +21,12 @@ type Body = z.output<typeof resetSchema>;
 
 export const RESET_ROUTES: readonly Route[] = [
   withBody({
+    id: "reset",
     method: "POST",
     path: "/v1/lifecycle/reset",
     role: "admin",
     summary: "leave the cluster, erase what the node is, and restart unclaimed",
-    query: [{ name: "dryRun", description: "true: only say what would be erased, kept and left" }],
+    query: [{ name: "dryRun", type: "boolean", description: "true: only say what would be erased, kept and left" }],
     schema: resetSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: reset,
@@ -34,7 +36,7 @@ export const RESET_ROUTES: readonly Route[] = [
 /** Something about the machine, its cluster or the request has to change first. */
 const CONFLICTS = ["last-controller", "quorum", "unreadable", "busy", "other-board", "same-board"];
 
-async function reset({ services, body, query, requester }: RouteContext<Body>): Promise<Response> {
+async function reset({ services, body, query, requester }: RouteContext<Body>): Promise<Reply<"reset">> {
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;
   const service = services.reset;

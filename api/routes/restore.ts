@@ -17,6 +17,7 @@ import { readDryRun } from "../dry-run.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem } from "../problem.ts";
 import { refuseLockOut } from "../reach.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -31,20 +32,35 @@ type Body = z.output<typeof restoreSchema>;
 
 export const RESTORE_ROUTES: readonly Route[] = [
   {
+    id: "uploadRestore",
     method: "PUT",
     path: "/v1/restore/backup",
     role: "admin",
     summary: "a piece of the backup to restore; the node keeps it in memory for half an hour",
-    query: [{ name: "offset", description: "how many bytes were sent before; 0 begins anew" }],
+    query: [
+      {
+        name: "offset",
+        type: "integer",
+        isRequired: true,
+        description: "how many bytes were sent before; 0 begins anew",
+      },
+    ],
     bytes: "at most 8 MiB of the tar archive that is in a backup's age file",
     run: receive,
   },
   withBody({
+    id: "restore",
     method: "POST",
     path: "/v1/restore",
     role: "admin",
     summary: "restore the backup that was sent: over the node's data, or as its first boot",
-    query: [{ name: "dryRun", description: "true: only say what would be lost, and what has to be switched off" }],
+    query: [
+      {
+        name: "dryRun",
+        type: "boolean",
+        description: "true: only say what would be lost, and what has to be switched off",
+      },
+    ],
     schema: restoreSchema,
     limitBytes: DOCUMENT_BODY_BYTES,
     run: (context) => oneAtATime(context.services, () => restore(context)),
@@ -56,7 +72,7 @@ const live = (): Response => problem(409, "a live system keeps nothing: install 
 const refused = (error: AppError): Response =>
   problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
 
-async function receive({ services, query, wire }: RouteContext): Promise<Response> {
+async function receive({ services, query, wire }: RouteContext): Promise<Reply<"uploadRestore">> {
   if (services.restore === undefined) return live();
   const offset = query.get("offset") ?? "";
   if (!/^\d{1,10}$/.test(offset)) return problem(400, "offset is a number of bytes", { reason: "invalid-query" });
@@ -67,7 +83,14 @@ async function receive({ services, query, wire }: RouteContext): Promise<Respons
   return added.ok ? json(200, { receivedBytes: added.value } satisfies UploadAnswer) : refused(added.error);
 }
 
-async function restore({ services, body, query, requester, note, wire }: RouteContext<Body>): Promise<Response> {
+async function restore({
+  services,
+  body,
+  query,
+  requester,
+  note,
+  wire,
+}: RouteContext<Body>): Promise<Reply<"restore">> {
   const dryRun = readDryRun(query);
   if (!dryRun.ok) return dryRun.error;
   const ports = services.restore;

@@ -1,6 +1,7 @@
 import { inTheWay } from "../../state/model.ts";
 import type { ServiceAnswer, ServicesAnswer } from "../../contract/wire.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 interface KnownUnit {
@@ -27,6 +28,7 @@ export const findUnit = (name: string): KnownUnit | undefined =>
 
 export const SERVICE_ROUTES: readonly Route[] = [
   {
+    id: "listServices",
     method: "GET",
     path: "/v1/services",
     role: "readonly",
@@ -38,10 +40,12 @@ export const SERVICE_ROUTES: readonly Route[] = [
     },
   },
   {
+    id: "restartService",
     method: "POST",
     path: "/v1/services/:unit/restart",
     role: "operator",
     summary: "restart k0s",
+    refuses: { 404: "the node has no such unit" },
     run: restart,
   },
 ];
@@ -56,7 +60,7 @@ async function readService(
   return { unit: known.unit, activeState, subState, restarts, isRestartable: known.isRestartable };
 }
 
-async function restart({ services, params }: RouteContext): Promise<Response> {
+async function restart({ services, params }: RouteContext): Promise<Reply<"restartService">> {
   const name = params["unit"] ?? "";
   const known = findUnit(name);
   if (known === undefined)

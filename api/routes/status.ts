@@ -8,15 +8,23 @@ const CONSOLE_AGE_MS = 3_000;
 
 export const STATUS_ROUTES: readonly Route[] = [
   {
+    id: "getHealth",
     method: "GET",
     path: "/v1/health",
     role: "readonly",
     summary: "whether the node does its job",
-    query: [{ name: "verdict", description: "true: also look at all parts, as /v1/node does, and say what fails" }],
+    query: [
+      {
+        name: "verdict",
+        type: "boolean",
+        description: "true: also look at all parts, as /v1/node does, and say what fails",
+      },
+    ],
     needsNoState: true,
     run: async ({ services, query }) => json(200, await services.status.health(isTrue(query.get("verdict")))),
   },
   {
+    id: "getNode",
     method: "GET",
     path: "/v1/node",
     role: "readonly",
@@ -26,6 +34,7 @@ export const STATUS_ROUTES: readonly Route[] = [
       json(200, await services.status.node(requester.kind === "console" ? CONSOLE_AGE_MS : 0)),
   },
   {
+    id: "listDisks",
     method: "GET",
     path: "/v1/disks",
     role: "readonly",

@@ -5,6 +5,7 @@ import { nameOf } from "../../state/requester.ts";
 import { believe, checkTime, minuteOf, takeTime } from "../clock.ts";
 import type { TimeAnswer } from "../../contract/wire.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -14,6 +15,7 @@ const timeSchema = z.strictObject({
 
 export const TIME_ROUTES: readonly Route[] = [
   {
+    id: "getTime",
     method: "GET",
     path: "/v1/time",
     role: "readonly",
@@ -21,6 +23,7 @@ export const TIME_ROUTES: readonly Route[] = [
     run: async ({ services }) => json(200, await read(services)),
   },
   withBody({
+    id: "setTime",
     method: "POST",
     path: "/v1/time",
     role: "admin",
@@ -39,7 +42,11 @@ async function read({ host, state }: Pick<RouteContext["services"], "host" | "st
   return { now: new Date(nowMs).toISOString(), synchronized, ...latest };
 }
 
-async function set({ services, body, requester }: RouteContext<z.output<typeof timeSchema>>): Promise<Response> {
+async function set({
+  services,
+  body,
+  requester,
+}: RouteContext<z.output<typeof timeSchema>>): Promise<Reply<"setTime">> {
   const { host, state } = services;
   const nowMs = host.clock.nowMs();
   const toMs = Date.parse(body.time);

@@ -12,6 +12,7 @@ import { ok } from "../../kit/result.ts";
 import { nameOf } from "../../state/requester.ts";
 import { type OnController, onController } from "../controller.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 
 const run = z
@@ -21,6 +22,7 @@ const run = z
 
 export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
   {
+    id: "getUpgradeCluster",
     method: "GET",
     path: "/v1/upgrade/cluster",
     role: "readonly",
@@ -28,6 +30,7 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
     run: asController(cluster),
   },
   withBody({
+    id: "takeUpgradeLease",
     method: "POST",
     path: "/v1/upgrade/lease",
     role: "admin",
@@ -40,6 +43,7 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
     }),
   }),
   withBody({
+    id: "releaseUpgradeLease",
     method: "POST",
     path: "/v1/upgrade/lease/release",
     role: "admin",
@@ -52,6 +56,7 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
     }),
   }),
   withBody({
+    id: "spareController",
     method: "POST",
     path: "/v1/upgrade/spare",
     role: "operator",
@@ -65,8 +70,8 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
   }),
 ];
 
-function asController<B>(answer: (context: RouteContext<B>, own: OnController) => Promise<Response>) {
-  return (context: RouteContext<B>): Response | Promise<Response> => {
+function asController<B, R>(answer: (context: RouteContext<B>, own: OnController) => Promise<R>) {
+  return (context: RouteContext<B>): Response | Promise<R> => {
     const own = onController(context.services);
     return own.ok ? answer(context, own.value) : own.error;
   };
@@ -84,7 +89,10 @@ const leaseAnswer = ({ holder, untilMs }: UpgradeLease): LeaseAnswer => ({
 const refusal = (error: AppError): Response =>
   problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, sentence(error), { reason: error.code });
 
-async function cluster({ services: { host } }: RouteContext, { document, baseline }: OnController): Promise<Response> {
+async function cluster(
+  { services: { host } }: RouteContext,
+  { document, baseline }: OnController,
+): Promise<Reply<"getUpgradeCluster">> {
   const alone = { members: [baseline.hostname], self: baseline.hostname };
   const [controlPlane, nodes, lease] = await Promise.all([
     mayBeSeveral(document) ? readControlPlane(host, ownOf(baseline)) : ok(alone),

@@ -1,7 +1,7 @@
 /** Upgrades: a bundle comes, is staged, and is tried (docs/upgrade.md). */
 import { z } from "zod";
 import { MOST_PIECES_BYTES, piecesSchema } from "../../bundle/pieces.ts";
-import type { OfferAnswer, StageBody, UpgradeBegun } from "../../contract/upgrade.ts";
+import type { OfferAnswer, StageBody } from "../../contract/upgrade.ts";
 import { includesRole } from "../../kit/operator-role.ts";
 import { LARGEST_BUNDLE_BYTES } from "../../supervisor/upgrade/inbox.ts";
 import {
@@ -14,7 +14,8 @@ import {
 import { readInBatches } from "../body.ts";
 import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
-import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
+import type { Reply } from "../reply.ts";
+import { type QueryParameter, type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 import { recipientsSchema } from "./backup.ts";
 import { isTrue } from "./operations.ts";
 
@@ -54,7 +55,11 @@ const trialSchema = z.strictObject({
   skipBackup: z.boolean().exactOptional().meta({ description: "true: it makes none" }),
 });
 
-const DRY_RUN = { name: "dryRun", description: "true: check, and answer with the plan; no slot is written or booted" };
+const DRY_RUN: QueryParameter = {
+  name: "dryRun",
+  type: "boolean",
+  description: "true: check, and answer with the plan; no slot is written or booted",
+};
 
 const refused = (error: Refusal): Response =>
   problem(409, sentence(error), {
@@ -63,8 +68,8 @@ const refused = (error: Refusal): Response =>
   });
 
 const withService =
-  <B>(run: (upgrades: UpgradeService, context: RouteContext<B>, asking: Asking) => Promise<Response>) =>
-  (context: RouteContext<B>): Response | Promise<Response> => {
+  <B, R>(run: (upgrades: UpgradeService, context: RouteContext<B>, asking: Asking) => Promise<R>) =>
+  (context: RouteContext<B>): Response | Promise<R> => {
     const { services, query, requester } = context;
     const isDryRun = readDryRun(query);
     if (!isDryRun.ok) return isDryRun.error;
@@ -73,18 +78,19 @@ const withService =
       : run(services.upgrades, context, { requester, isDryRun: isDryRun.value });
   };
 
-function answer({ note }: RouteContext, started: Started): Response {
+function answer({ note }: RouteContext, started: Started): Reply<"stageUpgrade"> {
   if (!started.ok) return refused(started.error);
   const { ended, ...begun } = started.value;
   // The database is gone, or closed under a daemon that ends: the next one closes the operation.
   ended.catch((thrown: unknown) => void process.stderr.write(`upgrade: ${String(thrown)}\n`));
   const to = begun.plan === undefined ? "" : ` for release ${begun.plan.to.version}`;
   if (begun.operation !== undefined) note(`operation ${begun.operation}${to}`);
-  return json(begun.operation === undefined ? 200 : 202, begun satisfies UpgradeBegun);
+  return begun.operation === undefined ? json(200, begun) : json(202, begun);
 }
 
 const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
   withBody({
+    id: `${verb}Upgrade`,
     method: "POST",
     path: `/v1/upgrade/${verb}`,
     role: "admin",
@@ -99,6 +105,7 @@ const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
 
 export const UPGRADE_ROUTES: readonly Route[] = [
   {
+    id: "getUpgrade",
     method: "GET",
     path: "/v1/upgrade",
     role: "readonly",
@@ -109,6 +116,7 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     }),
   },
   withBody({
+    id: "offerUpgrade",
     method: "POST",
     path: "/v1/upgrade/offer",
     role: "operator",
@@ -121,19 +129,21 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     }),
   }),
   {
+    id: "uploadUpgrade",
     method: "PUT",
     path: "/v1/upgrade/stage",
     role: "operator",
     summary: "send a whole bundle and stage it, or send a part of the one that was offered",
     query: [
-      { name: "offset", description: "where this part belongs; nothing is staged then" },
+      { name: "offset", type: "integer", description: "where this part belongs; nothing is staged then" },
       DRY_RUN,
-      ...Object.entries(CONSENTS).map(([name, description]) => ({ name, description })),
+      ...Object.entries(CONSENTS).map(([name, description]) => ({ name, type: "boolean" as const, description })),
     ],
     bytes: `a bundle of at most ${LARGEST_BUNDLE_BYTES} bytes, or a part of at most ${LARGEST_PART_BYTES}`,
     run: withService(upload),
   },
   withBody({
+    id: "stageUpgrade",
     method: "POST",
     path: "/v1/upgrade/stage",
     role: "operator",
@@ -151,7 +161,11 @@ export const UPGRADE_ROUTES: readonly Route[] = [
   trialRoute("rollback", "restart into the previous release; it stays if it passes both gates"),
 ];
 
-async function upload(upgrades: UpgradeService, context: RouteContext, asking: Asking): Promise<Response> {
+async function upload(
+  upgrades: UpgradeService,
+  context: RouteContext,
+  asking: Asking,
+): Promise<Reply<"uploadUpgrade">> {
   const { query, wire } = context;
   const given = query.get("offset");
   if (given !== null && !/^\d{1,15}$/.test(given)) {

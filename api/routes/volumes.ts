@@ -5,6 +5,7 @@ import { Secret } from "../../kit/secret.ts";
 import type { RecoveryAnswer, UnlockAnswer } from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -17,19 +18,23 @@ const unlockSchema = z.strictObject({
 
 export const VOLUME_ROUTES: readonly Route[] = [
   withBody({
+    id: "createRecoveryKey",
     method: "POST",
     path: "/v1/luks/:name/recovery",
     role: "admin",
     summary: "make a recovery key of an encrypted volume: the answer is the only place where it ever stands",
+    refuses: { 404: "the node has no such volume" },
     schema: recoverySchema,
     limitBytes: SMALL_BODY_BYTES,
     run: recovery,
   }),
   withBody({
+    id: "unlockVolume",
     method: "POST",
     path: "/v1/luks/:name/unlock",
     role: "operator",
     summary: "open an encrypted volume that stayed locked, and start what waited for it",
+    refuses: { 404: "the node has no such volume" },
     schema: unlockSchema,
     limitBytes: SMALL_BODY_BYTES,
     run: unlock,
@@ -51,7 +56,7 @@ const CONFLICTS = ["missing", "locked", "has-recovery-key", "already-open", "wro
 const refused = (error: AppError): Response =>
   problem(CONFLICTS.includes(error.code) ? 409 : 503, sentence(error), { reason: error.code });
 
-async function recovery(context: RouteContext<z.output<typeof recoverySchema>>): Promise<Response> {
+async function recovery(context: RouteContext<z.output<typeof recoverySchema>>): Promise<Reply<"createRecoveryKey">> {
   const volume = find(context);
   if (volume instanceof Response) return volume;
   const { services, body } = context;
@@ -61,7 +66,7 @@ async function recovery(context: RouteContext<z.output<typeof recoverySchema>>):
   return json(200, answer);
 }
 
-async function unlock(context: RouteContext<z.output<typeof unlockSchema>>): Promise<Response> {
+async function unlock(context: RouteContext<z.output<typeof unlockSchema>>): Promise<Reply<"unlockVolume">> {
   const volume = find(context);
   if (volume instanceof Response) return volume;
   const { services, body } = context;

@@ -1,0 +1,204 @@
+/** The OpenAPI page, made from the table of routes and the types of their answers: what it says is what is enforced. */
+import { z } from "zod";
+import { LIMITS } from "../../api/listener.ts";
+import { METRICS_TYPE } from "../../api/metrics.ts";
+import { DOCUMENT_BODY_BYTES, type Route, type RouteFacts, type SenderRoute } from "../../api/route.ts";
+import { ALL_ROUTES } from "../../api/routes/all.ts";
+import { ENROLL_PATH, enrollSchema } from "../../api/routes/enroll.ts";
+import { API_PORT } from "../../contract/wire.ts";
+import { GREETING_BYTES, GREETING_PATH, sealedSchema } from "../../supervisor/restore/greeting.ts";
+import type { Schema, WireTypes } from "./types.ts";
+
+/** Without a role it needs no certificate. */
+export type Described = RouteFacts & { readonly role?: (Route | SenderRoute)["role"] };
+
+export const DESCRIBED: readonly Described[] = [
+  ...ALL_ROUTES,
+  {
+    id: "enroll",
+    method: "POST",
+    path: ENROLL_PATH,
+    summary: "claim an unowned node; it needs no certificate, and is open only until the node is claimed",
+    body: { schema: enrollSchema, limitBytes: DOCUMENT_BODY_BYTES },
+    refuses: { 401: "the code is missing or wrong", 429: "too many wrong codes" },
+  },
+  {
+    id: "greet",
+    method: "POST",
+    path: GREETING_PATH,
+    summary: "between controllers, about a restore; the key of their cluster's CA stands for a certificate",
+    body: { schema: sealedSchema, limitBytes: GREETING_BYTES },
+    refuses: { 401: "it is not sealed with the key of this node's cluster" },
+  },
+];
+
+const REFUSALS = {
+  400: ["BadRequest", "a parameter, a header or the body is wrong; nothing was changed"],
+  401: ["Unauthorized", "no certificate, or one that is of another CA, has ended or is revoked"],
+  403: ["Forbidden", "the role is too low, or api.allowFrom or api.listen keeps the caller out"],
+  405: ["MethodNotAllowed", "the path takes other methods"],
+  408: ["RequestTimeout", "the body did not arrive in time"],
+  409: ["Conflict", "not now, or never on this node; an unclaimed one has the reason claim-first"],
+  413: ["ContentTooLarge", "the body is larger than this route takes"],
+  414: ["UriTooLong", "the path and its query are too long"],
+  415: ["UnsupportedMediaType", "the body is not application/json"],
+  429: ["TooManyRequests", "too many requests of this client at once"],
+  431: ["HeadersTooLarge", `the head of the request has more than ${LIMITS.headBytes} bytes`],
+  500: ["InternalError", "something unexpected; the journal of corium-apid says what"],
+  503: ["Unavailable", "the state database, systemd or k0s does not answer, and may later"],
+} as const;
+
+function usualRefusals({ body, bytes }: Described): readonly (keyof typeof REFUSALS)[] {
+  const ofBody = body !== undefined ? ([408, 413, 415] as const) : bytes !== undefined ? ([408, 413] as const) : [];
+  return [400, 401, 403, 405, 409, 414, 429, 431, 500, 503, ...ofBody];
+}
+
+const TEXT = { type: "string" };
+const BYTES = { type: "string", format: "binary" };
+
+const HEADERS = {
+  "Corium-Version": { description: "the release that answers", required: true, schema: TEXT },
+  ETag: { description: "for If-None-Match; that of the document also for If-Match", schema: TEXT },
+  Allow: { description: "the methods that the path takes", required: true, schema: TEXT },
+  "Retry-After": { description: "seconds to wait", schema: { type: "integer" } },
+};
+
+const PARAMETERS = {
+  "If-Match": "ETags or `*`: go on only if the node's document is one of these",
+  "If-None-Match": "ETags or `*`: if one is the present one, a GET is answered 304 and any other 412",
+  "Corium-Time": "the time on the claimer's clock, ISO 8601, for a node whose own is wrong",
+};
+
+const ref = (kind: string, name: string): object => ({ $ref: `#/components/${kind}/${name}` });
+
+const headers = (...more: readonly (keyof typeof HEADERS)[]): object =>
+  Object.fromEntries(["Corium-Version", ...more].map((name) => [name, ref("headers", name)]));
+
+const refusal = (status: string, description: string): object => ({
+  description,
+  headers: status === "405" ? headers("Allow") : status === "429" ? headers("Retry-After") : headers(),
+  content: { "application/json": { schema: ref("schemas", "ErrorBody") } },
+});
+
+export function openApi(routes: readonly Described[], { answers, schemas }: WireTypes): object {
+  const paths: Record<string, Record<string, object>> = {};
+  const ids = new Set<string>();
+  for (const route of routes) {
+    const answer = answers[route.id];
+    if (answer === undefined) throw new Error(`${route.method} ${route.path}: its id is no row of contract/answers.ts`);
+    if (ids.has(route.id)) throw new Error(`${route.method} ${route.path}: another route has the id ${route.id}`);
+    ids.add(route.id);
+    (paths[route.path.replaceAll(/:(\w+)/g, "{$1}")] ??= {})[route.method.toLowerCase()] = operationOf(route, answer);
+  }
+  const unused = Object.keys(answers).filter((id) => !ids.has(id));
+  if (unused.length > 0) throw new Error(`contract/answers.ts: no route has the id ${unused.join(", ")}`);
+  return {
+    openapi: "3.1.0",
+    info: {
+      title: "Corium",
+      // A node puts its release here.
+      version: "v1",
+      description: `TLS 1.3 on port ${API_PORT} with client certificates of the operator CA, or the root-only socket /run/corium/api.sock. Answers gain fields and values from release to release, and lose none. Times are ISO 8601 in UTC; a field that ends in Ms counts milliseconds.`,
+      license: { name: "MIT", identifier: "MIT" },
+    },
+    servers: [{ url: `https://{node}:${API_PORT}`, variables: { node: { default: "localhost" } } }],
+    security: [{ operator: [] }],
+    paths,
+    components: {
+      securitySchemes: {
+        operator: {
+          type: "mutualTLS",
+          description: "role in Subject O: corium:readonly, corium:operator, corium:admin",
+        },
+        sender: {
+          type: "mutualTLS",
+          description: "the certificate of another node's API, whose fingerprint is in backupStore.senders",
+        },
+      },
+      headers: HEADERS,
+      parameters: Object.fromEntries(
+        Object.entries(PARAMETERS).map(([name, description]) => [
+          name,
+          { name, in: "header", description, schema: TEXT },
+        ]),
+      ),
+      responses: Object.fromEntries(
+        Object.entries(REFUSALS).map(([status, [name, description]]) => [name, refusal(status, description)]),
+      ),
+      schemas,
+    },
+  };
+}
+
+function operationOf(route: Described, answer: Schema): object {
+  const parameters = parametersOf(route);
+  return {
+    operationId: route.id,
+    summary: route.summary,
+    description: answer.description,
+    "x-corium-role": route.role,
+    security: route.role === undefined ? [] : route.role === "sender" ? [{ sender: [] }] : undefined,
+    parameters: parameters.length === 0 ? undefined : parameters,
+    requestBody: bodyOf(route),
+    responses: {
+      ...successesOf(route, answer),
+      ...Object.fromEntries(usualRefusals(route).map((status) => [status, ref("responses", REFUSALS[status][0])])),
+      ...Object.fromEntries(
+        Object.entries(route.refuses ?? {}).map(([status, what]) => [status, refusal(status, what)]),
+      ),
+    },
+  };
+}
+
+function parametersOf({ id, method, path, query = [], hasEtag }: Described): readonly object[] {
+  const conditions = method === "GET" ? ["If-None-Match"] : ["If-Match", "If-None-Match"];
+  return [
+    ...[...path.matchAll(/:(\w+)/g)].map(([, name]) => ({ name, in: "path", required: true, schema: TEXT })),
+    ...query.map(({ name, type, isRequired, description }) => ({
+      name,
+      in: "query",
+      required: isRequired,
+      description,
+      schema: { type },
+    })),
+    ...(hasEtag === true ? conditions : []).map((name) => ref("parameters", name)),
+    ...(id === "enroll" ? [ref("parameters", "Corium-Time")] : []),
+  ];
+}
+
+function bodyOf({ body, bytes }: Described): object | undefined {
+  if (bytes !== undefined) {
+    return { required: true, description: bytes, content: { "application/octet-stream": { schema: BYTES } } };
+  }
+  if (body === undefined) return undefined;
+  const { $schema: _dialect, ...schema } = z.toJSONSchema(body.schema, { io: "input" });
+  return {
+    required: true,
+    description: `at most ${body.limitBytes} bytes`,
+    content: { "application/json": { schema } },
+  };
+}
+
+/** The forms of `Answers` that are no status. */
+const MEDIA: Readonly<Record<string, string>> = {
+  lines: "application/x-ndjson",
+  bytes: "application/octet-stream",
+  text: METRICS_TYPE,
+};
+
+function successesOf({ method, hasEtag }: Described, { properties: forms = {} }: Schema): object {
+  const responses: Record<string, { description: string; headers: object; content?: object }> = {};
+  const sent = hasEtag === true ? headers("ETag") : headers();
+  for (const [form, schema] of Object.entries(forms)) {
+    const status = form in MEDIA ? "200" : form;
+    const done = "lines" in forms ? "done; as application/x-ndjson each line is one value of the schema" : "done";
+    const content = { [MEDIA[form] ?? "application/json"]: { schema: form === "bytes" ? BYTES : schema } };
+    responses[status] = {
+      description: status === "202" ? "begun; it goes on after the answer" : done,
+      headers: sent,
+      content: { ...responses[status]?.content, ...content },
+    };
+  }
+  if (hasEtag === true && method === "GET") responses[304] = { description: "as the client holds it", headers: sent };
+  return responses;
+}
