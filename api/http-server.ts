@@ -6,6 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
+import { version } from "../kit/version.ts";
 import type { Caller } from "./caller.ts";
 import { problem } from "./problem.ts";
 
@@ -186,12 +187,13 @@ async function send(
   gone: AbortSignal,
   slowReaderMs: number,
 ): Promise<void> {
-  const headers: Record<string, string> = {};
+  // Also on what is refused before it reaches the routes.
+  const headers: Record<string, string> = { "corium-version": version };
   for (const [name, value] of response.headers) headers[name] = value;
   if (mustClose) headers["connection"] = "close";
   const reader = response.body?.getReader();
   if (reader === undefined || isHead) {
-    headers["content-length"] ??= "0";
+    if (response.status !== 304) headers["content-length"] ??= "0";
     outgoing.writeHead(response.status, headers);
     outgoing.end();
     await reader?.cancel();

@@ -178,11 +178,23 @@ describe("sizes", () => {
     chunked.destroy();
   });
 
-  test("a head that is too large, and what is no HTTP, get a 400 and an end", async () => {
-    for (const head of [`GET / HTTP/1.1\r\nhost: n\r\nx: ${"y".repeat(70_000)}\r\n\r\n`, "\u0000\u0001 junk\r\n\r\n"]) {
+  test("a long target, a large head and what is no HTTP were refused with 400 and no word of why", async () => {
+    const withHeaders = (lines: string): string => `GET / HTTP/1.1\r\nhost: n\r\n${lines}\r\n`;
+    const heads = [
+      [get(`/${"y".repeat(17_000)}`), "414", "uri-too-long"],
+      [get(`/a?b=${"y".repeat(30_000)}`), "414", "uri-too-long"],
+      [withHeaders(`x: ${"y".repeat(17_000)}\r\n`), "431", "head-too-large"],
+      [withHeaders(`x: ${"y".repeat(70_000)}\r\n`), "431", "head-too-large"],
+      [withHeaders(`x: ${"y".repeat(400)}\r\n`.repeat(50)), "431", "head-too-large"],
+      ["\u0000\u0001 junk\r\n\r\n", "400", "not-http"],
+    ] as const;
+    for (const [head, status, reason] of heads) {
       const socket = await client();
       socket.write(head);
-      expect(await readAll(socket)).toStartWith("HTTP/1.1 4");
+      const [answered = "", body = ""] = (await readAll(socket)).split("\r\n\r\n");
+      expect(answered).toStartWith(`HTTP/1.1 ${status} `);
+      expect(answered).toContain(`content-length: ${body.length}\r\ncorium-version: `);
+      expect(JSON.parse(body)).toEqual({ error: expect.any(String), reason });
     }
     const after = await client(alice);
     after.write(get("/a"));

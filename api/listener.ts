@@ -14,6 +14,7 @@ import { networkInterfaces } from "node:os";
 import { createServer as createTlsServer } from "node:tls";
 import type { TLSSocket } from "node:tls";
 
+import { type ParserError, refuseHead } from "./bad-head.ts";
 import type { Credentials, Door } from "./caller.ts";
 import type { Connections } from "./connections.ts";
 import { countConnections } from "./connections.ts";
@@ -142,7 +143,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       },
     );
   });
-  answerBadRequests(web);
+  answerBadRequests(web, limits);
 
   const server = createTlsServer(
     {
@@ -270,7 +271,7 @@ export function listenOnSocket(options: SocketOptions): Promise<Listener> {
     });
   });
   web.on("connection", (socket) => void numbers.set(socket, connections.open()));
-  answerBadRequests(web);
+  answerBadRequests(web, limits);
   // Left over by a process that was killed; two daemons are kept apart by systemd.
   rmSync(options.path, { force: true });
   return new Promise((resolve, reject) => {
@@ -297,10 +298,10 @@ export function listenOnSocket(options: SocketOptions): Promise<Listener> {
   });
 }
 
-/** What the parser refuses gets a 400 and an end, never a crash. */
-function answerBadRequests(web: Server): void {
-  web.on("clientError", (_error, socket: Socket) => {
-    if (socket.writable) socket.end("HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+/** What the parser refuses gets a refusal and an end, never a crash. */
+function answerBadRequests(web: Server, { headBytes }: Limits): void {
+  web.on("clientError", (error: Error & ParserError, socket: Socket) => {
+    if (socket.writable) socket.end(refuseHead(error, headBytes));
     else socket.destroy();
   });
   web.on("upgrade", (_incoming, socket: Socket) => socket.destroy());
