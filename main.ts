@@ -4,7 +4,7 @@
  * boot path does not pay for the API.
  */
 import { basename } from "node:path";
-import type { Command, CommandIo } from "./kit/command.ts";
+import { type Command, type CommandIo, TERMINATED } from "./kit/command.ts";
 import { version } from "./kit/version.ts";
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
@@ -43,8 +43,21 @@ const printVersion: Command = async (argv, io) => {
   return 0;
 };
 
+/** What a person may call; all others are for the node's units. */
+const listed: Readonly<Record<string, string>> = {
+  validate: "check documents",
+  explain: "what a field of the document is",
+  render: "print every file that a document makes of a node",
+  diff: "what a node in service would make of a changed document",
+  schema: "the JSON Schema of the document, for editors",
+  bootstate: "which slot is booted, and which one is next",
+  version: "of this program",
+  cctl: "the operator's client",
+};
+
 function usage(): string {
-  return `usage: corium COMMAND [ARGUMENT…]\n\ncommands: ${Object.keys(commands).join(", ")}\n`;
+  const lines = Object.entries(listed).map(([name, summary]) => `  ${name.padEnd(11)}${summary}\n`);
+  return `usage: corium COMMAND [ARGUMENT…]\n\n${lines.join("")}`;
 }
 
 /** `process.argv[0]` is always `bun`, also in a compiled binary: only `process.argv0` tells the name. */
@@ -52,7 +65,8 @@ async function main(io: CommandIo): Promise<number> {
   const name = basename(process.argv0);
   const given = process.argv.slice(2);
   const argv = ownNames.includes(name) ? [name, ...given] : given;
-  const [command, ...rest] = argv;
+  const [first, ...rest] = argv;
+  const command = first === "--version" ? "version" : first;
   if (command === undefined || command === "help" || command === "--help" || command === "-h") {
     const isAsked = command !== undefined;
     (isAsked ? io.out : io.err)(usage());
@@ -60,19 +74,21 @@ async function main(io: CommandIo): Promise<number> {
   }
   const load = Object.hasOwn(commands, command) ? commands[command] : undefined;
   if (load === undefined) {
-    io.err(`corium: no command '${command}'\n${usage()}`);
+    const near = (await import("./config/names.ts")).nearest(command, Object.keys(listed));
+    io.err(`corium: no command '${command}'${near === undefined ? "" : `; did you mean ${near}?`}\n${usage()}`);
     return 2;
   }
   return (await load())(rest, io);
 }
 
+const stopping = new AbortController();
+
 function processIo(): CommandIo {
-  const stopping = new AbortController();
   for (const name of ["SIGTERM", "SIGINT"] as const) {
     // The second time the person means it: a command that does not watch the signal must still be stoppable.
     process.on(name, () => {
       if (stopping.signal.aborted) process.exit(130);
-      stopping.abort();
+      stopping.abort(name === "SIGTERM" ? TERMINATED : undefined);
     });
   }
   for (const stream of [process.stdout, process.stderr]) stream.on("error", onWriteError);
@@ -93,11 +109,16 @@ function processIo(): CommandIo {
 async function readStdin(): Promise<string> {
   const chunks: Uint8Array[] = [];
   let length = 0;
+  // Whoever waits for input has changed nothing yet, and would go on waiting.
+  const leave = (): never => process.exit(130);
+  if (stopping.signal.aborted) leave();
+  stopping.signal.addEventListener("abort", leave);
   for await (const chunk of Bun.stdin.stream()) {
     chunks.push(chunk);
     length += chunk.byteLength;
     if (length > 2 * 1024 * 1024) break;
   }
+  stopping.signal.removeEventListener("abort", leave);
   return new TextDecoder().decode(Buffer.concat(chunks));
 }
 
@@ -118,12 +139,20 @@ async function askOn(
   isTerminal = process.env["TERM"] !== "dumb",
 ): Promise<string | undefined> {
   const { createInterface } = await import("node:readline/promises");
+  if (stopping.signal.aborted) return undefined;
   const lines = createInterface({ input: process.stdin, output, terminal: isTerminal });
+  // While readline has the terminal, Ctrl-C is a key and no signal.
+  lines.on("SIGINT", () => stopping.abort());
+  const close = (): void => lines.close();
+  stopping.signal.addEventListener("abort", close);
   const over = new Promise<undefined>((resolve) => lines.once("close", () => resolve(undefined)));
   try {
-    return await Promise.race([lines.question(question), over]);
+    const answer = await Promise.race([lines.question(question).catch(() => undefined), over]);
+    if (answer === undefined) output.write("\n");
+    return answer;
   } finally {
-    lines.close();
+    stopping.signal.removeEventListener("abort", close);
+    close();
   }
 }
 

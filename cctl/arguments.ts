@@ -20,6 +20,8 @@ export interface Arguments {
   readonly repeated?: ReadonlyMap<string, readonly string[]>;
 }
 
+export const NO_SUCH_FLAG = "no such flag: ";
+
 /** The reason alone; the caller adds how the command is used. Where two flags have one letter, the first has it. */
 export function parseArguments(argv: readonly string[], specs: readonly FlagSpec[]): Result<Arguments, string> {
   const positionals: string[] = [];
@@ -67,7 +69,7 @@ interface Flag {
 function readLong(word: string, specs: readonly FlagSpec[]): Result<readonly Flag[], string> {
   const [given = "", ...value] = word.split("=");
   const spec = specs.find(({ name }) => given === `--${name}`);
-  if (spec === undefined) return err(`no such flag: ${given}`);
+  if (spec === undefined) return err(`${NO_SUCH_FLAG}${given}`);
   return ok([{ spec, given, ...(value.length === 0 ? {} : { attached: value.join("=") }) }]);
 }
 
@@ -75,11 +77,11 @@ function readLong(word: string, specs: readonly FlagSpec[]): Result<readonly Fla
 function readShort(word: string, specs: readonly FlagSpec[]): Result<readonly Flag[], string> {
   const [whole = ""] = word.split("=");
   // `-file x` is a dash too few, and not the file "ile".
-  if (specs.some(({ name }) => whole === `-${name}`)) return err(`no such flag: ${whole}`);
+  if (specs.some(({ name }) => whole === `-${name}`)) return err(`${NO_SUCH_FLAG}${whole}`);
   const flags: Flag[] = [];
   for (let at = 1; at < word.length; at += 1) {
     const spec = specs.find(({ short }) => short === word[at]);
-    if (spec === undefined) return err(`no such flag: ${whole}`);
+    if (spec === undefined) return err(`${NO_SUCH_FLAG}${whole}`);
     const flag = { spec, given: `-${word[at]}` };
     const rest = word.slice(at + 1);
     if (rest.startsWith("=")) return ok([...flags, { ...flag, attached: rest.slice(1) }]);

@@ -66,7 +66,7 @@ describe("usage", () => {
   });
 
   test("help is printed where it was asked for", async () => {
-    const all = await cctl(fakeHost(), ["--help"]);
+    const all = await cctl(fakeHost(), ["help", "all"]);
     expect(all.status).toBe(0);
     for (const { words } of commands) expect(all.out).toContain(`  ${words.join(" ")} `);
     const some = await cctl(fakeHost(), ["luks", "--help"]);
@@ -77,16 +77,41 @@ describe("usage", () => {
     expect(one.out).toStartWith("usage: cctl apply ADDR… [FLAG…]\n");
   });
 
-  test("bash offered the second word of every command after pki, and after the others none", async () => {
-    const ran = await cctl(fakeHost(), ["completion", "bash"]);
-    expect(ran.out).toContain('        disk:2) COMPREPLY=($(compgen -W "replace add" -- "$word")) ;;\n');
-    expect(ran.out).toContain('        luks:2) COMPREPLY=($(compgen -W "recovery unlock" -- "$word")) ;;\n');
-    expect(ran.out).toContain('        pki:2) COMPREPLY=($(compgen -W "init issue show" -- "$word")) ;;\n');
+  test("the first screen of help was sixty lines, with the first steps somewhere among them", async () => {
+    const { out } = await cctl(fakeHost(), ["--help"]);
+    expect(out).toMatch(/^usage: cctl COMMAND\n\nBegin here:\n {2}pki init .*\n {2}enroll .*\n {2}apply /);
+    expect(out.split("\n").length).toBeLessThan(36);
+    for (const { words } of commands) expect(out).toMatch(new RegExp(` ${words[0]}[ \n]`));
   });
 
-  test.each(["bash", "zsh", "fish"])("completions for %s name every command", async (shell) => {
-    const ran = await cctl(fakeHost(), ["completion", shell]);
-    for (const { words } of commands) expect(ran.out).toContain(words[0] ?? "");
+  test.each(["status", "pki", "pki init", "validate"])("help %s is what --help says of it", async (line) => {
+    const asked = await cctl(fakeHost(), ["help", ...line.split(" ")]);
+    expect(asked).toEqual(await cctl(fakeHost(), [...line.split(" "), "--help"]));
+    expect([asked.status, asked.out]).toEqual([0, expect.stringContaining(` ${line} `)]);
+  });
+
+  test("--version is version", async () => {
+    expect(await cctl(fakeHost(), ["--version"])).toEqual(await cctl(fakeHost(), ["version"]));
+  });
+
+  test.each([
+    ["stauts n1", "did you mean status?"],
+    ["help stauts", "did you mean status?"],
+    ["valdiate a.yaml", "did you mean validate?"],
+    ["pki int", "did you mean pki init?"],
+    ["image list n1", "did you mean images list?"],
+    ["backup ls n1", "did you mean backup list?"],
+    ["unlock n1 data", "did you mean luks unlock?"],
+    ["get events n1", "did you mean events?"],
+    ["describe n1", "did you mean status?"],
+    ["logs n1 --folow", "did you mean --follow?"],
+    ["apply n1 -file a.yaml", "did you mean --file?"],
+    ["health -n n1", "the node follows the command: cctl health ADDR"],
+    ["frobnicate", "cctl --help"],
+    ["reboot n1 --sideways", "cctl reboot --help"],
+  ])("%s: %s", async (line, hint) => {
+    const ran = await cctl(fakeHost(), line.split(" "));
+    expect([ran.status, ran.err.split("\n")[1]]).toEqual([2, `  hint: ${hint}`]);
   });
 });
 

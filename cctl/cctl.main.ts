@@ -1,6 +1,6 @@
 /** The operator's client. Runs on the operator's machine, never on a node: it holds the CA key. */
 import { type AppError, appError, fail, formatError } from "../kit/app-error.ts";
-import type { Command, CommandIo } from "../kit/command.ts";
+import { type Command, type CommandIo, isCtrlC } from "../kit/command.ts";
 import type { Clock, Files, LargeFiles, Random } from "../kit/ports.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { version } from "../kit/version.ts";
@@ -14,16 +14,16 @@ import { addonRemoveCommand } from "./addon-remove.ts";
 import { caCommand } from "./ca.ts";
 import { confirmCommands } from "./confirm.ts";
 import { applyCommands } from "./apply.ts";
-import { type Arguments, type FlagSpec, parseArguments } from "./arguments.ts";
 import { backupCommands } from "./backup.ts";
 import { baselineCommand } from "./baseline.ts";
 import { clientFor } from "./client.ts";
-import { type CctlCommand, type Output, exitStatus, globalFlags, operandRange, statusOf } from "./context.ts";
+import { type Meaning, readCommandLine } from "./command-line.ts";
+import { COMPLETE, complete, dirIn, scripts } from "./completion.ts";
+import { type CctlCommand, type Usage, exitStatus, statusOf } from "./context.ts";
 import { diskAddCommand } from "./disk-add.ts";
 import { enrollCommand } from "./enroll.ts";
 import { forgetCommand } from "./forget.ts";
 import { handoverCommand } from "./handover.ts";
-import { commandHelp, completion, overview } from "./help.ts";
 import { arrayStartCommand } from "./array-start.ts";
 import { imagesCommands } from "./images.ts";
 import { logCommands } from "./logs.ts";
@@ -43,6 +43,7 @@ import { moveCommand } from "./move.ts";
 import { replaceCommand } from "./several/replace.ts";
 import { sharedCommands } from "./several/shared.ts";
 import { skewOf } from "./skew.ts";
+import { eachOnce } from "./pins.ts";
 import { openStore } from "./store.ts";
 import { timeCommands } from "./time.ts";
 import { trustCommand } from "./trust.ts";
@@ -56,12 +57,17 @@ const offline: Readonly<Record<string, () => Promise<Command>>> = {
   explain: async () => (await import("../supervisor/offline/offline.main.ts")).explainCommand,
 };
 
-const offlineSummaries: Readonly<Record<keyof typeof offline, string>> = {
-  "validate FILE…": "check documents offline, with the node's own code",
-  "render FILE": "print every file that a document makes of a node, offline",
-  schema: "the JSON Schema of the document, for editors",
-  "explain FIELD": "what a field of the document is",
-};
+const offlineUsages: readonly Usage[] = [
+  { words: ["validate"], operands: "FILE…", summary: "check documents offline, with the node's own code", flags: [] },
+  {
+    words: ["render"],
+    operands: "FILE",
+    summary: "print every file that a document makes of a node, offline",
+    flags: [],
+  },
+  { words: ["schema"], operands: "", summary: "the JSON Schema of the document, for editors", flags: [] },
+  { words: ["explain"], operands: "FIELD", summary: "what a field of the document is", flags: [] },
+];
 
 const versionCommand: CctlCommand = {
   words: ["version"],
@@ -91,7 +97,7 @@ const completionCommand: CctlCommand = {
   summary: "for bash, zsh or fish: load its output",
   flags: [],
   async run(context, given) {
-    const text = completion(given.positionals[0] ?? "", commands, Object.keys(offline));
+    const text = scripts.get(given.positionals[0] ?? "");
     if (text === undefined) return fail("usage", "completions are there for bash, zsh and fish");
     context.io.out(text);
     return ok(exitStatus.done);
@@ -135,10 +141,6 @@ export const commands: readonly CctlCommand[] = [
   completionCommand,
 ];
 
-const allFlags = [...globalFlags, ...commands.flatMap(({ flags }) => flags)].filter(
-  ({ name }, at, all) => all.findIndex((other) => other.name === name) === at,
-);
-
 export interface Machine {
   readonly files: Files;
   readonly largeFiles: LargeFiles;
@@ -156,10 +158,18 @@ export const cctl: Command = (argv, io) =>
 
 /** The whole client on the given machine; stories run it on a machine in memory. */
 export async function run(argv: readonly string[], io: CommandIo, machine: Machine): Promise<number> {
+  if (argv[0] === COMPLETE) return completeLine(argv.slice(1), io, machine);
+  const status = await runCommand(argv, io, machine);
+  return isCtrlC(io.signal) ? exitStatus.interrupted : status;
+}
+
+async function runCommand(argv: readonly string[], io: CommandIo, machine: Machine): Promise<number> {
   const word = argv.findIndex((text) => Object.hasOwn(offline, text));
-  if (word !== -1 && argv.slice(0, word).every((text) => text.startsWith("-") || isValue(argv, text))) {
+  const isHelp = word === 1 && argv[0] === "help";
+  if (isHelp || (word !== -1 && argv.slice(0, word).every((text) => text.startsWith("-") || isValue(argv, text)))) {
     const load = offline[argv[word] ?? ""];
-    if (load !== undefined) return (await load())(argv.toSpliced(word, 1), { ...io, program: "cctl" });
+    const rest = isHelp ? ["--help"] : argv.toSpliced(word, 1);
+    if (load !== undefined) return (await load())(rest, { ...io, program: "cctl" });
   }
   const read = interpret(argv);
   if (!read.ok) return complain(io, read.error);
@@ -170,14 +180,14 @@ export async function run(argv: readonly string[], io: CommandIo, machine: Machi
   }
   const { command, given, output } = read.value;
   const { flags } = given;
-  const home = io.env["HOME"];
-  const dir = flags.get("dir") ?? io.env["CORIUM_DIR"] ?? (home === undefined ? undefined : `${home}/.corium`);
+  const dir = storeDir(flags.get("dir"), io);
   if (dir === undefined || dir === "") return complain(io, appError("usage", "there is no $HOME: give --dir FOLDER"));
   const hasColour = io.isTerminal && (io.env["NO_COLOR"] ?? "") === "";
   const result = await command.run(
     {
       io,
       ...machine,
+      largeFiles: untilStopped(machine.largeFiles, io.signal),
       store: openStore(machine.files, dir),
       output,
       isAgreed: flags.has("yes"),
@@ -188,73 +198,34 @@ export async function run(argv: readonly string[], io: CommandIo, machine: Machi
   return result.ok ? result.value : complain(io, result.error);
 }
 
+/** Hashing a bundle takes long enough for somebody to think again. */
+const untilStopped = (files: LargeFiles, signal: AbortSignal): LargeFiles => ({
+  ...files,
+  readAt: async (...read) => (signal.aborted ? fail("interrupted", "interrupted") : files.readAt(...read)),
+});
+
 const isValue = (argv: readonly string[], text: string): boolean => {
   const before = argv[argv.indexOf(text) - 1];
   return before === "--output" || before === "-o" || before === "--dir";
 };
 
-type Meaning =
-  | { readonly help: string; readonly isAsked: boolean }
-  | { readonly command: CctlCommand; readonly given: Arguments; readonly output: Output };
-
-/** A letter means what the command makes of it: `-f` is `--follow` for logs and `--file` for apply. */
-function flagsFor(argv: readonly string[]): readonly FlagSpec[] {
-  const named = commands
-    .filter(({ words }) => words.every((word) => argv.includes(word)))
-    .toSorted((a, b) => argv.indexOf(a.words[0] ?? "") - argv.indexOf(b.words[0] ?? ""))
-    .map(({ words, flags }) => ({ words, specs: [...flags, ...allFlags] }));
-  const fitting = named.find(({ words, specs }) => {
-    const parsed = parseArguments(argv, specs);
-    return parsed.ok && words.every((word, at) => parsed.value.positionals[at] === word);
-  });
-  return (fitting ?? named[0])?.specs ?? allFlags;
+/** A shell leaves the tilde of `--dir=~/x` as it is. */
+function storeDir(given: string | undefined, { env }: CommandIo): string | undefined {
+  const home = env["HOME"];
+  const dir = given ?? env["CORIUM_DIR"];
+  if (home === undefined) return dir;
+  return dir === undefined ? `${home}/.corium` : dir.replace(/^~(?=\/|$)/, () => home);
 }
 
-/** What a command line asks for; nothing is done yet. */
-export function interpret(argv: readonly string[]): Result<Meaning, AppError> {
-  const parsed = parseArguments(argv, flagsFor(argv));
-  if (!parsed.ok) return fail("usage", parsed.error, { hint: "cctl --help" });
-  const { positionals, flags, repeated } = parsed.value;
-  const command = commands.find(({ words }) => words.every((word, at) => positionals[at] === word));
-  if (command === undefined) {
-    const isAsked = flags.has("help") || positionals[0] === "help";
-    const others = Object.entries(offlineSummaries);
-    // `disk` alone is none, and is half of one.
-    const longer = commands.filter(({ words }) => words.length > 1 && words[0] === positionals[0]);
-    if (isAsked && longer.length > 0) return ok({ help: overview(longer, []), isAsked });
-    if (positionals.length === 1 && longer.length > 0)
-      return fail(
-        "usage",
-        `${positionals[0]} needs ${longer.map(({ words }) => words.slice(1).join(" ")).join(" or ")}`,
-        {
-          hint: `cctl ${positionals[0]} --help`,
-        },
-      );
-    if (isAsked || positionals.length === 0) return ok({ help: overview(commands, others), isAsked });
-    return fail("usage", `no command '${positionals.join(" ")}'`, { hint: "cctl --help" });
-  }
-  if (flags.has("help")) return ok({ help: commandHelp(command), isAsked: true });
-  const operands = positionals.slice(command.words.length);
-  const given = { positionals: operands, flags, ...(repeated === undefined ? {} : { repeated }) };
-  const output = checkUsage(command, given);
-  return output.ok ? ok({ command, given, output: output.value }) : output;
+async function completeLine(typed: readonly string[], io: CommandIo, { files }: Machine): Promise<number> {
+  const dir = storeDir(dirIn(typed), io);
+  const known = dir === undefined ? undefined : await openStore(files, dir).nodes();
+  io.out(complete(typed, [...commands, ...offlineUsages], known?.ok === true ? eachOnce(known.value) : []));
+  return exitStatus.done;
 }
 
-function checkUsage(command: CctlCommand, given: Arguments): Result<Output, AppError> {
-  const name = command.words.join(" ");
-  const hint = `cctl ${name} --help`;
-  const { min, max } = operandRange(command.operands);
-  const count = given.positionals.length;
-  if (count < min) return fail("usage", `${name} needs ${command.operands}`, { hint });
-  if (count > max) return fail("usage", `${name} takes ${command.operands || "no operands"}`, { hint });
-  const known = [...globalFlags, ...command.flags].map((flag) => flag.name);
-  for (const flag of given.flags.keys()) {
-    if (!known.includes(flag)) return fail("usage", `${name} has no flag --${flag}`, { hint });
-  }
-  const output = given.flags.get("output") ?? "text";
-  if (output === "text" || output === "json" || output === "yaml") return ok(output);
-  return fail("usage", `'${output}' is no output: wanted text, json or yaml`);
-}
+export const interpret = (argv: readonly string[]): Result<Meaning<CctlCommand>, AppError> =>
+  readCommandLine(argv, commands, offlineUsages);
 
 /** What a node said may be in it, so it is made printable here, once for all. */
 function complain(io: CommandIo, error: AppError): number {

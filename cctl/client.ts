@@ -11,7 +11,7 @@ import { type HttpCall, openConnection } from "../client/connection.ts";
 import type { Context } from "./context.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { skewOf } from "./skew.ts";
-import type { Target } from "./store.ts";
+import type { Target } from "./pins.ts";
 
 export const connectTimeoutMs = 10_000;
 /** An apply answers only when k0s is back, or when the old files are. */
@@ -30,6 +30,8 @@ export interface ApiAnswer {
 export interface Client {
   /** As it is shown: the node's name when it is known, and its address. */
   readonly label: string;
+  /** As it is typed: its name, or else its address. */
+  readonly name: string;
   /** Fingerprint of the certificate that it comes with: by it the node knows who asked for what. */
   readonly own: string | undefined;
   readonly get: (path: string) => Promise<Result<ApiAnswer, AppError>>;
@@ -68,6 +70,7 @@ export async function clientFor(
       hint: `cctl enroll ${node}; if it was claimed with this CA already: cctl trust ${node}`,
     });
   }
+  const name = pinned.name ?? where;
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
   const call = async (request: HttpCall): Promise<Result<ApiAnswer, AppError>> => {
@@ -80,7 +83,7 @@ export async function clientFor(
     });
     if (!opened.ok) return { ok: false, error: withNewAddress(opened.error) };
     const answer = await opened.value.call(request);
-    if (!answer.ok) return answer;
+    if (!answer.ok) return { ok: false, error: withWhatGoesOn(answer.error, request, name) };
     const judged = judge(context, where, answer.value);
     const isBooting = isUpgrading && request.method === "GET" && answer.value.status === 503;
     return !judged.ok && isBooting ? { ok: false, error: { ...judged.error, code: "unreachable" } } : judged;
@@ -88,6 +91,7 @@ export async function clientFor(
   const get: Client["get"] = (path) => call({ method: "GET", path, idleTimeoutMs: 60_000 });
   return ok({
     label: labelOf(target.value),
+    name,
     own: fingerprintOfPem(credentials.value.certificate),
     get,
     put: (path, body) =>
@@ -128,6 +132,14 @@ function withNewAddress(error: AppError): AppError {
   if (error.code !== "unreachable" && error.code !== "wrong-peer") return error;
   const moved = "if the node has another address now: cctl trust NEW-ADDRESS, and it keeps its name";
   return { ...error, hint: error.hint === undefined ? moved : `${error.hint}\n  ${moved}` };
+}
+
+/** Ctrl-C takes back no request that was sent. */
+function withWhatGoesOn(error: AppError, { method, path }: HttpCall, name: string): AppError {
+  if (error.code !== "interrupted" || method === "GET" || path.includes("dryRun=true")) return error;
+  return appError("interrupted", `no longer waiting; if ${name} has got the request, it goes on with it`, {
+    hint: `cctl status ${name}`,
+  });
 }
 
 export function labelOf({ address, pinned }: Target): string {

@@ -65,7 +65,7 @@ export async function refuseWhileWaiting(client: Client): Promise<Result<void, A
   const id = waiting.value;
   if (id === undefined) return ok(undefined);
   return fail("busy", `${client.label} runs a change that waits to be confirmed, operation ${printable(id)}`, {
-    hint: `cctl cancel ADDR ${printable(id)} takes it back, cctl confirm ADDR ${printable(id)} keeps it`,
+    hint: `cctl cancel ${client.name} ${printable(id)} takes it back, cctl confirm ${client.name} ${printable(id)} keeps it`,
   });
 }
 
@@ -134,6 +134,10 @@ export async function askToKeep(
   const { ask } = context.io;
   if (isNewCa || context.isAgreed || ask === undefined || context.output !== "text") return ok(exitStatus.done);
   const health = await client.get("/v1/health");
+  const left = fail("interrupted", `the change waits; ${client.name} takes it back unless it is confirmed`, {
+    hint: how,
+  });
+  if (context.io.signal.aborted) return left;
   if (!health.ok) {
     const hint = "it is taken back by the node itself; nothing needs to be done";
     return fail(health.error.code, "the node can't be reached any more over a new connection", {
@@ -144,6 +148,7 @@ export async function askToKeep(
   if (isYes(await ask(`${client.label} answers over a new connection. Keep the change? [y/N] `))) {
     return keep(context, waiting);
   }
+  if (context.io.signal.aborted) return left;
   const undone = await takeBack(context, waiting);
   return undone.ok ? fail("declined", "the change was not kept") : undone;
 }

@@ -23,15 +23,27 @@ export interface Context {
 }
 
 /** What a script branches on: docs/cctl.md. */
-export const exitStatus = { done: 0, failed: 1, usage: 2, unreachable: 3, notAuthorised: 4, notWished: 5 } as const;
+export const exitStatus = {
+  done: 0,
+  failed: 1,
+  usage: 2,
+  unreachable: 3,
+  notAuthorised: 4,
+  notWished: 5,
+  interrupted: 130,
+} as const;
 
-export interface CctlCommand {
+/** What help and completion know of a command. */
+export interface Usage {
   /** `["pki", "init"]` */
   readonly words: readonly string[];
   /** As in the help: `ADDR [ID]`. The brackets say what may be left out. */
   readonly operands: string;
   readonly summary: string;
   readonly flags: readonly FlagSpec[];
+}
+
+export interface CctlCommand extends Usage {
   readonly run: (context: Context, given: Arguments) => Promise<Result<number, AppError>>;
 }
 
@@ -40,13 +52,14 @@ export const globalFlags: readonly FlagSpec[] = [
   { name: "output", short: "o", value: "text|json|yaml", help: "json is the node's answer verbatim" },
   { name: "yes", short: "y", help: "don't ask" },
   { name: "help", short: "h", help: "this text" },
+  { name: "version", help: "of this program" },
 ];
 
 /** How many operands a command takes. */
 export function operandRange(operands: string): { readonly min: number; readonly max: number } {
   const all = operands.split(" ").filter((word) => word !== "");
   const min = all.filter((word) => !word.startsWith("[")).length;
-  return { min, max: all.some((word) => word.endsWith("…")) ? Number.POSITIVE_INFINITY : all.length };
+  return { min, max: all.some((word) => word.includes("…")) ? Number.POSITIVE_INFINITY : all.length };
 }
 
 export function statusOf(error: AppError): number {

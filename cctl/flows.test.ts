@@ -140,7 +140,7 @@ applied: restarted k0scontroller
     const ran = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
     expect([ran.status, ran.out]).toEqual([1, ""]);
     expect(ran.err).toContain("a change that waits to be confirmed, operation op1");
-    expect(ran.err).toContain("cctl cancel ADDR op1");
+    expect(ran.err).toContain("cctl cancel node1 op1");
     expect(paths(peer)).not.toContain("POST /v1/config");
     // A plan is against what is recorded, and disturbs nothing.
     expect((await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--dry-run"])).status).toBe(0);
@@ -173,9 +173,9 @@ applied: restarted k0scontroller
       return applying([])(request);
     });
     const ran = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"], { signal: given.signal });
-    expect(ran.status).toBe(1);
+    expect(ran.status).toBe(130);
     expect(ran.err).toMatch(/^cctl: no longer watching; if node1 \S+ has begun the apply it goes on\n/);
-    expect(ran.err).toContain("cctl operations ADDR ID --follow");
+    expect(ran.err).toContain("cctl operations node1 ID --follow");
   });
 
   test("B077: an invalid document is refused here; the node hears nothing", async () => {

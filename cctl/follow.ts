@@ -18,7 +18,10 @@ export async function followOperation(
   client: Client,
   id: string,
 ): Promise<Result<Operation, AppError>> {
-  return followAs(context, client, id, { name: `operation ${id}`, hint: `cctl operations ADDR ${id} --follow` });
+  return followAs(context, client, id, {
+    name: `operation ${id}`,
+    hint: `cctl operations ${client.name} ${id} --follow`,
+  });
 }
 
 /** The same for an operation that may be gone before it is over: `gone` says when what was seen of it is enough. */
@@ -54,7 +57,7 @@ export async function followAs<Gone = never>(
       show(undefined);
       return ok(gone);
     }
-    if (!streamed.ok && streamed.error.code !== "unreachable") {
+    if (!streamed.ok && streamed.error.code !== "unreachable" && !context.io.signal.aborted) {
       show(undefined);
       return streamed;
     }
@@ -145,7 +148,7 @@ export async function listOperations(client: Client): Promise<Result<readonly Op
 
 const givenUp = (client: Client, kind: Operation["kind"]): Result<never, AppError> =>
   fail("interrupted", `no longer watching; if ${client.label} has begun the ${kind} it goes on`, {
-    hint: "cctl operations ADDR shows it, and cctl operations ADDR ID --follow goes on watching",
+    hint: `cctl operations ${client.name} shows it, and cctl operations ${client.name} ID --follow goes on watching`,
   });
 
 /** The same of a node whose answer was lost: it may take a while until it can be asked what came of it. */

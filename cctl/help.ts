@@ -1,72 +1,90 @@
-import type { CctlCommand } from "./context.ts";
-import { globalFlags } from "./context.ts";
+/** The texts of `cctl --help`, `cctl help all` and `cctl COMMAND --help`. */
 import type { FlagSpec } from "./arguments.ts";
+import { type Usage, globalFlags } from "./context.ts";
 
-export function overview(commands: readonly CctlCommand[], others: readonly (readonly [string, string])[]): string {
-  const rows = [
-    ...commands.map(({ words, operands, summary }) => [`${words.join(" ")} ${operands}`.trim(), summary] as const),
-    ...others,
-  ];
-  const width = Math.max(...rows.map(([usage]) => usage.length));
-  const lines = rows.map(([usage, summary]) => `  ${usage.padEnd(width)}  ${summary}`);
-  return `usage: cctl COMMAND\n\n${lines.join("\n")}\n\n${flagLines(globalFlags)}\n`;
+/** From nothing to a node in service, in the order in which they are typed. */
+const firstSteps: readonly (readonly [string, string])[] = [
+  ["pki init", "make your CA and your certificate, once"],
+  ["enroll ADDR", "claim a node with the code on its console"],
+  ["apply ADDR -f FILE", "give it its document, or a changed one"],
+  ["status", "how your nodes are"],
+  ["logs ADDR -f", "what one of them is saying"],
+];
+
+/** By the first word of a command. One that is named nowhere stands under "Other". */
+const groups: readonly (readonly [string, string])[] = [
+  ["Nodes", "nodes enroll trust rename forget"],
+  ["Looking", "status health logs events operations services disks audit support ui"],
+  ["Documents", "validate explain render schema diff apply confirm cancel baseline"],
+  ["Running", "restart reboot shutdown cordon uncordon drain retry time"],
+  ["Releases", "upgrade rollback images"],
+  ["Cluster", "kubeconfig worker-config join-token cluster peer addon handover"],
+  ["Storage", "disk array luks"],
+  ["Recovery", "backup restore reset moved overrule free-member"],
+  ["Access", "pki ca access"],
+];
+
+const ADDRESS = "ADDR is what a node is called here, or its address.";
+
+function grouped(commands: readonly Usage[]): readonly (readonly [string, readonly Usage[]])[] {
+  const named = groups.map(
+    ([title, firsts]) =>
+      [title, firsts.split(" ").flatMap((first) => commands.filter(({ words }) => words[0] === first))] as const,
+  );
+  const other = commands.filter((command) => !named.some(([, members]) => members.includes(command)));
+  return [...named, ["Other", other] as const].filter(([, members]) => members.length > 0);
 }
 
-export function commandHelp({ words, operands, summary, flags }: CctlCommand): string {
-  const usage = ["cctl", ...words, operands].filter((part) => part !== "").join(" ");
-  const own = flags.length === 0 ? "" : `${flagLines(flags)}\n`;
-  return `usage: ${usage}${flags.length === 0 ? "" : " [FLAG…]"}\n\n${summary}\n\n${own}${flagLines(globalFlags)}\n`;
+/** One screen. */
+export function overview(commands: readonly Usage[]): string {
+  const rows = grouped(commands).map(
+    ([title, members]) => [title, [...new Set(members.map(({ words }) => words[0]))].join(" ")] as const,
+  );
+  return paragraphs(
+    "usage: cctl COMMAND",
+    `Begin here:\n${columns(firstSteps)}`,
+    `Commands:\n${columns(rows)}`,
+    flagLines(globalFlags),
+    `${ADDRESS}\n\`cctl help COMMAND\` says more of one, \`cctl help all\` a line of each.`,
+  );
 }
 
-function flagLines(flags: readonly FlagSpec[]): string {
-  const rows = flags.map(({ name, short, value, help }) => {
-    const dashes = `${short === undefined ? "    " : `-${short}, `}--${name}`;
-    return [value === undefined ? dashes : `${dashes} ${value}`, help] as const;
-  });
-  const width = Math.max(...rows.map(([usage]) => usage.length));
-  return rows.map(([usage, help]) => `  ${usage.padEnd(width)}  ${help}`).join("\n");
+/** A line for each; under titles where they are of several groups. */
+export function listing(commands: readonly Usage[]): string {
+  const all = grouped(commands);
+  const parts = all.map(([title, members]) => `${all.length > 1 ? `${title}:\n` : ""}${commandLines(members)}`);
+  return paragraphs("usage: cctl COMMAND", ...parts, flagLines(globalFlags));
 }
 
-/** Words only: what follows a command is files and addresses, which the shells complete by themselves. */
-export function completion(
-  shell: string,
-  commands: readonly CctlCommand[],
-  others: readonly string[],
-): string | undefined {
-  const first = [...new Set([...commands.map(({ words }) => words[0] ?? ""), ...others])].sort();
-  const longer = commands.filter(({ words }) => words.length > 1);
-  const second = [...new Set(longer.map(({ words }) => words[0] ?? ""))].map((word) => {
-    const rest = longer.filter(({ words }) => words[0] === word).map(({ words }) => words[1] ?? "");
-    return `        ${word}:2) COMPREPLY=($(compgen -W "${rest.join(" ")}" -- "$word")) ;;`;
-  });
-  const flags = [
-    ...new Set([...commands.flatMap((command) => command.flags), ...globalFlags].map(({ name }) => `--${name}`)),
-  ];
-  switch (shell) {
-    case "bash":
-      return `_cctl() {
-  local word=\${COMP_WORDS[COMP_CWORD]}
-  case $word in
-    -*) COMPREPLY=($(compgen -W "${flags.join(" ")}" -- "$word")) ;;
-    *)
-      case \${COMP_WORDS[1]}:$COMP_CWORD in
-        *:1) COMPREPLY=($(compgen -W "${first.join(" ")}" -- "$word")) ;;
-${second.join("\n")}
-        *) COMPREPLY=($(compgen -f -- "$word")) ;;
-      esac ;;
-  esac
+/** `longer`: the commands that begin with its word. */
+export function commandHelp(command: Usage, longer: readonly Usage[]): string {
+  const { operands, summary, flags } = command;
+  const more = flags.length === 0 ? "" : " [FLAG…]";
+  return paragraphs(
+    `usage: cctl ${usageOf(command) + more}`,
+    summary,
+    flagLines([...flags, ...globalFlags]),
+    longer.length === 0 ? "" : `Beside it:\n${commandLines(longer)}`,
+    operands.includes("ADDR") ? ADDRESS : "",
+  );
 }
-complete -F _cctl cctl
-`;
-    case "zsh":
-      return `#compdef cctl
-_arguments '1:command:(${first.join(" ")})' '*:argument:_files'
-`;
-    case "fish":
-      return `${first.map((word) => `complete -c cctl -n __fish_use_subcommand -f -a ${word}`).join("\n")}\n${flags
-        .map((flag) => `complete -c cctl -l ${flag.slice(2)}`)
-        .join("\n")}\n`;
-    default:
-      return undefined;
-  }
+
+const paragraphs = (...texts: readonly string[]): string => `${texts.filter((text) => text !== "").join("\n\n")}\n`;
+
+const usageOf = ({ words, operands }: Usage): string => `${words.join(" ")} ${operands}`.trim();
+
+const commandLines = (commands: readonly Usage[]): string =>
+  columns(commands.map((command) => [usageOf(command), command.summary]));
+
+const flagLines = (flags: readonly FlagSpec[]): string =>
+  columns(
+    flags.map(({ name, short, value, help }) => {
+      const dashes = `${short === undefined ? "    " : `-${short}, `}--${name}`;
+      return [value === undefined ? dashes : `${dashes} ${value}`, help];
+    }),
+  );
+
+function columns(rows: readonly (readonly [string, string])[]): string {
+  const width = Math.max(...rows.map(([left]) => left.length));
+  return rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`).join("\n");
 }

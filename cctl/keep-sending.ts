@@ -33,6 +33,8 @@ export async function keepSending(
     show(undefined);
     if (sent.ok) return ok(sentBytes);
     if (!io.signal.aborted) return sent;
-    return fail("interrupted", "the upload was interrupted", { hint: "the same command goes on where it was" });
+    return fail("interrupted", `the upload was interrupted; ${client.name} keeps what it has got`, {
+      hint: "the same command goes on where it was",
+    });
   }
 }

@@ -48,6 +48,7 @@ async function reset(context: Context, given: Arguments): Promise<Result<number,
     return ok(exitStatus.done);
   }
   const typed = confirmed ?? (await context.io.ask?.(`type ${printable(plan.hostname)} to reset it: `));
+  if (context.io.signal.aborted) return fail("interrupted", "nothing was done");
   if (typed === undefined)
     return fail("declined", "nobody is here to confirm, so nothing was done", { hint: "--confirm HOSTNAME confirms" });
   if (typed.trim() !== plan.hostname)

@@ -3,24 +3,13 @@
  * fingerprint of each enrolled node. One folder, 0700; keys 0600.
  */
 import { parseDocument, stringify } from "yaml";
-import { type AppError, appError, fail } from "../kit/app-error.ts";
+import { type AppError, fail } from "../kit/app-error.ts";
 import type { Clock, Files, WriteOptions } from "../kit/ports.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
-import { API_PORT } from "../contract/wire.ts";
-import { type NodeAddress, formatAddress, parseAddress } from "../kit/node-address.ts";
+import { type PinnedNode, type Target, resolveIn, withPinned } from "./pins.ts";
 
-export interface PinnedNode {
-  /** `host:port`, as formatAddress writes it. */
-  readonly address: string;
-  readonly fingerprint: string;
-  readonly name?: string;
-}
-
-export interface Target {
-  readonly address: NodeAddress;
-  readonly pinned?: PinnedNode;
-}
+export type { PinnedNode, Target };
 
 export const storeFiles = {
   ca: "operator-ca.pem",
@@ -130,37 +119,6 @@ export function openStore(files: Files, dir: string): Store {
     },
     resolve,
   };
-}
-
-/** A name goes with the fingerprint: one node has it at its latest address, and another node may have it too. */
-function withPinned(known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] {
-  const own = known.filter(({ fingerprint }) => fingerprint === node.fingerprint);
-  const here = own.find(({ address }) => address === node.address);
-  const name = node.name ?? here?.name ?? own.find((each) => each.name !== undefined)?.name;
-  const others = known
-    .filter(({ address }) => address !== node.address)
-    .map((each) =>
-      each.fingerprint === node.fingerprint && each.name === name
-        ? { address: each.address, fingerprint: each.fingerprint }
-        : each,
-    );
-  const pinned = { address: node.address, fingerprint: node.fingerprint, ...(name === undefined ? {} : { name }) };
-  return [...others, pinned].sort((a, b) => (a.address < b.address ? -1 : 1));
-}
-
-function resolveIn(known: readonly PinnedNode[], text: string): Result<Target, AppError> {
-  const named = known.filter(({ name }) => name !== undefined && name === text);
-  if (named.length > 1) {
-    return fail("usage", `${named.length} nodes are called '${text}'`, {
-      details: named.map(({ address }) => address),
-      hint: "give the address; cctl forget ADDR forgets one that is gone",
-    });
-  }
-  const parsed = parseAddress(named[0]?.address ?? text, API_PORT);
-  if (!parsed.ok) return { ok: false, error: appError("usage", parsed.error) };
-  const key = formatAddress(parsed.value);
-  const pinned = known.find(({ address }) => address === key);
-  return ok({ address: parsed.value, ...(pinned === undefined ? {} : { pinned }) });
 }
 
 /** Held for as long as it takes to write one small file. */

@@ -5,7 +5,9 @@ import { formatAddress } from "../kit/node-address.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { type ApiAnswer, clientFor } from "./client.ts";
 import type { Context } from "./context.ts";
-import type { PinnedNode } from "./store.ts";
+import { type PinnedNode, eachOnce } from "./pins.ts";
+
+export { eachOnce };
 
 export interface Sighting {
   /** What it is called here, or else its address. */
@@ -37,18 +39,6 @@ export async function survey(
   const sightings = await Promise.all(wanted.map((text) => look(quiet, text, withinMs)));
   for (const text of warnings) onWarning?.(text);
   return ok(sightings);
-}
-
-/** A node that is known at several addresses is looked for where its name leads. */
-export function eachOnce(known: readonly PinnedNode[]): readonly PinnedNode[] {
-  const best = (node: PinnedNode): PinnedNode | undefined => {
-    const own = known.filter(({ fingerprint }) => fingerprint === node.fingerprint);
-    return own.find(({ name }) => name !== undefined) ?? own[0];
-  };
-  const called = ({ name, address }: PinnedNode): string => name ?? address;
-  return known
-    .filter((node) => best(node) === node)
-    .toSorted((a, b) => called(a).localeCompare(called(b), "en", { numeric: true }));
 }
 
 async function look(context: Context, text: string, withinMs: number | undefined): Promise<Sighting> {

@@ -10,7 +10,7 @@ export interface CommandIo {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly isTerminal: boolean;
   readonly columns: number;
-  /** Aborted by SIGTERM and SIGINT. */
+  /** Aborted by SIGTERM and SIGINT, and by Ctrl-C at a question. */
   readonly signal: AbortSignal;
   /** What it was called as, for usage and errors; `corium` when absent. */
   readonly program?: string;
@@ -18,3 +18,8 @@ export interface CommandIo {
 
 /** `argv` is what follows the command's name; the result is the exit status. */
 export type Command = (argv: readonly string[], io: CommandIo) => Promise<number>;
+
+/** The reason with which `signal` is aborted by SIGTERM. */
+export const TERMINATED = new DOMException("The operation was aborted.", "AbortError");
+
+export const isCtrlC = (signal: AbortSignal): boolean => signal.aborted && signal.reason !== TERMINATED;

@@ -54,6 +54,8 @@ describe("the binary", () => {
     const ran = await run([corium, "--help"]);
     expect(ran.status).toBe(0);
     for (const name of ["validate", "render", "diff", "version"]) expect(ran.out).toContain(name);
+    // They belong to the node's units.
+    for (const name of ["serve", "reset", "install", "trial"]) expect(ran.out).not.toContain(`  ${name} `);
   });
 
   test("a document on stdin is validated; a long answer into a pipe is whole", async () => {

@@ -44,7 +44,7 @@ export function readArguments(argv: readonly string[], io: CommandIo, spec: Offl
   const own = spec.options ?? [];
   try {
     const { values, positionals } = parseArgs({
-      args: [...argv],
+      args: argv.map((word) => word.replace(/^-o=/, "--output=")),
       allowPositionals: true,
       options: {
         output: { type: "string", short: "o", default: "text" },

@@ -98,7 +98,7 @@ test("after Ctrl-C the node goes on; a rollback is refused meanwhile, and an upg
   const booted = Promise.withResolvers<undefined>();
   slots.onTrial = () => (interrupt.abort(), booted.promise);
   const cut = await cctl("upgrade n1 FILE --yes", { signal: interrupt.signal });
-  expect([cut.status, cut.err]).toEqual([1, expect.stringContaining("goes on")]);
+  expect([cut.status, cut.err]).toEqual([130, expect.stringContaining("goes on")]);
   expect((await cctl("upgrade --status n1")).out).toMatch(/on trial\noperation +upgrade, waiting for k0s to answer/);
   expect((await cctl("rollback n1 --yes")).status).toBe(1);
 

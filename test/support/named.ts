@@ -45,7 +45,7 @@ export function wrongCommands(text: string): readonly string[] {
       words.splice(0, flag.value === undefined ? 1 : 2);
     }
     const [first] = words;
-    if (first === undefined || [...offline, ...verbs, "COMMAND", "X"].includes(first)) return [];
+    if (first === undefined || [...offline, ...verbs, "help", "COMMAND", "X"].includes(first)) return [];
     const command = commands.find((each) => each.words.every((word, at) => words[at] === word));
     if (command === undefined) return [`${whole}: no command`];
     const known = [...globalFlags, ...command.flags].flatMap(({ name, short }) => [`--${name}`, `-${short ?? name}`]);

@@ -1,0 +1,102 @@
+/** cctl on a real terminal: Tab in the shells that are installed, and Ctrl-C. */
+import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { scriptedNode } from "./support/scripted-node.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const home = mkdtempSync(join(tmpdir(), "corium-terminal-"));
+const running = { id: "op1", kind: "drain", phase: "running", steps: [], message: "evicting" };
+const node = await scriptedNode(() => ({ body: `${JSON.stringify(running)}\n` }));
+afterAll(() => {
+  node.close();
+  rmSync(home, { recursive: true, force: true });
+});
+
+const cctl = `'${process.execPath}' '${join(import.meta.dir, "../main.ts")}' cctl`;
+const env = { PATH: `${home}/bin:/usr/bin:/bin`, HOME: home, USER: "ann", TERM: "xterm", LANG: "C.UTF-8" };
+Bun.spawnSync(["sh", "-c", `${cctl} pki init`], { env });
+writeFileSync(
+  join(home, ".corium/config.yaml"),
+  `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n    name: harbour-1\n` +
+    `  10.0.0.7:7443:\n    fingerprint: SHA256:${"A".repeat(43)}\n`,
+);
+writeFileSync(join(home, "site.yaml"), "");
+mkdirSync(join(home, "bin"));
+// Completes as the real one, and of any other line only writes down what the shell made of it.
+const standIn = `#!/bin/sh\ncase $1 in __complete | completion) exec ${cctl} "$@" ;; esac\necho "$*" >>typed\necho "took $#"\n`;
+writeFileSync(join(home, "bin/cctl"), standIn, { mode: 0o755 });
+
+function onTerminal(argv: readonly string[]) {
+  let shown = "";
+  let seen = 0;
+  const child = Bun.spawn([...argv], {
+    cwd: home,
+    env,
+    terminal: { data: (_terminal, bytes) => void (shown += Buffer.from(bytes).toString()) },
+  });
+  return {
+    type: (keys: string): void => void child.terminal?.write(keys),
+    async shows(text: string): Promise<void> {
+      for (let tries = 0; tries < 6_000 && !shown.includes(text, seen); tries += 1) await Bun.sleep(10);
+      expect(shown.slice(seen)).toContain(text);
+      seen = shown.indexOf(text, seen) + text.length;
+    },
+    async [Symbol.asyncDispose]() {
+      child.kill("SIGKILL");
+      await child.exited;
+      child.terminal?.close();
+    },
+  };
+}
+
+const shells = [
+  ["bash", ["--norc", "-i"], "source <(cctl completion bash); PS1=$(echo rea)'dy> '"],
+  ["zsh", ["-f", "-i"], "autoload compinit; compinit -uD; source <(cctl completion zsh); PS1=$(echo rea)'dy> '"],
+  ["fish", ["--no-config", "-i"], "cctl completion fish | source; function fish_prompt; echo (echo rea)'dy> '; end"],
+] as const;
+
+for (const [shell, flags, load] of shells) {
+  test.skipIf(shell !== "bash" && Bun.which(shell) === null)(`${shell} completed no name of a node`, async () => {
+    writeFileSync(join(home, "typed"), "");
+    await using terminal = onTerminal([shell, ...flags]);
+    terminal.type(`${load}\n`);
+    for (const keys of ["stat\thar\t10.0.0.7:\t--output=j\t", "disk ad\thar\t--fi\tsi\t"]) {
+      await terminal.shows("ready> ");
+      terminal.type(`cctl ${keys}\n`);
+      await terminal.shows("took ");
+    }
+    expect(readFileSync(join(home, "typed"), "utf8")).toBe(
+      "status harbour-1 10.0.0.7:7443 --output=json\ndisk add harbour-1 --file site.yaml\n",
+    );
+  });
+}
+
+describe("Ctrl-C", () => {
+  test.each([
+    ["at a question", "reboot harbour-1", "[y/N] ", "nothing was changed"],
+    ["at a hidden question", "luks unlock harbour-1 data", "of volume data: ", "interrupted"],
+    ["while an operation is followed", "operations harbour-1 op1 -f", "evicting", "operation op1 goes on"],
+  ])("%s ends with 130, and the terminal is as it was", async (_when, line, waiting, said) => {
+    const script = `trap : INT; was=$(stty -g); ${cctl} ${line}; status=$?; [ "$was" = "$(stty -g)" ] && echo "sane $status"; read`;
+    await using terminal = onTerminal(["bash", "-c", script]);
+    await terminal.shows(waiting);
+    terminal.type("\u0003");
+    await terminal.shows(said);
+    await terminal.shows("sane 130");
+    expect(node.requests.filter(({ method }) => method !== "GET")).toEqual([]);
+  });
+
+  test("was swallowed while a document was read from standard input", async () => {
+    const child = Bun.spawn(["sh", "-c", `exec ${cctl} validate -`], { env, stdin: "pipe" });
+    // More than a pipe holds: when it is written, cctl is reading.
+    await child.stdin.write("#".repeat(1024 * 1024));
+    await child.stdin.flush();
+    child.kill("SIGINT");
+    await child.exited;
+    expect(child.exitCode).toBe(130);
+  });
+});
