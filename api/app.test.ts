@@ -295,6 +295,19 @@ describe("operations", () => {
     expect((await call("GET", "/v1/operations/none?follow")).status).toBe(404);
   });
 
+  test("are listed page by page, newest first", async () => {
+    const { call, state } = await fakeApi();
+    const ids = [1, 2, 3, 4].map((atMs) => {
+      const begun = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs });
+      return begun.ok ? state.operations.end(begun.value.id, { phase: "succeeded" }, atMs).id : "";
+    });
+    const page = (...at: readonly number[]) => at.map((each) => expect.objectContaining({ id: ids[each] }));
+    expect((await call("GET", "/v1/operations?limit=2")).json).toEqual({ operations: page(3, 2), next: ids[2] });
+    expect((await call("GET", `/v1/operations?limit=2&after=${ids[2]}`)).json).toEqual({ operations: page(1, 0) });
+    expect((await call("GET", "/v1/operations?after=none")).status).toBe(404);
+    expect((await call("GET", "/v1/operations?limit=0")).status).toBe(400);
+  });
+
   test("only a failed bootstrap is retried", async () => {
     const { call, state, pokes } = await fakeApi();
     const run = (kind: "apply" | "bootstrap") => {
@@ -315,6 +328,25 @@ describe("operations", () => {
 });
 
 describe("events and audit", () => {
+  test.each(["events", "audit"])("%s: since stopped at a thousand; limit and after make pages", async (route) => {
+    const { call, state } = await fakeApi();
+    for (let atMs = 1; atMs <= 2_500; atMs += 1) {
+      if (route === "events") state.events.add({ atMs, kind: "a", severity: "info", message: "" });
+      else state.audit.add({ atMs, requester: { kind: "local" }, route: "POST /", status: 200, outcome: "done" });
+    }
+    const numbers = async (query: string): Promise<readonly number[]> =>
+      [...(await call("GET", `/v1/${route}?${query}`)).text.matchAll(/"seq":(\d+)/g)].map(([, seq]) => Number(seq));
+    expect(await numbers("since=1970-01-01T00:00:00.101Z")).toHaveLength(2_400);
+    expect(await numbers("since=100")).toHaveLength(2_400);
+    expect(await numbers("")).toHaveLength(1_000);
+    expect(await numbers("limit=2")).toEqual([2_499, 2_500]);
+    expect(await numbers("after=0&limit=2")).toEqual([1, 2]);
+    expect(await numbers("after=2499&limit=2")).toEqual([2_500]);
+    expect(await numbers("since=1970-01-01T00:00:02Z&limit=1")).toEqual([2_000]);
+    for (const query of ["after=x", "limit=10001"])
+      expect((await call("GET", `/v1/${route}?${query}`)).status).toBe(400);
+  });
+
   test("as NDJSON, from a sequence number on, followed until the client goes", async () => {
     const { call, state } = await fakeApi();
     state.events.add({ atMs: 1, kind: "a", severity: "info", message: "one" });
@@ -354,70 +386,6 @@ describe("services", () => {
     expect((await restart("k0sworker")).status).toBe(404);
     state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     expect((await restart("k0scontroller")).json["reason"]).toBe("busy");
-  });
-});
-
-describe("logs", () => {
-  const entry = (cursor: string, message: unknown): string =>
-    `${JSON.stringify({ __CURSOR: cursor, _SYSTEMD_UNIT: "k0scontroller.service", __REALTIME_TIMESTAMP: "1780000000000000", MESSAGE: message })}\n`;
-  const programs = {
-    journalctl: ({ argv }: { argv: readonly string[] }) =>
-      argv.some((arg) => arg.startsWith("--after-cursor"))
-        ? ""
-        : entry("c1", "hello") + entry("c2", [104, 195, 169]) + '{"cut',
-  };
-
-  test("lines of one unit, also such as are not UTF-8", async () => {
-    const { call, fake } = await fakeApi({ programs });
-    const { text } = await call("GET", "/v1/logs?unit=k0scontroller&lines=5&since=15m");
-    expect(
-      text
-        .trim()
-        .split("\n")
-        .map((line) => JSON.parse(line) as unknown),
-    ).toEqual([
-      { at: "2026-05-28T20:26:40.000Z", unit: "k0scontroller.service", message: "hello" },
-      { at: "2026-05-28T20:26:40.000Z", unit: "k0scontroller.service", message: "hé" },
-    ]);
-    expect(fake.calls.at(-1)).toContain("--unit=k0scontroller.service --lines=5 --since=@1767224700");
-  });
-
-  test("lines of more than 4 KiB were shown empty", async () => {
-    const long = "x".repeat(5_000);
-    let isTruncated = false;
-    // As journalctl(1) does it.
-    const journalctl = ({ argv }: { readonly argv: readonly string[] }) => {
-      const isWhole = argv.includes("--all");
-      return { stdout: entry("c1", isWhole ? long : null) + entry("c2", "new"), truncated: isWhole && isTruncated };
-    };
-    const { call } = await fakeApi({ programs: { journalctl } });
-    const messages = async (): Promise<readonly string[]> => {
-      const { text } = await call("GET", "/v1/logs?unit=k0scontroller");
-      return text
-        .trim()
-        .split("\n")
-        .map((line) => (JSON.parse(line) as { readonly message: string }).message);
-    };
-    expect(await messages()).toEqual([long, "new"]);
-    isTruncated = true;
-    expect(await messages()).toEqual([expect.stringContaining("more than 4 KiB"), "new"]);
-  });
-
-  test("parameters are checked before the 200, and nothing but the list is read", async () => {
-    const { call, fake } = await fakeApi({ programs });
-    for (const [query, status] of [
-      ["unit=sshd", 404],
-      ["unit=", 404],
-      ["unit=--vacuum-size=1", 404],
-      ["unit=k0sworker&lines=0", 400],
-      ["unit=k0sworker&lines=10001", 400],
-      ["unit=k0sworker&lines=1e3x", 400],
-      ["unit=k0sworker&since=yesterday", 400],
-    ] as const) {
-      expect([query, (await call("GET", `/v1/logs?${query}`)).status]).toEqual([query, status]);
-    }
-    expect(fake.calls.filter((call_) => call_.includes("journalctl"))).toEqual([]);
-    expect((await (await fakeApi()).call("GET", "/v1/logs?unit=k0sworker")).status).toBe(503);
   });
 });
 

@@ -99,7 +99,7 @@ applied: restarted k0scontroller
     expect(paths(peer).filter((line) => line !== "GET /v1/health" && line !== "GET /v1/operations")).toEqual([
       "POST /v1/config?dryRun=true",
       "POST /v1/config",
-      "GET /v1/operations/op1?follow=true",
+      "GET /v1/operations/op1?follow=true&heartbeat=true",
     ]);
     const sent = peer.requests.find(({ path }) => path === "/v1/config");
     expect(sent?.headers.get("if-match")).toBe('"e1"');
@@ -298,9 +298,11 @@ describe("answers", () => {
     expect(ran.err).toContain("answers 500: \\x1b[2J\n  hint: run this\n");
     const logs = `${JSON.stringify({ at: "t", unit: "u", message: "\u001b]0;x\u0007\n" })}\n{"not json\n`;
     const streamed = await enrolled(() => ({ body: logs }));
-    const shown = await runCctl(streamed.host, ["logs", "node1", "--unit", "u", "--lines", "5"], { isTerminal: true });
+    const shown = await runCctl(streamed.host, ["logs", "node1", "--unit", "u", "--lines", "5", "--raw"], {
+      isTerminal: true,
+    });
     expect(shown.out).toBe('t  u  \\x1b]0;x\\x07\\n\n{"not json\n');
-    expect(streamed.node.requests.map(({ path }) => path)).toEqual(["/v1/logs?unit=u&lines=5"]);
+    expect(streamed.node.requests.map(({ path }) => path)).toEqual(["/v1/logs?unit=u&lines=5&heartbeat=true"]);
   });
 
   test.each([

@@ -6,11 +6,10 @@ import type { ApplyAnswer, OperationsAnswer } from "../contract/wire.ts";
 import type { ApiAnswer, Client } from "./client.ts";
 import type { Context } from "./context.ts";
 import { printable } from "./printable.ts";
+import { lostForMs, retryEveryMs, silentForMs } from "./read-stream.ts";
 import { parseJson } from "../kit/json.ts";
 
-/** For how long a node that does not answer is waited for: a reboot with long firmware checks. */
-export const lostForMs = 900_000;
-export const retryEveryMs = 2_000;
+export { lostForMs, retryEveryMs };
 
 /** The operation at its end; one that failed or was undone is an error that says why. */
 export async function followOperation(
@@ -40,14 +39,17 @@ export async function followAs<Gone = never>(
   const show = progress(context);
   let last: Operation | undefined;
   let lostAtMs: number | undefined;
+  const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true`;
   for (;;) {
-    const streamed = await client.stream(`/v1/operations/${encodeURIComponent(id)}?follow=true`, (line) => {
+    let [hasMarks, hasLines] = [false, false];
+    const onLine = (line: string): void => {
       const operation = parseOperation(line);
-      if (operation === undefined) return;
-      last = operation;
+      if (operation === undefined) hasMarks = true;
+      else [last, hasLines] = [operation, true];
       lostAtMs = undefined;
-      show(describe(operation));
-    });
+      show(describe(last));
+    };
+    const streamed = await client.stream(path, onLine, silentForMs);
     if (last !== undefined && isOver(last.phase)) {
       show(undefined);
       return judge(last);
@@ -67,7 +69,8 @@ export async function followAs<Gone = never>(
       show(undefined);
       return fail("unreachable", `${as.name} can't be followed any more`, { cause: streamed.error });
     }
-    show(streamed.ok ? describe(last) : `waiting for ${client.label} to answer again`);
+    // A node of the first release has no heartbeat: it is silent for as long as a step takes, and is asked anew.
+    show(streamed.ok || (hasLines && !hasMarks) ? describe(last) : `waiting for ${client.label} to answer again`);
     await context.clock.sleep(retryEveryMs, context.io.signal);
     if (context.io.signal.aborted) {
       show(undefined);

@@ -1,4 +1,5 @@
 /** The commands that read what a node wrote down, line by line: its events, its audit and its journal. */
+import { LEVELS, levelNamed } from "../k0s/fold-line.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import type { AuditLine, EventsLine, LogLine } from "../contract/wire.ts";
@@ -6,13 +7,16 @@ import { printLine } from "./answers.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";
 import { clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
-import { auditLine, eventLine, logLine } from "./text/lists.ts";
+import { printable } from "./printable.ts";
+import { readStream, type StreamOrder } from "./read-stream.ts";
+import { auditLine, eventLine } from "./text/lists.ts";
+import { foldedLine, rawLine } from "./text/log-line.ts";
 
-const follow: FlagSpec = { name: "follow", short: "f", help: "go on as more comes" };
+const follow: FlagSpec = { name: "follow", short: "f", help: "go on as more comes, also over a restart of the node" };
 const since: FlagSpec = {
   name: "since",
   value: "WHEN",
-  help: "15m, 2h, a time as 2026-01-31T12:00:00Z; for events and audit also the number of an entry",
+  help: "all from then on: 15m, 2h, a time as 2026-01-31T12:00:00Z; for events and audit also the number of an entry",
 };
 
 export const logCommands: readonly CctlCommand[] = [
@@ -21,54 +25,94 @@ export const logCommands: readonly CctlCommand[] = [
     operands: "ADDR",
     summary: "what happened on the node",
     flags: [follow, since],
-    run: (context, given) => lines<EventsLine>(context, given, "/v1/events", eventLine),
+    run: (context, given) => lines<EventsLine>(context, given, { path: "/v1/events", query: {} }, eventLine),
   },
   {
     words: ["audit"],
     operands: "ADDR",
     summary: "who did what",
     flags: [follow, since],
-    run: (context, given) => lines<AuditLine>(context, given, "/v1/audit", auditLine),
+    run: (context, given) => lines<AuditLine>(context, given, { path: "/v1/audit", query: {} }, auditLine),
   },
   {
     words: ["logs"],
-    operands: "ADDR",
-    summary: "the journal of its services",
+    operands: "ADDR [UNIT]",
+    summary: "the journal of its services, of any unit, of the kernel or of a boot",
     flags: [
-      { name: "unit", value: "UNIT", help: "of this one only; cctl services lists them" },
-      { name: "lines", value: "N", help: "the last N; default 200" },
+      { name: "unit", short: "u", value: "UNIT", help: "of this one only: one of cctl services, or any other" },
+      { name: "kernel", short: "k", help: "of the kernel" },
+      { name: "boot", short: "b", help: "of this boot; without a unit, all of it" },
+      { name: "previous", short: "p", help: "the same of the boot before, as after a crash" },
+      { name: "level", value: "LEVEL", help: `only this and graver: ${LEVELS.join(", ")}` },
+      { name: "grep", value: "PATTERN", help: "only what matches; a pattern without capitals matches any case" },
+      { name: "lines", short: "n", value: "N", help: "the last N that match; without --since 200" },
+      { name: "raw", help: "the lines of k0s as it wrote them" },
       since,
       follow,
     ],
-    run: (context, given) => lines<LogLine>(context, given, "/v1/logs", logLine),
+    run: logs,
   },
 ];
+
+async function logs(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const query = logQuery(given);
+  if (!query.ok) return query;
+  const toText = given.flags.has("raw") ? rawLine : (line: LogLine) => foldedLine(line, context.paint);
+  return lines(context, given, { path: "/v1/logs", query: query.value }, toText);
+}
+
+function logQuery({ positionals, flags }: Arguments): Result<StreamOrder["query"], AppError> {
+  const named = [positionals[1], flags.get("unit"), flags.has("kernel") ? "kernel" : undefined];
+  const [unit, other] = new Set(named.filter((name) => name !== undefined));
+  if (other !== undefined) return fail("usage", `logs shows one unit, not both ${unit} and ${other}`);
+  if (flags.has("previous") && flags.has("follow"))
+    return fail("usage", "the boot before is over: it can't be followed");
+  const level = flags.get("level");
+  if (level !== undefined && levelNamed(level) === undefined) {
+    return fail("usage", `'${level}' is no level: wanted one of ${LEVELS.join(", ")}`);
+  }
+  const isBoot = flags.has("boot") || unit === "boot";
+  const query = {
+    unit: unit === "boot" ? undefined : unit,
+    boot: flags.has("previous") ? "previous" : isBoot ? "current" : undefined,
+    level,
+    grep: flags.get("grep"),
+    lines: flags.get("lines"),
+  };
+  return ok(
+    Object.fromEntries(Object.entries(query).filter((pair): pair is [string, string] => pair[1] !== undefined)),
+  );
+}
 
 async function lines<T>(
   context: Context,
   given: Arguments,
-  path: string,
+  { path, query }: Pick<StreamOrder, "path" | "query">,
   toText: (row: T) => string,
 ): Promise<Result<number, AppError>> {
-  const query = new URLSearchParams();
-  for (const name of ["unit", "lines"]) {
-    const value = given.flags.get(name);
-    if (value !== undefined) query.set(name, value);
-  }
   const when = given.flags.get("since");
-  if (when !== undefined) {
-    const at = sinceQuery(when);
-    if (at === undefined) return fail("usage", `'${when}' is no time: wanted 15m, 2h, or 2026-01-31T12:00:00Z`);
-    query.set("since", at);
+  const at = when === undefined ? undefined : sinceQuery(when);
+  if (when !== undefined && at === undefined) {
+    return fail("usage", `'${when}' is no time: wanted 15m, 2h, or 2026-01-31T12:00:00Z`);
   }
-  if (given.flags.has("follow")) query.set("follow", "true");
   const client = await clientFor(context, given.positionals[0] ?? "");
   if (!client.ok) return client;
-  const suffix = query.size === 0 ? "" : `?${query.toString()}`;
-  const answer = await client.value.stream(path + suffix, (line) => printLine<T>(context, line, toText));
-  if (answer.ok) return ok(exitStatus.done);
+  const read = await readStream(
+    { client: client.value, clock: context.clock, signal: context.io.signal },
+    {
+      path,
+      query: { ...query, ...(at !== undefined && { since: at }) },
+      isFollowing: given.flags.has("follow"),
+      onLine: (line) => printLine<T>(context, line, toText),
+      onContact(lost) {
+        const said = lost === undefined ? `${client.value.label} answers again` : `${lost.message}; waiting for it`;
+        context.io.err(`cctl: ${printable(said)}\n`);
+      },
+    },
+  );
+  if (read.ok) return ok(exitStatus.done);
   // Ctrl-C is how one stops following.
-  return answer.error.code === "interrupted" ? ok(exitStatus.done) : answer;
+  return read.error.code === "interrupted" ? ok(exitStatus.done) : read;
 }
 
 /** Ages are counted by the node's clock, which wrote the entries; times go as ISO 8601 in UTC. */

@@ -36,14 +36,14 @@ export interface Answers {
   tryRegistryLogin: { 200: wire.LoginAnswer };
 
   listOperations: { 200: wire.OperationsAnswer };
-  getOperation: { 200: Operation; lines: Operation };
+  getOperation: { 200: Operation; lines: Operation | wire.StreamMark };
   confirmOperation: { 200: wire.ResumeAnswer };
   cancelOperation: { 200: wire.ResumeAnswer };
   retryOperation: { 200: wire.RetryAnswer };
 
-  listEvents: { lines: wire.EventsLine };
-  listAudit: { lines: wire.AuditLine };
-  listLogs: { lines: wire.LogLine };
+  listEvents: { lines: wire.EventsLine | wire.StreamMark };
+  listAudit: { lines: wire.AuditLine | wire.StreamMark };
+  listLogs: { lines: wire.LogLine | wire.StreamMark };
   listServices: { 200: wire.ServicesAnswer };
   /** Empty where systemd can't be asked afterwards. */
   restartService: { 200: Partial<wire.ServiceAnswer> };

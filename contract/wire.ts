@@ -326,13 +326,29 @@ export interface ServiceAnswer {
 
 export interface LogLine {
   readonly at: string;
+  /** `kernel` for the kernel, and the program's name for what ran in no unit. */
   readonly unit: string;
   readonly message: string;
+  /** What the text says where it says one, else the journal's priority. A node of the first release has none. */
+  readonly level?: "debug" | "info" | "warning" | "error";
+  /** As `after` it asks for the lines that follow this one. A node of the first release has none. */
+  readonly cursor?: string;
+}
+
+/**
+ * Between the lines of a stream that was asked for with `heartbeat=true`, and of no other; its first line is one.
+ * `end`: all that was asked for has been sent. A stream that stops without it was cut off.
+ */
+export interface StreamMark {
+  readonly mark: "heartbeat" | "end";
+  /** How far the node has looked, also where it found nothing to send. */
+  readonly after?: string;
 }
 
 /** `synchronized`: a time server keeps it. `latest`: a later time, that this node had confirmed once. */
 export type TimeAnswer = { readonly now: string; readonly synchronized: boolean; readonly latest?: string };
-export type OperationsAnswer = { readonly operations: readonly Operation[] };
+/** `next`: there are older ones; as `after` it asks for them. */
+export type OperationsAnswer = { readonly operations: readonly Operation[]; readonly next?: string };
 export type DisksAnswer = { readonly disks: readonly DiskAnswer[] };
 export type ServicesAnswer = { readonly services: readonly ServiceAnswer[] };
 export type EventsLine = EventRecord;

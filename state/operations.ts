@@ -26,8 +26,8 @@ export interface Operations {
    */
   begin(input: NewOperation): Result<Operation, { readonly running: Operation }>;
   get(id: string): Operation | undefined;
-  /** Newest first. */
-  list(limit?: number): readonly Operation[];
+  /** Newest first; with `after`, those that are older than that one. */
+  list(limit?: number, after?: string): readonly Operation[];
   /** The one that is not over. */
   running(): Operation | undefined;
   /** Replaces the list of steps: once the plan is known. */
@@ -67,12 +67,14 @@ interface Folded {
   readonly owner: string;
 }
 
-const LIST_LIMIT = 50;
+export const LIST_LIMIT = 50;
 /** Crockford's alphabet: nothing to mistake when read aloud. */
 const SYMBOLS = "0123456789abcdefghjkmnpqrstvwxyz";
 
 export function operationsIn(database: Database, entries: Entries, owners: Owners): Operations {
-  const ids = database.prepare<[number], { id: string }>("SELECT id FROM operations ORDER BY first_seq DESC LIMIT ?");
+  const ids = database.prepare<[number, number], { id: string }>(
+    "SELECT id FROM operations WHERE first_seq < ? ORDER BY first_seq DESC LIMIT ?",
+  );
   // One index seek per operation, newest first; stops at the first that is not over.
   const open = database.prepare<[], { id: string }>(
     `SELECT id FROM operations WHERE NOT EXISTS (
@@ -126,7 +128,10 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
   return {
     begin: (input) => begin.immediate(input),
     get: (id) => fold(id)?.operation,
-    list: (limit = LIST_LIMIT) => ids.all(limit).map(({ id }) => known(id)),
+    list(limit = LIST_LIMIT, after) {
+      const before = after === undefined ? Number.MAX_SAFE_INTEGER : (entries.of("operation", after)[0]?.seq ?? 0);
+      return ids.all(before, limit).map(({ id }) => known(id));
+    },
     running: () => openOnes()[0]?.operation,
     plan: (id, steps, atMs, inputHash) =>
       append(id, { kind: "plan", steps, ...(inputHash === undefined ? {} : { inputHash }) }, atMs),

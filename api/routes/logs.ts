@@ -1,17 +1,27 @@
-import type { ExecResult, Host } from "../../kit/ports.ts";
-import type { LogLine } from "../../contract/wire.ts";
+import { foldLine, isAtLeast, LEVELS, levelNamed } from "../../k0s/fold-line.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import { includesRole } from "../../kit/operator-role.ts";
+import { type Result, err, ok } from "../../kit/result.ts";
 import { SSH_UNIT, UPLOAD_UNIT } from "../../provision/parts/set-services.ts";
-import { fromArray, ndjson } from "../ndjson.ts";
-import { problem } from "../problem.ts";
+import { isPlace, type JournalSource, placeAt, unitNamed } from "../../supervisor/logs/argv.ts";
+import { readPage } from "../../supervisor/logs/journal.ts";
+import type { Mask } from "../../supervisor/logs/mask.ts";
+import { secretMasker } from "../../supervisor/logs/node-secrets.ts";
+import { type JournalLine, KERNEL } from "../../supervisor/logs/parse.ts";
+import { compilePattern, MAX_PATTERN } from "../../supervisor/logs/pattern.ts";
+import { type Finds, type Search, searchJournal } from "../../supervisor/logs/search.ts";
+import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
+import { invalidQuery, readCount } from "../paging.ts";
+import { problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
+import type { ApiServices } from "../services.ts";
 import { parseSince } from "../since.ts";
 import { isTrue } from "./operations.ts";
-import { findUnit, UNITS } from "./services.ts";
+import { UNITS } from "./services.ts";
 
 const DEFAULT_LINES = 200;
 const MAX_LINES = 10_000;
-const FOLLOW_POLL_MS = 1_000;
 const FOLLOW_MAX_MS = 3_600_000;
 
 export const LOG_ROUTES: readonly Route[] = [
@@ -20,141 +30,164 @@ export const LOG_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/logs",
     role: "readonly",
-    summary: "the journal of one service, or of all",
-    refuses: { 404: "the node has no such unit" },
+    summary: "the journal of the node's services; for an operator also of the kernel, a boot or any unit",
+    refuses: { 404: "the node has no such unit, or its journal nothing of that boot" },
     query: [
       {
         name: "unit",
         type: "string",
-        description: "one of /v1/services, corium-ssh, corium-log-upload, corium-trial or rauc; default all of them",
+        description: "a unit, or kernel; default the node's services, and with boot everything",
       },
-      { name: "lines", type: "integer", description: `1 to ${MAX_LINES}, default ${DEFAULT_LINES}` },
-      { name: "since", type: "string", description: "an age like 15m, or a time" },
+      { name: "boot", type: "string", description: "current, previous, or -2 for the one before that" },
+      { name: "level", type: "string", description: `only this and graver: ${LEVELS.join(", ")}` },
+      {
+        name: "grep",
+        type: "string",
+        description: `only what matches this RE2 pattern of at most ${MAX_PATTERN} characters`,
+      },
+      {
+        name: "lines",
+        type: "integer",
+        description: `the last 1 to ${MAX_LINES} that match; without since ${DEFAULT_LINES}`,
+      },
+      { name: "since", type: "string", description: "all from an age like 15m, or a time" },
+      { name: "after", type: "string", description: "all after the line with this cursor" },
+      {
+        name: "limit",
+        type: "integer",
+        description: `at most 1 to ${MAX_LINES}; without since and after the same as lines`,
+      },
       { name: "follow", type: "boolean", description: "true: go on for at most an hour" },
+      HEARTBEAT_QUERY,
     ],
     needsNoState: true,
     run: logs,
   },
 ];
 
-interface Query {
-  readonly units: readonly string[];
-  readonly lines: number;
-  readonly sinceMs?: number;
-}
+const TRIALS = ["corium-trial@A.service", "corium-trial@B.service"];
+/** The services, and what runs only in an upgrade or where the document asks for it. */
+export const OWN_UNITS = [...UNITS.map(({ unit }) => unit), ...TRIALS, SSH_UNIT, UPLOAD_UNIT, "rauc.service"];
 
-/** They run only in an upgrade or where the document asks for them, and so are not among the services. */
-const OCCASIONAL = new Map([
-  ["corium-trial", ["corium-trial@A.service", "corium-trial@B.service"]],
-  ["corium-ssh", [SSH_UNIT]],
-  ["corium-log-upload", [UPLOAD_UNIT]],
-  ["rauc", ["rauc.service"]],
-]);
-
-function unitsNamed(name: string | null): readonly string[] | undefined {
-  if (name === null) return [...UNITS.map(({ unit }) => unit), ...[...OCCASIONAL.values()].flat()];
-  const known = findUnit(name);
-  return known === undefined ? OCCASIONAL.get(name.replace(/\.service$/, "")) : [known.unit];
-}
+const maskers = new WeakMap<ApiServices, () => Promise<Mask>>();
 
 /** Everything is checked before the 200: afterwards a stream can only break. */
 async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
-  const { query, services } = context;
-  const name = query.get("unit");
-  const units = unitsNamed(name);
-  if (units === undefined) {
-    return problem(404, `'${name}' is not one of this node's services; \`cctl services\` lists them`, {
-      reason: "unknown-unit",
-    });
+  const { services, query, wire } = context;
+  const start = readStart(context);
+  if (!start.ok) return start.error;
+  const matches = await readFilter(query);
+  if (!matches.ok) return matches.error;
+  const source = await readSource(context);
+  if (!source.ok) return source.error;
+  const mask = maskers.get(services) ?? secretMasker(services);
+  maskers.set(services, mask);
+  const isFollowing = isTrue(query.get("follow"));
+  const pages = searchJournal(
+    { host: services.host, mask, signal: wire.signal },
+    { ...start.value, source: source.value, matches: matches.value, isFollowing },
+  );
+  const first = await pages.next();
+  if (first.value?.ok === false) return unreadable(first.value.error);
+  const endMs = isFollowing ? services.host.clock.monotonicMs() + FOLLOW_MAX_MS : Infinity;
+  async function* found(): AsyncGenerator<Finds> {
+    for (let page = first; page.done !== true; page = await pages.next()) {
+      // What has no marks learns in no other way that lines are missing.
+      if (!page.value.ok) throw new Error(page.value.error.message);
+      yield page.value.value;
+      if (services.host.clock.monotonicMs() >= endMs) return;
+    }
   }
-  const lines = query.has("lines") ? Number(query.get("lines")) : DEFAULT_LINES;
-  if (!Number.isInteger(lines) || lines < 1 || lines > MAX_LINES) {
-    return problem(400, `lines is a number from 1 to ${MAX_LINES}`, { reason: "invalid-query" });
-  }
+  return streamOf<JournalLine>(context, found());
+}
+
+const unreadable = (error: AppError): Response =>
+  problem(error.code === "no-boot" ? 404 : 503, sentence(error), { reason: error.code });
+
+function readStart({ query, services }: RouteContext): Result<Pick<Search, "start" | "limit">, Response> {
+  const [lines, limit] = [readCount(query, "lines", MAX_LINES), readCount(query, "limit", MAX_LINES)];
+  if (!lines.ok) return lines;
+  if (!limit.ok) return limit;
   const since = query.get("since");
   const sinceMs = since === null ? undefined : parseSince(since, services.host.clock.nowMs());
   if (since !== null && sinceMs === undefined) {
-    return problem(400, "since is a time like 2026-05-01T10:00:00Z or an age like 15m", { reason: "invalid-query" });
+    return invalidQuery("since is a time like 2026-05-01T10:00:00Z or an age like 15m");
   }
-  const wanted: Query = { units, lines, ...(sinceMs === undefined ? {} : { sinceMs }) };
-  const first = await readJournal(services.host, wanted);
-  if (first === undefined) return problem(503, "the journal can't be read", { reason: "journal" });
-  return ndjson(isTrue(query.get("follow")) ? follow(context, wanted, first) : fromArray(first.lines));
-}
-
-interface JournalPart {
-  readonly lines: readonly LogLine[];
-  readonly cursor?: string;
-}
-
-async function readJournal(host: Host, query: Query, after?: string): Promise<JournalPart | undefined> {
-  const whole = await askJournal(host, query, ["--all"], after);
-  // Cut at the end, where the newest lines are: they are worth more than long ones in full.
-  const result = whole.truncated ? await askJournal(host, query, [], after) : whole;
-  return result.exitCode === 0 ? parseJournal(result.stdout, after) : undefined;
-}
-
-/** Without `--all` fields of more than 4 KiB are left out. */
-function askJournal(host: Host, query: Query, more: readonly string[], after?: string): Promise<ExecResult> {
-  const argv = [
-    "journalctl",
-    "--no-pager",
-    ...more,
-    "--output=json",
-    "--output-fields=MESSAGE,_SYSTEMD_UNIT,UNIT",
-    ...query.units.map((unit) => `--unit=${unit}`),
-    after === undefined ? `--lines=${query.lines}` : `--after-cursor=${after}`,
-    // Seconds since 1970: no zone and no locale to get wrong.
-    ...(after === undefined && query.sinceMs !== undefined ? [`--since=@${Math.floor(query.sinceMs / 1000)}`] : []),
-  ];
-  return host.exec({ argv, timeoutMs: 20_000, maxOutputBytes: 32 * 1024 * 1024 });
-}
-
-const TOO_LONG = "(a line of more than 4 KiB: with fewer --lines it is shown)";
-
-/** A MESSAGE that is not UTF-8 comes as an array of bytes, one that was left out as null (journalctl(1), json). */
-export function parseJournal(text: string, after?: string): JournalPart {
-  const lines: LogLine[] = [];
-  let cursor = after;
-  for (const line of text.split("\n")) {
-    if (line === "") continue;
-    let entry: { readonly [key: string]: unknown };
-    try {
-      entry = JSON.parse(line) as typeof entry;
-    } catch {
-      // Cut at the output limit.
-      continue;
-    }
-    const message = entry["MESSAGE"];
-    lines.push({
-      at: new Date(Math.floor(Number(entry["__REALTIME_TIMESTAMP"] ?? 0) / 1000)).toISOString(),
-      // What systemd says about a unit has the unit in UNIT, what the unit says in _SYSTEMD_UNIT.
-      unit: textOf(entry["UNIT"]) ?? textOf(entry["_SYSTEMD_UNIT"]) ?? "",
-      message: messageOf(message),
-    });
-    if (typeof entry["__CURSOR"] === "string") cursor = entry["__CURSOR"];
+  const after = query.get("after") ?? (sinceMs === undefined ? undefined : placeAt(sinceMs));
+  if (after !== undefined && !isPlace(after)) return invalidQuery("after is the cursor of the last line that was read");
+  if (lines.value !== undefined && (query.has("after") || query.has("limit"))) {
+    return invalidQuery("lines counts back from the newest line: it goes with neither after nor limit");
   }
-  return { lines, ...(cursor === undefined ? {} : { cursor }) };
+  if (after !== undefined && lines.value === undefined) return ok({ start: { after }, limit: limit.value });
+  return ok({ start: { last: lines.value ?? limit.value ?? DEFAULT_LINES, sinceMs } });
 }
 
-function messageOf(message: unknown): string {
-  if (Array.isArray(message)) return Buffer.from(message).toString("utf8");
-  return message === null ? TOO_LONG : (textOf(message) ?? "");
-}
-
-const textOf = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);
-
-async function* follow(context: RouteContext, query: Query, first: JournalPart): AsyncGenerator<LogLine> {
-  const { host } = context.services;
-  const endMs = host.clock.monotonicMs() + FOLLOW_MAX_MS;
-  let { cursor } = first;
-  yield* first.lines;
-  while (!context.wire.signal.aborted && context.isStillAllowed() && host.clock.monotonicMs() < endMs) {
-    await host.clock.sleep(FOLLOW_POLL_MS, context.wire.signal);
-    if (context.wire.signal.aborted) return;
-    const more = await readJournal(host, query, cursor);
-    if (more === undefined) return;
-    cursor = more.cursor;
-    yield* more.lines;
+async function readFilter(query: URLSearchParams): Promise<Result<Search["matches"], Response>> {
+  if (!query.has("level") && !query.has("grep")) return ok(undefined);
+  const least = levelNamed(query.get("level") ?? "debug");
+  if (least === undefined) return invalidQuery(`level is one of ${LEVELS.join(", ")}`);
+  const grep = query.get("grep");
+  if (grep === null) return ok(({ level }) => isAtLeast(level, least));
+  const pattern = await compilePattern(grep);
+  if (!pattern.ok) {
+    return invalidQuery(
+      `grep is a regular expression of RE2, and \\ makes a sign plain; this is none: ${pattern.error}`,
+    );
   }
+  // As it was written, or as it is shown: quotes are escaped in the one and not in the other.
+  return ok((line) => {
+    if (!isAtLeast(line.level, least)) return false;
+    const { text } = foldLine(line);
+    return pattern.value(text) || (text !== line.message && pattern.value(line.message));
+  });
+}
+
+const BOOTS: Readonly<Record<string, string>> = { current: "0", previous: "-1" };
+
+async function readSource(context: RouteContext): Promise<Result<JournalSource, Response>> {
+  const { query, services } = context;
+  const [name, named] = [query.get("unit"), query.get("boot")];
+  const offset = named === null ? undefined : Object.hasOwn(BOOTS, named) ? BOOTS[named] : named;
+  if (offset !== undefined && !/^(?:0|-[1-9]\d{0,3})$/.test(offset)) {
+    return invalidQuery("boot is current, previous, or -2 for the one before that");
+  }
+  const boot = offset === undefined ? undefined : Number(offset);
+  if (boot !== undefined && boot < 0 && isTrue(query.get("follow"))) {
+    return invalidQuery("an earlier boot is over: it can't be followed");
+  }
+  const units = name === null ? (boot === undefined ? OWN_UNITS : []) : unitsNamed(name);
+  const unknown = problem(
+    404,
+    `this node has no unit '${name}', and its journal knows none; \`cctl services\` lists its own`,
+    {
+      reason: "unknown-unit",
+    },
+  );
+  if (units === undefined) return err(unknown);
+  const source: JournalSource = { units, boot };
+  if (!mayRead(context.role, source)) {
+    const needs = `the kernel, a whole boot and other units than those of \`cctl services\` need the role operator`;
+    return err(problem(403, `${needs}, and the certificate has ${context.role}`, { reason: "role" }));
+  }
+  const other = units === KERNEL ? undefined : units.find((unit) => !OWN_UNITS.includes(unit));
+  return other === undefined || (await isKnown(services, other)) ? ok(source) : err(unknown);
+}
+
+function unitsNamed(name: string): JournalSource["units"] | undefined {
+  if (name === KERNEL) return KERNEL;
+  const unit = unitNamed(name);
+  return unit === "corium-trial.service" ? TRIALS : unit === undefined ? undefined : [unit];
+}
+
+/** What other programs write is not Corium's to vouch for. */
+const mayRead = (role: RouteContext["role"], { units }: JournalSource): boolean =>
+  includesRole(role, "operator") ||
+  (units !== KERNEL && units.length > 0 && units.every((unit) => OWN_UNITS.includes(unit)));
+
+/** A unit that has ended may be gone from systemd, and one that runs may have said nothing. */
+async function isKnown({ host }: ApiServices, unit: string): Promise<boolean> {
+  const status = await host.systemd.status(unit);
+  if (status.ok && status.value.loadState !== "not-found") return true;
+  const page = await readPage(host, { units: [unit] }, { direction: "older", from: undefined, count: 1 });
+  return !page.ok || page.value.lines.length > 0;
 }

@@ -1,15 +1,18 @@
 import { TAKEN_BACK, type Word } from "../../apply/hold.ts";
 import { isOver } from "../../state/model.ts";
 import type { Operation } from "../../state/model.ts";
+import { LIST_LIMIT } from "../../state/operations.ts";
 import { nameOf } from "../../state/requester.ts";
 import { giveConsent } from "../../supervisor/node/own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../contract/wire.ts";
-import { ndjson } from "../ndjson.ts";
+import { type Found, HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
+import { readCount } from "../paging.ts";
 import { json, problem, refusalOf, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 const POLL_MS = 200;
+const MAX_LIMIT = 1_000;
 
 export const OPERATION_ROUTES: readonly Route[] = [
   {
@@ -18,7 +21,12 @@ export const OPERATION_ROUTES: readonly Route[] = [
     path: "/v1/operations",
     role: "readonly",
     summary: "what was requested, newest first",
-    run: ({ services }) => json(200, { operations: services.state.operations.list() } satisfies OperationsAnswer),
+    refuses: { 404: "after names no operation" },
+    query: [
+      { name: "limit", type: "integer", description: `at most 1 to ${MAX_LIMIT}, default ${LIST_LIMIT}` },
+      { name: "after", type: "string", description: "the next of the page before: those that are older" },
+    ],
+    run: list,
   },
   {
     id: "getOperation",
@@ -27,11 +35,16 @@ export const OPERATION_ROUTES: readonly Route[] = [
     role: "readonly",
     summary: "one operation",
     refuses: { 404: "there is no such operation" },
-    query: [{ name: "follow", type: "boolean", description: "true: a line of NDJSON at each change until it is over" }],
+    query: [
+      { name: "follow", type: "boolean", description: "true: a line of NDJSON at each change until it is over" },
+      HEARTBEAT_QUERY,
+    ],
     run(context) {
       const operation = context.services.state.operations.get(context.params["id"] ?? "");
       if (operation === undefined) return unknownOperation(context);
-      return isTrue(context.query.get("follow")) ? ndjson(follow(context, operation)) : json(200, operation);
+      return isTrue(context.query.get("follow"))
+        ? streamOf(context, follow(context, operation.id))
+        : json(200, operation);
     },
   },
   {
@@ -72,28 +85,36 @@ export const OPERATION_ROUTES: readonly Route[] = [
 
 export const isTrue = (value: string | null): boolean => value === "" || value === "true";
 
-const unknownOperation = ({ params }: RouteContext): Response =>
+const unknownOperation = ({ params }: Pick<RouteContext, "params">): Response =>
   problem(404, `there is no operation ${params["id"] ?? ""}; \`cctl operations\` lists them`, {
     reason: "unknown-operation",
   });
 
-async function* follow(context: RouteContext, first: Operation): AsyncGenerator<Operation> {
-  const { services, wire } = context;
+function list(context: RouteContext): Reply<"listOperations"> {
+  const { operations } = context.services.state;
+  const limit = readCount(context.query, "limit", MAX_LIMIT);
+  if (!limit.ok) return limit.error;
+  const after = context.query.get("after") ?? undefined;
+  if (after !== undefined && operations.get(after) === undefined) return unknownOperation({ params: { id: after } });
+  const count = limit.value ?? LIST_LIMIT;
+  const found = operations.list(count + 1, after);
+  const next = found.length > count ? found[count - 1]?.id : undefined;
+  return json(200, {
+    operations: found.slice(0, count),
+    ...(next !== undefined && { next }),
+  } satisfies OperationsAnswer);
+}
+
+async function* follow({ services, wire }: RouteContext, id: string): AsyncGenerator<Found<Operation>> {
   const { operations } = services.state;
-  let revision = operations.revision(first.id);
-  let operation: Operation | undefined = operations.get(first.id);
-  while (operation !== undefined) {
-    yield operation;
-    if (isOver(operation.phase)) return;
-    for (;;) {
-      await services.host.clock.sleep(POLL_MS, wire.signal);
-      if (wire.signal.aborted || !context.isStillAllowed()) return;
-      const now = operations.revision(first.id);
-      if (now === revision) continue;
-      revision = now;
-      break;
-    }
-    operation = operations.get(first.id);
+  let told: number | undefined;
+  while (!wire.signal.aborted) {
+    const revision = operations.revision(id);
+    const changed = revision === told ? [] : [operations.get(id)];
+    told = revision;
+    const lines = changed.filter((operation) => operation !== undefined);
+    yield { lines, isLast: changed.some((operation) => operation === undefined || isOver(operation.phase)) };
+    await services.host.clock.sleep(POLL_MS, wire.signal);
   }
 }
 

@@ -1,12 +1,5 @@
 /** The listings as text. Everything in them came from a node. */
-import type {
-  AuditLine,
-  DiskAnswer,
-  EventsLine,
-  LogLine,
-  OperationsAnswer,
-  ServiceAnswer,
-} from "../../contract/wire.ts";
+import type { AuditLine, DiskAnswer, EventsLine, OperationsAnswer, ServiceAnswer } from "../../contract/wire.ts";
 import type { Operation, Requester } from "../../state/model.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { printable, table } from "../printable.ts";
@@ -94,8 +87,4 @@ export function eventLine({ seq, atMs, severity, kind, message }: EventsLine): s
 
 export function auditLine({ seq, atMs, requester, route, status, outcome }: AuditLine): string {
   return `${seq}  ${time(atMs)}  ${status}  ${printable(route)}  ${printable(requesterText(requester))}  ${printable(outcome)}\n`;
-}
-
-export function logLine({ at, unit, message }: LogLine): string {
-  return `${printable(at)}  ${printable(unit)}  ${printable(message)}\n`;
 }

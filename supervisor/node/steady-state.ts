@@ -108,7 +108,7 @@ export function steadyState(state: State, { clock, say }: Steadying): State {
       const operation = operations.get(id);
       return operation === undefined ? undefined : told(operation);
     },
-    list: (limit) => operations.list(limit).map(told),
+    list: (...given) => operations.list(...given).map(told),
     running() {
       const operation = operations.running();
       const now = operation === undefined ? undefined : told(operation);

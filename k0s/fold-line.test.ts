@@ -1,0 +1,67 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { foldLine, type Level } from "./fold-line.ts";
+
+const fold = (message: string) => foldLine({ unit: "k0scontroller.service", message, level: "info" });
+/** As k0s hands on a line of one of its programs. */
+const wrapped = (part: string, line: string): string =>
+  `time="2026-12-24 17:39:22" level=info msg=${JSON.stringify(line)} component=${part} stream=stderr`;
+
+test.each<[string, string, Level, string]>([
+  [`time="2026-12-24 17:39:22" level=info msg="Starting"`, "k0s", "info", "Starting"],
+  [
+    String.raw`time="2026-12-24 17:41:22" level=error msg="Failed to apply helm stack" component=extensions_controller error="Chart \"good\" is invalid"`,
+    "extensions_controller",
+    "error",
+    'Failed to apply helm stack error="Chart "good" is invalid"',
+  ],
+  [
+    wrapped(
+      "kube-apiserver",
+      'E1224 17:39:22.378370   19044 fieldmanager.go:155] "[SHOULD NOT HAPPEN] failed to update managedFields" err="expected string"',
+    ),
+    "kube-apiserver",
+    "error",
+    '[SHOULD NOT HAPPEN] failed to update managedFields err="expected string"',
+  ],
+  [wrapped("kubelet", "W1224 17:39:22.000001 7 logging.go:55] [core] gone"), "kubelet", "warning", "[core] gone"],
+  [
+    wrapped(
+      "etcd",
+      '{"level":"warn","ts":"2026-12-24T17:39:22.8Z","caller":"a/b.go:1","msg":"slow","took":"1s","n":[2]}',
+    ),
+    "etcd",
+    "warning",
+    "slow took=1s n=[2]",
+  ],
+  [
+    wrapped("containerd", 'time="2026-12-24T17:39:22.1Z" level=error msg="pull \\"x\\" failed" error="not found"'),
+    "containerd",
+    "error",
+    'pull "x" failed error="not found"',
+  ],
+  [wrapped("keepalived", "Thu Dec 24 17:39:22 2026: Entering MASTER"), "keepalived", "info", "Entering MASTER"],
+  [wrapped("kubelet", "a text that says level=error"), "kubelet", "info", "a text that says level=error"],
+  [
+    "Error: failed to start controller node components",
+    "k0s",
+    "error",
+    "Error: failed to start controller node components",
+  ],
+  [`time="1" level=warning msg="cut by the jour`, "k0s", "warning", "cut by the jour"],
+  ["level=with words between=them", "k0s", "info", "level=with words between=them"],
+])("%s", (message, part, level, text) => expect(fold(message)).toEqual({ part, level, text }));
+
+test("the lines of other units, and what systemd says of k0s, keep their text and their level", () => {
+  const message = 'level=error msg="x"';
+  expect(foldLine({ unit: "rauc.service", message, level: "info" })).toEqual({
+    part: "rauc",
+    level: "info",
+    text: message,
+  });
+  expect(foldLine({ unit: "k0sworker.service", message: "Failed.", level: "warning" }).level).toBe("warning");
+});
+
+test("any text of a part comes out as it went in", () => {
+  fc.assert(fc.property(fc.string(), (text) => fold(wrapped("p", `> ${text} <`)).text === `> ${text} <`));
+});
