@@ -90,6 +90,11 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
   const limits = { ...LIMITS, ...options.limits };
   const connections = new Map<Socket, Connection>();
   const numbers = options.connections ?? countConnections();
+  numbers.listWith(() =>
+    [...connections.values()].flatMap(({ number, socket, verdict }) =>
+      verdict?.identity.ok === true ? { number, identity: verdict.identity.value, end: () => socket.destroy() } : [],
+    ),
+  );
   const inFlight = new Map<string, number>();
   /** Accepted, and still shaking hands. */
   const raw = new Set<Socket>();

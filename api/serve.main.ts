@@ -245,6 +245,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     isInstalled: upgrades !== undefined,
     ...(isKeptEtc ? { backups } : {}),
     caChallenge: caChallenge(host),
+    connections,
     volumes,
     disks: watches.arrays.disks,
     ...(isKeptEtc ? { diskAdditions: watches.arrays.additions } : {}),

@@ -22,6 +22,7 @@ import type { RestoreService } from "../supervisor/restore/model.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../contract/wire.ts";
 import type { UpgradeService } from "../supervisor/upgrade/model.ts";
 import type { CaChallenge } from "./ca-challenge.ts";
+import type { Connections } from "./connections.ts";
 import type { Enrolment } from "./enrolment.ts";
 
 export interface ApiServices {
@@ -47,6 +48,7 @@ export interface ApiServices {
   /** Booted from its disk: elsewhere /var is in memory, or somebody else's. */
   readonly isInstalled?: boolean;
   readonly caChallenge: CaChallenge;
+  readonly connections: Pick<Connections, "certified">;
   readonly volumes: VolumeService;
   /** One disk in the place of another. */
   readonly disks: ArrayDuty["disks"];

@@ -8,6 +8,7 @@ import type { Operation } from "../state/model.ts";
 import type { BackupBegun, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
 import type { ImagesAnswer, PushAnswer } from "./images.ts";
 import type { GreetingAnswer, OverruleAnswer, RestoreAnswer, UploadAnswer } from "./restore.ts";
+import type { RevokeAnswer, RevokedAnswer } from "./revocation.ts";
 import type { OfferAnswer, PartAnswer, UpgradeAnswer, UpgradeBegun } from "./upgrade.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "./upgrade-cluster.ts";
 import type * as wire from "./wire.ts";
@@ -50,6 +51,8 @@ export interface Answers {
 
   getCaNonce: { 200: wire.CaNonceAnswer };
   rotateCa: { 200: wire.ApplyAnswer };
+  revokeCertificates: { 200: RevokeAnswer };
+  listRevoked: { 200: RevokedAnswer };
   getKubeconfig: { 200: wire.KubeconfigAnswer };
   createJoinToken: { 200: wire.JoinTokenAnswer };
 

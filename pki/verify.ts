@@ -12,6 +12,7 @@ import type { Authority } from "./authority.ts";
 import { endedByClock, SET_CLOCK } from "./authority.ts";
 import { fingerprintOfDer } from "./fingerprint.ts";
 import type { ClientIdentity } from "./model.ts";
+import { spellSerial } from "./serial.ts";
 import { x509 } from "./x509.ts";
 
 const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
@@ -63,7 +64,7 @@ export function readClient(der: Uint8Array, authority: Authority): Result<Client
     ...(role === undefined ? {} : { role }),
     fingerprint: fingerprintOfDer(certificate.raw),
     issuer: parsed.issuer,
-    serial: parsed.serialNumber.toLowerCase(),
+    serial: spellSerial(parsed.serialNumber) ?? parsed.serialNumber.toLowerCase(),
     notAfterMs: parsed.notAfter.getTime(),
   });
 }
@@ -91,7 +92,7 @@ export function checkStanding(
     });
   }
   if (standing.isRevoked(identity.issuer, identity.serial)) {
-    return fail("revoked", "the client certificate was revoked", { hint: REISSUE });
+    return fail("revoked", "the client certificate was revoked", { hint: `who has the CA key can ${REISSUE}` });
   }
   return ok(undefined);
 }

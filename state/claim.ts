@@ -13,8 +13,17 @@ export interface ClaimRepository {
   /** A rotation: the node was claimed, and is by another CA from now on. */
   replace(claim: Claim): void;
   forget(): void;
-  revoke(issuer: string, serial: string, atMs: number): void;
+  /** False: it was revoked before. */
+  revoke(issuer: string, serial: string, atMs: number): boolean;
+  /** Oldest first. */
+  revoked(): readonly Revocation[];
   isRevoked(issuer: string, serial: string): boolean;
+}
+
+interface Revocation {
+  readonly issuer: string;
+  readonly serial: string;
+  readonly atMs: number;
 }
 
 interface Row {
@@ -37,6 +46,7 @@ export function claimIn(database: Database): ClaimRepository {
   const revoked = database.prepare<[string, string], { 1: number }>(
     "SELECT 1 FROM revoked WHERE issuer = ? AND serial = ?",
   );
+  const all = database.prepare<[], Revocation>("SELECT issuer, serial, at_ms AS atMs FROM revoked ORDER BY rowid");
   return {
     get() {
       const row = select.get();
@@ -50,7 +60,8 @@ export function claimIn(database: Database): ClaimRepository {
     },
     replace: ({ operatorCA, fingerprint, atMs, by }) => void update.run(operatorCA, fingerprint, atMs, by),
     forget: () => void remove.run(),
-    revoke: (issuer, serial, atMs) => void revoke.run(issuer, serial.toLowerCase(), atMs),
+    revoke: (issuer, serial, atMs) => revoke.run(issuer, serial.toLowerCase(), atMs).changes === 1,
+    revoked: () => all.all(),
     isRevoked: (issuer, serial) => revoked.get(issuer, serial.toLowerCase()) !== undefined,
   };
 }

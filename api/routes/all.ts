@@ -26,6 +26,7 @@ import { REGISTRY_ROUTES } from "./registries.ts";
 import { REMOVE_NODE_ROUTES } from "./remove-node.ts";
 import { RESET_ROUTES } from "./reset.ts";
 import { RESTORE_ROUTES } from "./restore.ts";
+import { REVOKE_ROUTES } from "./revoke.ts";
 import { SERVICE_ROUTES } from "./services.ts";
 import { STATUS_ROUTES } from "./status.ts";
 import { TIME_ROUTES } from "./time.ts";
@@ -40,6 +41,7 @@ export const ROUTES: readonly Route[] = [
   ...BASELINE_ROUTES,
   ...OPERATION_ROUTES,
   ...CA_ROUTES,
+  ...REVOKE_ROUTES,
   ...EVENT_ROUTES,
   ...SERVICE_ROUTES,
   ...LOG_ROUTES,

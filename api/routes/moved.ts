@@ -19,7 +19,7 @@ export const MOVED_ROUTES: readonly Route[] = [
 ];
 
 /** Changes that reach neither the cluster nor the overlay. A new route is refused on another board until it is listed. */
-const LOCAL_CHANGES = /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown)$|time$|luks\/|disks\/|arrays\/)/;
+const LOCAL_CHANGES = /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown)$|time$|ca\/revoke$|luks\/|disks\/|arrays\/)/;
 
 export const isOpenOnOtherBoard = ({ method, path }: Pick<Route, "method" | "path">): boolean =>
   method === "GET" || LOCAL_CHANGES.test(path);

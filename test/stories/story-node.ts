@@ -144,6 +144,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
       resume: (operation, told) => resumeApply(gate, operation, told),
     },
     caChallenge: caChallenge(machine),
+    connections,
     volumes: nodeVolumes(machine, state),
     arrayStarts: { stopped: async () => ok([]), start: () => Promise.reject(new Error("not in a story")) },
     halfMembers: { free: async () => ok([]) },
@@ -203,7 +204,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
   };
 }
 
-const activeUnit: FakeUnit = {
+export const activeUnit: FakeUnit = {
   activeState: "active",
   subState: "running",
   loadState: "loaded",

@@ -101,6 +101,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
       },
     },
     caChallenge: caChallenge(fake),
+    connections: { certified: () => [] },
     volumes: nodeVolumes(fake, state),
     arrayStarts: {
       stopped: async () => ok([]),

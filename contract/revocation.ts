@@ -1,0 +1,21 @@
+/** Certificates that a node lets in no more. */
+
+export const REVOKE_PATH = "/v1/ca/revoke";
+
+export interface RevokeBody {
+  /** `serial` is hex. `issuer` is the name as RFC 4514 writes it; default that of the CA which the node obeys. */
+  readonly certificates: readonly { readonly serial: string; readonly issuer?: string }[];
+}
+
+export interface RevokeAnswer {
+  /** How many of them were news to the node. */
+  readonly added: number;
+  /** How many open connections of theirs were ended. */
+  readonly ended: number;
+  /** False on a live system: the installed one may lack them, and is to be told again. */
+  readonly kept: boolean;
+}
+
+export interface RevokedAnswer {
+  readonly revoked: readonly { readonly issuer: string; readonly serial: string; readonly at: string }[];
+}
