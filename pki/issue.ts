@@ -70,17 +70,38 @@ export async function issueClient(request: ClientRequest): Promise<KeyPair> {
   return toPem(certificate, keys.privateKey);
 }
 
-/** The node's own certificate: clients pin its fingerprint, names and dates are not consulted. */
-export async function mintServer(input: {
+interface ServerRequest {
   readonly hostname: string;
   readonly nowMs: number;
   readonly random: Random;
-}): Promise<KeyPair> {
+}
+
+/**
+ * The node's own certificate. cctl pins its fingerprint; other programs verify a name and dates. It is made before the node
+ * has a name, an address or a trusted clock, and never again: so its name is one of its own, and it has always been valid.
+ */
+export function mintNode(input: ServerRequest): Promise<KeyPair> {
+  const name = `${Buffer.from(input.random.bytes(8)).toString("hex")}.corium.internal`;
+  return selfSigned(input, { name, also: [input.hostname], notBeforeMs: Date.UTC(2000, 0, 1) });
+}
+
+/** Called by its host name alone, as the nodes of the first release are. */
+export const mintServer = (input: ServerRequest): Promise<KeyPair> =>
+  selfSigned(input, { name: input.hostname, also: [], notBeforeMs: input.nowMs - BACKDATE_MS });
+
+async function selfSigned(
+  input: ServerRequest,
+  {
+    name,
+    also,
+    notBeforeMs,
+  }: { readonly name: string; readonly also: readonly string[]; readonly notBeforeMs: number },
+): Promise<KeyPair> {
   const keys = await generateKeys();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    name: [{ CN: [input.hostname] }],
+    name: [{ CN: [name] }],
     serialNumber: newSerial(input.random),
-    notBefore: new Date(input.nowMs - BACKDATE_MS),
+    notBefore: new Date(Math.min(notBeforeMs, input.nowMs)),
     notAfter: new Date(input.nowMs + SERVER_YEARS * YEAR_MS),
     signingAlgorithm: ALGORITHM,
     keys,
@@ -88,7 +109,7 @@ export async function mintServer(input: {
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth], false),
-      new x509.SubjectAlternativeNameExtension([{ type: "dns", value: input.hostname }]),
+      new x509.SubjectAlternativeNameExtension([name, ...also].map((value) => ({ type: "dns", value }))),
     ],
   });
   return toPem(certificate, keys.privateKey);

@@ -5,7 +5,7 @@ import type { Paths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import { ok } from "../../kit/result.ts";
-import { mintServer } from "../../pki/issue.ts";
+import { mintNode } from "../../pki/issue.ts";
 import { fingerprintOfPem } from "../../pki/fingerprint.ts";
 import type { KeyPair } from "../../pki/model.ts";
 import { isKeyOf } from "../../pki/verify.ts";
@@ -26,7 +26,7 @@ export async function openServerIdentity(
   const path = fileOf(paths);
   const old = await readServerIdentity(host, paths);
   if (old.ok || old.error.code !== "ENOENT") return old;
-  const made = await mintServer({ hostname, nowMs: host.clock.nowMs(), random: host.random });
+  const made = await mintNode({ hostname, nowMs: host.clock.nowMs(), random: host.random });
   const folder = await host.files.mkdir(paths.apiDir, { mode: 0o700 });
   if (!folder.ok) return folder;
   const text = made.privateKey + made.certificate;
