@@ -1,12 +1,14 @@
 /**
  * Nobody is let in who must not be, and nobody is taken for another: against the compiled binary, all kinds of clients
- * at once. `CORIUM_ROGUE_TRIES=2000` is the long form; it is run again for each new version of the runtime, which
+ * at once. `CORIUM_ROGUE_TRIES=1000` is the long form; it is run again for each new version of the runtime, which
  * accepted foreign certificates at random before.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createServer } from "node:tls";
 
 import { compile } from "../../iso/compile.ts";
 import { nodePaths } from "../../kit/paths.ts";
@@ -74,6 +76,21 @@ afterAll(async () => {
 
 const derOf = (pem: string): Buffer => Buffer.from(pem.replace(/-----[A-Z ]+-----/g, ""), "base64");
 
+/** The daemon gives out none, so this one is from a server of the test's that has the node's certificate and key. */
+async function sessionOfAnAdmin(): Promise<Buffer> {
+  const pem = await Bun.file(join(stateDir, "api/server.pem")).text();
+  const twin = createServer({ cert: pem, key: pem, requestCert: true, rejectUnauthorized: false }, (socket) => {
+    socket.on("error", () => undefined).on("data", () => socket.write("HTTP/1.1 200 OK\r\n\r\n"));
+  });
+  await new Promise<void>((resolve) => twin.listen(0, "127.0.0.1", resolve));
+  const session = Promise.withResolvers<Buffer>();
+  const admin = cast.good.find(({ role }) => role === "admin")?.credentials ?? cast.revoked;
+  const options = { port: (twin.address() as AddressInfo).port, credentials: admin, onSession: session.resolve };
+  await request(options, ["GET /", "GET /"]);
+  twin.close();
+  return session.promise;
+}
+
 /** All of them, `AT_ONCE` at any time, in an order that mixes the kinds. */
 async function inParallel(jobs: readonly (() => Promise<void>)[]): Promise<void> {
   let next = 0;
@@ -89,6 +106,7 @@ test(
     const counts = new Map<string, number>();
     const count = (key: string): void => void counts.set(key, (counts.get(key) ?? 0) + 1);
     const sessions: Buffer[] = [];
+    const foreign = await sessionOfAnAdmin();
     const before = performance.now();
     const jobs = Array.from({ length: TRIES }, (_, round) => [
       ...cast.rogues.map(({ kind, credentials, reason }) => async () => {
@@ -122,9 +140,7 @@ test(
         count(`good: ${name}`);
       }),
       async () => {
-        // No session was ever given out, so that this one is of another server's making: it must not be taken up.
-        const session = sessions.at(-1);
-        const [answer] = await request({ port, ...(session === undefined ? {} : { session }) }, ["GET /v1/operations"]);
+        const [answer] = await request({ port, session: foreign }, ["GET /v1/operations"]);
         expect(answer?.status).toBe(401);
         count("a session taken up without a certificate");
       },
@@ -135,7 +151,7 @@ test(
     const seconds = ((performance.now() - before) / 1000).toFixed(1);
     const residentKiB = Number(/VmRSS:\s+(\d+)/.exec(await Bun.file(`/proc/${daemon.pid}/status`).text())?.[1]);
     process.stderr.write(
-      `${jobs.length} clients of ${counts.size} kinds, ${TRIES} tries each, in ${seconds} s; the daemon holds ${Math.round(residentKiB / 1024)} MiB\n`,
+      `${jobs.length - TRIES * cast.good.length} wrong handshakes and ${TRIES * cast.good.length} good ones, of ${counts.size} kinds, in ${seconds} s; the daemon holds ${Math.round(residentKiB / 1024)} MiB\n`,
     );
     expect(residentKiB).toBeLessThan(512 * 1024);
 

@@ -6,6 +6,7 @@ import type { KeyPair } from "../../pki/model.ts";
 import { x509 } from "../../pki/x509.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
+const MALLORY = "CN=mallory, O=corium:admin";
 const DAY_MS = 86_400_000;
 
 export interface Rogue {
@@ -30,9 +31,9 @@ export interface Cast {
 }
 
 interface Crafted {
-  readonly signer: KeyPair;
+  /** Absent: its own key. */
+  readonly signer?: KeyPair;
   readonly subject?: string;
-  readonly issuer?: string;
   readonly notAfterMs?: number;
   readonly purposes?: readonly string[];
   readonly isAuthority?: boolean;
@@ -41,15 +42,19 @@ interface Crafted {
 /** A certificate by hand: whatever the signer's key signs. */
 async function craft(nowMs: number, crafted: Crafted): Promise<KeyPair> {
   const keys = (await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"])) as CryptoKeyPair;
-  const signerKey = x509.PemConverter.decodeFirst(crafted.signer.privateKey);
+  const { signer } = crafted;
+  const signerKey = signer === undefined ? undefined : x509.PemConverter.decodeFirst(signer.privateKey);
   const certificate = await x509.X509CertificateGenerator.create({
-    subject: crafted.subject ?? "CN=mallory, O=corium:admin",
-    issuer: crafted.issuer ?? new x509.X509Certificate(crafted.signer.certificate).subject,
+    subject: crafted.subject ?? MALLORY,
+    issuer: signer === undefined ? MALLORY : new x509.X509Certificate(signer.certificate).subject,
     notBefore: new Date(nowMs - 2 * DAY_MS),
     notAfter: new Date(crafted.notAfterMs ?? nowMs + DAY_MS),
     signingAlgorithm: ALGORITHM,
     publicKey: keys.publicKey,
-    signingKey: await crypto.subtle.importKey("pkcs8", signerKey, ALGORITHM, false, ["sign"]),
+    signingKey:
+      signerKey === undefined
+        ? keys.privateKey
+        : await crypto.subtle.importKey("pkcs8", signerKey, ALGORITHM, false, ["sign"]),
     extensions: [
       new x509.ExtendedKeyUsageExtension([...(crafted.purposes ?? [x509.ExtendedKeyUsage.clientAuth])]),
       new x509.BasicConstraintsExtension(crafted.isAuthority === true, undefined, true),
@@ -81,8 +86,9 @@ export async function makeCast(nowMs: number): Promise<Cast> {
   const purpose = x509.ExtendedKeyUsage;
   const rogues: readonly Rogue[] = [
     { kind: "no certificate", reason: "no-certificate" },
+    { kind: "another CA", credentials: await issue(lone, "admin1", "admin"), reason: "wrong-ca" },
     { kind: "another CA of the same name", credentials: await issue(other, "admin1", "admin"), reason: "wrong-ca" },
-    { kind: "self-signed", credentials: await craft(nowMs, { signer: lone }), reason: "wrong-ca" },
+    { kind: "self-signed", credentials: await craft(nowMs, {}), reason: "wrong-ca" },
     { kind: "signed by an operator", credentials: await craft(nowMs, { signer: admin }), reason: "wrong-ca" },
     {
       kind: "expired",
