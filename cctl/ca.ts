@@ -1,21 +1,25 @@
 /** A new CA for nodes that are reached with the old one: proved, obeyed from the first connection on, or undone. */
-import type { ApplyAnswer, CaNonceAnswer } from "../contract/wire.ts";
+import { withOperatorCa } from "../config/with-operator-ca.ts";
+import type { ApplyAnswer, ApplyBody, CaNonceAnswer } from "../contract/wire.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import type { Operation } from "../state/model.ts";
 import { signProof } from "../pki/proof.ts";
 import type { Arguments } from "./arguments.ts";
-import { agree } from "./agree.ts";
-import { formatAddress } from "../kit/node-address.ts";
-import { clientFor } from "./client.ts";
+import { printValue } from "./answers.ts";
+import { type ApiAnswer, type Client, clientFor } from "./client.ts";
+import { refuseWhileWaiting } from "./confirm.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { judge } from "./follow.ts";
+import type { KnownNode } from "./known-nodes.ts";
+import { printable } from "./printable.ts";
+import { askEach, changeEach, type NodeChange, nodesOf, runningDocument, unlessAway } from "./several/each-node.ts";
 import { openStore, type Store } from "./store.ts";
 
 export const caCommand: CctlCommand = {
   words: ["ca", "rotate"],
-  operands: "ADDR",
-  summary: "have a node obey another operator CA; the old one's certificates end with it",
+  operands: "[ADDR…]",
+  summary: "have these nodes, or all known here, obey another operator CA; the old one's certificates end with it",
   flags: [{ name: "to", value: "FOLDER", help: "the store of the new CA, with an admin's certificate: cctl pki init" }],
   run: rotate,
 };
@@ -45,41 +49,113 @@ async function readNewCa(context: Context, folder: string): Promise<Result<NewCa
 }
 
 async function rotate(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [node = ""] = given.positionals;
   const folder = given.flags.get("to");
   if (folder === undefined) return fail("usage", "ca rotate needs --to FOLDER, the store of the new CA");
   const next = await readNewCa(context, folder);
   if (!next.ok) return next;
-  const target = await context.store.resolve(node);
-  if (!target.ok) return target;
-  const client = await clientFor(context, node);
-  if (!client.ok) return client;
-  const { label } = client.value;
-  const agreed = await agree(context, `Have ${label} obey the CA of ${folder}, and no certificate of the old one`);
-  if (!agreed.ok) return agreed;
-  // Known there before anything is changed: who has the new certificate must not have to trust the node's first answer.
-  const { pinned } = target.value;
-  const known = pinned === undefined ? ok(undefined) : await next.value.store.pin(pinned, context.clock);
+  const nodes = await nodesOf(context, given.positionals);
+  if (!nodes.ok) return nodes;
+  // A refusal of the old CA is no news where the node has the new one, and must not be in the output.
+  const asked = await askEach(nodes.value, (address) => ask({ ...context, output: "text" }, next.value, address));
+  if (!asked.ok) return asked;
+  const isText = context.output === "text";
+  const answers = new Map<KnownNode, ApiAnswer>();
+  const changes = asked.value.there.map(({ node, found: { address, isDone } }): NodeChange => {
+    const say = (when: string): void => {
+      if (isText) context.io.out(`${printable(node.label)} obeys the CA of ${folder} ${when}\n`);
+    };
+    if (isDone) say("already");
+    const make = async (): Promise<Result<unknown, AppError>> => {
+      // Known there before anything is changed: who has the new certificate must not have to trust the node's first answer.
+      const known = await introduce(context, next.value, [node]);
+      const made = known.ok ? await rotateOne(context, next.value, address) : known;
+      if (!made.ok) return made;
+      answers.set(node, made.value);
+      return ok(say("now"));
+    };
+    return isDone ? { node } : { node, make };
+  });
+  const question = (labels: string): string =>
+    `Have ${labels} obey the CA of ${folder}, and no certificate of the old one`;
+  const changed = await changeEach(context, { changes, away: asked.value.away }, question);
+  const known = changed.ok ? await introduce(context, next.value, nodes.value) : changed;
   if (!known.ok) return known;
+  if (!isText) printRotated(context, given.positionals.length === 1, changes, answers);
+  const all = unlessAway(asked.value, "still under the old CA, whose store you need for them");
+  if (!all.ok) return all;
+  if (isText) context.io.out(`Next: ${["cctl --dir", folder, "status", ...given.positionals].join(" ")}\n`);
+  return ok(exitStatus.done);
+}
+
+/** For one node that was named, its answer alone. */
+function printRotated(
+  context: Context,
+  isOne: boolean,
+  changes: readonly NodeChange[],
+  answers: ReadonlyMap<KnownNode, ApiAnswer>,
+): void {
+  const rows = changes.map(({ node }) => ({
+    node: node.label,
+    answer: answers.get(node)?.json ?? { status: "unchanged" },
+  }));
+  printValue(context, isOne ? rows[0]?.answer : rows);
+}
+
+/** The new store knows them as this one does. */
+async function introduce(context: Context, next: NewCa, nodes: readonly KnownNode[]): Promise<Result<void, AppError>> {
+  const pins = await context.store.nodes();
+  if (!pins.ok) return pins;
+  const meant = pins.value.filter(({ address }) => nodes.some(({ addresses }) => addresses.includes(address)));
+  for (const pin of meant) {
+    const known = await next.store.pin(pin, context.clock);
+    if (!known.ok) return known;
+  }
+  return ok(undefined);
+}
+
+/** The new CA's certificate, with the nodes of this store. */
+const asNew = (context: Context, { store }: NewCa): Context => ({
+  ...context,
+  store: { ...store, resolve: context.store.resolve },
+});
+
+/** Whether the node would take the new CA, or has it. One that a cut-off cctl left waiting for it gets it here. */
+async function ask(
+  context: Context,
+  next: NewCa,
+  address: string,
+): Promise<Result<{ readonly address: string; readonly isDone: boolean }, AppError>> {
+  const old = await clientFor(context, address);
+  const planned = old.ok ? await plan(old.value, next) : old;
+  if (planned.ok) return ok({ address, isDone: false });
+  if (!["not-authorised", "busy"].includes(planned.error.code)) return planned;
+  const fresh = await clientFor(asNew(context, next), address);
+  return fresh.ok && (await refuseWhileWaiting(fresh.value)).ok ? ok({ address, isDone: true }) : planned;
+}
+
+/** The plan of the very apply that a rotation is. */
+async function plan(client: Client, { operatorCA }: NewCa): Promise<Result<unknown, AppError>> {
+  const own = await runningDocument(client);
+  if (!own.ok) return own;
+  const text = withOperatorCa(own.value.document, operatorCA);
+  return text.ok ? client.post("/v1/config?dryRun=true", { document: text.value } satisfies ApplyBody) : text;
+}
+
+async function rotateOne(context: Context, next: NewCa, address: string): Promise<Result<ApiAnswer, AppError>> {
+  const client = await clientFor(context, address);
+  if (!client.ok) return client;
   const challenge = await client.value.get("/v1/ca/rotate");
   if (!challenge.ok) return challenge;
-  const proof = signProof((challenge.value.json as CaNonceAnswer).nonce, next.value);
-  const made = await client.value.post("/v1/ca/rotate", { operatorCA: next.value.operatorCA, proof });
+  const proof = signProof((challenge.value.json as CaNonceAnswer).nonce, next);
+  const made = await client.value.post("/v1/ca/rotate", { operatorCA: next.operatorCA, proof });
   if (!made.ok) return made;
   const { operation = "" } = made.value.json as ApplyAnswer;
-  const kept = await connect({ ...context, store: next.value.store }, formatAddress(target.value.address), operation);
-  if (!kept.ok) {
-    return fail(kept.error.code, `${label} could not be reached with the new CA`, {
-      cause: kept.error,
-      hint: `it obeys the old one again within ten minutes; cctl cancel ${node} undoes it at once`,
-    });
-  }
-  context.io.out(
-    context.output === "text"
-      ? `${label} obeys the CA of ${folder} now\nNext: cctl --dir ${folder} status ${node}\n`
-      : `${made.value.body.trimEnd()}\n`,
-  );
-  return ok(exitStatus.done);
+  const kept = await connect(asNew(context, next), address, operation);
+  if (kept.ok) return made;
+  return fail(kept.error.code, `${client.value.label} could not be reached with the new CA`, {
+    cause: kept.error,
+    hint: `it obeys the old one again within ten minutes; cctl cancel ${address} undoes it at once`,
+  });
 }
 
 /** The first connection of the new CA's is what confirms it; the operation says so. */

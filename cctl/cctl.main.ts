@@ -22,6 +22,7 @@ import { COMPLETE, complete, dirIn, scripts } from "./completion.ts";
 import { type CctlCommand, type Usage, exitStatus, statusOf } from "./context.ts";
 import { diskAddCommand } from "./disk-add.ts";
 import { enrollCommand } from "./enroll.ts";
+import { exportCommand } from "./export-node.ts";
 import { forgetCommand } from "./forget.ts";
 import { handoverCommand } from "./handover.ts";
 import { arrayStartCommand } from "./array-start.ts";
@@ -36,6 +37,7 @@ import { movedCommand } from "./moved.ts";
 import { resetCommand } from "./reset.ts";
 import { overruleCommand } from "./overrule.ts";
 import { restoreCommand } from "./restore.ts";
+import { revokeCommand } from "./revocation/revoke.ts";
 import { keyCommands } from "./several/keys.ts";
 import { peerCommands } from "./several/overlay-peers.ts";
 import { registryCommand } from "./several/registry-password.ts";
@@ -44,6 +46,7 @@ import { replaceCommand } from "./several/replace.ts";
 import { sharedCommands } from "./several/shared.ts";
 import { skewOf } from "./skew.ts";
 import { eachOnce } from "./pins.ts";
+import { sshCommands } from "./ssh/commands.ts";
 import { openStore } from "./store.ts";
 import { timeCommands } from "./time.ts";
 import { trustCommand } from "./trust.ts";
@@ -106,6 +109,8 @@ const completionCommand: CctlCommand = {
 
 export const commands: readonly CctlCommand[] = [
   ...pkiCommands,
+  revokeCommand,
+  exportCommand,
   enrollCommand,
   trustCommand,
   forgetCommand,
@@ -129,6 +134,7 @@ export const commands: readonly CctlCommand[] = [
   handoverCommand,
   addonRemoveCommand,
   ...accessCommands,
+  ...sshCommands,
   ...backupCommands,
   movedCommand,
   resetCommand,

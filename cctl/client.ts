@@ -10,6 +10,7 @@ import { formatAddress } from "../kit/node-address.ts";
 import { type HttpCall, openConnection } from "../client/connection.ts";
 import type { Context } from "./context.ts";
 import { jsonPrintable, printable } from "./printable.ts";
+import { catchingUp } from "./revocation/catch-up.ts";
 import { skewOf } from "./skew.ts";
 import type { Target } from "./pins.ts";
 
@@ -73,7 +74,10 @@ export async function clientFor(
   const name = pinned.name ?? where;
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
+  const catchUp = catchingUp(context, pinned, (quiet) => clientFor(quiet, node, { isUpgrading: true }));
   const call = async (request: HttpCall): Promise<Result<ApiAnswer, AppError>> => {
+    const caughtUp = await catchUp(request.path);
+    if (!caughtUp.ok) return caughtUp;
     const opened = await openConnection({
       address: target.value.address,
       fingerprint: pinned.fingerprint,

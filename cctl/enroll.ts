@@ -14,6 +14,7 @@ import { readDocument } from "./document-file.ts";
 import { printAnswer } from "./answers.ts";
 import { isYes, learnFingerprint } from "./fingerprint.ts";
 import { jsonPrintable, printable } from "./printable.ts";
+import { tellClaimed } from "./revocation/revoke.ts";
 import { newNodeSecrets, secretFlag, takesNoSecrets, tooOldForSecrets } from "./secrets.ts";
 import { parseJson } from "../kit/json.ts";
 
@@ -93,6 +94,7 @@ async function enroll(context: Context, given: Arguments): Promise<Result<number
   const pin = { address: where, fingerprint: fingerprint.value, ...(name === undefined ? {} : { name }) };
   const pinned = await context.store.pin(pin, context.clock);
   if (!pinned.ok) return pinned;
+  await tellClaimed(context, pin);
   const result: ApiAnswer = { ...answer.value, json: parseJson(answer.value.body) };
   printAnswer<EnrollAnswer>(context, result, ({ operation }) => {
     const node = pinned.value ?? where;

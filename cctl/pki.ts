@@ -6,8 +6,13 @@ import { CLIENT_LIFETIME_MS, issueClient, mintAuthority } from "../pki/issue.ts"
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { OPERATOR_ROLES, type OperatorRole } from "../kit/operator-role.ts";
+import { printValue } from "./answers.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
+import { entryOf } from "./revocation/entry.ts";
+import { readLedger, updateLedger } from "./revocation/ledger.ts";
+import { revokedIn, withListed } from "./revocation/model.ts";
+import { reportOf, reportText } from "./revocation/report.ts";
 import { openStore } from "./store.ts";
 
 const identityFlags: readonly FlagSpec[] = [
@@ -37,7 +42,7 @@ export const pkiCommands: readonly CctlCommand[] = [
   {
     words: ["pki", "show"],
     operands: "",
-    summary: "whose certificates these are and when they end",
+    summary: "whose certificates these are, which were issued and revoked, and which nodes have not heard",
     flags: [],
     run: show,
   },
@@ -65,6 +70,7 @@ async function init(context: Context, given: Arguments): Promise<Result<number, 
   const written = await writeAll([
     () => store.write("caKey", authority.privateKey, { isNew: true }),
     () => store.write("ca", authority.certificate),
+    () => updateLedger(context, () => ({ isWhole: true, certificates: [] })),
   ]);
   if (!written.ok) return written.error.code === "EEXIST" ? refuse() : written;
   const issued = await issueInto(context, store, authority, request.value);
@@ -115,10 +121,17 @@ async function issue(context: Context, given: Arguments): Promise<Result<number,
   }
   const nodes = await store.readText("config");
   if (!nodes.ok) return nodes;
+  const ledger = await readLedger(store);
+  if (!ledger.ok) return ledger;
+  const revoked = revokedIn(ledger.value);
   const copied = await writeAll([
     () => other.write("ca", authority.certificate),
     // Who gets the folder must not have to trust the first answer of a node.
     ...(nodes.value === undefined ? [] : [() => other.write("config", nodes.value ?? "")]),
+    // A node that another admin claims hears from that admin who is shut out.
+    ...(request.value.role === "admin" && revoked.length > 0
+      ? [() => updateLedger({ ...context, store: other }, () => ({ isWhole: false, certificates: revoked }))]
+      : []),
   ]);
   if (!copied.ok) return copied;
   const issued = await issueInto(context, other, authority, request.value);
@@ -138,13 +151,17 @@ async function show(context: Context): Promise<Result<number, AppError>> {
   if (!own.ok) return own;
   const nodes = await store.nodes();
   if (!nodes.ok) return nodes;
+  const ledger = await readLedger(store);
+  if (!ledger.ok) return ledger;
+  const listed = reportOf(ledger.value, nodes.value, context.clock.nowMs());
   const report = {
     store: store.dir,
     ...(ca.value === undefined ? {} : { ca: describe(ca.value) }),
     ...(own.value === undefined ? {} : { certificate: describe(own.value) }),
     nodes: nodes.value,
+    ...listed,
   };
-  if (context.output === "json") context.io.out(`${JSON.stringify(report)}\n`);
+  if (context.output !== "text") printValue(context, report);
   else {
     const line = (label: string, pem: string | undefined): string => {
       if (pem === undefined) return `${label.padEnd(14)}none\n`;
@@ -156,7 +173,7 @@ async function show(context: Context): Promise<Result<number, AppError>> {
     );
     context.io.out(
       `store         ${store.dir}\n${line("operator CA", ca.value)}${line("certificate", own.value)}` +
-        `nodes         ${pins.length === 0 ? "none" : pins.join(`\n${" ".repeat(14)}`)}\n`,
+        `nodes         ${pins.length === 0 ? "none" : pins.join(`\n${" ".repeat(14)}`)}\n${reportText(listed)}`,
     );
   }
   return ok(exitStatus.done);
@@ -189,7 +206,16 @@ async function issueInto(
   request: Request,
 ): Promise<Result<string, AppError>> {
   const pair = await issueClient({ authority, nowMs: context.clock.nowMs(), random: context.random, ...request });
+  // An earlier cctl has not listed the one that is written over.
+  const before = await store.readText("certificate");
+  if (!before.ok) return before;
+  const entries = [before.value ?? "", pair.certificate].flatMap((pem) => {
+    const entry = entryOf(pem, authority.certificate);
+    return entry.ok ? entry.value : [];
+  });
   const written = await writeAll([
+    // The list first: a certificate that it lacks could not be revoked by its name.
+    () => updateLedger(context, (ledger) => withListed(ledger, entries)),
     () => store.write("key", pair.privateKey),
     () => store.write("certificate", pair.certificate),
   ]);

@@ -18,6 +18,7 @@ export const storeFiles = {
   key: "client.key",
   backupKey: "backups.key",
   config: "config.yaml",
+  ledger: "certificates.json",
 } as const;
 
 export interface Store {
@@ -122,7 +123,11 @@ export function openStore(files: Files, dir: string): Store {
 }
 
 /** Held for as long as it takes to write one small file. */
-async function takeLock(files: Files, path: string, clock: Pick<Clock, "sleep">): Promise<Result<void, AppError>> {
+export async function takeLock(
+  files: Files,
+  path: string,
+  clock: Pick<Clock, "sleep">,
+): Promise<Result<void, AppError>> {
   for (let tries = 0; tries < 100; tries += 1) {
     const taken = await files.write(path, "", { mode: 0o600, isNew: true });
     if (taken.ok || taken.error.code !== "EEXIST") return taken;

@@ -44,6 +44,8 @@ export interface HttpAnswer {
 export interface Connection {
   /** The fingerprint of the certificate that the peer has shown. */
   readonly fingerprint: string;
+  /** That certificate, as DER. */
+  readonly certificate: Uint8Array;
   /** One call; the connection is closed by it. */
   readonly call: (call: HttpCall) => Promise<Result<HttpAnswer, AppError>>;
   readonly close: () => void;
@@ -103,7 +105,7 @@ export async function openConnection(options: ConnectOptions): Promise<Result<Co
       return;
     }
     const close = (): void => void socket.destroy();
-    give(ok({ fingerprint, call: (call) => runCall(socket, where, call, options.signal), close }));
+    give(ok({ fingerprint, certificate: shown, call: (call) => runCall(socket, where, call, options.signal), close }));
   });
   return opened.promise;
 }

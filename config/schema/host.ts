@@ -5,7 +5,7 @@ import { isLinkLocal, isMachineAddress, isMapped, maskCidr, parseCidr, parseIp, 
 import { hostSays } from "../messages/host.ts";
 import { valueSays } from "../messages/values.ts";
 import { formatMebibytes, parseMebibytes } from "../size.ts";
-import { isSshKey } from "../ssh-key.ts";
+import { isSshKey, spellKey } from "../ssh-key.ts";
 import { asSet, atMost, isPlainUrl, MAX_ENTRIES, plainUrl, text, wholeNumber } from "./fields.ts";
 
 function size(leastMiB: number, mostMiB: number) {
@@ -122,8 +122,6 @@ export const logs = z
   })
   .optional()
   .meta({ description: "The node's journal.", examples: [{ maxSize: "1Gi" }] });
-
-const spellKey = (line: string): string => line.trim().replace(/[ \t]+/g, " ");
 
 const sshKey = text((value) => {
   if (hasPrivateKey(value)) return hostSays.privateSshKey();

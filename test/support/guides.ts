@@ -4,10 +4,10 @@ import { join } from "node:path";
 export const root = join(import.meta.dir, "../..");
 
 /** Every page for people; architecture.md and the generated pages have tests of their own. */
-export const guides = ["README.md", "docs/first-node.md", "docs/cctl.md"] as const;
+export const guides = ["README.md", "docs/first-node.md", "docs/cctl.md", "docs/access.md"] as const;
 
 /** Those, and pages without commands to follow. */
-export const pages = [...guides, "docs/overlay-and-ha.md", "docs/handover.md"] as const;
+export const pages = [...guides, "docs/overlay-and-ha.md", "docs/handover.md", "docs/monitoring.md"] as const;
 
 export interface Block {
   readonly page: string;

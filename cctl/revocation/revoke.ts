@@ -1,0 +1,135 @@
+/** Shutting somebody out: written into the store first, and then told to every node that is known here. */
+import type { RevokeAnswer } from "../../contract/revocation.ts";
+import { type AppError, fail, inOneLine } from "../../kit/app-error.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { agree } from "../agree.ts";
+import { printValue } from "../answers.ts";
+import type { Arguments } from "../arguments.ts";
+import { clientFor } from "../client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../context.ts";
+import { type KnownNode, knownNodes, labelsOf } from "../known-nodes.ts";
+import { printable } from "../printable.ts";
+import { atSomeAddress } from "../several/each-node.ts";
+import type { PinnedNode } from "../pins.ts";
+import { catchingUp, type Reach, tell } from "./catch-up.ts";
+import { choose, type Revoker } from "./choose.ts";
+import { entryOf } from "./entry.ts";
+import { readLedger, updateLedger } from "./ledger.ts";
+import { type Entry, revokedIn, unheardBy, whoseText, withHeard, withoutHeard, withRevoked } from "./model.ts";
+import { entriesText } from "./report.ts";
+
+export const revokeCommand: CctlCommand = {
+  words: ["pki", "revoke"],
+  operands: "[NAME]",
+  summary: "shut the certificates of a name out of all nodes known here; without one, tell all nodes again",
+  flags: [
+    { name: "file", short: "f", value: "FILE", help: "instead of a name: this certificate; - is standard input" },
+    { name: "serial", value: "HEX", help: "instead of a name: the certificate with this serial number" },
+  ],
+  run: revoke,
+};
+
+const reach =
+  (address: string): Reach =>
+  (context) =>
+    clientFor(context, address, { isUpgrading: true });
+
+async function readRevoker({ store }: Context): Promise<Result<Revoker, AppError>> {
+  const [ca, certificate, ledger] = await Promise.all([
+    store.readText("ca"),
+    store.readText("certificate"),
+    readLedger(store),
+  ]);
+  if (!ca.ok) return ca;
+  if (!certificate.ok) return certificate;
+  if (!ledger.ok) return ledger;
+  const own = entryOf(certificate.value ?? "", ca.value ?? "");
+  if (!own.ok || own.value.role !== "admin") {
+    return fail("not-authorised", `revoking takes an admin's certificate, and there is none in ${store.dir}`, {
+      hint: "cctl pki issue makes one, with the CA key",
+    });
+  }
+  return ok({ operatorCA: ca.value ?? "", own: own.value, ledger: ledger.value });
+}
+
+async function revoke(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const revoker = await readRevoker(context);
+  if (!revoker.ok) return revoker;
+  const pins = await context.store.nodes();
+  if (!pins.ok) return pins;
+  const chosen = await choose(context, given, revoker.value);
+  if (!chosen.ok) return chosen;
+  const fresh = chosen.value.filter(({ revoked }) => revoked === undefined);
+  const at = new Date(context.clock.nowMs()).toISOString();
+  const ledger = withRevoked(revoker.value.ledger, fresh, at);
+  const all = revokedIn(ledger);
+  if (all.length === 0) return fail("usage", "nothing is revoked yet: give NAME, --file FILE or --serial HEX");
+  if (fresh.length > 0) {
+    (context.output === "text" ? context.io.out : context.io.err)(entriesText(fresh));
+    const agreed = await agree(context, `Revoke ${fresh.length === 1 ? "it" : "them"} for good`);
+    const written = agreed.ok ? await updateLedger(context, (now) => withRevoked(now, fresh, at)) : agreed;
+    if (!written.ok) return written;
+  }
+  // Also those that have heard: a disk that was put back to an earlier state has the same fingerprint.
+  const outcomes = await Promise.all(
+    knownNodes(pins.value).map(async (node): Promise<Outcome> => {
+      const told = await atSomeAddress(node, (address) => tell(context, reach(address), all));
+      // Whoever answers in its place may be the same machine after a reset, and knows nothing then.
+      const lacks = told.ok ? [] : told.error.code === "wrong-peer" ? all : unheardBy(ledger, node.fingerprint);
+      const outcome = { node, told, lacks };
+      if (context.output === "text") context.io.out(`${printable(node.label)}: ${printable(outcomeText(outcome))}\n`);
+      return outcome;
+    }),
+  );
+  const heard = outcomes.filter(({ told }) => told.ok && told.value.kept).map(({ node }) => node.fingerprint);
+  const noted = await updateLedger(context, (now) => withHeard(now, all, heard));
+  return noted.ok ? conclude(context, all, outcomes) : noted;
+}
+
+interface Outcome {
+  readonly node: KnownNode;
+  readonly told: Result<RevokeAnswer, AppError>;
+  /** What it has not heard of, now or before. */
+  readonly lacks: readonly Entry[];
+}
+
+function outcomeText({ told, lacks }: Outcome): string {
+  if (!told.ok) {
+    const why = told.error.code === "unreachable" ? told.error.message : inOneLine(told.error);
+    return `${lacks.length === 0 ? "was told before; now" : "NOT told:"} ${why}`;
+  }
+  const { added, ended } = told.value;
+  if (ended > 0) return `told; ${ended} open ${ended === 1 ? "connection" : "connections"} ended`;
+  return added === 0 ? "knew it already" : "told";
+}
+
+function conclude(context: Context, all: readonly Entry[], outcomes: readonly Outcome[]): Result<number, AppError> {
+  if (context.output !== "text") {
+    printValue(context, {
+      revoked: all.map(({ name, serial }) => ({ name, serial })),
+      nodes: outcomes.map(({ node, told, lacks }) => ({
+        node: node.label,
+        heard: lacks.length === 0,
+        ...(told.ok ? { answer: told.value } : { error: told.error.message }),
+      })),
+    });
+  } else if (outcomes.length === 0) context.io.out("no node is known here; each hears of it when it is enrolled\n");
+  const open = outcomes.filter(({ lacks }) => lacks.length > 0);
+  if (open.length === 0) return ok(exitStatus.done);
+  const isAway = open.every(({ told }) => !told.ok && told.error.code === "unreachable");
+  const whose = whoseText(open.flatMap(({ lacks }) => lacks));
+  const code = context.io.signal.aborted ? "interrupted" : isAway ? "unreachable" : "not-all";
+  return fail(code, `${whose} may still get into ${labelsOf(open)}`, {
+    hint: "cctl pki revoke tells them again, as does your next command to each; cctl forget ADDR, if one is gone for good",
+  });
+}
+
+/** After a claim, whatever the store has noted: a node that was re-keyed has its fingerprint, and maybe a new database. */
+export async function tellClaimed(context: Context, node: PinnedNode): Promise<void> {
+  const ledger = await readLedger(context.store);
+  if (ledger.ok && revokedIn(ledger.value).length === 0) return;
+  const reset = await updateLedger(context, (now) => withoutHeard(now, node.fingerprint));
+  const told = reset.ok ? await catchingUp(context, node, reach(node.address))("") : reset;
+  if (told.ok) return;
+  context.io.err(`cctl: warning: it has not heard what is revoked: ${printable(inOneLine(told.error))}\n`);
+}

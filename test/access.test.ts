@@ -1,0 +1,155 @@
+/** The compiled `corium serve` as others meet it: curl, as docs/monitoring.md has it, and a colleague who is being revoked. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect } from "node:tls";
+import { realRandom } from "../host/random.ts";
+import { mintNode, mintServer } from "../pki/issue.ts";
+import { testNeeding } from "./runner/needs.ts";
+import { type Daemon, daemonProgram } from "./support/daemon.ts";
+import { type FakeHost, fakeHost } from "./support/fake-host.ts";
+import { commandsOf, readGuide } from "./support/guides.ts";
+import { type Ran, runCctl } from "./support/run-cctl.ts";
+import { request } from "./fuzz/tls-client.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const program = daemonProgram();
+beforeAll(() => program.build(), 120_000);
+afterAll(() => program.dispose());
+
+interface Claimed {
+  readonly daemon: Daemon;
+  readonly operator: FakeHost;
+  readonly cctl: (line: string) => Promise<Ran>;
+}
+
+/** As `node1`. */
+async function claimed(stateDir?: string): Promise<Claimed> {
+  const daemon = await program.start(stateDir);
+  const operator = fakeHost({ nowMs: Date.now() });
+  const cctl = (line: string): Promise<Ran> => runCctl(operator, line.split(" "));
+  await cctl("pki init");
+  const proof = `--code ${daemon.enrolment().code} --fingerprint ${daemon.fingerprint}`;
+  expect((await cctl(`enroll 127.0.0.1:${daemon.port} ${proof} --name node1`)).status).toBe(0);
+  return { daemon, operator, cctl };
+}
+
+async function withCertificate(mint: typeof mintServer, nowMs: number): Promise<string> {
+  const stateDir = program.newStateDir();
+  const pair = await mint({ hostname: "corium", nowMs, random: realRandom });
+  mkdirSync(join(stateDir, "api"), { recursive: true });
+  writeFileSync(join(stateDir, "api/server.pem"), pair.privateKey + pair.certificate, { mode: 0o600 });
+  return stateDir;
+}
+
+const page = await readGuide("docs/monitoring.md");
+const shownWith = (start: string): string => page.find(({ text }) => text.startsWith(start))?.text ?? "no such block";
+const NEXT_YEAR_MS = Date.now() + 365 * 86_400_000;
+
+for (const [what, stateDir, name] of [
+  ["a new node", async () => undefined, /^[0-9a-f]{16}\.corium\.internal$/],
+  ["a node whose clock was a year ahead", () => withCertificate(mintNode, NEXT_YEAR_MS), /\.corium\.internal$/],
+  ["a node of the first release", () => withCertificate(mintServer, Date.now()), /^corium$/],
+] as const) {
+  testNeeding(["curl"], `the page's curl line verifies ${what}, and no other`, async () => {
+    const { daemon, operator, cctl } = await claimed(await stateDir());
+    let printed = "";
+    for (const [, ...argv] of page.filter(({ kind }) => kind === "sh").flatMap(commandsOf)) {
+      const ran = await cctl(argv.join(" "));
+      expect([argv, ran.status, ran.err]).toEqual([argv, 0, ""]);
+      printed = ran.out;
+    }
+    const serverName = /names (\S+)/.exec(printed)?.[1] ?? "";
+    expect(serverName).toMatch(name);
+    const here = (text: string, port = daemon.port): string =>
+      text.replaceAll("10.0.0.5:7443", `127.0.0.1:${port}`).replaceAll("3f9c1a7be2d04c58.corium.internal", serverName);
+    for (const start of ["curl ", "scrape_configs:"]) expect(printed).toContain(here(shownWith(start)));
+
+    const cwd = mkdtempSync(join(program.folder, "curl-"));
+    mkdirSync(join(cwd, "monitor/nodes"), { recursive: true });
+    for (const file of ["monitor/client.crt", "monitor/client.key", "monitor/nodes/node1.crt"]) {
+      writeFileSync(join(cwd, file), operator.text(file) ?? "");
+    }
+    const curl = async (line: string): Promise<readonly [number, string]> => {
+      const child = Bun.spawn(["sh", "-c", line], { cwd, env: { PATH: process.env["PATH"] ?? "" }, stderr: "ignore" });
+      return [await child.exited, await child.stdout.text()];
+    };
+    expect(await curl(here(shownWith("curl ")))).toEqual([0, expect.stringContaining("corium_build_info{")]);
+    // 60: the peer's certificate can't be verified.
+    const other = await program.start(await stateDir());
+    expect(await curl(here(shownWith("curl "), other.port))).toEqual([60, ""]);
+    expect(await curl(here(shownWith("curl ")).replace("https://", "https://x"))).toEqual([60, ""]);
+    await Promise.all([program.stop(daemon), program.stop(other)]);
+  });
+}
+
+test("an earlier certificate that a wrong clock has dated is said to be of no use to curl", async () => {
+  const { daemon, cctl } = await claimed(await withCertificate(mintServer, NEXT_YEAR_MS));
+  const ran = await cctl("pki export node1");
+  expect([ran.status, ran.err]).toEqual([1, expect.stringContaining("was made by a wrong clock")]);
+  await program.stop(daemon);
+});
+
+test("a revoked certificate loses its open connections before the revocation is answered, and stays out after a kill", async () => {
+  const { daemon, operator, cctl } = await claimed();
+  const pairOf = async (name: string) => {
+    await cctl(`pki issue --to ${name} --name ${name} --role admin`);
+    return {
+      certificate: operator.text(`${name}/client.crt`) ?? "",
+      privateKey: operator.text(`${name}/client.key`) ?? "",
+    };
+  };
+  const [bob, eve] = [await pairOf("bob"), await pairOf("eve")];
+  /** Resolves once something is answered. */
+  const open = async ({ certificate: cert, privateKey: key }: typeof bob, head: string) => {
+    const socket = connect({ host: "127.0.0.1", port: daemon.port, cert, key, rejectUnauthorized: false });
+    let received = "";
+    const until = (wanted: RegExp): Promise<void> =>
+      new Promise((resolve) => socket.on("data", () => wanted.test(received) && resolve()));
+    socket.on("error", () => undefined).on("data", (chunk: Buffer) => (received += chunk.toString()));
+    const closed = new Promise<number>((resolve) => socket.once("close", () => resolve(performance.now())));
+    socket.write(`${head}\r\nhost: node\r\n\r\n`);
+    await until(/\r\n\r\n/);
+    return { socket, closed, until, received: () => received };
+  };
+  const revenge = JSON.stringify({ certificates: [{ serial: new X509Certificate(eve.certificate).serialNumber }] });
+  const [idle, stream, sending, bystander] = await Promise.all([
+    open(bob, "GET /v1/health HTTP/1.1"),
+    open(bob, "GET /v1/audit?follow=true HTTP/1.1"),
+    open(
+      bob,
+      `POST /v1/ca/revoke HTTP/1.1\r\nexpect: 100-continue\r\ncontent-type: application/json\r\ncontent-length: ${revenge.length}`,
+    ),
+    open(eve, "GET /v1/audit?follow=true HTTP/1.1"),
+  ]);
+  const told = bystander.until(/"outcome":"revoked /);
+
+  const began = performance.now();
+  expect((await cctl("pki revoke bob --yes")).out).toContain("told; 3 open connections ended");
+  idle.socket.write("GET /v1/health HTTP/1.1\r\nhost: node\r\n\r\n");
+  sending.socket.write(revenge);
+  const closedAt = await Promise.all([idle.closed, stream.closed, sending.closed]);
+  process.stderr.write(
+    `3 connections were closed ${Math.round(Math.max(...closedAt) - began)} ms after cctl pki revoke began\n`,
+  );
+  // Not even a refusal, nor the entry of the audit that is written before the answer.
+  const statuses = [idle, stream, sending].map(({ received }) => received().match(/HTTP\/1\.1 \d+/g));
+  expect(statuses).toEqual([["HTTP/1.1 200"], ["HTTP/1.1 200"], ["HTTP/1.1 100"]]);
+  expect(stream.received()).not.toContain("revoked");
+  await told;
+  bystander.socket.destroy();
+
+  await program.stop(daemon, "SIGKILL");
+  const again = await program.start(daemon.stateDir);
+  const statusOf = async (credentials: typeof bob) =>
+    (await request({ port: again.port, credentials }, ["GET /v1/health"]))[0]?.status;
+  expect([await statusOf(bob), await statusOf(eve), again.fingerprint]).toEqual([401, 200, daemon.fingerprint]);
+  const serial = new X509Certificate(bob.certificate).serialNumber.toLowerCase();
+  expect((await again.get("/v1/ca/revoked")).body).toMatchObject({
+    revoked: [{ serial, issuer: "CN=Corium operators" }],
+  });
+  await program.stop(again);
+});

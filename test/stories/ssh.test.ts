@@ -1,0 +1,136 @@
+/** SSH keys come and go by changes of the nodes' documents. */
+import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { isCalled, keysIn, parseKeys, withKeys, withoutKeys } from "../../cctl/ssh/keys.ts";
+import { SSH_KEYS_FILE } from "../../provision/host-files.ts";
+import { SSH_UNIT } from "../../provision/parts/set-services.ts";
+import { scriptedNode } from "../support/scripted-node.ts";
+import { documentOf, type Fleet, startFleet } from "./fleet.ts";
+import { activeUnit } from "./story-node.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(60_000);
+
+const [ANN = "", BOB = ""] = ["A", "B"].map((letter) => `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${letter.repeat(43)}`);
+/** What `ssh-keygen -l` prints for the first. */
+const ANNS = "SHA256:kmYcvdi2GkPeWxB6XLjrZB8JHsy2Hm8luHMFp9GMvqk";
+
+let fleet: Fleet;
+beforeEach(async () => {
+  fleet = await startFleet();
+  for (const { node } of fleet.nodes) node.machine.unitTable.set(SSH_UNIT, { ...activeUnit, activeState: "inactive" });
+  fleet.operator.put("ann.pub", `\uFEFF${ANN} ann@example.net\r\n\r\n`);
+  fleet.operator.put("bob.pub", `${BOB} bob\n`);
+});
+afterEach(() => fleet.close());
+
+const letIn = (key: string): readonly boolean[] =>
+  fleet.nodes.map(({ node }) => node.machine.text(SSH_KEYS_FILE)?.includes(key) === true);
+const recorded = (): string | undefined => fleet.nodes[0].node.state.baseline.get()?.document.text;
+
+test("added, listed and revoked by comment or fingerprint, and the document is as before", async () => {
+  expect((await fleet.type("access ssh add n1 n2 --file ann.pub --dry-run")).out).toContain(`n2 (N2) gets ${ANNS}`);
+  expect(letIn(ANN)).toEqual([false, false, false]);
+  const added = await fleet.type("access ssh add n1 n2 --file ann.pub", { answers: ["y"] });
+  expect([added.status, added.out]).toEqual([0, expect.stringContaining("an apply of one without it takes it away")]);
+  await fleet.type("access ssh add n1 --file bob.pub --yes");
+  expect([letIn(ANN), letIn(BOB)]).toEqual([
+    [true, true, false],
+    [true, false, false],
+  ]);
+  expect((await fleet.type("access ssh add n1 --file ann.pub")).out).toBe("n1 (N1) has it already\n");
+  const listed = JSON.parse((await fleet.type("access ssh list -o json")).out) as unknown;
+  expect(listed).toMatchObject([{ keys: [{ fingerprint: ANNS }, { comment: "bob" }] }, { keys: [{}] }, { keys: [] }]);
+  expect((await fleet.type("access ssh revoke --key Ann@example.net --yes")).status).toBe(0);
+  expect([letIn(ANN), letIn(BOB)]).toEqual([
+    [false, false, false],
+    [true, false, false],
+  ]);
+  await fleet.type("access ssh revoke n1 --file bob.pub --yes");
+  expect([recorded(), fleet.nodes[0].node.machine.unitTable.get(SSH_UNIT)?.activeState]).toEqual([
+    documentOf("n1"),
+    "inactive",
+  ]);
+});
+
+test("a node that is away keeps no other from losing a key, and follows with the same command", async () => {
+  await fleet.type("access ssh add n1 n2 n3 --file ann.pub --yes");
+  fleet.nodes[0].isAway = true;
+  const revoke = `access ssh revoke --key ${ANNS} --yes`;
+  expect([(await fleet.type(revoke)).status, letIn(ANN)]).toEqual([3, [true, false, false]]);
+  const listed = await fleet.type("access ssh list");
+  expect([listed.status, listed.out]).toEqual([3, expect.stringMatching(/n1 \(N1\) +not known[^]*n3 \(N3\) +none/)]);
+  fleet.nodes[0].isAway = false;
+  expect([(await fleet.type(revoke)).status, letIn(ANN)]).toEqual([0, [false, false, false]]);
+});
+
+test("a later apply of the operator's own file shows that the key goes", async () => {
+  await fleet.type("access ssh add n1 --file ann.pub --yes");
+  fleet.operator.put("n1.yaml", documentOf("n1"));
+  expect((await fleet.type("apply n1 --file n1.yaml --yes")).out).toContain("the SSH daemon stops");
+  expect(letIn(ANN)).toEqual([false, false, false]);
+});
+
+test("bad input changes nothing, and a private key is not repeated", async () => {
+  await fleet.type("access ssh add n1 --file ann.pub --yes");
+  await fleet.type("pki issue --to eve --name eve --role operator");
+  // The document has no secret.
+  Object.assign(fleet.nodes[0].node.services.config, { redact: (text: string) => text });
+  const before = recorded();
+  fleet.operator.put("private", "-----BEGIN OPENSSH PRIVATE KEY-----\nc2VjcmV0\n");
+  fleet.operator.put("options", `${BOB}\ncommand=x ${BOB}\n`);
+  for (const [line, status, said] of [
+    ["add n1", 2, "either --file FILE or --key"],
+    ["add n1 --file private", 1, "holds a private key"],
+    ["add n1 --file options", 1, "line 2 of options"],
+    ["add n1 n9 --file bob.pub", 1, "n9"],
+    ["revoke --key ann", 1, `there is ${ANNS} ann@example.net`],
+    ["revoke --key=", 1, "none of the nodes has that key"],
+    ["add n1 --file bob.pub --dir eve", 4, "role admin"],
+    ["revoke n1 --file ann.pub --dir eve", 4, "role admin"],
+  ] as const) {
+    const ran = await fleet.type(`access ssh ${line} --yes`);
+    expect([line, ran.status, ran.err]).toEqual([line, status, expect.stringContaining(said)]);
+    expect(ran.all).not.toContain("c2VjcmV0");
+  }
+  expect(recorded()).toBe(before);
+});
+
+test("a node of a release without SSH is said to be too old", async () => {
+  const unknown = {
+    severity: "error",
+    code: "unknown-key",
+    path: "access",
+    message: "no such key",
+    line: 3,
+    column: 1,
+  };
+  const old = await scriptedNode(({ method }) =>
+    method === "POST"
+      ? { status: 400, body: { error: "not valid", reason: "invalid-document", problems: [unknown] } }
+      : { body: { operations: [], bootstrapped: true, document: documentOf("old"), etag: '"1"' } },
+  );
+  await fleet.type(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
+  const ran = await fleet.type("access ssh add n1 old --file ann.pub --yes");
+  old.close();
+  expect([ran.status, ran.err, letIn(ANN)]).toEqual([1, expect.stringContaining("has no SSH"), [false, false, false]]);
+});
+
+test("keys are edited however the document is written", () => {
+  const bob = parseKeys(`${BOB} #1: "bob"`, "a file");
+  if (!bob.ok) throw new Error(bob.error.message);
+  for (const [text, others] of [
+    ["role: single\naccess:\n", 0],
+    ["role: single\naccess: { ssh: [] }\n", 0],
+    [`role: single\naccess:\n  ssh:\n    - ${ANN} # hers\n`, 1],
+    [`#cloud-config\ncorium:\n  role: single\n  access: { ssh: ["${ANN}"] }\n`, 1],
+  ] as const) {
+    const more = withKeys(text, bob.value);
+    const keys = keysIn(more.ok ? more.value : "");
+    expect(keys.map((key) => isCalled(key, '#1: "bob"'))).toEqual([...(others === 0 ? [] : [false]), true]);
+    const less = withoutKeys(more.ok ? more.value : "", bob.value);
+    expect(less.ok && [keysIn(less.value).length, less.value.includes("# hers")]).toEqual([
+      others,
+      text.includes("# hers"),
+    ]);
+  }
+});
