@@ -44,6 +44,12 @@ export function waitingMessage(
   return `made; it is taken back at ${until} unless somebody confirms it ${how}: cctl confirm ADDR ${operation}`;
 }
 
+/** What `waitingMessage` has said, in this release and in earlier ones; undefined for any other message. */
+export function readWaiting(message: string): { readonly untilMs: number; readonly needsNewCa: boolean } | undefined {
+  const untilMs = Date.parse(/^made; it is taken back at (\S+) /.exec(message)?.[1] ?? "");
+  return Number.isNaN(untilMs) ? undefined : { untilMs, needsNewCa: message.includes("of the new CA") };
+}
+
 /** The local socket, and whoever else is let in by an exception, proves nothing of new limits. */
 export function objectionToReach({ isInReach }: Teller, { files }: Pick<UndoRecord, "files">): AppError | undefined {
   if (isInReach === true || !files.some(({ path, after }) => path === REACH_FILE && after !== undefined))

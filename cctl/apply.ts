@@ -10,11 +10,11 @@ import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { readDocument } from "./document-file.ts";
 import { askToKeep, refuseWhileWaiting, settledOperation } from "./confirm.ts";
 import { type Answered, followOperation, runWrite } from "./follow.ts";
-import { jsonPrintable, printable } from "./printable.ts";
+import { jsonPrintable } from "./printable.ts";
 import { asTooOld, givenSecrets, secretFlag, type Secrets, secretsBeside } from "./secrets.ts";
 import { applyToSeveral } from "./several/apply.ts";
 import { operationText } from "./text/lists.ts";
-import { configStatusText, planText, secretsLeftOut } from "./text/plan.ts";
+import { appliedText, configStatusText, guardedPaths, planText, secretsLeftOut } from "./text/plan.ts";
 
 const ownPatch: FlagSpec = {
   name: "own-patch",
@@ -97,7 +97,7 @@ async function apply(context: Context, given: Arguments): Promise<Result<number,
     printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, label, context.paint));
     return ok(exitStatus.done);
   }
-  const guarded = plan.fields.filter((field) => field.class === "guarded").map(({ path }) => printable(path));
+  const guarded = guardedPaths(plan);
   if (guarded.length > 0 && confirmWithin === undefined) {
     const hint =
       "--confirm-within 2m: the node takes it back unless you confirm it in that time, over a new connection";
@@ -189,15 +189,7 @@ async function finish(context: Context, client: Client, done: ApiAnswer): Promis
   const { operation } = done.json as ApplyAnswer;
   const outcome = operation === undefined ? undefined : await followOperation(context, client, operation);
   if (outcome !== undefined && !outcome.ok) return outcome;
-  printAnswer<ApplyAnswer>(context, done, (answer) => {
-    const restarted =
-      answer.restarted.length === 0 ? "nothing restarted" : `restarted ${printable(answer.restarted.join(", "))}`;
-    const { secrets = [] } = answer;
-    const taken = secrets.length === 0 ? "" : `secrets taken: ${printable(secrets.join(", "))}\n`;
-    if (answer.status === "applied") return `${taken}taken: the node bootstraps with this document\n`;
-    if (answer.status !== "unchanged") return `${taken}applied: ${restarted}\n`;
-    return taken === "" ? "unchanged: nothing was written\n" : `${taken}unchanged otherwise\n`;
-  });
+  printAnswer(context, done, appliedText);
   return ok(exitStatus.done);
 }
 

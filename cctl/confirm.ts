@@ -75,7 +75,7 @@ async function confirm(context: Context, given: Arguments): Promise<Result<numbe
 }
 
 /** Each call is a connection of its own, so that this one is younger than the change. */
-async function keep(context: Context, { client, id }: Waiting): Promise<Result<number, AppError>> {
+export async function keep(context: Context, { client, id }: Waiting): Promise<Result<number, AppError>> {
   const kept = await runConfirm(context, client, id, () => client.post(pathOf(id, "confirm"), {}));
   if (!kept.ok) return kept;
   const answer = kept.value;
@@ -109,7 +109,7 @@ async function cancel(context: Context, given: Arguments): Promise<Result<number
   return takeBack(context, waiting.value);
 }
 
-async function takeBack(context: Context, { client, id }: Waiting): Promise<Result<number, AppError>> {
+export async function takeBack(context: Context, { client, id }: Waiting): Promise<Result<number, AppError>> {
   const answer = await client.post(pathOf(id, "cancel"), {});
   if (!answer.ok) return answer;
   printAnswer(context, answer.value, () => "taken back: everything is as before\n");

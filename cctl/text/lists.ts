@@ -23,18 +23,19 @@ export function servicesText(services: readonly ServiceAnswer[]): string {
   return table(["UNIT", "STATE", "RESTARTS", "RESTARTABLE"], rows);
 }
 
-export function disksText(disks: readonly DiskAnswer[]): string {
-  const rows = disks.map((disk) => [
-    disk.path,
-    formatSize(disk.sizeBytes),
-    `${disk.bus} ${disk.type}`,
-    disk.identity.model ?? "",
-    disk.identity.serial ?? "",
-    disk.usable ? "yes" : "no",
-    disk.reason,
-  ]);
-  return table(["DISK", "SIZE", "KIND", "MODEL", "SERIAL", "USABLE", "WHY"], rows);
-}
+export const DISK_COLUMNS = ["DISK", "SIZE", "KIND", "MODEL", "SERIAL", "USABLE", "WHY"];
+
+export const diskCells = (disk: DiskAnswer): readonly string[] => [
+  disk.path,
+  formatSize(disk.sizeBytes),
+  `${disk.bus} ${disk.type}`,
+  disk.identity.model ?? "",
+  disk.identity.serial ?? "",
+  disk.usable ? "yes" : "no",
+  disk.reason,
+];
+
+export const disksText = (disks: readonly DiskAnswer[]): string => table(DISK_COLUMNS, disks.map(diskCells));
 
 /** A failure has many lines, e.g. one per disk: below its row those of the newest operation, of others the first. */
 export function operationsText({ operations }: OperationsAnswer): string {

@@ -29,6 +29,20 @@ export function planText(answer: ApplyAnswer, label: string, paint: Paint): stri
   return `${lines.join("\n")}\n`;
 }
 
+/** What could lock its operator out, and is taken only with a time to confirm within. */
+export const guardedPaths = ({ fields }: ApplyAnswer): readonly string[] =>
+  fields.filter((field) => field.class === "guarded").map(({ path }) => printable(path));
+
+export function appliedText(answer: ApplyAnswer): string {
+  const restarted =
+    answer.restarted.length === 0 ? "nothing restarted" : `restarted ${printable(answer.restarted.join(", "))}`;
+  const { secrets = [] } = answer;
+  const taken = secrets.length === 0 ? "" : `secrets taken: ${printable(secrets.join(", "))}\n`;
+  if (answer.status === "applied") return `${taken}taken: the node bootstraps with this document\n`;
+  if (answer.status !== "unchanged") return `${taken}applied: ${restarted}\n`;
+  return taken === "" ? "unchanged: nothing was written\n" : `${taken}unchanged otherwise\n`;
+}
+
 function fieldLine({ path, class: kind, old, new: wanted }: FieldChange, paint: Paint): string {
   const shown = printable(path);
   if (old === undefined) return paint(`  + ${shown}`, "green") + ` (${printable(kind)})${value(wanted)}`;

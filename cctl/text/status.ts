@@ -11,7 +11,13 @@ import { releaseLines } from "../../supervisor/status/upgrade-lines.ts";
 
 const indent = 13;
 
-export function statusText(node: NodeAnswer, paint: Paint): string {
+export const statusText = (node: NodeAnswer, paint: Paint): string =>
+  statusRows(node, paint)
+    .map(([label, text]) => `${label.padEnd(indent)}${text}\n`)
+    .join("");
+
+/** A row without a label goes on with the one before it. */
+export function statusRows(node: NodeAnswer, paint: Paint): readonly (readonly [label: string, text: string])[] {
   const rows: [label: string, text: string][] = [];
   const add = (label: string, ...parts: readonly (string | undefined | false)[]): void => {
     const text = parts.filter((part) => typeof part === "string" && part !== "").join(", ");
@@ -135,7 +141,7 @@ export function statusText(node: NodeAnswer, paint: Paint): string {
     add("address", `${printable(node.ha.vip)}`, holding(node.ha, paint));
   }
   for (const text of endingCertificates(node)) add("certificate", paint(text, "yellow"));
-  return rows.map(([label, text]) => `${label.padEnd(indent)}${text}\n`).join("");
+  return rows;
 }
 
 const SOON_DAYS = 60;
@@ -164,7 +170,7 @@ function holding({ holder, others, state }: NonNullable<NodeAnswer["ha"]>, paint
 }
 
 /** Nothing is wrong with a peer that nobody sends to, or that has to call. */
-const isQuiet = (state: string | undefined): boolean => state === "idle" || state === "waiting";
+export const isQuiet = (state: string | undefined): boolean => state === "idle" || state === "waiting";
 
 function nodeStanding(
   { nodeReady, nodeStarting }: NonNullable<NodeAnswer["kubernetes"]>,
