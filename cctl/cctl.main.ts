@@ -50,6 +50,7 @@ import { sshCommands } from "./ssh/commands.ts";
 import { openStore } from "./store.ts";
 import { timeCommands } from "./time.ts";
 import { trustCommand } from "./trust.ts";
+import { uiCommand } from "./ui/command.ts";
 import { upgradeCommands } from "./upgrade/commands.ts";
 
 /** The node's own code, under the same names; offline. */
@@ -126,6 +127,7 @@ export const commands: readonly CctlCommand[] = [
   ...readingCommands,
   operationsCommand,
   ...logCommands,
+  uiCommand,
   ...confirmCommands,
   ...actingCommands,
   ...upgradeCommands,

@@ -13,6 +13,7 @@ type Sources = ReadonlyMap<string, string>;
 /** Beside host/, state/ and composition roots, these files touch the machine. */
 const effectful = [
   "api/listener.ts",
+  "cctl/ui/bundle.ts",
   "console/tty.ts",
   "iso/build.ts",
   "iso/compile.ts",
@@ -140,10 +141,13 @@ const DECIDING = /(^|[/-])(argv|classify|judge|lint|model|parse|render|select)\.
 /** Tables that list what acts, and call none of it. */
 const TABLES = ["api/routes/all.ts", "host/real.ts"];
 
+/** The page of `cctl ui` runs in a browser: its components use each other, whether they call cctl or not. */
+const isPage = (file: string): boolean => file.startsWith("cctl/ui/page/");
+
 /** Edges from a file that decides to one that acts; without any, no longer way leads there either. */
 function decidersThatAct(sources: Sources): string[] {
   return [...sources]
-    .filter(([file]) => !isTest(file) && !isRoot(file) && !isEffectful(file) && !TABLES.includes(file))
+    .filter(([file]) => !isTest(file) && !isRoot(file) && !isEffectful(file) && !TABLES.includes(file) && !isPage(file))
     .flatMap(([file, text]) => {
       if (acts(text)) return DECIDING.test(file) ? [`${file}: acts`] : [];
       return edgesOf(file, text)
@@ -194,7 +198,7 @@ const lineCounts = (sources: Sources): (readonly [string, number])[] =>
 
 async function readSources(): Promise<Sources> {
   const sources = new Map<string, string>();
-  for (const file of findSources(root, ".ts")) {
+  for (const file of [...findSources(root, ".ts"), ...findSources(root, ".tsx")]) {
     sources.set(file, await Bun.file(join(root, file)).text());
   }
   return new Map([...sources].sort(([a], [b]) => (a < b ? -1 : 1)));
@@ -226,6 +230,21 @@ describe("architecture", () => {
     });
     expect(brokenImports(faults, levels)).toHaveLength(9);
     expect(brokenImports(sources, levels)).toEqual([]);
+  });
+
+  test("the page of cctl ui takes nothing of the program but its model, and nothing is taken of it", () => {
+    const crossings = (of: Sources): readonly string[] =>
+      [...of].flatMap(([file, text]) =>
+        edgesOf(file, text)
+          .filter(({ to }) => isPage(file) !== isPage(to) && !["cctl/ui/model.ts", "kit/result.ts"].includes(to))
+          .map(({ to }) => `${file}: imports ${to}`),
+      );
+    const faults = planted({
+      "cctl/ui/page/a.tsx": 'import { x } from "../../client.ts";\nimport { y } from "../model.ts";\n',
+      "cctl/ui/b.ts": 'import { x } from "./page/a.tsx";\n',
+    });
+    expect(crossings(faults)).toHaveLength(2);
+    expect(crossings(sources)).toEqual([]);
   });
 
   test("no cycles", () => {

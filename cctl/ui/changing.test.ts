@@ -1,0 +1,91 @@
+import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { StoryNode } from "../../test/stories/story-node.ts";
+import { type Session, type Site, documentOf, openSite, sessionOf } from "../../test/support/ui.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(60_000);
+
+const base = documentOf("n1");
+const changed = `${base}upgrades: { automatic: download }\n`;
+
+let site: Site;
+let node: StoryNode;
+let session: Session;
+
+beforeEach(async () => {
+  site = await openSite();
+  node = await site.addNode("n1");
+  session = await sessionOf(await site.ui());
+});
+afterEach(() => site.close());
+
+const recorded = (): string | undefined => node.state.baseline.get()?.document.text;
+const plan = (document: string, confirmWithin = "") =>
+  session.call("plan", { node: node.address, document, confirmWithin, ownsPatch: false });
+const apply = (id: string | undefined, typed = "n1") =>
+  session.call("apply", { node: node.address, plan: id ?? "", typed });
+
+async function applyAtTerminal(document: string, ...flags: string[]): Promise<void> {
+  const file = join(site.home, "node.yaml");
+  writeFileSync(file, document);
+  expect((await site.cctl("apply", "n1", "--file", file, "--yes", ...flags)).status).toBe(0);
+}
+
+test("only the plan that was shown last is applied, once, and only with the node's name", async () => {
+  const earlier = await plan(`${base}upgrades: { automatic: apply }\n`);
+  const { id } = await plan(changed);
+  await expect(apply(earlier.id)).rejects.toThrow("plan again");
+  for (const typed of ["", "yes", "n2"]) await expect(apply(id, typed)).rejects.toThrow("not the node's name");
+  expect(recorded()).toBe(base);
+  expect(await apply(id, " N1 ")).toEqual({ said: "applied: nothing restarted" });
+  expect(recorded()).toBe(changed);
+  await expect(apply(id)).rejects.toThrow("plan again");
+});
+
+test("a plan is not applied over what somebody applied after it was shown", async () => {
+  const { id } = await plan(changed);
+  const theirs = `${base}upgrades: { automatic: apply }\n`;
+  await applyAtTerminal(theirs);
+  await expect(apply(id)).rejects.toThrow("somebody applied in between");
+  expect(recorded()).toBe(theirs);
+});
+
+test("findings come with their lines, and there is nothing to apply of what is invalid, unchanged or unguarded", async () => {
+  const invalid = await plan(`\ufeff${base}adons: []\n`.replaceAll("\n", "\r\n"));
+  expect(invalid.findings).toMatchObject([{ severity: "error", line: 4, source: "adons: []" }]);
+  const guarded = await plan(`${base}api: { enabled: false }\n`);
+  expect(guarded.obstacle).toContain("api.enabled could lock you out");
+  expect([invalid.id, guarded.id, (await plan(base)).id]).toEqual([undefined, undefined, undefined]);
+  await expect(plan(base.replace("shop", "other"))).rejects.toThrow("cluster.name");
+});
+
+test("the time left is counted by the node's clock; keeping takes the name, taking back does not", async () => {
+  node.machine.clock.nowMs = () => Date.now() + 5 * 3_600_000;
+  const { waits = "" } = await apply((await plan(changed, "1h")).id);
+  const { running, faults } = await session.row("n1", (row) => row.running?.leftMs !== undefined);
+  expect([running, faults]).toMatchObject([{ id: waits, canKeep: true, canTakeBack: true }, []]);
+  expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
+  expect((await session.overview()).verdict.word).toBe("Not all is well: n1 waits for a confirmation.");
+  await expect(plan(base)).rejects.toThrow("waits to be confirmed");
+  const asks = { node: node.address, operation: waits };
+  await expect(session.call("keep", { ...asks, typed: "" })).rejects.toThrow("not the node's name");
+  expect(await session.call("undo", asks)).toBe("taken back: everything is as before");
+  expect([recorded(), node.state.operations.get(waits)?.phase]).toEqual([base, "cancelled"]);
+});
+
+test("below admin nothing is offered, and nothing is sent", async () => {
+  await applyAtTerminal(changed, "--confirm-within", "1h");
+  const dir = join(site.home, "bob");
+  await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "readonly");
+  const bob = await sessionOf(await site.ui(["--no-open", "--dir", dir]));
+  const row = await bob.row("n1");
+  expect(row).toMatchObject({ canChange: false, running: { canKeep: false, canTakeBack: false } });
+  const audited = node.state.audit.last().length;
+  const asks = { node: node.address, operation: row.running?.id ?? "" };
+  await expect(bob.call("undo", asks)).rejects.toThrow("403: that takes a certificate with the role admin");
+  await expect(bob.call("document", { node: node.address, which: "running" })).rejects.toThrow("403");
+  expect(node.state.audit.last()).toHaveLength(audited);
+  expect(await session.call("keep", { ...asks, typed: "n1" })).toBe("kept: nothing restarted");
+});

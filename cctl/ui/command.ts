@@ -1,0 +1,13 @@
+import type { CctlCommand } from "../context.ts";
+
+export const uiCommand: CctlCommand = {
+  words: ["ui"],
+  operands: "[ADDR…]",
+  summary: "a page in your browser for these nodes, or for all that are known here",
+  flags: [
+    { name: "port", value: "PORT", help: "of 127.0.0.1; default any free one" },
+    { name: "no-open", help: "start no browser; only write the file that leads to the page" },
+  ],
+  // The page and its server are loaded by this command alone.
+  run: async (context, given) => (await import("./ui.main.ts")).serveUi(context, given),
+};

@@ -1,0 +1,88 @@
+/** One request of the browser: past the guards, to an asset, a call or a feed. */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type AppError, formatError } from "../../kit/app-error.ts";
+import { parseJson } from "../../kit/json.ts";
+import { printable } from "../printable.ts";
+import { assets } from "./assets.ts";
+import type { Desk } from "./calls.ts";
+import { type Guards, guardHeaders } from "./guards.ts";
+import type { FeedLine, Problem } from "./model.ts";
+
+/** A document has at most 1 MiB, and JSON may double it. */
+const MAX_BODY_BYTES = 2 * 1024 * 1024;
+/** A page that reads its feed more slowly than the node writes is cut here, and begins anew. */
+const MAX_UNREAD_BYTES = 8 * 1024 * 1024;
+
+export interface Served {
+  readonly guards: Guards;
+  readonly desk: Desk;
+  /** A token was spent. */
+  readonly onAdmitted: () => Promise<unknown>;
+}
+
+export async function exchange(served: Served, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const { guards, desk } = served;
+  const { headers, method, url = "" } = request;
+  const refuse = (status: number, problem: string): void => send(response, status, { problem } satisfies Problem);
+  if (!guards.isOwnHost(headers)) return refuse(403, `this page is served as ${guards.origin} only`);
+  if (method === "GET") {
+    const asset = assets.get(url);
+    if (asset === undefined) return refuse(404, "there is no such page");
+    return void begin(response, 200, asset.type).end(asset.text);
+  }
+  if (method !== "POST") return refuse(405, "wanted GET or POST");
+  if (!guards.isOwnOrigin(headers)) return refuse(403, "only the page itself may call");
+  if (url !== "/session" && !guards.hasSession(headers)) return refuse(401, "this browser has no session");
+  const text = await readBody(request);
+  if (text === undefined) return refuse(413, "that is too large: a document has at most 1 MiB");
+  const body = parseJson(text);
+  if (url === "/session") {
+    const session = typeof body === "string" ? guards.admit(body) : undefined;
+    if (session === undefined) return refuse(401, "this link was used already, or is of another run");
+    await served.onAdmitted();
+    return send(response.setHeader("set-cookie", session.cookie), 200, session.key);
+  }
+  const gone = new AbortController();
+  response.on("close", () => gone.abort());
+  if (url === "/feed") return feed(desk, body, response, gone.signal);
+  const answer = await desk.call(url.replace(/^\/call\//, ""), body, gone.signal);
+  if (answer.ok) return send(response, 200, answer.value);
+  send(response, STATUS.get(answer.error.code) ?? 409, problemOf(answer.error));
+}
+
+const STATUS = new Map([
+  ["usage", 400],
+  ["not-authorised", 403],
+  ["not-offered", 404],
+]);
+
+async function feed(desk: Desk, wish: unknown, response: ServerResponse, gone: AbortSignal): Promise<void> {
+  begin(response, 200, "application/x-ndjson").flushHeaders();
+  const write = (line: FeedLine | Problem): void => {
+    if (response.writableLength > MAX_UNREAD_BYTES) response.destroy();
+    else if (!gone.aborted) response.write(`${JSON.stringify(line)}\n`);
+  };
+  const ended = await desk.feed(wish, write, gone);
+  if (!ended.ok) write(problemOf(ended.error));
+  response.end();
+}
+
+const problemOf = (error: AppError): Problem => ({ problem: printable(formatError(error), "line-feeds") });
+
+const begin = (response: ServerResponse, status: number, type: string): ServerResponse =>
+  response.writeHead(status, { ...guardHeaders, "content-type": `${type}; charset=utf-8` });
+
+export function send(response: ServerResponse, status: number, value: unknown): void {
+  begin(response, status, "application/json").end(JSON.stringify(value));
+}
+
+/** Undefined: too large. The rest is read and dropped, or a browser would not see the refusal. */
+async function readBody(request: IncomingMessage): Promise<string | undefined> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    size += chunk.length;
+    if (size <= MAX_BODY_BYTES) chunks.push(chunk);
+  }
+  return size > MAX_BODY_BYTES ? undefined : Buffer.concat(chunks).toString("utf8");
+}

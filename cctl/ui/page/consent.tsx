@@ -1,0 +1,40 @@
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+
+interface Props {
+  name: string;
+  verb: string;
+  isBusy: boolean;
+  onTyped: (typed: string) => Promise<void>;
+  children?: ComponentChildren;
+}
+
+/** What can't be taken back is done only with the node's name typed. cctl compares it too. */
+export function Consent({ name, verb, isBusy, onTyped, children }: Props) {
+  const [typed, setTyped] = useState("");
+  const isReady = !isBusy && typed.trim().toLowerCase() === name.toLowerCase();
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    if (isReady) void onTyped(typed);
+  };
+  return (
+    <form class="controls" onSubmit={submit}>
+      <label>
+        <span>
+          Type <b>{name}</b> to {verb.toLowerCase()} it
+        </span>
+        <input
+          value={typed}
+          onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+          autocomplete="off"
+          autocapitalize="off"
+          spellcheck={false}
+        />
+      </label>
+      <button class="primary" aria-disabled={!isReady}>
+        {verb}
+      </button>
+      {children}
+    </form>
+  );
+}

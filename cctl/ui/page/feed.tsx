@@ -1,0 +1,103 @@
+/** Logs or events as they come. The list follows its end until somebody scrolls up. */
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { FeedLine, FeedWish } from "../model.ts";
+import { pause, useWhileSeen } from "./hooks.ts";
+import { call, follow } from "./server.ts";
+import { Trouble } from "./text.tsx";
+
+const KEPT_LINES = 1_000;
+const AGAIN_AFTER_MS = 10_000;
+
+function useFeed(wish: FeedWish) {
+  const [lines, setLines] = useState<readonly (FeedLine & { readonly key: number })[]>([]);
+  const [trouble, setTrouble] = useState<string>();
+  const count = useRef(0);
+  useWhileSeen(
+    async (signal) => {
+      setLines([]);
+      setTrouble(undefined);
+      while (!signal.aborted) {
+        // Each feed begins with the node's last lines, which take the place of those that are shown.
+        const first = count.current;
+        const take = (more: readonly FeedLine[]): void => {
+          if (more.length === 0) return;
+          const keyed = more.map((line) => ({ ...line, key: count.current++ }));
+          setLines((old) => [...old.filter(({ key }) => key >= first), ...keyed].slice(-KEPT_LINES));
+          setTrouble(undefined);
+        };
+        const why = await follow(wish, take, signal);
+        if (!signal.aborted) setTrouble(why);
+        await pause(AGAIN_AFTER_MS);
+      }
+    },
+    [wish.unit],
+  );
+  return { lines, trouble };
+}
+
+export function Feed({ node, of }: Omit<FeedWish, "unit">) {
+  const [unit, setUnit] = useState("");
+  const [filter, setFilter] = useState("");
+  const { lines, trouble } = useFeed({ node, of, unit });
+  const list = useRef<HTMLDivElement>(null);
+  const isAtEnd = useRef(true);
+  useLayoutEffect(() => {
+    if (isAtEnd.current) list.current?.scrollTo(0, list.current.scrollHeight);
+  }, [lines, filter]);
+  const wanted = filter.trim().toLowerCase();
+  const shown = lines.filter(({ source, level, text }) => `${source} ${level} ${text}`.toLowerCase().includes(wanted));
+  return (
+    <section>
+      <div class="controls">
+        {of === "logs" && <Units node={node} onChosen={setUnit} />}
+        <label>
+          Filter
+          <input type="search" value={filter} onInput={({ currentTarget }) => setFilter(currentTarget.value)} />
+        </label>
+        <span class="quiet">
+          {shown.length} of {lines.length} lines, times in UTC
+        </span>
+      </div>
+      {trouble !== undefined && <Trouble text={trouble} />}
+      <div
+        class="feed"
+        role="log"
+        aria-label={of}
+        aria-live="off"
+        tabIndex={0}
+        ref={list}
+        onScroll={({ currentTarget: box }) =>
+          (isAtEnd.current = box.scrollHeight - box.scrollTop - box.clientHeight < 8)
+        }
+      >
+        {shown.map(({ key, at, source, level, text, tone }) => (
+          <div key={key}>
+            <span class="quiet">{at}</span>
+            <span class="quiet">{source}</span>
+            <span class={tone}>{level}</span>
+            <span>{text}</span>
+          </div>
+        ))}
+      </div>
+    </section>
+  );
+}
+
+function Units({ node, onChosen }: { node: string; onChosen: (unit: string) => void }) {
+  const [units, setUnits] = useState<readonly string[]>([]);
+  useWhileSeen(async (signal) => {
+    const answer = await call("units", { node }, signal);
+    if (answer.ok) setUnits(answer.value);
+  }, []);
+  return (
+    <label>
+      Unit
+      <select onChange={({ currentTarget }) => onChosen(currentTarget.value)}>
+        <option value="">all</option>
+        {units.map((unit) => (
+          <option key={unit}>{unit}</option>
+        ))}
+      </select>
+    </label>
+  );
+}

@@ -1,0 +1,65 @@
+/** One row a node. */
+import type { NodeRow } from "../model.ts";
+import { linkTo } from "./route.ts";
+import { State, Text } from "./text.tsx";
+
+const COLUMNS = [
+  ["is", "role"],
+  ["release", "release"],
+  ["kubernetes", "k0s"],
+  ["load", "load"],
+  ["sharedAddress", "shared address"],
+  ["up", "up"],
+] as const;
+
+export function Nodes({ nodes }: { nodes: readonly NodeRow[] }) {
+  const columns = COLUMNS.filter(([key]) => nodes.some(({ facts }) => facts?.[key]));
+  return (
+    <table class="nodes" aria-label="Nodes">
+      <thead>
+        <tr>
+          {["node", "state", "configuration", ...columns.map(([, title]) => title)].map((title) => (
+            <th scope="col">{title}</th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>
+        {nodes.map((node) => (
+          <Row key={node.address} node={node} columns={columns} />
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+function Row({ node, columns }: { node: NodeRow; columns: readonly (typeof COLUMNS)[number][] }) {
+  const { facts } = node;
+  return (
+    <tr>
+      <th scope="row">
+        <a href={linkTo(node)}>{node.name}</a>
+        {node.name !== node.address && <small>{node.address}</small>}
+      </th>
+      <td>
+        <State standing={node.state} />
+      </td>
+      {facts === undefined ? (
+        <td class="reason" colSpan={columns.length + 1}>
+          <Text line={node.faults[0]?.what ?? []} />
+        </td>
+      ) : (
+        <>
+          <td data-title="configuration">
+            <State standing={facts.config} />
+          </td>
+          {columns.map(([key, title]) => (
+            <td data-title={title}>
+              {facts[key] || null}
+              {key === "release" && facts.update !== undefined && <small>{facts.update} is available</small>}
+            </td>
+          ))}
+        </>
+      )}
+    </tr>
+  );
+}

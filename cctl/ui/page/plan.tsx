@@ -1,0 +1,42 @@
+import type { RefObject } from "preact";
+import type { Plan } from "../model.ts";
+import { useFocus } from "./hooks.ts";
+import { Listing, Trouble } from "./text.tsx";
+
+interface Props {
+  plan: Plan;
+  within: string;
+  editor: RefObject<HTMLTextAreaElement | null>;
+}
+
+export function PlanOf({ plan, within, editor }: Props) {
+  return (
+    <>
+      <h3 tabIndex={-1} ref={useFocus<HTMLHeadingElement>(plan)}>
+        Plan
+      </h3>
+      {plan.obstacle !== undefined && <Trouble text={plan.obstacle} />}
+      {plan.findings.map(({ severity, text, line, source }) => (
+        <div class={`notice finding ${severity === "error" ? "is-bad" : "is-warn"}`}>
+          <p>{text}</p>
+          {line !== undefined && (
+            <p>
+              <button onClick={() => editor.current && select(editor.current, line)}>line {line}</button>{" "}
+              <span class="code">{source}</span>
+            </p>
+          )}
+        </div>
+      ))}
+      {plan.listing.length > 0 && <Listing lines={plan.listing} />}
+      {plan.id !== undefined && within !== "" && <p>The node takes it back unless it is kept within {within}.</p>}
+    </>
+  );
+}
+
+function select(editor: HTMLTextAreaElement, line: number): void {
+  const lines = editor.value.split("\n");
+  const start = lines.slice(0, line - 1).reduce((sum, text) => sum + text.length + 1, 0);
+  editor.focus();
+  editor.setSelectionRange(start, start + (lines[line - 1]?.length ?? 0));
+  editor.scrollTop = (editor.scrollHeight * (line - 1)) / lines.length - editor.clientHeight / 2;
+}

@@ -1,0 +1,71 @@
+/** `cctl ui`: listens on loopback, writes the file that leads there, has a browser open it, and serves until Ctrl-C. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { type Server, createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { resolve } from "node:path";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { type Result, ok } from "../../kit/result.ts";
+import type { Arguments } from "../arguments.ts";
+import { type Context, exitStatus } from "../context.ts";
+import { openDesk } from "./calls.ts";
+import { type Served, exchange, send } from "./exchange.ts";
+import { openFleet } from "./fleet.ts";
+import { LOOPBACK, createGuards } from "./guards.ts";
+
+export async function serveUi(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+  const { io, files } = context;
+  const wanted = flags.get("port");
+  if (wanted !== undefined && !(/^[1-9]\d*$/.test(wanted) && Number(wanted) <= 65_535))
+    return fail("usage", `'${wanted}' is no port: wanted a number from 1 to 65535`);
+  const fleet = await openFleet(context, positionals);
+  if (!fleet.ok) return fleet;
+  const server = createServer();
+  const port = await listen(server, Number(wanted ?? 0));
+  if (!port.ok) return port;
+  const guards = createGuards(port.value, context.random);
+  const file = resolve(context.store.dir, `ui-${port.value}.html`);
+  const writeLink = () => files.write(file, linkPage(guards.link()), { mode: 0o600 });
+  const served: Served = { guards, desk: openDesk(context, fleet.value), onAdmitted: writeLink };
+  server.on("request", (request, response) => {
+    exchange(served, request, response).catch((thrown: unknown) => {
+      if (response.headersSent) response.destroy();
+      else send(response, 500, { problem: `the answer is not understood: ${String(thrown)}` });
+    });
+  });
+  try {
+    const written = await writeLink();
+    if (!written.ok) return written;
+    io.out(`the page is served on ${guards.origin} until Ctrl-C; this file lets a browser in:\n${file}\n`);
+    if (!flags.has("no-open")) openInBrowser(context, file);
+    if (!io.signal.aborted) await once(io.signal, "abort");
+    return ok(exitStatus.done);
+  } finally {
+    server.close();
+    server.closeAllConnections();
+    await files.remove(file);
+  }
+}
+
+function listen(server: Server, port: number): Promise<Result<number, AppError>> {
+  return new Promise((settle) => {
+    server.once("error", ({ code }: NodeJS.ErrnoException) => {
+      const why = code === "EADDRINUSE" ? "is in use" : `can't be listened on (${code})`;
+      settle(fail("listen", `port ${port} of ${LOOPBACK} ${why}`, { hint: "without --port a free one is taken" }));
+    });
+    server.listen(port, LOOPBACK, () => settle(ok((server.address() as AddressInfo).port)));
+  });
+}
+
+const linkPage = (link: string): string =>
+  `<!doctype html>\n<meta charset="utf-8">\n<meta http-equiv="refresh" content="0; url=${link}">\n<title>Corium</title>\n<a href="${link}">Open the page</a>\n`;
+
+/** Every user of the machine sees the arguments of a program, so it gets the file and never the link. */
+function openInBrowser({ io }: Context, file: string): void {
+  const program = process.platform === "darwin" ? "open" : "xdg-open";
+  const complain = (): void => io.err(`cctl: ${program} has started no browser; open that file in one\n`);
+  spawn(program, [file], { env: { ...io.env }, stdio: "ignore", detached: true })
+    .on("error", complain)
+    .on("exit", (status) => status === 0 || complain())
+    .unref();
+}

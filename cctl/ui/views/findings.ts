@@ -1,0 +1,13 @@
+import { type Finding, formatFinding } from "../../../kit/finding.ts";
+import { printable } from "../../printable.ts";
+import type { PlacedFinding } from "../model.ts";
+
+/** Each with the line of the document that it is about. */
+export function placeFindings(findings: readonly Finding[], document: string): readonly PlacedFinding[] {
+  const lines = document.split(/\r?\n/);
+  return findings.map(({ file: _file, column: _column, line, ...finding }) => ({
+    severity: finding.severity,
+    text: formatFinding(finding),
+    ...(line !== undefined && { line, source: printable(lines[line - 1] ?? "") }),
+  }));
+}

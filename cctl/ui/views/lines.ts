@@ -1,0 +1,40 @@
+/** Text for the page. Everything that a node said passes here, and has its control characters made visible. */
+import { printable } from "../../printable.ts";
+import type { Line, Span, Tone } from "../model.ts";
+
+export const span = (text: string, tone?: Tone): Span => ({ text: printable(text), ...(tone && { tone }) });
+
+export const line = (text: string | undefined, tone?: Tone): Line => (text === undefined ? [] : [span(text, tone)]);
+
+const TONES = new Map<string, Tone>([
+  ["1", "strong"],
+  ["2", "quiet"],
+  ["31", "bad"],
+  ["32", "good"],
+  ["33", "warn"],
+]);
+
+/** What cctl/text/ made with the paint `coloured`: the page says the same as the terminal. */
+export function linesOf(painted: string): readonly Line[] {
+  return painted
+    .trimEnd()
+    .split("\n")
+    .map((each) => {
+      // oxlint-disable-next-line no-control-regex
+      const parts = each.split(/\u001b\[(\d+)m/);
+      return parts.flatMap((text, at) =>
+        at % 2 === 1 || text === "" ? [] : span(text, TONES.get(parts[at - 1] ?? "")),
+      );
+    });
+}
+
+/** Commands stand between backticks, and call their node NODE or ADDR. */
+export const withCommands = (text: string, name: string): Line =>
+  text.split("`").map((part, at) =>
+    at % 2 === 0
+      ? span(part)
+      : span(
+          part.replace(/\b(NODE|ADDR)\b/, () => name),
+          "code",
+        ),
+  );

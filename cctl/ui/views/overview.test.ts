@@ -1,0 +1,81 @@
+import { expect, test } from "bun:test";
+import { waitingMessage } from "../../../apply/confirmation.ts";
+import type { NodeAnswer } from "../../../contract/wire.ts";
+import { fail } from "../../../kit/app-error.ts";
+import { ok } from "../../../kit/result.ts";
+import type { Operation } from "../../../state/model.ts";
+import type { Line } from "../model.ts";
+import type { Look, Seen } from "./look.ts";
+import { overviewOf } from "./overview.ts";
+
+const well: NodeAnswer = {
+  hostname: "n1",
+  machineID: "",
+  bootstrapped: true,
+  phase: "in-service",
+  os: { name: "Debian", kernel: "6", booted: { version: "0.1.0" } },
+  health: { verdict: "healthy", uptimeSeconds: 1, checks: [] },
+  management: {},
+  storage: { arrays: [], mounts: [] },
+  overlay: [],
+  config: { state: "in-sync", reasons: [] },
+};
+
+function seen(look: Partial<Look>, name = "n1"): Seen {
+  const whole = { status: ok(well), atMs: 0, monotonicMs: 0, ...look };
+  return { address: name, name, looks: 1, look: whole, ageMs: 1_000, isStale: false };
+}
+
+function watching(more: Partial<Operation>): Partial<Look> {
+  const requester = { kind: "local" } as const;
+  const base = { id: "op1", kind: "apply", steps: [], requester, version: "", createdAtMs: 0 } as const;
+  return { watched: { operation: { ...base, phase: "awaiting-confirmation", ...more }, doing: "apply", atMs: 0 } };
+}
+
+const rowOf = (look: Partial<Look>) => overviewOf([seen(look)], "admin").nodes[0];
+const words = (line: Line): string => line.map(({ text }) => text).join("");
+const faultsOf = (look: Partial<Look>) =>
+  rowOf(look)?.faults.map(({ subject, what, cure }) => [subject, words(what), words(cure)]);
+
+test("a fault has the node's own cure with its name put in, or else a next step; and is said once", () => {
+  const checks = [
+    { name: "volume a", ok: false, message: "locked; `cctl luks unlock NODE a` opens it" },
+    { name: "mount /a", ok: false, message: "not mounted" },
+    { name: "new kind", ok: false, message: "red\u001b[31m" },
+  ];
+  const health = { ...well.health, verdict: "degraded", checks } as const;
+  const config = { state: "drifted", reasons: ["/a is not mounted"] } as const;
+  expect(faultsOf({ status: ok({ ...well, health, config }) })).toEqual([
+    ["volume a", "locked", "cctl luks unlock n1 a opens it"],
+    ["mount /a", "not mounted", expect.stringContaining("cctl reboot n1")],
+    ["new kind", "red\\x1b[31m", expect.stringContaining("cctl logs n1")],
+  ]);
+});
+
+test("controllers that disagree are not well, although each is", () => {
+  const of = (name: string): Seen =>
+    seen({ status: ok({ ...well, hostname: name, config: { ...well.config, clusterDigest: name } }) }, name);
+  const { verdict, faults } = overviewOf([of("a"), of("b")], "admin");
+  expect(verdict.word).toBe("Not all is well: the controllers of a cluster disagree.");
+  expect(words(faults[0]?.cure ?? [])).toBe("cctl apply to all of them");
+});
+
+test("what this certificate can't confirm has no button for it", () => {
+  const newCa = { operatorCA: "" } as never;
+  const running = (message: string) => rowOf(watching({ message }))?.running;
+  expect(running(waitingMessage("op1", {}, 60_000))).toMatchObject({ leftMs: 59_000, canKeep: true });
+  for (const awaited of [{ newCa }, { newCa, isByConnection: true as const }])
+    expect(running(waitingMessage("op1", awaited, 60_000))).toMatchObject({ leftMs: 59_000, canKeep: false });
+  expect(running("written; waiting until every controller has it")).toMatchObject({
+    canKeep: false,
+    canTakeBack: true,
+  });
+});
+
+test("the time runs on while the change has cut the node off, and that it was taken back is told", () => {
+  const cutOff = { ...watching({ message: waitingMessage("op1", {}, 60_000) }), status: fail("unreachable", "silent") };
+  expect(rowOf(cutOff)?.running).toMatchObject({ leftMs: 59_000, canKeep: false, canTakeBack: false });
+  expect(faultsOf(watching({ phase: "rolled-back", failureReason: "it was not confirmed in time" }))).toEqual([
+    ["apply rolled-back", "it was not confirmed in time", "cctl operations n1 op1 says how far it came"],
+  ]);
+});

@@ -1,0 +1,133 @@
+/** One row for each node, and one sentence for all. */
+import type { NodeAnswer } from "../../../contract/wire.ts";
+import { type AppError, appError } from "../../../kit/app-error.ts";
+import type { OperatorRole } from "../../../kit/operator-role.ts";
+import { version } from "../../../kit/version.ts";
+import { duration, printable } from "../../printable.ts";
+import { skewOf } from "../../skew.ts";
+import { clusterDifferences, isAsWished } from "../../text/status.ts";
+import type { Fault, NodeRow, Overview, Standing } from "../model.ts";
+import { endedFault, errorFault, faultsOf } from "./faults.ts";
+import { line } from "./lines.ts";
+import { type Seen, hasFailed } from "./look.ts";
+import { runningOf } from "./running.ts";
+
+const ASKING: Standing = { word: "asking…", tone: "quiet" };
+
+interface Judged {
+  readonly row: NodeRow;
+  /** Absent where it gave none that is understood. */
+  readonly node?: NodeAnswer;
+}
+
+/** `warning`: as cctl prints it, with its hint on a second line. */
+export function overviewOf(all: readonly Seen[], role: OperatorRole | undefined, warning?: string): Overview {
+  const judged = all.map((seen) => judge(seen, role === "admin"));
+  const differing = clusterDifferences(judged.flatMap(({ node }) => node ?? []));
+  const faults = differing.map((text) => split("cluster", text, /; (?=cctl )/));
+  if (warning !== undefined) faults.push(split("certificate", warning.replace("cctl: warning: ", ""), /\n\s*hint: /));
+  const nodes = judged.map(({ row }) => row);
+  return { verdict: verdictOf(judged, differing.length > 0), nodes, faults, role: role ?? "no certificate", version };
+}
+
+function split(subject: string, text: string, at: RegExp): Fault {
+  const [what, cure] = text.trim().split(at);
+  return { subject, what: line(what), cure: line(cure) };
+}
+
+function judge(seen: Seen, isAdmin: boolean): Judged {
+  const { address, name, looks, look } = seen;
+  const bare = { address, name, looks, canChange: false, faults: [] };
+  const silent = (error: AppError): Judged => {
+    const state: Standing = { word: SILENCES.get(error.code) ?? "no status", tone: "bad" };
+    return { row: { ...bare, state, faults: [errorFault("no status", error)] } };
+  };
+  if (look === undefined) return { row: { ...bare, state: ASKING } };
+  try {
+    if (!look.status.ok) {
+      const running = runningOf(seen, false);
+      return { row: { ...silent(look.status.error).row, ...(running && { running }) } };
+    }
+    const node = look.status.value;
+    const skew = skewOf(version, node.os.booted.version);
+    const canChange = isAdmin && skew === undefined;
+    const running = runningOf(seen, canChange);
+    const faults = [...faultsOf(node, name)];
+    if (skew !== undefined) faults.push(errorFault("version", skew));
+    const last = look.watched?.operation;
+    if (last !== undefined && hasFailed(last)) faults.push(endedFault(last, name));
+    const state = seen.isStale ? ASKING : stateOf(node);
+    return { node, row: { ...bare, state, canChange, faults, facts: factsOf(node), ...(running && { running }) } };
+  } catch {
+    // One node's answer must not take the rows of the others away.
+    return silent(appError("protocol", "its status is not understood", { hint: "is it of a much newer version?" }));
+  }
+}
+
+const SILENCES = new Map([
+  ["unreachable", "unreachable"],
+  ["wrong-peer", "another machine"],
+  ["not-authorised", "not let in"],
+]);
+
+function stateOf({ phase, health: { verdict } }: NodeAnswer): Standing {
+  if (verdict !== "healthy") return { word: printable(verdict), tone: verdict === "degraded" ? "warn" : "bad" };
+  return phase === "in-service" ? { word: verdict, tone: "good" } : { word: printable(phase), tone: "warn" };
+}
+
+function factsOf(node: NodeAnswer): NonNullable<NodeRow["facts"]> {
+  const { config, kubernetes, ha, automatic } = node;
+  return {
+    is: printable([node.role, node.cluster].filter((part) => part !== undefined).join(" of ")),
+    config: { word: printable(config.state), tone: config.state === "in-sync" ? "good" : "warn" },
+    release: printable(node.os.booted.version),
+    ...(automatic?.available && { update: printable(automatic.available.version) }),
+    kubernetes: printable(`${kubernetes?.version ?? ""}${kubernetes?.standIn === true ? " (stand-in)" : ""}`),
+    load: loadOf(node),
+    sharedAddress: ha?.holder === true ? printable(`holds ${ha.vip}`) : "",
+    up: duration(node.health.uptimeSeconds),
+  };
+}
+
+/** The warmest sensor stands for all. */
+function loadOf({ usage }: NodeAnswer): string {
+  const { processor, memory, temperatures = [] } = usage ?? {};
+  const parts = [
+    processor?.busyPercent !== undefined && `cpu ${Math.round(processor.busyPercent)}\u00a0%`,
+    memory !== undefined && `memory ${Math.round(100 - (100 * memory.availableBytes) / memory.totalBytes)}\u00a0%`,
+    temperatures.length > 0 && `${Math.round(Math.max(...temperatures.map(({ celsius }) => celsius)))}\u00a0°C`,
+  ];
+  return parts.filter((part) => part !== false).join(", ");
+}
+
+/** Well is what `cctl status --check` calls so, and only where every node has just said it. */
+function verdictOf(all: readonly Judged[], doClustersDiffer: boolean): Standing {
+  const asked = all.filter(({ row }) => row.state === ASKING);
+  const known = all.filter((each) => !asked.includes(each));
+  const silent = known.filter(({ node }) => node === undefined);
+  const waiting = known.filter(({ node, row }) => node !== undefined && row.running?.leftMs !== undefined);
+  const unwell = known.filter(
+    (each) =>
+      each.node !== undefined && !isAsWished(each.node) && (!waiting.includes(each) || each.row.faults.length > 0),
+  );
+  const clauses = [
+    clause(silent, "gives no status", "give no status"),
+    clause(unwell, "needs attention", "need attention"),
+    clause(waiting, "waits for a confirmation", "wait for a confirmation"),
+    doClustersDiffer ? "the controllers of a cluster disagree" : undefined,
+  ].filter((text) => text !== undefined);
+  const open = clause(asked, "has not answered yet", "have not answered yet");
+  if (clauses.length > 0) {
+    const tone = known.some(({ row }) => row.state.tone === "bad") ? "bad" : "warn";
+    return { word: `Not all is well: ${[...clauses, ...(open === undefined ? [] : [open])].join(", ")}.`, tone };
+  }
+  if (open !== undefined) return { word: `No verdict so far: ${open}.`, tone: "quiet" };
+  if (all.length === 0) return { word: "No node is known here any more.", tone: "quiet" };
+  return { word: `All is well: ${clause(all, "is", "are")} healthy and in sync.`, tone: "good" };
+}
+
+function clause(nodes: readonly Judged[], one: string, several: string): string | undefined {
+  if (nodes.length === 0) return undefined;
+  const who = nodes.length > 2 ? `${nodes.length} nodes` : nodes.map(({ row }) => row.name).join(" and ");
+  return `${who} ${nodes.length === 1 ? one : several}`;
+}

@@ -1,0 +1,89 @@
+/** The STAND-INS that the browser looks at: real daemons, but their machines, disks, peers and logs are made up. */
+import type { NodeAnswer } from "../../contract/wire.ts";
+import { ok } from "../../kit/result.ts";
+import { blankDisk } from "../support/disks.ts";
+import { fakeJournal } from "../support/fake-journal.ts";
+import type { Site } from "../support/ui.ts";
+import type { StoryNode } from "./story-node.ts";
+
+const GIB = 2 ** 30;
+const SERIALS = ["S6PNNJ0W", "S6PNNJ0X", "S6PNNJ1A"] as const;
+
+const mirror = (isWhole: boolean): NodeAnswer["storage"]["arrays"] => [
+  {
+    name: "data",
+    level: "raid1",
+    state: isWhole ? "healthy" : "degraded",
+    active: isWhole ? 2 : 1,
+    expected: 2,
+    members: [
+      { device: "/dev/sda", serial: SERIALS[0], role: 0, state: "active" },
+      { device: "/dev/sdb", serial: SERIALS[1], state: isWhole ? "active" : "failed" },
+    ],
+  },
+];
+
+const overlay = (host: number): NodeAnswer["overlay"] => [
+  {
+    name: "wg0",
+    up: true,
+    addresses: [`10.9.0.${host}/24`],
+    listenPort: 51_820,
+    publicKey: Buffer.alloc(32, `key of ${host}`).toString("base64"),
+    peers: [
+      {
+        publicKey: Buffer.alloc(32, `key of ${3 - host}`).toString("base64"),
+        state: "up",
+        endpoint: `192.0.2.${3 - host}:51820`,
+        lastHandshake: "2026-01-31T12:00:00Z",
+        receivedBytes: 3 * GIB,
+        sentBytes: 2 * GIB,
+      },
+    ],
+  },
+];
+
+function furnish({ machine, services }: StoryNode, busy: number): void {
+  const own = { ...machine.clock };
+  machine.clock.monotonicMs = () => own.monotonicMs() + 12 * 86_400_000;
+  machine.put("/proc/stat", `cpu  ${busy} 0 0 ${100 - busy} 0 0 0 0 0 0\ncpu0 1 0 0 1 0 0 0 0 0 0\n`);
+  machine.put("/proc/meminfo", `MemTotal:       16777216 kB\nMemAvailable:   ${12_000_000 - busy * 150_000} kB\n`);
+  const disks = SERIALS.map((serial, at) => ({
+    ...blankDisk(
+      `/dev/sd${"abc"[at]}`,
+      { serial, model: "Stand-in 960", sizeBytes: 894 * GIB },
+      { bus: "sata", type: "ssd" },
+    ),
+    usable: at === 2,
+    reason: at === 2 ? "blank" : "member of array data",
+  }));
+  Object.assign(services.status, { disks: async () => ok(disks) });
+}
+
+export async function standIns(site: Site) {
+  const collectors = (host: number) => ({
+    arrays: async () => mirror(host === 1),
+    overlay: async () => overlay(host),
+    ha: async () => ({ vip: "192.0.2.100", holder: host === 1, others: host === 1 ? [] : ["52:54:00:00:00:01"] }),
+    mounts: async () => [
+      {
+        path: "/srv/data",
+        source: "/dev/md/data",
+        filesystem: "ext4",
+        mounted: true,
+        sizeBytes: 880 * GIB,
+        availableBytes: 612 * GIB,
+      },
+    ],
+  });
+  const healthy = await site.addNode("shop-1", collectors(1));
+  const degraded = await site.addNode("shop-2", collectors(2));
+  const dead = await site.addNode("shop-3");
+  await dead.close();
+  furnish(healthy, 12);
+  furnish(degraded, 31);
+  degraded.machine.put("/etc/hostname", "edited-by-hand\n");
+  const journal = fakeJournal();
+  healthy.machine.programs.set("journalctl", journal.journalctl);
+  return { healthy, degraded, dead, journal };
+}

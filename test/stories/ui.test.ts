@@ -1,0 +1,185 @@
+/**
+ * `cctl ui` in headless Chromium, against the stand-ins of ui-site.ts. The tests go on from one another.
+ * `CORIUM_PICTURES=write bun test ./test/stories/ui.test.ts` writes the pictures of docs/ui.md anew.
+ */
+import { afterAll, afterEach, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { type Browser, type Locator, type Page, chromium } from "playwright-core";
+import { type Site, type Ui, documentOf, openSite } from "../support/ui.ts";
+import { standIns } from "./ui-site.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const DESK = { width: 1200, height: 560 };
+const PHONE = { width: 375, height: 700 };
+const MARKUP = '<img src="/x" onerror="document.title=1"><b>bold</b>';
+const ADDON =
+  "addons:\n  - name: metallb\n    chart: oci://r.example.com/metallb\n    version: 0.14.9\n    namespace: lb\n";
+
+let site: Site;
+let nodes: Awaited<ReturnType<typeof standIns>>;
+let ui: Ui;
+let browser: Browser;
+let page: Page;
+const complaints: string[] = [];
+
+beforeAll(async () => {
+  const executablePath = Bun.which("chromium");
+  if (executablePath === null) throw new Error("chromium is not in PATH: apt-get install chromium");
+  site = await openSite();
+  nodes = await standIns(site);
+  ui = await site.ui();
+  browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic", "--disable-lcd-text"] });
+  page = await browser.newPage({ viewport: DESK });
+  page.setDefaultTimeout(60_000);
+  page.on("pageerror", ({ message }) => complaints.push(message));
+  page.on("console", (message) => message.type() === "error" && complaints.push(message.text()));
+});
+afterEach(() => expect(complaints.splice(0)).toEqual([]));
+afterAll(async () => {
+  await browser.close();
+  await site.close();
+});
+
+const link = (name: string): Locator => page.getByRole("link", { name, exact: true });
+const button = (name: string): Locator => page.getByRole("button", { name, exact: true });
+const shows = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
+const focused = (target: Locator): Locator => target.and(page.locator(":focus"));
+const rowOf = (text: string): Promise<string> => page.getByRole("row").filter({ hasText: text }).first().innerText();
+const nextRefresh = (): Promise<unknown> => page.waitForResponse("**/call/overview");
+
+async function tabTo(target: Locator, key = "Tab"): Promise<void> {
+  await target.waitFor();
+  for (let presses = 0; (await focused(target).count()) === 0; presses += 1) {
+    if (presses === 30) throw new Error(`${key} does not lead to ${String(target)}`);
+    await page.keyboard.press(key);
+  }
+}
+
+async function press(target: Locator, key = "Tab"): Promise<void> {
+  await tabTo(target, key);
+  await page.keyboard.press("Enter");
+}
+
+/** Nothing may stick out at the side. */
+async function picture(name: string, viewport = DESK, colorScheme: "light" | "dark" = "light"): Promise<void> {
+  await page.setViewportSize(viewport);
+  await page.emulateMedia({ colorScheme });
+  expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(viewport.width);
+  const path = join(import.meta.dir, `../../docs/ui/${name}.png`);
+  await page.screenshot({ fullPage: true, ...(process.env["CORIUM_PICTURES"] === "write" && { path }) });
+  await page.setViewportSize(DESK);
+}
+
+test("the file leads in; each node has its row, each fault its cure, and one sentence says it all", async () => {
+  await page.goto(pathToFileURL(ui.file).href);
+  await shows("Not all is well: shop-3 gives no status, shop-2 needs attention.");
+  expect([page.url(), await page.evaluate("document.cookie")]).toEqual([`${ui.origin}/`, ""]);
+  expect(await rowOf("shop-1")).toMatch(/healthy.*in-sync.*0\.1\.0.*v1\.36.*cpu 12.*holds 192\.0\.2\.100/s);
+  expect(await rowOf("shop-2")).toMatch(/degraded.*drifted/s);
+  expect(await rowOf("shop-3")).toMatch(/unreachable.*refuses the connection/s);
+  expect(await page.getByRole("listitem").first().innerText()).toMatch(/array data.*cctl disk replace shop-2 /s);
+  await picture("overview");
+  await picture("phone", PHONE, "dark");
+});
+
+test("a node's tabs: serials, the overlay and the shared address, the difference", async () => {
+  await link("shop-2: array data").click();
+  await shows("S6PNNJ1A");
+  expect(await rowOf("S6PNNJ0X")).toContain("failed");
+  await picture("storage", DESK, "dark");
+  await link("Network").click();
+  await shows("192.0.2.100, held by 52:54:00:00:00:01");
+  expect(await rowOf("192.0.2.1:51820")).toContain("up");
+  await link("Configuration").click();
+  await shows("+edited-by-hand");
+  await link("All nodes").click();
+});
+
+test("an apply by keyboard alone: a finding, the plan, the name, the time left, and it is kept", async () => {
+  const { keyboard } = page;
+  const editor = page.getByLabel("Document");
+  await press(link("shop-1"));
+  await press(link("Apply"));
+  await press(button("Load what it runs"));
+  await page.waitForFunction("document.querySelector('textarea').value !== ''");
+  await tabTo(editor);
+  await keyboard.press("Control+End");
+  await keyboard.type("adons: []");
+  await press(button("Plan"));
+  await press(button("line 4"));
+  await keyboard.insertText(ADDON);
+  await nextRefresh();
+  await nextRefresh();
+  expect(await focused(editor).inputValue()).toBe(documentOf("shop-1") + ADDON);
+  await tabTo(page.getByLabel("Confirm within"));
+  await keyboard.type("10m");
+  await press(button("Plan"));
+  await tabTo(page.getByLabel("Type shop-1 to apply it"));
+  await shows("restarts k0scontroller");
+  await keyboard.type("shop-");
+  expect(await button("Apply").isDisabled()).toBe(true);
+  await keyboard.type("1");
+  await picture("apply");
+  await keyboard.press("Enter");
+  await focused(page.getByLabel("Type shop-1 to keep it")).waitFor();
+  await keyboard.type("shop");
+  const timer = await page.getByRole("timer").innerText();
+  expect(timer).toMatch(/^\d+:\d\d until it is taken back$/);
+  await page.getByRole("timer").filter({ hasNotText: timer }).waitFor();
+  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(documentOf("shop-1"));
+  await keyboard.type("-1\n");
+  await shows("shop-1: kept: restarted k0scontroller");
+  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(documentOf("shop-1") + ADDON);
+});
+
+test("logs and events come live, and markup in them stays text", async () => {
+  const { healthy, journal } = nodes;
+  journal.write({ message: "there before" });
+  await link("Logs").click();
+  await shows("there before");
+  journal.write(
+    { message: `time="2026-01-31 12:00:00" level=warning msg="slow disk" component=etcd` },
+    { message: MARKUP },
+  );
+  await shows(MARKUP);
+  expect(await page.getByRole("log").innerText()).toMatch(/etcd\s+warning\s+slow disk/);
+  expect(await page.locator("main img, [role=log] b").count()).toBe(0);
+  await page.getByLabel("Filter").fill("ETCD");
+  await shows("1 of 3 lines");
+  await link("Events").click();
+  healthy.state.events.add({ atMs: Date.now(), kind: "test", severity: "error", message: `${MARKUP}\u202e` });
+  await shows(`${MARKUP}\\u202e`);
+});
+
+test("a hidden tab asks nothing and follows nothing", async () => {
+  const hide = (isHidden: boolean): Promise<unknown> =>
+    page.evaluate(`Object.defineProperty(document, "hidden", { value: ${isHidden}, configurable: true });
+      document.dispatchEvent(new Event("visibilitychange"))`);
+  await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().endsWith("/feed")), hide(true)]);
+  const asked: string[] = [];
+  page.on("request", (request) => asked.push(request.url()));
+  // Long enough for two calls of a page that is seen; a slow machine can only make this pass.
+  await Bun.sleep(2_500);
+  expect(asked).toEqual([]);
+  await Promise.all([nextRefresh(), page.waitForRequest("**/feed"), hide(false)]);
+});
+
+test("a readonly certificate sees nothing to apply with; when cctl ends, the page gives no verdict", async () => {
+  const dir = join(site.home, "bob");
+  await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "readonly");
+  const bobs = await site.ui(["shop-1", "--no-open", "--dir", dir]);
+  await page.goto(bobs.origin);
+  await shows("This browser is not let in");
+  await page.goto(pathToFileURL(bobs.file).href);
+  await shows("All is well: shop-1 is healthy and in sync.");
+  await link("shop-1").click();
+  await shows("processor");
+  expect([await link("Apply").count(), await page.getByRole("button").allInnerTexts()]).toEqual([0, ["Refresh"]]);
+  await bobs.stop();
+  await shows("it has ended");
+  expect(await page.getByRole("heading", { level: 1 }).innerText()).toContain("No verdict");
+  expect(complaints.splice(0).filter((text) => !text.startsWith("Failed to load resource"))).toEqual([]);
+});

@@ -1,0 +1,119 @@
+/** `cctl ui` in this process, with a store on disk and story nodes: real daemons on machines in memory. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { run } from "../../cctl/cctl.main.ts";
+import { type Calls, KEY_HEADER, type NodeRow, type Problem } from "../../cctl/ui/model.ts";
+import { realClock } from "../../host/clock.ts";
+import { realFiles } from "../../host/files.ts";
+import { realLargeFiles } from "../../host/large-files.ts";
+import { realRandom } from "../../host/random.ts";
+import type { Collectors } from "../../supervisor/status/status.ts";
+import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
+import { until } from "./until.ts";
+
+export const documentOf = (name: string): string => `role: single\ncluster: { name: shop }\nnode: { name: ${name} }\n`;
+
+export interface Ui {
+  readonly origin: string;
+  readonly file: string;
+  readonly token: () => string;
+  /** All that it has printed. */
+  readonly said: () => string;
+  readonly stop: () => Promise<number>;
+}
+
+export type Site = Awaited<ReturnType<typeof openSite>>;
+
+export async function openSite() {
+  const home = mkdtempSync(join(tmpdir(), "corium-ui-"));
+  const closers: (() => Promise<unknown>)[] = [];
+  let aheadMs = 0;
+  const clock = { ...realClock, monotonicMs: () => realClock.monotonicMs() + aheadMs };
+
+  function start(argv: readonly string[], env: Readonly<Record<string, string>> = {}) {
+    const stopping = new AbortController();
+    let said = "";
+    const say = (text: string): void => void (said += text);
+    const io = { out: say, err: say, readStdin: async () => "", isTerminal: false, columns: 80 };
+    const machine = { files: realFiles(), largeFiles: realLargeFiles, clock, random: realRandom };
+    const ended = run(argv, { ...io, env: { HOME: home, USER: "ann", ...env }, signal: stopping.signal }, machine);
+    return { ended, said: () => said, stopping };
+  }
+
+  async function cctl(...argv: readonly string[]): Promise<{ readonly status: number; readonly said: string }> {
+    const { ended, said } = start(argv);
+    return { status: await ended, said: said() };
+  }
+
+  await cctl("pki", "init");
+  return {
+    home,
+    cctl,
+    /** Makes it later for cctl. */
+    pass: (ms: number): void => void (aheadMs += ms),
+    /** In service. */
+    async addNode(name: string, collectors: Partial<Collectors> = {}, text = documentOf(name)): Promise<StoryNode> {
+      const node = await startStoryNode(collectors);
+      // Whoever follows it must not make its days fly by.
+      const own = { ...node.machine.clock };
+      node.machine.clock.nowMs = () => Date.now();
+      node.machine.clock.sleep = (ms, signal) => own.sleep(ms, signal).then(() => Bun.sleep(Math.min(ms, 100)));
+      const claim = ["--code", node.code(), "--fingerprint", node.fingerprint, "--name", name];
+      const enrolled = await cctl("enroll", node.address, ...claim);
+      if (enrolled.status !== 0) throw new Error(enrolled.said);
+      node.bootstrap(text);
+      let closed: Promise<void> | undefined;
+      const close = (): Promise<void> => (closed ??= node.close());
+      closers.push(close);
+      return { ...node, close };
+    },
+    async ui(argv: readonly string[] = ["--no-open"], env: Readonly<Record<string, string>> = {}): Promise<Ui> {
+      const { ended, said, stopping } = start(["ui", ...argv], env);
+      const stop = (): Promise<number> => (stopping.abort(), ended);
+      closers.push(stop);
+      await until("cctl ui says something", async () => said() !== "", { everyMs: 10 });
+      return { ...servedBy(said()), said, stop };
+    },
+    async close(): Promise<void> {
+      for (const close of closers.toReversed()) await close();
+      rmSync(home, { recursive: true });
+    },
+  };
+}
+
+/** From what `cctl ui` has printed. */
+export function servedBy(said: string): Pick<Ui, "origin" | "file" | "token"> {
+  const [, origin, file] = /(http:\S+) .*\n(.*)\n/.exec(said) ?? [];
+  if (origin === undefined || file === undefined) throw new Error(said);
+  return { origin, file, token: () => /#token=([\w-]+)/.exec(readFileSync(file, "utf8"))?.[1] ?? "" };
+}
+
+export type Session = Awaited<ReturnType<typeof sessionOf>>;
+
+/** Does what the page does, without a browser. */
+export async function sessionOf({ origin, token }: Pick<Ui, "origin" | "token">) {
+  const entered = await fetch(`${origin}/session`, { method: "POST", headers: { origin }, body: `"${token()}"` });
+  const cookie = entered.headers.get("set-cookie")?.split(";")[0] ?? "";
+  const headers = { origin, cookie, [KEY_HEADER]: (await entered.json()) as string };
+  const post = (path: string, body: unknown): Promise<Response> =>
+    fetch(origin + path, { method: "POST", headers, body: JSON.stringify(body) });
+  /** Throws what is refused. */
+  async function call<Name extends keyof Calls>(name: Name, asks: Calls[Name]["asks"]): Promise<Calls[Name]["gets"]> {
+    const response = await post(`/call/${name}`, asks);
+    const value: unknown = await response.json();
+    if (!response.ok) throw new Error(`${response.status}: ${(value as Problem).problem}`);
+    return value as Calls[Name]["gets"];
+  }
+  const overview = () => call("overview", { isUrgent: false });
+  /** Once it is as wanted; default: once the node was heard of. */
+  const row = (name: string, isWanted = (found: NodeRow): boolean => found.looks > 0): Promise<NodeRow> =>
+    until(
+      `the row of ${name}`,
+      async () => (await overview()).nodes.find((each) => each.name === name && isWanted(each)),
+      {
+        everyMs: 20,
+      },
+    );
+  return { headers, post, call, overview, row };
+}
