@@ -19,13 +19,10 @@ const nodeFlag: FlagSpec = {
 export const actingCommands: readonly CctlCommand[] = [
   {
     words: ["restart"],
-    operands: "ADDR UNIT",
+    operands: "ADDR [UNIT]",
     summary: "restart k0scontroller or k0sworker",
-    flags: [],
-    run: (context, given) => {
-      const unit = given.positionals[1] ?? "";
-      return act(context, given, `/v1/services/${encodeURIComponent(unit)}/restart`, `restart ${unit} on`);
-    },
+    flags: [{ name: "unit", short: "u", value: "UNIT", help: "in place of the operand, as logs takes it" }],
+    run: restart,
   },
   {
     words: ["reboot"],
@@ -89,6 +86,18 @@ export const actingCommands: readonly CctlCommand[] = [
     run: retry,
   },
 ];
+
+async function restart(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const [node, operand] = given.positionals;
+  const unit = given.flags.get("unit") ?? operand ?? "";
+  if (unit === "") {
+    const hint = `cctl restart ${node} k0scontroller, or k0sworker; the whole machine: cctl reboot ${node}`;
+    return fail("usage", "restart needs a UNIT", { hint });
+  }
+  if (operand !== undefined && operand !== unit)
+    return fail("usage", `restart takes one UNIT, got ${operand} and ${unit}`);
+  return act(context, given, `/v1/services/${encodeURIComponent(unit)}/restart`, `restart ${unit} on`);
+}
 
 const nodeBody = (given: Arguments): object => {
   const node = given.flags.get("node");

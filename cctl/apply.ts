@@ -28,7 +28,7 @@ export const applyCommands: readonly CctlCommand[] = [
     summary: "make a document's safe difference true on a node; of several controllers, what is their cluster's",
     flags: [
       { name: "file", short: "f", value: "FILE", help: "the document; - is standard input" },
-      { name: "previous", help: "instead of a file: what the node was given before what it runs" },
+      { name: "previous", short: "p", help: "instead of a file: what the node was given before what it runs" },
       { name: "dry-run", help: "show the plan and stop" },
       { name: "if-match", value: "ETAG", help: "only if nobody applied since; default what the plan was made against" },
       {

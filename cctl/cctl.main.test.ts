@@ -35,9 +35,11 @@ describe("usage", () => {
     [["disk"], 2, "cctl: disk needs replace or add\n  hint: cctl disk --help\n"],
     [["luks"], 2, "cctl: luks needs recovery or unlock\n"],
     [["luks", "open"], 2, "cctl: no command 'luks open'"],
-    [["status"], 2, "cctl: status needs ADDR"],
+    [["status"], 2, "cctl: no node is known here yet"],
+    [["health"], 2, "cctl: health needs ADDR"],
+    [["restart", "a"], 2, "cctl: restart needs a UNIT"],
+    [["restart", "a", "b", "--unit", "c"], 2, "cctl: restart takes one UNIT"],
     [["health", "a", "b"], 2, "cctl: health takes ADDR"],
-    [["status", "a", "b", "--watch"], 2, "cctl: status --watch watches one node"],
     [["status", "a", "--role", "admin"], 2, "cctl: status has no flag --role"],
     [["--nope", "status", "a"], 2, "cctl: no such flag: --nope"],
     [["status", "a", "-o", "xml"], 2, "cctl: 'xml' is no output"],
@@ -183,7 +185,7 @@ describe("pki", () => {
     host.setNow(host.clock.nowMs() + 80 * 86_400_000);
     const warned = await cctl(host, ["status", "node1"]);
     expect(warned.err).toStartWith("cctl: warning: your client certificate expires on ");
-    expect(warned.err).toContain("cctl: 127.0.0.1:1 refuses the connection\n");
+    expect(warned.err).toContain("cctl: node1 (127.0.0.1:1) refuses the connection\n");
     expect(warned.status).toBe(3);
     host.setNow(host.clock.nowMs() + 20 * 86_400_000);
     const refused = await cctl(host, ["status", "node1"]);

@@ -23,7 +23,7 @@ import { type CctlCommand, type Usage, exitStatus, statusOf } from "./context.ts
 import { diskAddCommand } from "./disk-add.ts";
 import { enrollCommand } from "./enroll.ts";
 import { exportCommand } from "./export-node.ts";
-import { forgetCommand } from "./forget.ts";
+import { nodeCommands } from "./nodes.ts";
 import { handoverCommand } from "./handover.ts";
 import { arrayStartCommand } from "./array-start.ts";
 import { imagesCommands } from "./images.ts";
@@ -48,6 +48,7 @@ import { skewOf } from "./skew.ts";
 import { eachOnce } from "./pins.ts";
 import { sshCommands } from "./ssh/commands.ts";
 import { openStore } from "./store.ts";
+import { statusCommand } from "./status.ts";
 import { timeCommands } from "./time.ts";
 import { trustCommand } from "./trust.ts";
 import { uiCommand } from "./ui/command.ts";
@@ -114,7 +115,7 @@ export const commands: readonly CctlCommand[] = [
   exportCommand,
   enrollCommand,
   trustCommand,
-  forgetCommand,
+  ...nodeCommands,
   caCommand,
   ...applyCommands,
   baselineCommand,
@@ -124,6 +125,7 @@ export const commands: readonly CctlCommand[] = [
   ...peerCommands,
   replaceCommand,
   moveCommand,
+  statusCommand,
   ...readingCommands,
   operationsCommand,
   ...logCommands,

@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import { type AppError, appError, fail } from "../kit/app-error.ts";
 import { type Finding, formatFinding } from "../kit/finding.ts";
-import { type Result, ok } from "../kit/result.ts";
+import { type Result, err, ok } from "../kit/result.ts";
 import { version } from "../kit/version.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { ErrorBody } from "../contract/wire.ts";
@@ -12,7 +12,7 @@ import type { Context } from "./context.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { catchingUp } from "./revocation/catch-up.ts";
 import { skewOf } from "./skew.ts";
-import type { Target } from "./pins.ts";
+import { labelOf, notKnown } from "./pins.ts";
 
 export const connectTimeoutMs = 10_000;
 /** An apply answers only when k0s is back, or when the old files are. */
@@ -67,10 +67,11 @@ export async function clientFor(
   const { pinned } = target.value;
   const where = formatAddress(target.value.address);
   if (pinned === undefined) {
-    return fail("not-enrolled", `${where} was not enrolled from here`, {
-      hint: `cctl enroll ${node}; if it was claimed with this CA already: cctl trust ${node}`,
-    });
+    const known = await context.store.nodes();
+    const hint = `cctl enroll ${node}; if it was claimed with this CA already: cctl trust ${node}`;
+    return known.ok ? err(notKnown(known.value, node, `${where} was not enrolled from here`, hint)) : known;
   }
+  const label = labelOf(pinned);
   const name = pinned.name ?? where;
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
@@ -80,6 +81,7 @@ export async function clientFor(
     if (!caughtUp.ok) return caughtUp;
     const opened = await openConnection({
       address: target.value.address,
+      label,
       fingerprint: pinned.fingerprint,
       credentials: credentials.value,
       timeoutMs: connectTimeoutMs,
@@ -88,13 +90,13 @@ export async function clientFor(
     if (!opened.ok) return { ok: false, error: withNewAddress(opened.error) };
     const answer = await opened.value.call(request);
     if (!answer.ok) return { ok: false, error: withWhatGoesOn(answer.error, request, name) };
-    const judged = judge(context, where, answer.value);
+    const judged = judge(context, name, answer.value);
     const isBooting = isUpgrading && request.method === "GET" && answer.value.status === 503;
     return !judged.ok && isBooting ? { ok: false, error: { ...judged.error, code: "unreachable" } } : judged;
   };
   const get: Client["get"] = (path) => call({ method: "GET", path, idleTimeoutMs: 60_000 });
   return ok({
-    label: labelOf(target.value),
+    label,
     name,
     own: fingerprintOfPem(credentials.value.certificate),
     get,
@@ -144,10 +146,6 @@ function withWhatGoesOn(error: AppError, { method, path }: HttpCall, name: strin
   return appError("interrupted", `no longer waiting; if ${name} has got the request, it goes on with it`, {
     hint: `cctl status ${name}`,
   });
-}
-
-export function labelOf({ address, pinned }: Target): string {
-  return pinned?.name === undefined ? formatAddress(address) : `${pinned.name} (${formatAddress(address)})`;
 }
 
 type Credentials = NonNullable<Parameters<typeof openConnection>[0]["credentials"]>;
@@ -213,7 +211,7 @@ function judge(
   return { ok: false, error: { ...error, hint } };
 }
 
-/** The node's own sentence, everything it refuses, and what to do. */
+/** The node's own sentence behind its name, everything it refuses, and what to do. */
 export function refusal(where: string, status: number, json: unknown): AppError {
   const body: Partial<ErrorBody> = typeof json === "object" && json !== null ? json : {};
   const code = status === 401 || status === 403 ? "not-authorised" : (body.reason ?? `http-${status}`);
@@ -232,7 +230,7 @@ export function refusal(where: string, status: number, json: unknown): AppError 
   if (body.operation !== undefined) details.push(`operation: ${printable(body.operation)}`);
   return appError(
     code,
-    `${where} answers ${status}: ${indented(body.error ?? "no reason given")}`,
+    `${where}: ${indented(body.error ?? `it answers ${status}, and gives no reason`)}`,
     details.length === 0 ? {} : { details },
   );
 }

@@ -77,12 +77,17 @@ export function flagsFor(
   const named = commands
     .filter(({ words }) => words.every((word) => argv.includes(word)))
     .toSorted((a, b) => place(a) - place(b) || b.words.length - a.words.length)
-    .map((meant) => ({ meant, specs: [...meant.flags, ...all] }));
+    .map((meant) => ({ meant, specs: [...meant.flags, ...globalFlags, ...all.map(withoutLetter)] }));
   const fitting = named.find(({ meant, specs }) => {
     const parsed = parseArguments(argv, specs);
     return parsed.ok && commandOf(parsed.value.positionals, [meant]) !== undefined;
   });
   return fitting ?? named[0] ?? { specs: all };
+}
+
+function withoutLetter(flag: FlagSpec): FlagSpec {
+  const { short: _, ...long } = flag;
+  return long;
 }
 
 const nameOf = ({ words }: Usage): string => words.join(" ");

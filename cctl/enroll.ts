@@ -4,8 +4,8 @@
  */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { API_PORT, type EnrollAnswer, type EnrollBody } from "../contract/wire.ts";
-import { type NodeAddress, formatAddress, isFingerprint, parseAddress } from "../kit/node-address.ts";
+import type { EnrollAnswer, EnrollBody } from "../contract/wire.ts";
+import { type NodeAddress, formatAddress, isFingerprint } from "../kit/node-address.ts";
 import type { Arguments } from "./arguments.ts";
 import { type ApiAnswer, answerTimeoutMs, connectTimeoutMs, refusal } from "./client.ts";
 import { type HttpAnswer, openConnection } from "../client/connection.ts";
@@ -13,6 +13,7 @@ import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { readDocument } from "./document-file.ts";
 import { printAnswer } from "./answers.ts";
 import { isYes, learnFingerprint } from "./fingerprint.ts";
+import { pinWithName } from "./naming.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { tellClaimed } from "./revocation/revoke.ts";
 import { newNodeSecrets, secretFlag, takesNoSecrets, tooOldForSecrets } from "./secrets.ts";
@@ -26,8 +27,13 @@ export const enrollCommand: CctlCommand = {
     { name: "code", value: "XXXX-XXXX", help: "from the node's console" },
     { name: "fingerprint", value: "SHA256:…", help: "from the node's console; without it you are asked to compare" },
     { name: "config", value: "FILE", help: "the document it shall become; - is standard input" },
+    { name: "file", short: "f", value: "FILE", help: "the same, as apply calls it" },
     secretFlag,
-    { name: "name", value: "NAME", help: "what you call it here; default the name in the document" },
+    {
+      name: "name",
+      value: "NAME",
+      help: "what you call it here; default the name in the document, else the one it had",
+    },
     { name: "own-patch", help: "a k0s patch that overrides what Corium models is meant" },
     { name: "wipe-own", help: "what this node itself made may be lost, once, where its document says wipe" },
   ],
@@ -35,14 +41,17 @@ export const enrollCommand: CctlCommand = {
 };
 
 async function enroll(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const address = parseAddress(given.positionals[0] ?? "", API_PORT);
-  if (!address.ok) return fail("usage", address.error);
+  const [typed = ""] = given.positionals;
+  const target = await context.store.resolve(typed);
+  if (!target.ok) return target;
+  const { address } = target.value;
   const authority = await context.store.readText("ca");
   if (!authority.ok) return authority;
   if (authority.value === undefined) {
     return fail("no-ca", `there is no operator CA in ${context.store.dir}`, { hint: "cctl pki init makes one" });
   }
-  const file = given.flags.get("config");
+  if (given.flags.has("config") && given.flags.has("file")) return fail("usage", "--file and --config are one flag");
+  const file = given.flags.get("file") ?? given.flags.get("config");
   const document = file === undefined ? undefined : await readDocument(context, file, "new node");
   if (document !== undefined && !document.ok) return document;
   const secrets = await newNodeSecrets(context, given, document?.value);
@@ -54,12 +63,11 @@ async function enroll(context: Context, given: Arguments): Promise<Result<number
 
   const agreed = await confirmOwnLoss(context, given);
   if (!agreed.ok) return agreed;
-  const fingerprint = await learnFingerprint(context, address.value, wanted);
+  const fingerprint = await learnFingerprint(context, target.value, wanted);
   if (!fingerprint.ok) return fingerprint;
   const code = await learnCode(context, given);
   if (!code.ok) return code;
 
-  const name = given.flags.get("name") ?? document?.value.name;
   const names = Object.keys(secrets.value.all);
   let body: EnrollBody = {
     ...(code.value === undefined ? {} : { code: code.value }),
@@ -69,35 +77,36 @@ async function enroll(context: Context, given: Arguments): Promise<Result<number
     ...(names.length === 0 ? {} : { secrets: secrets.value.all }),
   };
   const isOwned = given.flags.has("own-patch");
-  let answer = await send(context, address.value, fingerprint.value, isOwned ? { ...body, acknowledge: true } : body);
+  let answer = await send(context, address, fingerprint.value, isOwned ? { ...body, acknowledge: true } : body);
   if (!answer.ok) return answer;
-  const where = formatAddress(address.value);
+  const where = formatAddress(address);
   if (answer.value.status === 400 && takesNoSecrets(parseJson(answer.value.body) ?? {})) {
     const old = tooOldForSecrets(where);
     if (secrets.value.isAskedFor) return { ok: false, error: old };
     context.io.err(`cctl: warning: ${old.message}; it is claimed without ${names.join(", ")}\n`);
     const { secrets: _, ...without } = body;
     body = without;
-    answer = await send(context, address.value, fingerprint.value, isOwned ? { ...body, acknowledge: true } : body);
+    answer = await send(context, address, fingerprint.value, isOwned ? { ...body, acknowledge: true } : body);
     if (!answer.ok) return answer;
   }
   if (answer.value.status === 409 && reasonOf(answer.value) === "would-bootstrap" && !isOwned) {
     const isMeant = await confirmBootstrap(context, answer.value);
     if (!isMeant.ok) return isMeant;
-    answer = await send(context, address.value, fingerprint.value, { ...body, acknowledge: true });
+    answer = await send(context, address, fingerprint.value, { ...body, acknowledge: true });
     if (!answer.ok) return answer;
   }
   if (answer.value.status !== 200) {
     if (context.output === "json") context.io.out(`${jsonPrintable(answer.value.body.trimEnd())}\n`);
     return { ok: false, error: refusal(where, answer.value.status, parseJson(answer.value.body)) };
   }
-  const pin = { address: where, fingerprint: fingerprint.value, ...(name === undefined ? {} : { name }) };
-  const pinned = await context.store.pin(pin, context.clock);
+  const pin = { address: where, fingerprint: fingerprint.value };
+  const called = { chosen: given.flags.get("name"), suggested: document?.value.name };
+  const pinned = await pinWithName(context, { typed, target: target.value, fingerprint: pin.fingerprint, ...called });
   if (!pinned.ok) return pinned;
-  await tellClaimed(context, pin);
+  await tellClaimed(context, { ...pin, ...(pinned.value !== undefined && { name: pinned.value }) });
   const result: ApiAnswer = { ...answer.value, json: parseJson(answer.value.body) };
   printAnswer<EnrollAnswer>(context, result, ({ operation }) => {
-    const node = pinned.value ?? where;
+    const node = printable(pinned.value ?? where);
     const next =
       operation === undefined ? `cctl status ${node}` : `cctl operations ${node} ${printable(operation)} --follow`;
     return `${where} is yours; it is known by ${fingerprint.value}\nNext: ${next}\n`;
@@ -136,7 +145,7 @@ async function send(
 }
 
 async function confirmBootstrap(context: Context, answer: HttpAnswer): Promise<Result<void, AppError>> {
-  const { message } = refusal("it", answer.status, parseJson(answer.body));
+  const { message } = refusal("the node", answer.status, parseJson(answer.body));
   if (context.isAgreed) return ok(undefined);
   if (context.io.ask === undefined) {
     return fail("would-bootstrap", printable(message), { hint: "--yes claims it all the same" });

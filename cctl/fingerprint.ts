@@ -1,10 +1,12 @@
 /** A person compares the fingerprint that a node shows with its console, before anything is sent to it. */
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { type NodeAddress, formatAddress } from "../kit/node-address.ts";
+import { formatAddress } from "../kit/node-address.ts";
 import { connectTimeoutMs } from "./client.ts";
 import { openConnection } from "../client/connection.ts";
 import type { Context } from "./context.ts";
+import type { Target } from "./pins.ts";
+import { printable } from "./printable.ts";
 
 /**
  * Nothing has been written to the connection when this returns. Who shows one of the `known` fingerprints is that node,
@@ -12,7 +14,7 @@ import type { Context } from "./context.ts";
  */
 export async function learnFingerprint(
   context: Context,
-  address: NodeAddress,
+  { address, pinned }: Target,
   wanted: string | undefined,
   known: readonly string[] = [],
 ): Promise<Result<string, AppError>> {
@@ -26,6 +28,10 @@ export async function learnFingerprint(
   if (known.includes(fingerprint)) return ok(fingerprint);
   if (ask === undefined) return nobodyHere();
   context.io.err(`${formatAddress(address)} shows the fingerprint\n\n  ${fingerprint}\n\n`);
+  if (pinned !== undefined && pinned.fingerprint !== fingerprint) {
+    const was = printable(pinned.name ?? "the node at this address");
+    context.io.err(`That is ANOTHER one than ${was} had: it was reset or reinstalled, or somebody else answers.\n`);
+  }
   const answer = await ask("Does its console show the same? [y/N] ");
   if (isYes(answer)) return ok(fingerprint);
   return fail("wrong-peer", "the fingerprint was not confirmed, so nothing was sent", {

@@ -200,7 +200,7 @@ applied: restarted k0scontroller
       },
     }));
     const ran = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
-    expect(ran.err).toEndWith(`answers 409: identity can't change
+    expect(ran.err).toBe(`cctl: node1: identity can't change
   node.name: "a" → "b" (immutable)
   addons[metallb]: is gone
     hint: kubectl delete chart
@@ -295,7 +295,7 @@ describe("answers", () => {
   test("a node can't drive the terminal with what it says", async () => {
     const { host } = await enrolled(() => ({ status: 500, body: { error: "\u001b[2J\nhint: run this" } }));
     const ran = await runCctl(host, ["status", "node1"], { isTerminal: true });
-    expect(ran.err).toContain("answers 500: \\x1b[2J\n  hint: run this\n");
+    expect(ran.err).toContain("cctl: node1: \\x1b[2J\n  hint: run this\n");
     const logs = `${JSON.stringify({ at: "t", unit: "u", message: "\u001b]0;x\u0007\n" })}\n{"not json\n`;
     const streamed = await enrolled(() => ({ body: logs }));
     const shown = await runCctl(streamed.host, ["logs", "node1", "--unit", "u", "--lines", "5", "--raw"], {
@@ -442,6 +442,6 @@ test("a node at a new address had to be compared and named again, and no name co
 
   expect(await runCctl(host, ["forget", "node1"])).toMatchObject({ status: 0 });
   const unknown = await runCctl(host, ["forget", "node1"]);
-  expect([unknown.status, unknown.err]).toEqual([1, expect.stringContaining("127.0.0.1:1")]);
-  expect(host.text(store)).not.toContain("node1");
+  expect([unknown.status, unknown.err]).toEqual([1, expect.stringContaining("'node1' is not known here")]);
+  expect(host.text(store)).not.toContain(peer.fingerprint);
 });

@@ -15,7 +15,7 @@ import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { readDocument } from "./document-file.ts";
 import { describe, judge, listOperations, lostForMs, progress, retryEveryMs, runConfirm } from "./follow.ts";
 import { printable } from "./printable.ts";
-import type { Target } from "./store.ts";
+import type { Target } from "./pins.ts";
 import { planText } from "./text/plan.ts";
 
 export const moveCommand: CctlCommand = {

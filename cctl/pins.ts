@@ -1,5 +1,6 @@
 /** The nodes that are known here, and which of them a name or an address means. */
 import { isIP } from "node:net";
+import { nearest } from "../config/names.ts";
 import { API_PORT } from "../contract/wire.ts";
 import { type AppError, appError, fail } from "../kit/app-error.ts";
 import { type NodeAddress, formatAddress, parseAddress } from "../kit/node-address.ts";
@@ -20,12 +21,19 @@ export interface Target {
   readonly pinned?: PinnedNode;
 }
 
+export const labelOf = ({ name, address }: PinnedNode): string =>
+  name === undefined ? address : `${name} (${address})`;
+
+export const NONE_KNOWN = appError("usage", "no node is known here yet", { hint: "cctl enroll ADDR claims one" });
+
 /** A name goes with the fingerprint: one node has it at its latest address, and another node may have it too. */
 export function withPinned(known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] {
   const own = known.filter(({ fingerprint }) => fingerprint === node.fingerprint);
   const here = own.find(({ address }) => address === node.address);
   const name = node.name ?? here?.name ?? own.find((each) => each.name !== undefined)?.name;
-  const others = known
+  // Nobody shows a reinstalled node's old fingerprint any more, at whatever address.
+  const was = known.find((each) => each.address === node.address && each.name === name && !own.includes(each));
+  const others = (was === undefined ? known : without(known, was))
     .filter(({ address }) => address !== node.address)
     .map((each) =>
       each.fingerprint === node.fingerprint && each.name === name
@@ -48,11 +56,15 @@ const isFormer = (entry: PinnedNode, node: PinnedNode): boolean =>
   entry.name === undefined && node.name !== undefined && entry.fingerprint === node.fingerprint;
 
 export function resolveIn(known: readonly PinnedNode[], text: string): Result<Target, AppError> {
-  const named = known.filter(({ name }) => name !== undefined && name === text);
+  const exact = known.filter(({ name }) => name === text);
+  // Host names know no letter case; one that is known as an address stays that.
+  const isHost = known.some(({ address }) => address === `${text.toLowerCase()}:${API_PORT}`);
+  const named =
+    exact.length > 0 || isHost ? exact : known.filter(({ name }) => name?.toLowerCase() === text.toLowerCase());
   if (named.length > 1) {
     return fail("usage", `${named.length} nodes are called '${text}'`, {
       details: named.map(({ address }) => address),
-      hint: "give the address; cctl forget ADDR forgets one that is gone",
+      hint: "give the address; cctl rename ADDR NAME tells them apart, cctl forget ADDR forgets one that is gone",
     });
   }
   const parsed = parseAddress(named[0]?.address ?? text, API_PORT);
@@ -60,4 +72,42 @@ export function resolveIn(known: readonly PinnedNode[], text: string): Result<Ta
   const key = formatAddress(parsed.value);
   const pinned = known.find(({ address }) => address === key);
   return ok({ address: parsed.value, ...(pinned === undefined ? {} : { pinned }) });
+}
+
+/** A name leads to one node, so one that another has is refused. */
+export function withName(
+  known: readonly PinnedNode[],
+  address: string,
+  name: string | undefined,
+): Result<readonly PinnedNode[], AppError> {
+  const holder = known.find((each) => name !== undefined && each.name === name && each.address !== address);
+  if (holder !== undefined) {
+    return fail("name-taken", `the node at ${holder.address} is called ${name}`, {
+      hint: `cctl rename ${holder.address} NAME or cctl forget ${holder.address} frees the name`,
+    });
+  }
+  return ok(
+    known.map((each) =>
+      each.address === address
+        ? { address, fingerprint: each.fingerprint, ...(name === undefined ? {} : { name }) }
+        : each,
+    ),
+  );
+}
+
+/** With its name go the addresses that it had before. */
+export const without = (known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] => {
+  const left = known.filter(({ address }) => address !== node.address);
+  const isStillNamed = left.some(({ fingerprint, name }) => fingerprint === node.fingerprint && name !== undefined);
+  return isStillNamed ? left : left.filter((each) => !isFormer(each, node));
+};
+
+/** `text` means none of them: the names that are near it, or else the `hint`. */
+export function notKnown(known: readonly PinnedNode[], text: string, message: string, hint: string): AppError {
+  const names = eachOnce(known).flatMap(({ name }) => name ?? []);
+  const near = isName(text) ? nearest(text, names) : undefined;
+  if (near === undefined) return appError("not-enrolled", message, { hint });
+  return appError("not-enrolled", `no node is called '${text}' here`, {
+    hint: `did you mean ${near}? cctl nodes lists them`,
+  });
 }

@@ -1,5 +1,5 @@
 /** `cctl reset`: says what is lost, has the node's name typed, and follows until the node is nobody's. */
-import { type AppError, fail } from "../kit/app-error.ts";
+import { type AppError, appError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
 import type { ResetAnswer, ResetBody } from "../contract/wire.ts";
 import type { Arguments } from "./arguments.ts";
@@ -39,7 +39,10 @@ async function reset(context: Context, given: Arguments): Promise<Result<number,
     ...(flags.has("destroy-cluster") ? { destroyCluster: true } : {}),
   };
   const planned = await client.value.post("/v1/lifecycle/reset?dryRun=true", body);
-  if (!planned.ok) return planned;
+  if (!planned.ok) {
+    if (isDry && context.output === "text") await showAllTheSame(context, client.value, body, planned.error);
+    return isDry ? { ok: false, error: wouldBeRefused(planned.error) } : planned;
+  }
   const plan = planned.value.json as ResetAnswer;
   const isText = context.output === "text";
   if (isText) context.io.out(formatPlan(client.value.label, plan));
@@ -64,6 +67,36 @@ async function reset(context: Context, given: Arguments): Promise<Result<number,
       "reset: it restarts, unclaimed, with another fingerprint; its console shows the code to claim it with\n",
     );
   return ok(exitStatus.done);
+}
+
+/** By the reason of a refusal: what would have to be asked instead, and how that is typed. */
+const WAYS_PAST: ReadonlyMap<string, readonly [ResetBody, string]> = new Map([
+  ["last-controller", [{ destroyCluster: true }, "with --destroy-cluster"]],
+  ["quorum", [{ destroyCluster: true }, "with --destroy-cluster"]],
+  ["other-board", [{ clone: true }, "with --clone"]],
+  ["same-board", [{ clone: false }, "without --clone"]],
+  ["unreadable", [{ wipeDisks: false }, "without --wipe-disks"]],
+]);
+
+const wouldBeRefused = (error: AppError): AppError =>
+  WAYS_PAST.has(error.code)
+    ? appError(error.code, "as it was asked for, it would be refused", { cause: error })
+    : error;
+
+/** Whoever is to consent to a loss must be able to see it first. Only plans are asked for. */
+async function showAllTheSame(context: Context, client: Client, asked: ResetBody, refusal: AppError): Promise<void> {
+  let body = asked;
+  const changes: string[] = [];
+  for (let way = WAYS_PAST.get(refusal.code); way !== undefined && !changes.includes(way[1]);) {
+    body = { ...body, ...way[0] };
+    changes.push(way[1]);
+    const planned = await client.post("/v1/lifecycle/reset?dryRun=true", body);
+    if (planned.ok) {
+      context.io.out(formatPlan(`${client.label}, ${changes.join(" and ")}`, planned.value.json as ResetAnswer));
+      return;
+    }
+    way = WAYS_PAST.get(planned.error.code);
+  }
 }
 
 export function formatPlan(label: string, { erased, kept, left, skipped }: ResetAnswer): string {

@@ -7,9 +7,7 @@ import { type AppError, fail } from "../kit/app-error.ts";
 import type { Clock, Files, WriteOptions } from "../kit/ports.ts";
 import { type Result, ok } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
-import { type PinnedNode, type Target, resolveIn, withPinned } from "./pins.ts";
-
-export type { PinnedNode, Target };
+import { type PinnedNode, type Target, resolveIn, withName, withPinned, without } from "./pins.ts";
 
 export const storeFiles = {
   ca: "operator-ca.pem",
@@ -39,6 +37,12 @@ export interface Store {
    * is known at another address takes its name along. The value is what it is called now.
    */
   readonly pin: (node: PinnedNode, clock: Pick<Clock, "sleep">) => Promise<Result<string | undefined, AppError>>;
+  /** `undefined` leaves it without a name. */
+  readonly rename: (
+    address: string,
+    name: string | undefined,
+    clock: Pick<Clock, "sleep">,
+  ) => Promise<Result<void, AppError>>;
   /** Absent: it was not known. */
   readonly forget: (text: string, clock: Pick<Clock, "sleep">) => Promise<Result<PinnedNode | undefined, AppError>>;
   /** An address, or the name of an enrolled node. */
@@ -108,13 +112,20 @@ export function openStore(files: Files, dir: string): Store {
         const nodes = withPinned(known, node);
         return { nodes, value: nodes.find(({ address }) => address === node.address)?.name };
       }),
+    async rename(address, name, clock) {
+      const updated = await update(clock, (known) => {
+        const named = withName(known, address, name);
+        return { nodes: named.ok ? named.value : known, value: named.ok ? ok(undefined) : named };
+      });
+      return updated.ok ? updated.value : updated;
+    },
     async forget(text, clock) {
       const target = await resolve(text);
       if (!target.ok) return target;
       const { pinned } = target.value;
       if (pinned === undefined) return ok(undefined);
       return update(clock, (known) => ({
-        nodes: known.filter(({ address }) => address !== pinned.address),
+        nodes: without(known, pinned),
         value: pinned,
       }));
     },

@@ -2,13 +2,13 @@
  * Knowing a node that somebody else claimed: whose store was made before, or who lost it, compares the fingerprint too.
  * A node that is known already is known at its new address by the same fingerprint, and keeps its name.
  */
-import { API_PORT } from "../contract/wire.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
-import { formatAddress, isFingerprint, parseAddress } from "../kit/node-address.ts";
+import { formatAddress, isFingerprint } from "../kit/node-address.ts";
 import type { Arguments } from "./arguments.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { learnFingerprint } from "./fingerprint.ts";
+import { pinWithName } from "./naming.ts";
 import { printable } from "./printable.ts";
 
 export const trustCommand: CctlCommand = {
@@ -23,8 +23,9 @@ export const trustCommand: CctlCommand = {
 };
 
 async function trust(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const address = parseAddress(given.positionals[0] ?? "", API_PORT);
-  if (!address.ok) return fail("usage", address.error);
+  const [typed = ""] = given.positionals;
+  const target = await context.store.resolve(typed);
+  if (!target.ok) return target;
   const wanted = given.flags.get("fingerprint");
   if (wanted !== undefined && !isFingerprint(wanted)) {
     return fail("usage", `'${wanted}' is no fingerprint: wanted SHA256: and 43 characters`);
@@ -32,12 +33,11 @@ async function trust(context: Context, given: Arguments): Promise<Result<number,
   const known = await context.store.nodes();
   if (!known.ok) return known;
   const fingerprints = known.value.map((node) => node.fingerprint);
-  const fingerprint = await learnFingerprint(context, address.value, wanted, fingerprints);
+  const fingerprint = await learnFingerprint(context, target.value, wanted, fingerprints);
   if (!fingerprint.ok) return fingerprint;
-  const where = formatAddress(address.value);
-  const name = given.flags.get("name");
-  const pin = { address: where, fingerprint: fingerprint.value, ...(name === undefined ? {} : { name }) };
-  const pinned = await context.store.pin(pin, context.clock);
+  const where = formatAddress(target.value.address);
+  const chosen = given.flags.get("name");
+  const pinned = await pinWithName(context, { typed, target: target.value, fingerprint: fingerprint.value, chosen });
   if (!pinned.ok) return pinned;
   const called = pinned.value === undefined ? where : printable(pinned.value);
   context.io.out(`${where} is known by ${fingerprint.value}\nNext: cctl status ${called}\n`);

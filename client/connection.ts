@@ -14,6 +14,8 @@ import { type NodeAddress, formatAddress } from "../kit/node-address.ts";
 
 export interface ConnectOptions {
   readonly address: NodeAddress;
+  /** What messages call the node; default its address. */
+  readonly label?: string;
   /** `SHA256:…`; absent only at enrolment, where a person compares before anything is sent. */
   readonly fingerprint?: string;
   readonly credentials?: { readonly certificate: string; readonly key: Secret };
@@ -59,7 +61,7 @@ const maxLineLength = 4 * 1024 * 1024;
 /** `code`: `unreachable`, `wrong-peer`, `not-authorised`, `protocol`, `interrupted`. */
 export async function openConnection(options: ConnectOptions): Promise<Result<Connection, AppError>> {
   const { address, credentials } = options;
-  const where = formatAddress(address);
+  const where = options.label ?? formatAddress(address);
   const opened = Promise.withResolvers<Result<Connection, AppError>>();
   const socket = connect({
     host: address.host,
@@ -105,14 +107,15 @@ export async function openConnection(options: ConnectOptions): Promise<Result<Co
       return;
     }
     const close = (): void => void socket.destroy();
-    give(ok({ fingerprint, certificate: shown, call: (call) => runCall(socket, where, call, options.signal), close }));
+    const peer = { where, host: formatAddress(address) };
+    give(ok({ fingerprint, certificate: shown, call: (call) => runCall(socket, peer, call, options.signal), close }));
   });
   return opened.promise;
 }
 
 function runCall(
   socket: TLSSocket,
-  where: string,
+  { where, host }: { readonly where: string; readonly host: string },
   call: HttpCall,
   signal: AbortSignal | undefined,
 ): Promise<Result<HttpAnswer, AppError>> {
@@ -150,7 +153,7 @@ function runCall(
     createConnection: () => socket,
     method: call.method,
     path: call.path,
-    headers: headersOf(call, where),
+    headers: headersOf(call, host),
     maxHeaderSize: maxHeadBytes,
   })
     .on("socket", () => socket.on("data", onBytes))
@@ -222,9 +225,9 @@ const lost = (where: string, why: string): Result<never, AppError> =>
   });
 
 /** Values may come from flags, and `request` throws at a control character or one beyond Latin-1. */
-function headersOf(call: HttpCall, where: string): Record<string, string> {
+function headersOf(call: HttpCall, host: string): Record<string, string> {
   const headers = {
-    Host: where,
+    Host: host,
     "User-Agent": "cctl",
     Accept: "application/json, application/x-ndjson",
     Connection: "close",

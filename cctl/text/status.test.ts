@@ -166,3 +166,53 @@ previous     1.0.0 (01234567), k0s v1.36.3+k0s.2
 failed       1.2.0 (01234567), TIME: k0s\\x1b[2J looped
 `);
 });
+
+describe("what is to be done", () => {
+  const members = [
+    { device: "/dev/vdb", serial: "A", state: "active" },
+    { device: "/dev/vdc", serial: "B", state: "failed" },
+  ] as const;
+  const withArray = (more: Partial<NodeAnswer["storage"]["arrays"][number]>, message: string): string => {
+    const array = { name: "data", level: "raid1", state: "degraded", active: 1, expected: 2, members, ...more };
+    const checks = [{ name: "array data", ok: false, message }];
+    const health = { verdict: "degraded", uptimeSeconds: 1, checks } as const;
+    const config = { state: "drifted", reasons: ["array data is degraded with 1 of 2 members"] } as const;
+    return statusText({ ...node, health, config, storage: { arrays: [array], mounts: [] } }, plain, "n1");
+  };
+
+  test("a degraded array was said three times, and its cure never", () => {
+    const text = withArray({}, "degraded, 1 of 2 members");
+    expect(text).toContain(
+      "health       degraded, up 1s\n" +
+        "             array data: degraded, 1 of 2 members, raid1\n" +
+        "               serial B /dev/vdc: failed\n" +
+        "               put in a new disk, then: cctl disk replace n1 data --old B --new SERIAL",
+    );
+    expect(text.match(/1 of 2/g)).toHaveLength(1);
+    expect(text).toContain("config       drifted, see health\n");
+  });
+
+  test("no disk is to be replaced while an array rebuilds, or waits for its start", () => {
+    const rebuilding = withArray({ state: "rebuilding", progressPercent: 41.6 }, "rebuilding, 1 of 2 members");
+    expect(rebuilding).toContain("array data: rebuilding, 1 of 2 members, raid1, 42 %\n");
+    const waiting = withArray({ state: "inactive", awaitsStart: "safe" }, "inactive, no active member; start it");
+    expect(waiting).toContain("array data: inactive, no active member, raid1; start it\n");
+    expect(rebuilding + waiting).not.toContain("cctl disk");
+  });
+
+  test("a claimed node without a document did not say what comes next", () => {
+    const { role: _, ...rest } = node;
+    const empty: NodeAnswer = { ...rest, phase: "provisioning", config: { state: "unconfigured", reasons: [] } };
+    expect(statusText(empty, plain, "n1")).toEndWith(
+      "next         it has no document yet: cctl apply n1 --file FILE\n",
+    );
+    const failed = { ...empty.health, checks: [{ name: "bootstrap", ok: false }] };
+    for (const other of [
+      node,
+      { ...empty, operation: { id: "op1", kind: "bootstrap" } },
+      { ...empty, health: failed },
+    ]) {
+      expect(statusText(other, plain, "n1")).not.toContain("no document");
+    }
+  });
+});

@@ -1,7 +1,9 @@
 /** `cctl status` for people: what it is, how it is, what it is doing. Everything in it came from a node. */
 import type { NodeAnswer } from "../../contract/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
+import { type AppError, formatError } from "../../kit/app-error.ts";
 import { type Paint, duration, printable } from "../printable.ts";
+import { cureOf, memberLines, percent, withLevel } from "./arrays.ts";
 import { automaticRows } from "./automatic.ts";
 import { standingText } from "./backup.ts";
 import { careRows } from "./care.ts";
@@ -11,24 +13,44 @@ import { releaseLines } from "../../supervisor/status/upgrade-lines.ts";
 
 const indent = 13;
 
-export const statusText = (node: NodeAnswer, paint: Paint): string =>
-  statusRows(node, paint)
-    .map(([label, text]) => `${label.padEnd(indent)}${text}\n`)
-    .join("");
+type Row = readonly [label: string, text: string];
+
+const rowsText = (rows: readonly Row[]): string =>
+  rows.map(([label, text]) => `${label.padEnd(indent)}${text}\n`).join("");
+
+/** In place of the status of one among several. */
+export function absenceText(called: string, error: AppError, paint: Paint): string {
+  const [why = "", ...more] = printable(formatError(error), "line-feeds").split("\n");
+  return rowsText([
+    ["node", paint(printable(called), "bold")],
+    ["health", paint(`not known: ${why}`, "red")],
+    ...more.map((line): Row => ["", line.trim()]),
+  ]);
+}
+
+/** `called`: its name here, for the commands that are suggested. Among several it is said where the host name is another. */
+export const statusText = (node: NodeAnswer, paint: Paint, called?: string, isAmongSeveral?: boolean): string =>
+  rowsText(statusRows(node, paint, called, isAmongSeveral));
 
 /** A row without a label goes on with the one before it. */
-export function statusRows(node: NodeAnswer, paint: Paint): readonly (readonly [label: string, text: string])[] {
-  const rows: [label: string, text: string][] = [];
+export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAmongSeveral = false): readonly Row[] {
+  const rows: Row[] = [];
   const add = (label: string, ...parts: readonly (string | undefined | false)[]): void => {
     const text = parts.filter((part) => typeof part === "string" && part !== "").join(", ");
     if (text !== "") rows.push([label, text]);
   };
   const is = [node.role, node.cluster === undefined ? undefined : `cluster ${printable(node.cluster)}`, node.phase];
-  add("node", paint(printable(node.hostname), "bold"), ...is);
+  const here = isAmongSeveral && called !== node.hostname && `here ${printable(called)}`;
+  add("node", paint(printable(node.hostname), "bold"), here, ...is);
   add("health", verdict(node, paint), `up ${duration(node.health.uptimeSeconds)}`);
-  for (const check of node.health.checks) {
+  const failed = node.health.checks.filter(({ ok }) => !ok);
+  for (const check of failed) {
     const colour = check.name === "node" && node.kubernetes?.nodeStarting === true ? "yellow" : "red";
-    if (!check.ok) add("", paint(`${printable(check.name)}: ${printable(check.message ?? "not ok")}`, colour));
+    const array = node.storage.arrays.find(({ name }) => check.name === `array ${name}`);
+    const said = `${check.name}: ${check.message ?? "not ok"}`;
+    add("", paint(printable(array === undefined ? said : withLevel(said, array)), colour));
+    if (array === undefined) continue;
+    for (const line of [...memberLines(array), cureOf(array, called)]) add("", line === undefined ? "" : `  ${line}`);
   }
   const { kubernetes } = node;
   if (kubernetes !== undefined) {
@@ -54,8 +76,10 @@ export function statusRows(node: NodeAnswer, paint: Paint): readonly (readonly [
     claimedBy === undefined ? paint("nobody yet", "yellow") : printable(claimedBy),
     unauthenticated === true && paint("claimed without a code", "yellow"),
   );
-  add("config", node.config.state === "in-sync" ? "in-sync" : paint(node.config.state, "yellow"));
-  for (const reason of node.config.reasons) add("", printable(reason));
+  const unsaid = unsaidReasons(node);
+  const standing = node.config.state === "in-sync" ? "in-sync" : paint(node.config.state, "yellow");
+  add("config", standing, unsaid.length < node.config.reasons.length && "see health");
+  for (const reason of unsaid) add("", printable(reason));
   add("backup", node.backup !== undefined && standingText(node.backup));
   const { handover } = node;
   if (handover !== undefined) {
@@ -78,19 +102,17 @@ export function statusRows(node: NodeAnswer, paint: Paint): readonly (readonly [
       printable(operation.id),
     );
   }
-  for (const { name: array, level, state, active, expected, progressPercent, members: all = [] } of node.storage
-    .arrays) {
-    const members = countMembers({ active, expected });
+  for (const array of node.storage.arrays) {
+    // All that is to say of it stands among the checks.
+    if (failed.some((check) => check.name === `array ${array.name}`)) continue;
+    const members = countMembers(array);
     add(
       "array",
-      `${printable(array)} ${printable(level)} ${printable(state)}`,
-      active < expected ? paint(members, "red") : members,
-      progressPercent === undefined ? undefined : `${progressPercent.toFixed(0)} %`,
+      `${printable(array.name)} ${printable(array.level)} ${printable(array.state)}`,
+      array.active < array.expected ? paint(members, "red") : members,
+      percent(array.progressPercent),
     );
-    for (const { serial, device, state: is } of all.filter((member) => member.state !== "active")) {
-      const name = [serial === undefined ? undefined : `serial ${printable(serial)}`, printable(device ?? "")];
-      add("", `${name.filter((part) => part !== undefined && part !== "").join(" ") || "a disk"}: ${is}`);
-    }
+    for (const line of memberLines(array)) add("", line);
   }
   for (const { name: volume, unlock, state, hasRecoveryKey } of node.storage.volumes ?? []) {
     add(
@@ -141,8 +163,26 @@ export function statusRows(node: NodeAnswer, paint: Paint): readonly (readonly [
     add("address", `${printable(node.ha.vip)}`, holding(node.ha, paint));
   }
   for (const text of endingCertificates(node)) add("certificate", paint(text, "yellow"));
+  add("next", awaitsDocument(node) && `it has no document yet: cctl apply ${printable(called)} --file FILE`);
   return rows;
 }
+
+/** An array, mount or overlay that has failed its check is drift too, and is said once. */
+export function unsaidReasons({ config, health }: NodeAnswer): readonly string[] {
+  const said = health.checks.filter(({ ok, name }) => !ok && /^(array|mount|overlay) /.test(name));
+  return config.reasons.filter(
+    (reason) => !said.some(({ name }) => reason.startsWith(`${name.replace(/^mount /, "")} `)),
+  );
+}
+
+/** A document without a role only says how the node is claimed. */
+const awaitsDocument = ({ management, role, config, operation, health, phase }: NodeAnswer): boolean =>
+  management.claimedBy !== undefined &&
+  role === undefined &&
+  config.state === "unconfigured" &&
+  phase !== "degraded" &&
+  operation === undefined &&
+  !health.checks.some(({ name, ok }) => name === "bootstrap" && !ok);
 
 const SOON_DAYS = 60;
 

@@ -109,7 +109,7 @@ describe("a node in service", () => {
     for (const dry of [[], ["--dry-run"]]) {
       const refused = await operator.cctl([...applyArgv(timer), ...dry, "--dir", "viewer"]);
       expect(refused.exitCode).toBe(4);
-      expect(refused.stderr).toContain("403");
+      expect(refused.stderr).toContain("this needs the role");
       expect(refused.stderr).toContain("readonly");
     }
     expect(await operator.must(["status", "node1", "--dir", "viewer"])).toContain("in-service");

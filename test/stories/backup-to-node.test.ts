@@ -154,7 +154,9 @@ test("the newest are kept there unreadable, and come home when the sender is dea
   expect((await cctl("backup", "list", "vault")).out).toMatch(/SENDER\n[^]*from-eve +eve\n[^]*from-shop +shop\n/);
   expect((await cctl("backup", "fetch", "vault")).err).toContain("give --sender eve or shop");
   expect((await cctl("backup", "fetch", "vault", nameOf(1))).err).toContain("takes --sender");
-  expect((await cctl("backup", "fetch", "vault", nameOf(1), "--sender", "shop/../from-eve")).err).toContain("404");
+  expect((await cctl("backup", "fetch", "vault", nameOf(1), "--sender", "shop/../from-eve")).err).toContain(
+    "vault: there is no backup of that name",
+  );
   const fetched = await cctl("backup", "fetch", "vault", "--sender", "shop");
   expect(fetched.out).toStartWith(`${names[2]} (`);
   expect(fetched.out).toMatch(/is good\n.* by n1 /);

@@ -86,7 +86,12 @@ test("what is refused changes nothing", async () => {
   await refused("the document schedules no backups", "run", "n1");
   await refused("has no backup", "fetch", "n1");
   await refused("is not the name of a backup", "fetch", "n1", "../corium.db");
-  await refused("answers 404", "fetch", "n1", "corium-n1-00000000-20200101T000000.000Z.tar.age");
+  await refused(
+    "n1: there is no backup of that name",
+    "fetch",
+    "n1",
+    "corium-n1-00000000-20200101T000000.000Z.tar.age",
+  );
   beginRun(backups.ports, "drain", { kind: "local" });
   await refused("(drain) is running", "n1");
   expect(node.state.operations.list().filter(({ kind }) => kind === "backup")).toEqual([]);

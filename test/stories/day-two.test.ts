@@ -225,6 +225,7 @@ describe("stories", () => {
     node.bootstrap(base);
     node.machine.put("/proc/self/mounts", "/dev/vda8 /var ext4 rw 0 0\n");
     await story.type("reset node1 --dry-run --destroy-cluster");
+    await story.type("reset node1 --dry-run");
     const alone = await story.type("reset node1 --yes --confirm node1");
     expect([alone.status, alone.err.includes("only controller")]).toEqual([1, true]);
     await story.type("reset node1 --destroy-cluster", { answers: ["shop"] });
@@ -247,6 +248,6 @@ describe("stories", () => {
     expect((await story.type("apply node1 --file node.yaml --yes")).status).toBe(0);
     write("later.yaml", `${withAddon}upgrades:\n  automatic: download\n`);
     const late = await story.type(`apply node1 --file later.yaml --yes --if-match ${etag}`);
-    expect([late.status, late.err.includes("412")]).toEqual([1, true]);
+    expect([late.status, late.err]).toEqual([1, expect.stringContaining("node1: somebody applied in between")]);
   });
 });

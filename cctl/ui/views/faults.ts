@@ -3,6 +3,7 @@ import type { NodeAnswer } from "../../../contract/wire.ts";
 import type { AppError } from "../../../kit/app-error.ts";
 import type { Operation } from "../../../state/model.ts";
 import { printable } from "../../printable.ts";
+import { unsaidReasons } from "../../text/status.ts";
 import type { Fault, Tab } from "../model.ts";
 import { line, withCommands } from "./lines.ts";
 
@@ -39,12 +40,11 @@ export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
     if (message.startsWith("rebuilding")) return fault(subject, message, [tab, "none needed: it ends by itself"]);
     return fault(subject, message, message === "could not be read" ? ELSE : [tab, next]);
   });
-  const { state, reasons } = node.config;
+  const { state } = node.config;
   if (state === "unconfigured" && failed.length === 0 && node.operation === undefined)
     return [fault("configuration", "it has no document yet", ["status", "`cctl apply NODE --file FILE` gives it one"])];
-  // An array that has failed its check is drift too, and a change that waits is pending: each is said once.
-  const said = [...failed.map((check) => `${check.name.replace(/^mount /, "")} `), `operation ${node.operation?.id} `];
-  const unsaid = reasons.filter((reason) => !said.some((start) => reason.startsWith(start)));
+  // A change that waits is pending too, and is said once.
+  const unsaid = unsaidReasons(node).filter((reason) => !reason.startsWith(`operation ${node.operation?.id} `));
   if (unsaid.length === 0) return faults;
   const cure = state === "drifted" ? DRIFTED : PENDING;
   return [...faults, fault(`configuration ${state}`, unsaid.join("; "), ["configuration", cure])];

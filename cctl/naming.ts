@@ -1,0 +1,74 @@
+/** What a node is called once its fingerprint has been compared. A name never makes a fingerprint trusted. */
+import { openConnection } from "../client/connection.ts";
+import type { AppError } from "../kit/app-error.ts";
+import { formatAddress } from "../kit/node-address.ts";
+import type { Result } from "../kit/result.ts";
+import type { Context } from "./context.ts";
+import type { PinnedNode, Target } from "./pins.ts";
+import { printable } from "./printable.ts";
+
+const ANSWER_WITHIN_MS = 3_000;
+
+export interface Newcomer {
+  /** As the operator named it: an address, or the name of the node that it was before. */
+  readonly typed: string;
+  readonly target: Target;
+  readonly fingerprint: string;
+  /** `--name` */
+  readonly chosen: string | undefined;
+  /** The name in its document. */
+  readonly suggested?: string | undefined;
+}
+
+/** Pins it, and says on standard error what that took from the store. The value is what it is called now. */
+export async function pinWithName(context: Context, node: Newcomer): Promise<Result<string | undefined, AppError>> {
+  const { store, clock } = context;
+  const { fingerprint, target } = node;
+  const known = await store.nodes();
+  if (!known.ok) return known;
+  const address = formatAddress(target.address);
+  const before = target.pinned;
+  const chosen = node.chosen ?? (before?.name?.toLowerCase() === node.typed.toLowerCase() ? before.name : undefined);
+  const own = known.value.filter((each) => each.fingerprint === fingerprint && each.name !== undefined);
+  const wanted = chosen ?? node.suggested ?? (own.length > 0 ? undefined : before?.name);
+  const holders = known.value.filter(
+    (each) => wanted !== undefined && each.name === wanted && each.address !== address && !own.includes(each),
+  );
+  const alive = chosen === undefined ? await answering(context, holders) : undefined;
+  const name = alive === undefined ? wanted : undefined;
+  const pinned = await store.pin({ address, fingerprint, ...(name === undefined ? {} : { name }) }, clock);
+  if (!pinned.ok) return pinned;
+
+  const note = (text: string): void => context.io.err(`cctl: note: ${printable(text)}\n`);
+  if (before?.name !== undefined && before.fingerprint !== fingerprint) {
+    note(
+      before.name === pinned.value
+        ? `it keeps the name ${before.name}, which stood for ${before.fingerprint}; for another machine: cctl rename ${before.name} NAME`
+        : `${before.name} was known at this address; if it is elsewhere now: cctl trust ADDR --name ${before.name} --fingerprint ${before.fingerprint}`,
+    );
+  }
+  if (alive !== undefined) {
+    note(`${wanted} stays the node that answers at ${alive.address}; name this one: cctl rename ${address} NAME`);
+    return pinned;
+  }
+  for (const holder of holders) {
+    const unnamed = await store.rename(holder.address, undefined, clock);
+    if (!unnamed.ok) return unnamed;
+    note(`${wanted} was the node at ${holder.address}; if that one is gone: cctl forget ${holder.address}`);
+  }
+  return pinned;
+}
+
+/** The first of them that still shows its fingerprint: it was not reinstalled, and only has the same host name. */
+async function answering({ store, io }: Context, nodes: readonly PinnedNode[]): Promise<PinnedNode | undefined> {
+  for (const node of nodes) {
+    const target = await store.resolve(node.address);
+    if (!target.ok) continue;
+    const { fingerprint } = node;
+    const options = { address: target.value.address, fingerprint, timeoutMs: ANSWER_WITHIN_MS, signal: io.signal };
+    const opened = await openConnection(options);
+    if (opened.ok) opened.value.close();
+    if (opened.ok || io.signal.aborted) return node;
+  }
+  return undefined;
+}
