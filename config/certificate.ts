@@ -1,4 +1,4 @@
-import { X509Certificate } from "node:crypto";
+import { nodeCrypto } from "../kit/builtin.ts";
 
 export interface Certificate {
   readonly isCa: boolean;
@@ -12,7 +12,7 @@ export interface Certificate {
 export function readCertificates(pem: string): readonly (Certificate | undefined)[] {
   return pemBlocks(pem).map((block) => {
     try {
-      const certificate = new X509Certificate(block);
+      const certificate = readCertificate(block);
       return {
         isCa: certificate.ca,
         canSign: canSign(certificate.raw),
@@ -27,7 +27,7 @@ export function readCertificates(pem: string): readonly (Certificate | undefined
 
 /** The certificates of a text that has no damaged one: each once, in one spelling and one order. */
 export const canonicalCertificates = (pem: string): readonly string[] =>
-  [...new Set(pemBlocks(pem).map((block) => new X509Certificate(block).toString()))].toSorted();
+  [...new Set(pemBlocks(pem).map((block) => readCertificate(block).toString()))].toSorted();
 
 const BEGIN = "-----BEGIN CERTIFICATE-----";
 const END = "-----END CERTIFICATE-----";
@@ -94,3 +94,5 @@ function children(der: Uint8Array, parent: Element): readonly Element[] {
   }
   return found;
 }
+
+const readCertificate = (block: string) => new (nodeCrypto().X509Certificate)(block);

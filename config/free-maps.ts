@@ -1,9 +1,11 @@
 /** Add-on values and `k0s.patch` mean what their readers, Helm and k0s, read in them. Pure. */
+import type * as z from "zod";
 import { formatPath, type Path } from "./path.ts";
-import { fromEntries } from "./schema/walk.ts";
+import { metaOf } from "./schema/meta.ts";
+import { documentSchema } from "./schema/root.ts";
+import { child, fromEntries, shapeOf } from "./schema/walk.ts";
 import type { Place } from "./yaml.ts";
 import { readPlain } from "./yaml11.ts";
-import { patternsWhere } from "./schema/table.ts";
 
 type Plain = Readonly<Record<string, unknown>>;
 
@@ -30,15 +32,18 @@ function reread(value: unknown, path: Path, from: Origin): unknown {
   return isTooLarge && isRunning ? value : read;
 }
 
-const FREE_MAPS = patternsWhere(({ isYaml11 }) => isYaml11 === true).map((pattern) => pattern.split(/\.|(?=\[)/));
-
 /** The schema's root with its free maps read anew; everything else in it is YAML 1.2. */
 export function readFreeMaps(root: Plain, from: Origin): Plain {
-  const follow = (value: unknown, [key, ...rest]: readonly string[], path: Path): unknown => {
-    if (key === undefined) return reread(value, path, from);
-    if (key === "[]") return Array.isArray(value) ? value.map((item, at) => follow(item, rest, [...path, at])) : value;
-    if (!isMap(value) || !Object.hasOwn(value, key)) return value;
-    return { ...value, [key]: follow(value[key], rest, [...path, key]) };
+  const follow = (schema: z.core.$ZodType | undefined, value: unknown, path: Path): unknown => {
+    if (schema === undefined) return value;
+    const shape = shapeOf(schema);
+    if (shape.kind === "record") return metaOf(schema).isYaml11 === true ? reread(value, path, from) : value;
+    if (shape.kind === "list" && Array.isArray(value))
+      return value.map((item, at) => follow(shape.item, item, [...path, at]));
+    if (shape.kind !== "map" || !isMap(value)) return value;
+    return fromEntries(
+      Object.entries(value).map(([key, item]) => [key, follow(child(shape, key), item, [...path, key])]),
+    );
   };
-  return FREE_MAPS.reduce((read, keys) => follow(read, keys, []) as Plain, root);
+  return follow(documentSchema, root, []) as Plain;
 }

@@ -1,4 +1,7 @@
-import { Address4, Address6 } from "ip-address";
+import type * as types from "ip-address";
+
+/** Loaded for the first IPv6 address, or the first that has to be spelled: most documents have neither. */
+const library = (): typeof types => require("ip-address") as typeof types;
 
 /** 4 or 6, and the address as a number. */
 export interface Ip {
@@ -17,13 +20,15 @@ export interface Cidr {
 
 /** `ffff:` six times and an IPv4 address; INET6_ADDRSTRLEN without its NUL. The library takes its time over longer text. */
 const LONGEST = 45;
+const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
 
 /** No prefix, no zone, no leading zeros (`010.9.0.7` is octal to some programs). */
 export function parseIp(text: string): Ip | undefined {
-  if (text.length > LONGEST || /[/%\s]/.test(text)) return undefined;
-  if (Address4.isValid(text)) return { family: 4, value: new Address4(text).bigInt() };
-  if (Address6.isValid(text)) return { family: 6, value: new Address6(text).bigInt() };
-  return undefined;
+  if (IPV4.test(text))
+    return { family: 4, value: BigInt(text.split(".").reduce((sum, byte) => sum * 256 + Number(byte), 0)) };
+  if (text.length > LONGEST || !text.includes(":") || /[/%\s]/.test(text)) return undefined;
+  const { Address6 } = library();
+  return Address6.isValid(text) ? { family: 6, value: new Address6(text).bigInt() } : undefined;
 }
 
 export function parseCidr(text: string): Cidr | undefined {
@@ -48,7 +53,7 @@ export const contains = (range: Cidr, ip: Ip): boolean =>
 export function maskCidr(text: string): string {
   const cidr = parseCidr(text);
   if (cidr === undefined || !cidr.hasHostBits) return text;
-  const address = cidr.ip.family === 4 ? Address4.fromBigInt(cidr.first) : Address6.fromBigInt(cidr.first);
+  const address = library()[cidr.ip.family === 4 ? "Address4" : "Address6"].fromBigInt(cidr.first);
   return `${address.correctForm()}/${cidr.prefix}`;
 }
 
@@ -56,7 +61,7 @@ export function maskCidr(text: string): string {
 export function plainIp(text: string): string {
   const [address = "", ...prefix] = text.split("/");
   const ip = parseIp(address);
-  return ip?.family === 6 ? [Address6.fromBigInt(ip.value).correctForm(), ...prefix].join("/") : text;
+  return ip?.family === 6 ? [library().Address6.fromBigInt(ip.value).correctForm(), ...prefix].join("/") : text;
 }
 
 /** Equal networks have equal keys, however they are written. */

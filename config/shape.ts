@@ -18,7 +18,8 @@ export interface Checked {
 
 export function checkShape(schema: z.ZodType, root: unknown, places: ReadonlyMap<string, Place>): Checked {
   const value = dropNulls(schema, root);
-  const result = schema.safeParse(value);
+  // zod would first write and compile a parser for each map of the schema, which takes longer than it ever saves here.
+  const result = schema.safeParse(value, { jitless: true });
   const context: Context = { schema, root, value, places };
   const problems = (result.error?.issues ?? []).flatMap((issue) => readIssue(context, issue, []));
   return { problems: [...problems, ...numberForms(context, schema, value, [])], value };

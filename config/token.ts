@@ -1,6 +1,6 @@
-import { gunzipSync } from "node:zlib";
 import { LineCounter } from "yaml";
 import { composeYaml } from "./compose.ts";
+import { nodeZlib } from "../kit/builtin.ts";
 import { Secret } from "../kit/secret.ts";
 import { parseIp } from "./ip.ts";
 import type { Problem } from "./messages/codes.ts";
@@ -37,7 +37,7 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return { why: "it is not base64" };
   let kubeconfig: unknown;
   try {
-    const plain = gunzipSync(Buffer.from(base64, "base64"), { maxOutputLength: 1024 * 1024 });
+    const plain = nodeZlib().gunzipSync(Buffer.from(base64, "base64"), { maxOutputLength: 1024 * 1024 });
     const composed = composeYaml(plain.toString("utf8"), new LineCounter());
     const [document, ...others] = composed.kind === "composed" ? composed.documents : [];
     if (document === undefined || others.length > 0 || document.errors.length > 0) return { why: NO_KUBECONFIG };

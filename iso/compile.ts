@@ -17,6 +17,8 @@ export function compile(entry: string, outfile: string, version: string): void {
       "--bytecode",
       "--format=esm",
       "--minify-syntax",
+      // A command then reads only the part of the program that it imports.
+      "--splitting",
       // Or the binary would obey .env and bunfig.toml of the folder it is started in.
       "--no-compile-autoload-dotenv",
       "--no-compile-autoload-bunfig",

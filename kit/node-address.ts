@@ -1,5 +1,5 @@
 /** Where a node answers: `host`, `host:port`, `[v6]:port` or a bare IPv6 address. */
-import { isIPv6 } from "node:net";
+import { nodeNet } from "./builtin.ts";
 import { type Result, err, ok } from "./result.ts";
 
 export interface NodeAddress {
@@ -33,7 +33,8 @@ function withPort(
   defaultPort: number,
   text: string,
 ): Result<NodeAddress, string> {
-  if (host.includes(":") ? !isIPv6(host) : !/^[A-Za-z0-9]([\w.-]*[A-Za-z0-9.])?$/.test(host)) return notAnAddress(text);
+  if (host.includes(":") ? !nodeNet().isIPv6(host) : !/^[A-Za-z0-9]([\w.-]*[A-Za-z0-9.])?$/.test(host))
+    return notAnAddress(text);
   if (port === undefined) return ok({ host: host.toLowerCase(), port: defaultPort });
   if (!/^[0-9]{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65535) {
     return err(`'${text}' has no port between 1 and 65535 after its colon`);

@@ -1,16 +1,21 @@
 import { ruleSays } from "../messages/rules.ts";
-import { getAt } from "../path.ts";
-import { FIELDS } from "../schema/table.ts";
+import { getAt, type Path } from "../path.ts";
+import { metaOf } from "../schema/meta.ts";
+import { documentSchema } from "../schema/root.ts";
+import { shapeOf } from "../schema/walk.ts";
 import type { RuleContext } from "./rule.ts";
 
 const isOff = (value: unknown): boolean =>
   value === undefined || value === false || value === "none" || (Array.isArray(value) && value.length === 0);
 
 /** Warns of the fields that this release does not carry out. None of them is in a list. */
-export function checkNotYet(context: RuleContext): void {
-  for (const { pattern, notYet } of FIELDS) {
-    if (notYet === undefined) continue;
-    const path = pattern.split(".");
-    if (!isOff(getAt(context.draft, path))) context.report(path, ruleSays.notYet(notYet));
+export function checkNotYet(context: RuleContext, shape = shapeOf(documentSchema), above: Path = []): void {
+  if (shape.kind !== "map") return;
+  for (const [key, field] of Object.entries(shape.fields)) {
+    const path = [...above, key];
+    if (isOff(getAt(context.draft, path))) continue;
+    const { notYet } = metaOf(field);
+    if (notYet !== undefined) context.report(path, ruleSays.notYet(notYet));
+    checkNotYet(context, shapeOf(field), path);
   }
 }

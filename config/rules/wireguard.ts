@@ -1,4 +1,4 @@
-import { createPrivateKey, createPublicKey } from "node:crypto";
+import { nodeCrypto } from "../../kit/builtin.ts";
 import { cidrKey, isLinkLocal, maskCidr, parseCidr } from "../ip.ts";
 import { ruleSays } from "../messages/rules.ts";
 import { valueSays } from "../messages/values.ts";
@@ -72,6 +72,7 @@ const X25519 = Buffer.from("302e020100300506032b656e04220420", "hex");
 /** What `wg pubkey` prints for it. */
 function publicKeyOf(privateKey: string): string {
   const der = Buffer.concat([X25519, Buffer.from(privateKey, "base64")]);
+  const { createPrivateKey, createPublicKey } = nodeCrypto();
   const key = createPublicKey(createPrivateKey({ key: der, format: "der", type: "pkcs8" }));
   return Buffer.from(key.export({ format: "jwk" }).x ?? "", "base64url").toString("base64");
 }

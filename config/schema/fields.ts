@@ -19,28 +19,25 @@ export interface TextForm {
 /** An address with its prefix, of either family. */
 export const CIDR_FORM: TextForm = { pattern: "^[0-9A-Fa-f:.]+/[0-9]{1,3}$" };
 
+/** Schemas are made at every start, and each call makes one more: `.meta()` a copy, which `.register()` spares. */
+const [STRING, INT] = [z.string(), z.int()];
+
 /** Text with a check that says what is wrong; undefined is fine. */
 export function text(check: (value: string) => Problem | undefined, form: TextForm = {}): z.ZodString {
-  return z
-    .string()
-    .superRefine((value, context) => {
-      const found = value.trim() === "" ? valueSays.empty() : check(value);
-      if (found !== undefined) context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
-    })
-    .meta({ pattern: "\\S", ...form });
+  return STRING.superRefine((value, context) => {
+    const found = value.trim() === "" ? valueSays.empty() : check(value);
+    if (found !== undefined) context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
+  }).register(z.globalRegistry, { pattern: "\\S", ...form });
 }
 
 export const anyText = text(() => undefined);
 
 export function wholeNumber(min: number, max: number): z.ZodInt {
-  return z
-    .int()
-    .superRefine((value, context) => {
-      if (value >= min && value <= max) return;
-      const found = valueSays.range(min, max, value);
-      context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
-    })
-    .meta({ minimum: min, maximum: max });
+  return INT.superRefine((value, context) => {
+    if (value >= min && value <= max) return;
+    const found = valueSays.range(min, max, value);
+    context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
+  }).register(z.globalRegistry, { minimum: min, maximum: max });
 }
 
 /** The most entries of a list that no program limits. */
@@ -54,7 +51,7 @@ export const atMost = <T extends z.ZodType>(most: number, item: T) =>
       const found = valueSays.tooMany(most, length);
       context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
     })
-    .meta({ maxItems: most });
+    .register(z.globalRegistry, { maxItems: most });
 
 /** The normal form of a list whose order means nothing: sorted and each once, as `spell` writes it. An empty list is none. */
 export const asSet =

@@ -1,6 +1,6 @@
 /** What a field says of itself in `.meta({ … })`, beside its schema and its `.default(…)`. */
 import * as z from "zod";
-import { isWrapped } from "./walk.ts";
+import { isWrapped, oncePerSchema } from "./walk.ts";
 
 /** What becomes of a change on a node in service. */
 export type FieldClass = "safe" | "host" | "guarded" | "spent" | "immutable" | "own-verb";
@@ -46,9 +46,11 @@ export interface FieldMeta extends Readonly<OwnMeta> {
   readonly examples?: readonly unknown[];
 }
 
-export const metaOf = (schema: z.core.$ZodType): FieldMeta =>
-  ({
-    ...(isWrapped(schema) ? metaOf(schema.unwrap()) : {}),
-    ...(schema instanceof z.ZodDefault ? { default: schema.def.defaultValue } : {}),
-    ...z.globalRegistry.get(schema),
-  }) as FieldMeta;
+export const metaOf: (schema: z.core.$ZodType) => FieldMeta = oncePerSchema(
+  (schema) =>
+    ({
+      ...(isWrapped(schema) ? metaOf(schema.unwrap()) : {}),
+      ...(schema instanceof z.ZodDefault ? { default: schema.def.defaultValue } : {}),
+      ...z.globalRegistry.get(schema),
+    }) as FieldMeta,
+);

@@ -16,7 +16,19 @@ export type Shape =
 export const isWrapped = (schema: z.core.$ZodType): schema is z.ZodOptional | z.ZodDefault | z.ZodPrefault =>
   schema instanceof z.ZodOptional || schema instanceof z.ZodDefault || schema instanceof z.ZodPrefault;
 
-export function shapeOf(schema: z.core.$ZodType): Shape {
+/** Schemas do not change, and each is asked about again for every entry of a list. */
+export function oncePerSchema<T extends object>(find: (schema: z.core.$ZodType) => T): (schema: z.core.$ZodType) => T {
+  const known = new WeakMap<z.core.$ZodType, T>();
+  return (schema) => {
+    const found = known.get(schema) ?? find(schema);
+    known.set(schema, found);
+    return found;
+  };
+}
+
+export const shapeOf = oncePerSchema(findShape);
+
+function findShape(schema: z.core.$ZodType): Shape {
   if (isWrapped(schema)) return shapeOf(schema.unwrap());
   if (schema instanceof z.ZodObject) return { kind: "map", fields: schema.shape };
   if (schema instanceof z.ZodArray) return { kind: "list", item: schema.element };

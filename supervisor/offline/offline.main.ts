@@ -91,14 +91,14 @@ export async function loadDocument(
 async function readStart(file: string): Promise<Uint8Array> {
   const handle = await open(file, "r");
   try {
-    const buffer = new Uint8Array(1024 * 1024 + 1);
-    let length = 0;
-    while (length < buffer.length) {
-      const { bytesRead } = await handle.read(buffer, length, buffer.length - length, null);
+    const pieces: Uint8Array[] = [];
+    for (let left = 1024 * 1024 + 1; left > 0;) {
+      const { buffer, bytesRead } = await handle.read(new Uint8Array(Math.min(left, 32 * 1024)));
       if (bytesRead === 0) break;
-      length += bytesRead;
+      pieces.push(buffer.subarray(0, bytesRead));
+      left -= bytesRead;
     }
-    return buffer.subarray(0, length);
+    return Buffer.concat(pieces);
   } finally {
     await handle.close();
   }
