@@ -9,6 +9,7 @@ import { Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stan
 import { type AppError, fail } from "../kit/app-error.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
+import { chacha, type Direction, TAG_BYTES } from "./chacha.ts";
 
 /** What opens a file: the text of an operator's key file, or the key of that one file, which only its maker has. */
 export type Opener = Secret | { readonly fileKey: Uint8Array };
@@ -18,7 +19,6 @@ const LENGTH_STANZA = "corium/length";
 const MAX_HEADER_BYTES = 64 * 1024;
 const NONCE_BYTES = 16;
 const CHUNK_BYTES = 64 * 1024;
-const TAG_BYTES = 16;
 
 /** A key file as `age-keygen` writes it. */
 export async function makeIdentity(): Promise<Secret> {
@@ -127,14 +127,12 @@ async function unwrap(header: Uint8Array, opener: Opener): Promise<Result<Uint8A
 
 /** Fills `output` chunk by chunk. The value is the offset in `input` of a chunk that is not authentic. */
 async function runCipher(
-  direction: "encrypt" | "decrypt",
+  direction: Direction,
   { fileKey, nonce }: { readonly fileKey: Uint8Array; readonly nonce: Uint8Array },
   input: Uint8Array,
   output: Uint8Array,
 ): Promise<number | undefined> {
-  const name = "ChaCha20-Poly1305";
-  const raw = hkdfSync("sha256", fileKey, nonce, "payload", 32);
-  const key = await crypto.subtle.importKey("raw-secret" as "raw", raw, name, false, [direction]);
+  const cipher = await chacha(direction, hkdfSync("sha256", fileKey, nonce, "payload", 32));
   const step = direction === "encrypt" ? CHUNK_BYTES : CHUNK_BYTES + TAG_BYTES;
   for (let count = 0, written = 0; count === 0 || count * step < input.length; count += 1) {
     const chunk = input.subarray(count * step, (count + 1) * step) as Uint8Array<ArrayBuffer>;
@@ -142,10 +140,9 @@ async function runCipher(
     const iv = Buffer.alloc(12);
     iv.writeUInt32BE(count, 7);
     iv[11] = (count + 1) * step >= input.length ? 1 : 0;
-    const working = crypto.subtle[direction]({ name, iv }, key, chunk);
-    const done = await (direction === "encrypt" ? working : working.catch(() => undefined));
+    const done = await cipher(iv, chunk);
     if (done === undefined) return count * step;
-    output.set(new Uint8Array(done), written);
+    output.set(done, written);
     written += done.byteLength;
   }
   return undefined;

@@ -7,6 +7,9 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 
+/** Above what any slot takes. */
+export const LARGEST_BUNDLE_BYTES = 4 * 1024 ** 3;
+
 /** Its length in bytes, and the first 128 bits of its SHA-256 in hex. */
 export type Piece = readonly [number, string];
 

@@ -1,4 +1,5 @@
 /** What a node sends is shown, never obeyed: a terminal acts on control characters, so they are made visible. */
+import type * as width from "string-width";
 
 /** Escapes C0, DEL, C1, and the characters that reorder or hide text. Line feeds and tabs stay when asked. */
 export function printable(text: string, keep: "line-feeds" | "nothing" = "nothing"): string {
@@ -38,13 +39,17 @@ const codes = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 } as const;
 export const plain: Paint = (text) => text;
 export const coloured: Paint = (text, colour) => `\u001b[${codes[colour]}m${text}\u001b[0m`;
 
+/** In columns of a terminal. The library takes milliseconds to load, and most tables are plain ASCII. */
+const widthOf = (text: string): number =>
+  /^[ -~]*$/.test(text) ? text.length : (require("string-width") as typeof width).default(text);
+
 /** Columns as wide as their widest cell; the last one is not padded. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const cells = [head, ...rows.map((row) => row.map((cell) => printable(cell)))];
-  const widths = head.map((_, column) => Math.max(...cells.map((row) => Bun.stringWidth(row[column] ?? ""))));
+  const widths = head.map((_, column) => Math.max(...cells.map((row) => widthOf(row[column] ?? ""))));
   const line = (row: readonly string[]): string =>
     row
-      .map((cell, column) => cell + " ".repeat(Math.max(0, (widths[column] ?? 0) - Bun.stringWidth(cell))))
+      .map((cell, column) => cell + " ".repeat(Math.max(0, (widths[column] ?? 0) - widthOf(cell))))
       .join("  ")
       .trimEnd();
   return cells.map((row) => `${line(row)}\n`).join("");

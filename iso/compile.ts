@@ -6,7 +6,7 @@ import { BuildError, run } from "./build/run.ts";
 const repository = join(import.meta.dir, "..");
 
 /** Not stripped on purpose: the program lies behind the ELF image, and strip would cut it off. */
-export function compile(entry: string, outfile: string, version: string): void {
+export function compile(entry: string, outfile: string, version: string, flags: readonly string[] = []): void {
   mkdirSync(dirname(outfile), { recursive: true });
   const partial = `${outfile}.partial`;
   run(
@@ -24,6 +24,7 @@ export function compile(entry: string, outfile: string, version: string): void {
       "--no-compile-autoload-bunfig",
       "--define",
       `CORIUM_VERSION=${JSON.stringify(version)}`,
+      ...flags,
       "--outfile",
       partial,
       entry,

@@ -1,12 +1,14 @@
-/** What an entry point may know of the process it runs in; main.ts alone reads argv and the environment. */
+type Ask = (question: string) => Promise<string | undefined>;
+
+/** What an entry point may know of the process it runs in; host/process.ts alone reads argv and the environment. */
 export interface CommandIo {
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
   readonly readStdin: () => Promise<string>;
   /** Asks a person for one line; absent when nobody is there (stdin or stderr is no terminal). */
-  readonly ask?: (question: string) => Promise<string | undefined>;
+  readonly ask?: Ask | undefined;
   /** As `ask`, but what is typed is not shown. */
-  readonly askSecret?: (question: string) => Promise<string | undefined>;
+  readonly askSecret?: Ask | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly isTerminal: boolean;
   readonly columns: number;

@@ -19,6 +19,7 @@ const effectful = [
   "iso/compile.ts",
   "iso/publish.ts",
   "iso/build/",
+  "packaging/",
 ];
 const isEffectful = (file: string): boolean =>
   effectful.some((named) => file === named || (named.endsWith("/") && file.startsWith(named)));
@@ -122,8 +123,8 @@ function strayEffects(sources: Sources): string[] {
       if (pattern.test(code) && !(what === "randomness" && randomFiles.includes(file)))
         complaints.push(`${file}: ${what}`);
     }
-    if (file !== "main.ts" && !isTest(file) && !isEffectful(file) && /\bprocess\.(argv|env)\b/.test(code)) {
-      complaints.push(`${file}: argv and environment are read by main.ts only`);
+    if (file !== "host/process.ts" && !isTest(file) && !isEffectful(file) && /\bprocess\.(argv|env)\b/.test(code)) {
+      complaints.push(`${file}: argv and environment are read by host/process.ts only`);
     }
   }
   return complaints;
@@ -175,6 +176,26 @@ function strayOperations(sources: Sources): string[] {
   return [...sources]
     .filter(([file, text]) => !isTest(file) && !allowed.includes(file) && byHand.test(withoutComments(text)))
     .map(([file]) => file);
+}
+
+/** What Bun has and Node 22 has not: its own modules and objects, and the newest of the language, which the types allow. */
+const NOT_ON_NODE = [
+  /\bBun\.\w+|"(bun(:\w+)?|better-sqlite3[^"]*)"|\bimport\.meta\.(dir|file|path|main|require)\b|\btype: "file"/,
+  /\.(to|from|setFrom)(Base64|Hex)\(|\.getOrInsert|\b(Promise\.try|RegExp\.escape|Error\.isError|Math\.sumPrecise)\b/,
+  /\b(Async)?DisposableStack\b|\bURLPattern\b|\bTemporal\.|\bIterator\.(concat|zip)|\bzstd\w*[cC]ompress|\bcreateZstd/,
+];
+
+/** Among the files that the entry point reaches. A macro runs while the program is built. */
+function notOnNode(sources: Sources, entry: string): string[] {
+  const reached = new Set([entry]);
+  const complaints: string[] = [];
+  for (const file of reached) {
+    const text = (sources.get(file) ?? "").replace(/^import .* with \{ type: "macro" \};$/gm, "");
+    for (const { to, isType } of edgesOf(file, text)) if (!isType) reached.add(to);
+    const found = NOT_ON_NODE.map((pattern) => pattern.exec(withoutComments(text))?.[0]).find(Boolean);
+    if (found !== undefined) complaints.push(`${file}: ${found}`);
+  }
+  return complaints;
 }
 
 function badNames(sources: Sources): string[] {
@@ -314,6 +335,18 @@ describe("architecture", () => {
     });
     expect(strayCalls(faults)).toHaveLength(4);
     expect(strayCalls(sources)).toEqual([]);
+  });
+
+  test("cctl reaches nothing that Node 22 lacks", () => {
+    const faults = planted({
+      "cctl/a.ts": 'import { b } from "./b.ts";\nimport type { D } from "./d.ts";\nawait import("./c.ts");\n',
+      "cctl/b.ts": "Bun.stringWidth(text);\n",
+      "cctl/c.ts": "bytes.toBase64();\n",
+      "cctl/d.ts": 'import { dlopen } from "bun:ffi";\n',
+    });
+    expect(notOnNode(faults, "cctl/a.ts")).toEqual(["cctl/b.ts: Bun.stringWidth", "cctl/c.ts: .toBase64("]);
+    expect(sources.has("cctl/alone.main.ts")).toBe(true);
+    expect(notOnNode(sources, "cctl/alone.main.ts")).toEqual([]);
   });
 
   test("only the runner begins, steps and ends operations", () => {

@@ -39,7 +39,7 @@ describe("the guides", () => {
         const place = `${block.page}:${block.line}`;
         if (program === "cctl") expect([place, interpret(argv).ok]).toEqual([place, true]);
         else if (program === "./dev") expect([place, script.includes(`\n  ${argv[0]}`)]).toEqual([place, true]);
-        else expect([place, program]).toEqual([place, "corium"]);
+        else expect([place, program]).toEqual([place, program === "npm" ? "npm" : "corium"]);
       }
     }
   });

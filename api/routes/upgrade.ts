@@ -1,9 +1,8 @@
 /** Upgrades: a bundle comes, is staged, and is tried (docs/upgrade.md). */
 import { z } from "zod";
-import { MOST_PIECES_BYTES, piecesSchema } from "../../bundle/pieces.ts";
+import { LARGEST_BUNDLE_BYTES, MOST_PIECES_BYTES, piecesSchema } from "../../bundle/pieces.ts";
 import type { OfferAnswer, StageBody } from "../../contract/upgrade.ts";
 import { includesRole } from "../../kit/operator-role.ts";
-import { LARGEST_BUNDLE_BYTES } from "../../supervisor/upgrade/inbox.ts";
 import {
   type Asking,
   type Refusal,

@@ -1,11 +1,10 @@
 /** A bundle brought to a node: only what the node does not have, so that an upload that was cut goes on where it was. */
-import { type Piece, sizeOfPieces } from "../../bundle/pieces.ts";
+import { LARGEST_BUNDLE_BYTES, type Piece, sizeOfPieces } from "../../bundle/pieces.ts";
 import { readPieces } from "../../bundle/read-pieces.ts";
 import type { OfferAnswer } from "../../contract/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
-import { LARGEST_BUNDLE_BYTES } from "../../supervisor/upgrade/inbox.ts";
 import type { Client } from "../client.ts";
 import type { Context } from "../context.ts";
 import { keepSending, type OnTaken } from "../keep-sending.ts";

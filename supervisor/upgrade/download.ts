@@ -1,6 +1,12 @@
 /** Fetches a bundle into the inbox: where `URL.pieces` lies beside it, only what the node lacks. */
 import { lengthOf, type Stretch } from "../../bundle/fill.ts";
-import { MOST_PIECES_BYTES, type Piece, piecesSchema, sizeOfPieces } from "../../bundle/pieces.ts";
+import {
+  LARGEST_BUNDLE_BYTES,
+  MOST_PIECES_BYTES,
+  type Piece,
+  piecesSchema,
+  sizeOfPieces,
+} from "../../bundle/pieces.ts";
 import { readPieces } from "../../bundle/read-pieces.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
@@ -9,7 +15,7 @@ import type { HttpRequest } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { fetchStretch, SILENCE_MS, type Write } from "../../provision/fetch-stretch.ts";
 import { shownUrl } from "../../provision/secrets.ts";
-import { appendToInbox, emptyInbox, INBOX, LARGEST_BUNDLE_BYTES, prepareInbox } from "./inbox.ts";
+import { appendToInbox, emptyInbox, INBOX, prepareInbox } from "./inbox.ts";
 import type { UpgradePorts } from "./model.ts";
 import { readOutbound } from "../../provision/outbound/read.ts";
 

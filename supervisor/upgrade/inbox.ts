@@ -1,7 +1,7 @@
 /** The one bundle that is on its way to this node. Nothing in it is believed before staging has checked it. */
 import { lengthOf, planFill, type Source, type Stretch } from "../../bundle/fill.ts";
 import type { BundleInfo } from "../../bundle/parse.ts";
-import { cutPieces, LONGEST_PIECE_BYTES, type Piece, sizeOfPieces } from "../../bundle/pieces.ts";
+import { cutPieces, LARGEST_BUNDLE_BYTES, LONGEST_PIECE_BYTES, type Piece, sizeOfPieces } from "../../bundle/pieces.ts";
 import { checkBundle } from "../../bundle/rauc.ts";
 import { readListedPieces, readPieces } from "../../bundle/read-pieces.ts";
 import { argumentValue, parseCmdline } from "../../config/cmdline.ts";
@@ -16,8 +16,6 @@ import { findSlots, type SlotDevices } from "./slots.ts";
 
 export const INBOX = `${UPGRADE_FOLDER}/bundle.raucb`;
 
-/** Above what any slot takes. */
-export const LARGEST_BUNDLE_BYTES = 4 * 1024 ** 3;
 /** Left to the journal, the datastore and pods. */
 const SPARED_BYTES = 256 * 1024 * 1024;
 

@@ -14,6 +14,9 @@ const kubernetes = join(repository, "out/kubernetes/bin");
 /** Before the machine's own: whatever else is called kubectl there. */
 export const kubernetesPath = `${kubernetes}:${process.env["PATH"] ?? ""}`;
 
+/** Likewise the oldest Node that cctl runs on, with its npm. */
+export const nodeFolder = join(repository, "out/node/bin");
+
 const PATH = `${kubernetesPath}:/usr/sbin:/sbin`;
 
 /** Words with a meaning of their own; any other need is a program. */
@@ -32,6 +35,7 @@ const special: Readonly<Record<string, () => boolean>> = {
       Bun.spawnSync(["ip", "netns", verb, name], { stdout: "ignore", stderr: "ignore" }).exitCode;
     return ip("add") === 0 && ip("del") === 0;
   },
+  "Node 22 in out/node": () => existsSync(join(nodeFolder, "node")),
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** Contract tests against a real k0s: K0S=/path. */
   "a real k0s": () => process.env["K0S"] !== undefined,

@@ -1,6 +1,6 @@
 /**
  * Every command of the guides, typed in their order. cctl talks to a story node that stands at the guides' address;
- * `corium` runs as it is. `./dev` is what runs this test, so it is not run again.
+ * `corium` runs as it is. `./dev` is what runs this test, so it is not run again; test/installed types the lines that install.
  */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -72,7 +72,7 @@ describe("the guides are followed", () => {
       for (const block of await readGuide(page)) {
         if (block.kind === "yaml" && block.file !== undefined) save(block.file, block.text);
         for (const [program, ...argv] of block.kind === "sh" ? commandsOf(block) : []) {
-          if (program === "./dev") continue;
+          if (program === "./dev" || program === "npm") continue;
           const line = [program, ...argv].join(" ");
           const typed = argv.map((word) => word.replace(shownAddress, node.address));
           const answers = answersTo(argv[0]);

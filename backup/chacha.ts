@@ -1,0 +1,34 @@
+/** ChaCha20-Poly1305 by the runtime. Bun has it in WebCrypto only, Node 22 in node:crypto only. */
+import { createCipheriv, createDecipheriv, getCiphers } from "node:crypto";
+
+export const TAG_BYTES = 16;
+
+export type Direction = "encrypt" | "decrypt";
+
+/** A sealed chunk ends with its tag. Undefined: it is not authentic. */
+export type Cipher = (iv: Buffer<ArrayBuffer>, chunk: Uint8Array<ArrayBuffer>) => Promise<Uint8Array | undefined>;
+
+export async function chacha(direction: Direction, key: ArrayBuffer): Promise<Cipher> {
+  const run = getCiphers().includes(NODE_NAME) ? ofNode(direction, Buffer.from(key)) : await ofWeb(direction, key);
+  return direction === "encrypt" ? run : (iv, chunk) => run(iv, chunk).catch(() => undefined);
+}
+
+async function ofWeb(direction: Direction, raw: ArrayBuffer): Promise<Cipher> {
+  const name = "ChaCha20-Poly1305";
+  const key = await crypto.subtle.importKey("raw-secret" as "raw", raw, name, false, [direction]);
+  return async (iv, chunk) => new Uint8Array(await crypto.subtle[direction]({ name, iv }, key, chunk));
+}
+
+const NODE_NAME = "chacha20-poly1305";
+
+const ofNode =
+  (direction: Direction, key: Buffer): Cipher =>
+  async (iv, chunk) => {
+    if (direction === "encrypt") {
+      const cipher = createCipheriv(NODE_NAME, key, iv, { authTagLength: TAG_BYTES });
+      return Buffer.concat([cipher.update(chunk), cipher.final(), cipher.getAuthTag()]);
+    }
+    const cipher = createDecipheriv(NODE_NAME, key, iv, { authTagLength: TAG_BYTES });
+    cipher.setAuthTag(chunk.subarray(-TAG_BYTES));
+    return Buffer.concat([cipher.update(chunk.subarray(0, -TAG_BYTES)), cipher.final()]);
+  };

@@ -1,0 +1,79 @@
+/** The ways to install with npm, typed as the pages give them. They need the npm registry. */
+// budget: 480 s
+import { afterAll, afterEach, beforeEach, expect } from "bun:test";
+import { lstatSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { testNeeding } from "../runner/needs.ts";
+import { daemonProgram } from "../support/daemon.ts";
+import { blocksOf, commandsOf, readGuide, root } from "../support/guides.ts";
+import { NODE_22, succeeded, type Workstation, workstation } from "./workstation.ts";
+
+/** For what hangs. */
+const TIMEOUT_MS = 230_000;
+
+const program = daemonProgram();
+let machine: Workstation;
+
+beforeEach(() => void (machine = workstation()));
+afterEach(() => machine.remove());
+afterAll(program.dispose);
+
+const linesOf = (blocks: ReturnType<typeof blocksOf>): readonly string[] =>
+  blocks
+    .filter(({ kind }) => kind === "sh")
+    .flatMap(commandsOf)
+    .map((words) => words.join(" "));
+
+testNeeding(
+  [NODE_22, "git"],
+  "the README's first five minutes: cctl is built in a fresh clone and installed, and claims a real daemon from an empty home",
+  async () => {
+    const readme = await Bun.file(join(root, "README.md")).text();
+    const section = readme.split(/^## /m).find((text) => text.startsWith("Your first node, in five minutes")) ?? "";
+    const lines = linesOf(blocksOf("README.md", section));
+    const first = lines.findIndex((line) => line.startsWith("cctl "));
+    const clone = machine.clone();
+    for (const line of lines.slice(0, first)) await succeeded(machine.install(line, clone));
+    await succeeded(machine.type(`rm -rf ${clone}`));
+    expect(await succeeded(machine.type("node --version; command -v cctl"))).toMatch(/^v22\.[^]*\/npm\/bin\/cctl\n$/);
+
+    const document = blocksOf("README.md", readme).find(({ file }) => file === "node.yaml")?.text ?? "";
+    writeFileSync(join(machine.home, "node.yaml"), document);
+    program.build();
+    const daemon = await program.start();
+    const answers = [
+      [/\[y\/N\] $/, "yes\r"],
+      [/code[^\n]*: $/i, `${daemon.enrolment().code}\r`],
+    ] as const;
+    const shown = new Map<string | undefined, string>();
+    for (const line of lines.slice(first)) {
+      // As every reader does, it types the address that its own node shows.
+      const typed = line.replace("10.0.0.5", `127.0.0.1:${daemon.port}`);
+      shown.set(line.split(" ")[1], await succeeded(machine.type(typed, answers)));
+    }
+    expect(shown.get("pki")).toContain(`${machine.home}/.corium`);
+    expect(shown.get("enroll")).toContain(`is yours; it is known by ${daemon.fingerprint}`);
+    const authority = /operator CA +(\S+)/.exec(shown.get("pki") ?? "")?.[1];
+    expect(shown.get("status")).toMatch(/^node .*, provisioning\n/);
+    expect(/^managed by +(\S+)$/m.exec(shown.get("status") ?? "")?.[1] ?? "nobody").toBe(authority ?? "");
+  },
+  TIMEOUT_MS,
+);
+
+testNeeding(
+  [NODE_22, "git"],
+  "from a git URL npm reported success and left a link to a clone that was gone",
+  async () => {
+    const line = linesOf(await readGuide("docs/install.md")).find((text) => text.includes("git+")) ?? "false";
+    const clone = machine.clone();
+    await succeeded(machine.install(line.replace(/git\+\S+/, `git+file://${clone}`)));
+    await succeeded(machine.type(`rm -rf ${clone}`));
+    const installed = join(machine.prefix, "lib/node_modules/corium");
+    expect(lstatSync(installed).isDirectory()).toBe(true);
+    expect(readdirSync(installed).toSorted()).toEqual(["LICENSE", "README.md", "out", "package.json"]);
+    expect(await succeeded(machine.type("cctl pki init && cctl version"))).toMatch(
+      /^operator CA [^]*\ncctl \d\S+-dev\n$/,
+    );
+  },
+  TIMEOUT_MS,
+);

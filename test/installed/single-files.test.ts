@@ -1,0 +1,81 @@
+/** The files for other platforms can't be run here: they are read. Their runtimes come from the npm registry, once. */
+// budget: 480 s
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { createHash } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { run } from "../../iso/build/run.ts";
+import { withoutSignature } from "../../packaging/mach-o.ts";
+import type { Platform } from "../../packaging/model.ts";
+import { singleFile } from "../../packaging/single-file.ts";
+import { testNeeding } from "../runner/needs.ts";
+import { root } from "../support/guides.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(200_000);
+
+const out = mkdtempSync(join(tmpdir(), "corium-package-"));
+afterAll(() => rmSync(out, { recursive: true }));
+
+const command = [process.execPath, join(root, "packaging/package.main.ts"), "--out", out];
+const built = (platform: Platform): Buffer => readFileSync(singleFile(platform, { version: "1.2.3", out, work: out }));
+
+/** The load commands of a Mach-O file, each with its bytes. */
+function loadCommands(file: Buffer): readonly { readonly kind: number; readonly bytes: Buffer }[] {
+  let at = 32;
+  const commands = Array.from({ length: file.readUInt32LE(16) }, () => {
+    const bytes = file.subarray(at, (at += file.readUInt32LE(at + 4)));
+    return { kind: bytes.readUInt32LE(0), bytes };
+  });
+  expect(at - 32).toBe(file.readUInt32LE(20));
+  return commands;
+}
+
+const signatureOf = (file: Buffer): Buffer | undefined => loadCommands(file).find(({ kind }) => kind === 0x1d)?.bytes;
+
+testNeeding(["dpkg-deb"], "for this machine: one file under any name, its Debian package, and their checksums", () => {
+  const platform = `linux-${process.arch}`;
+  run([...command, "--release", platform]);
+  const sh = (line: string): string => run(["sh", "-ec", line], { cwd: out, env: { HOME: out } });
+  expect(sh("sha256sum --check SHA256SUMS")).toMatch(/^cctl-linux-\w+: OK\ncctl_[\d.]+_\w+\.deb: OK\nLICENSES: OK\n$/);
+  expect(sh(`./cctl-${platform} version`)).toMatch(/^cctl [\d.]+\n$/);
+  expect(sh("dpkg-deb --extract cctl_*.deb root; root/usr/bin/cctl pki init")).toStartWith("operator CA");
+  expect(sh("bash -c '. root/usr/share/bash-completion/completions/cctl; complete -p cctl'")).toEndWith(" cctl\n");
+});
+
+test("linux-arm64 is an ELF file for that processor", () => {
+  const file = built("linux-arm64");
+  expect([file.toString("latin1", 0, 4), file.readUInt16LE(18)]).toEqual(["\u007fELF", 0xb7]);
+});
+
+test("darwin-arm64 has a signature that fits each of its pages", () => {
+  const file = built("darwin-arm64");
+  expect([file.readUInt32LE(0), file.readUInt32LE(4)]).toEqual([0xfeed_facf, 0x0100_000c]);
+  const signedBytes = signatureOf(file)?.readUInt32LE(8) ?? 0;
+  const directory = file.subarray(signedBytes + file.readUInt32BE(signedBytes + 16));
+  expect([directory.readUInt32BE(0), directory.readUInt32BE(32)]).toEqual([0xfade_0c02, signedBytes]);
+  const pageBytes = 2 ** directory.readUInt8(39);
+  const hashes = Array.from({ length: Math.ceil(signedBytes / pageBytes) }, (_, page) =>
+    createHash("sha256")
+      .update(file.subarray(page * pageBytes, Math.min(signedBytes, (page + 1) * pageBytes)))
+      .digest(),
+  );
+  expect(directory.indexOf(Buffer.concat(hashes))).toBe(directory.readUInt32BE(16));
+});
+
+test("darwin-x64 kept a signature that no longer fitted", () => {
+  const file = built("darwin-x64");
+  expect([file.readUInt32LE(0), file.readUInt32LE(4), signatureOf(file)]).toEqual([
+    0xfeed_facf,
+    0x0100_0007,
+    undefined,
+  ]);
+  const last = loadCommands(file).findLast(({ kind }) => kind === 0x19)?.bytes ?? file;
+  expect(Number(last.readBigUInt64LE(40) + last.readBigUInt64LE(48))).toBe(file.length);
+  expect(withoutSignature(Buffer.from("#!/bin/sh\n".repeat(9)))).toBeUndefined();
+});
+
+test("a kind that there is not is refused with those that there are", () => {
+  expect(() => run([...command, "windows"])).toThrow(/failed with 2:\npackage: no kind 'windows'[^]*darwin-arm64/);
+});
