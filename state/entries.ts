@@ -19,7 +19,7 @@ export interface NewEntry {
   readonly data: unknown;
 }
 
-/** The append-only table below operations, events and audit. */
+/** The append-only table below operations, events and audit; only prune.ts and a reset remove from it. */
 export interface Entries {
   append(entry: NewEntry): number;
   /** The entries of one subject, oldest first. */

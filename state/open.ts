@@ -28,6 +28,7 @@ import { operationsIn } from "./operations.ts";
 import type { OwnedRepository } from "./owned.ts";
 import { ownedIn } from "./owned.ts";
 import { processOwners, readBootId } from "./owners.ts";
+import { type Pruning, pruneEntries } from "./prune.ts";
 import type { Replacements } from "./replacements.ts";
 import { replacementsIn } from "./replacements.ts";
 import type { Database } from "./sqlite.ts";
@@ -49,6 +50,8 @@ export interface State {
   readonly bootId: string;
   /** All or nothing; the lock is taken at the start. Not nested. */
   transaction<T>(work: () => T): T;
+  /** Removes some of the oldest events, audit and operations, where there are too many; how many entries. */
+  prune(pruning: Pruning): number;
   /** The database as one consistent file, for a backup: never copy the raw three. */
   snapshotTo(path: string): void;
   /** Whether it can be read now; `503` and `degraded` follow from this. */
@@ -133,6 +136,7 @@ export function stateIn(database: Database): State {
     meta,
     bootId,
     transaction: (work) => database.transaction(work).immediate(),
+    prune: (pruning) => pruneEntries(database, pruning),
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),
     check() {
       try {

@@ -22,6 +22,7 @@ import { mirrorWatcher } from "./mirror-watch.ts";
 import { moveWatcher } from "./move-watch.ts";
 import { overlayWatcher } from "./overlay-watch.ts";
 import { peersWatcher } from "./peers-watch.ts";
+import { pruneWatcher } from "./prune-watch.ts";
 import { standDownWatcher } from "./stand-down-watch.ts";
 import { turnWatcher } from "./turn-watch.ts";
 import { vipWatcher } from "./vip-watch.ts";
@@ -95,7 +96,7 @@ export function daemonWatches(daemon: Daemon) {
       if (!where.hasState) return;
       // Elsewhere than on a node arrays and overlays are somebody else's. A clone would speak in the name of its original.
       const onNode = where.isNode ? [arrays, ...(where.isOwnBoard ? Object.values(onOwnBoard) : [])] : [];
-      await Promise.all([...onNode, config].map((each) => each.watch(signal)));
+      await Promise.all([...onNode, config, pruneWatcher(daemon)].map((each) => each.watch(signal)));
     },
   };
 }
