@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { LogLine } from "../contract/wire.ts";
 import { type CallOptions, fakeApi, operator } from "../test/support/fake-api.ts";
+import { fakeHost } from "../test/support/fake-host.ts";
 import { fakeJournal, type Written } from "../test/support/fake-journal.ts";
 
 async function node(...written: readonly Written[]) {
@@ -82,8 +83,20 @@ describe("which lines", () => {
   });
 
   test("a pattern that would backtrack for years is answered", async () => {
-    const { said } = await node({ message: `${"a".repeat(20_000)}!` }, { message: "aaa" });
+    const { said } = await node({ message: `${"a".repeat(16_000)}!` }, { message: "aaa" });
     expect(await said(`grep=${encodeURIComponent("^(a+)+$")}`)).toEqual(["aaa"]);
+  });
+
+  test("a pattern that is slow on each line leaves heartbeats, and loses no line", async () => {
+    const { fake, journal } = await node(...written(numbered(50)));
+    let slowMs = 0;
+    const clock = { ...fake.clock, monotonicMs: () => (slowMs += 500) };
+    const { call } = await fakeApi({ host: { ...fakeHost({ programs: { journalctl: journal.journalctl } }), clock } });
+    for (const query of ["lines=50", "since=1h"]) {
+      const { text } = await call("GET", `/v1/logs?grep=line&heartbeat=true&${query}`);
+      expect<unknown>(text.match(/line \d+/g)).toEqual(numbered(50));
+      expect(text.match(/"heartbeat"/g)?.length).toBeGreaterThan(3);
+    }
   });
 
   test("a secret is masked before a pattern sees it", async () => {

@@ -49,6 +49,7 @@ import { eachOnce } from "./pins.ts";
 import { sshCommands } from "./ssh/commands.ts";
 import { openStore } from "./store.ts";
 import { statusCommand } from "./status.ts";
+import { supportCommand } from "./support.ts";
 import { timeCommands } from "./time.ts";
 import { trustCommand } from "./trust.ts";
 import { uiCommand } from "./ui/command.ts";
@@ -130,6 +131,7 @@ export const commands: readonly CctlCommand[] = [
   operationsCommand,
   ...logCommands,
   uiCommand,
+  supportCommand,
   ...confirmCommands,
   ...actingCommands,
   ...upgradeCommands,

@@ -58,7 +58,13 @@ async function logs(context: Context, given: Arguments): Promise<Result<number, 
   const query = logQuery(given);
   if (!query.ok) return query;
   const toText = given.flags.has("raw") ? rawLine : (line: LogLine) => foldedLine(line, context.paint);
-  return lines(context, given, { path: "/v1/logs", query: query.value }, toText);
+  const read = await lines(context, given, { path: "/v1/logs", query: query.value }, toText);
+  // The words of the first release.
+  if (read.ok || !read.error.message.includes("is not one of this node's services")) return read;
+  return {
+    ok: false,
+    error: { ...read.error, hint: "it runs an earlier release: the kernel and other units need an upgrade" },
+  };
 }
 
 function logQuery({ positionals, flags }: Arguments): Result<StreamOrder["query"], AppError> {

@@ -45,6 +45,7 @@ export interface Answers {
   listEvents: { lines: wire.EventsLine | wire.StreamMark };
   listAudit: { lines: wire.AuditLine | wire.StreamMark };
   listLogs: { lines: wire.LogLine | wire.StreamMark };
+  getSupport: { bytes: string };
   listServices: { 200: wire.ServicesAnswer };
   /** Empty where systemd can't be asked afterwards. */
   restartService: { 200: Partial<wire.ServiceAnswer> };

@@ -29,6 +29,7 @@ import { RESTORE_ROUTES } from "./restore.ts";
 import { REVOKE_ROUTES } from "./revoke.ts";
 import { SERVICE_ROUTES } from "./services.ts";
 import { STATUS_ROUTES } from "./status.ts";
+import { SUPPORT_ROUTES } from "./support.ts";
 import { TIME_ROUTES } from "./time.ts";
 import { UPGRADE_ROUTES } from "./upgrade.ts";
 import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
@@ -45,6 +46,7 @@ export const ROUTES: readonly Route[] = [
   ...EVENT_ROUTES,
   ...SERVICE_ROUTES,
   ...LOG_ROUTES,
+  ...SUPPORT_ROUTES,
   ...LIFECYCLE_ROUTES,
   ...UPGRADE_ROUTES,
   ...IMAGE_ROUTES,

@@ -25,7 +25,8 @@ export function documentSecrets(text: string): DocumentSecrets {
   const free: unknown[] = [];
   const without = redactPlain(raw, { mark: (_, value) => void fields.push(value) });
   redactPlain(without, { isForReaders: true, mark: (_, value) => void free.push(value) });
-  const data = free.flatMap((value) => (typeof value === "string" ? objectsOf(value) : [value]));
+  const values = free.filter((value) => typeof value !== "string");
+  const data = [...values, ...free.filter((value) => typeof value === "string").flatMap(objectsOf)];
   const sources = sourcesIn(raw);
   const named = [...textsIn(data), ...data.flatMap(dataOfSecret)];
   return {
@@ -34,10 +35,7 @@ export function documentSecrets(text: string): DocumentSecrets {
       ...named.filter(({ length }) => length >= SHORTEST_NAMED),
       ...textsAt(sources, "url").flatMap(secretsOfUrl),
     ],
-    doubtful: textsIn(
-      data.filter((object) => getAt(object, ["apiVersion"]) === undefined || getAt(object, ["kind"]) === undefined),
-      true,
-    ).filter(({ length }) => length >= SHORTEST_DOUBTFUL),
+    doubtful: textsIn(values, true).filter(({ length }) => length >= SHORTEST_DOUBTFUL),
     files: [...textsAt(sources, "file"), ...textsAt(sources, "authFile")],
   };
 }
@@ -48,10 +46,10 @@ const textsIn = (data: unknown, isAll = false): readonly string[] =>
 const textsAt = (objects: readonly unknown[], key: string): readonly string[] =>
   objects.map((object) => getAt(object, [key])).filter((value) => typeof value === "string");
 
-/** A file that is no YAML is doubtful as a whole, and so line by line. */
+/** A file that is no YAML is taken for a secret as a whole, and so line by line. */
 function objectsOf(content: string): readonly unknown[] {
   const manifest = readManifest(content);
-  return manifest.kind === "objects" ? manifest.objects : [content];
+  return manifest.kind === "objects" ? manifest.objects : [{ secret: content }];
 }
 
 function dataOfSecret(object: unknown): readonly string[] {

@@ -5,7 +5,7 @@ import { type Result, ok } from "../../kit/result.ts";
 import { isSameLine, type JournalSource, type JournalStep, journalArgv } from "./argv.ts";
 import { type JournalLine, parseJournal } from "./parse.ts";
 
-export const PAGE_LINES = 2_000;
+export const PAGE_LINES = 1_000;
 const PAGE_BYTES = 8 * 1024 * 1024;
 const PAGE_MS = 20_000;
 
@@ -47,6 +47,8 @@ async function ask(
     return fail("journal", `the journal can't be read (${why})`);
   }
   const read = parseJournal(ran.stdout);
+  // Left to itself the runtime lets the pages of a long search pile up to twice what the daemon otherwise needs.
+  if (read.length >= PAGE_LINES || ran.truncated) Bun.gc(true);
   const lines = read.filter(({ cursor }) => cursor === undefined || !isSameLine(cursor, from));
   return ok({ lines, hasMore: ran.truncated || read.length >= count });
 }

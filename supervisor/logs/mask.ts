@@ -16,13 +16,14 @@ const LOOKALIKES: readonly RegExp[] = [
   // The address of a document is as good as the document.
   /(\bcorium\.config=\\{0,3}"?(?:\w{1,10}:\/\/[^\s/@"]{1,260}\/)?)(?!\w{1,10}:\/\/[^\s/@"]{1,260}(?:\s|$))[^\s"]+/g,
   /(\bsystemd\.set_credential(?:_binary)?=[^\s:]{1,100}:)\S+/g,
+  /(\bAuthorization\\{0,7}"? ?[:=] ?\[?\\{0,7}"?(?:Basic|Bearer) )[^\s"\\]+/gi,
   /(:\/\/)[^\s/"]{1,1024}(?=@)/g,
   /([?&](?:[\w-]{0,30}(?:signature|credential|key|auth)|sig)=)[^\s&"\\]+/gi,
   /(\b(?:Bearer|Basic) )(?=[a-z]{0,64}[A-Z0-9])[\w.~+/=-]{8,}/g,
-  /((?:password|passwd|passphrase|token|secret|auth_?pass|(?:api|access|secret|private|preshared)[_-]?key)(?:=|\\{0,7}": ?)\\{0,7}")(?!<secret)[^"]*[^"\\]/gi,
+  /((?:password|passwd|passphrase|token|(?<=[\w"])secret|auth_?pass|(?:api|access|secret|private|preshared)[_-]?key)(?:=|\\{0,7}": ?)\\{0,7}")(?!<secret)[^"]*[^"\\]/gi,
   /((?:password|passwd|passphrase|token|auth_?pass|(?:api|access|secret|private|preshared)[_-]?key|[_.]secret)=|\bauth_pass |\bauthPass: )(?!"?<secret|\\{0,7}"[\s<])[^\s&]+/gi,
   // A token of Kubernetes to join with, one of k0s (gzip in base64), one of a service account, a key of age.
-  /(\b[a-z0-9]{6}\.)(?=[a-z]{0,15}\d)[a-z0-9]{16}(?![\w.-])/g,
+  /(\b[a-z0-9]{6}\.)(?=[a-z]{0,15}\d)(?![0-9a-f]{16})[a-z0-9]{16}(?![\w.-])/g,
   /()\bH4sI[A-Za-z0-9+/=]{40,}/g,
   /()(?<![\w-])eyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]+/g,
   /()\bAGE-SECRET-KEY-1\w+/g,

@@ -1,4 +1,5 @@
 /** Every secret that this node knows of, gathered so that it can be kept out of what the node shows. */
+import { readRecords } from "../../apply/undo/undo.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
 import { MAX_SECRET_BYTES, SECRETS_FOLDER } from "../../config/secret-files.ts";
 import { readJoinToken } from "../../config/token.ts";
@@ -18,7 +19,7 @@ import { type DocumentSecrets, documentSecrets, secretsOfUrl } from "./document-
 import { type Mask, maskOf } from "./mask.ts";
 
 export interface SecretPorts {
-  readonly host: Pick<Host, "files">;
+  readonly host: Host;
   readonly paths: Paths;
   readonly state: Pick<State, "documents">;
 }
@@ -74,9 +75,14 @@ async function namesIn({ host }: SecretPorts, folder: string): Promise<readonly 
   return names.ok ? names.value : [];
 }
 
-/** The earlier ones too: the journal is older than the last apply. */
+/** The earlier ones too, since the journal is older than the last apply, and one that waits to be confirmed. */
 async function documentTexts(ports: SecretPorts): Promise<readonly string[]> {
-  const own = await Promise.all([ports.paths.config, ports.paths.bakedConfig].map((path) => textOf(ports, path)));
+  const { host, paths } = ports;
+  const records = await readRecords(host, paths.stateDir);
+  const own = [
+    ...(await Promise.all([paths.config, paths.bakedConfig].map((path) => textOf(ports, path)))),
+    ...(records.ok ? records.value : []).flatMap(({ awaited }) => (awaited === undefined ? [] : [awaited.text])),
+  ];
   try {
     return [...own, ...ports.state.documents.list().map(({ text }) => text)];
   } catch (thrown) {

@@ -3,7 +3,9 @@ import { type Result, err, ok } from "../../kit/result.ts";
 
 export const MAX_PATTERN = 256;
 /** RE2's steps for each character of a line; `a{900}` is short and has 900. */
-const MAX_STEPS = 400;
+const MAX_STEPS = 300;
+/** One line is matched without a pause, so only its beginning is. */
+const SEARCHED_CHARACTERS = 16_384;
 
 /** A pattern without a capital letter matches any case. The error says what is wrong with it. */
 export async function compilePattern(pattern: string): Promise<Result<(text: string) => boolean, string>> {
@@ -13,9 +15,12 @@ export async function compilePattern(pattern: string): Promise<Result<(text: str
   const hasCapital = /\p{Lu}/u.test(pattern.replace(/\\./g, ""));
   try {
     const compiled = RE2JS.compile(pattern, hasCapital ? 0 : RE2JS.CASE_INSENSITIVE);
-    return compiled.programSize() > MAX_STEPS ? err("it repeats too much") : ok((text) => compiled.test(text));
+    return compiled.programSize() > MAX_STEPS
+      ? err("it repeats too much")
+      : ok((text) => compiled.test(text.slice(0, SEARCHED_CHARACTERS)));
   } catch (thrown) {
-    if (thrown instanceof RE2JSException) return err(thrown.message.replace(/^error parsing regexp: /, ""));
+    if (thrown instanceof RE2JSException)
+      return err(thrown.message.replace(/^error parsing regexp: /, "").replace("(?i)", ""));
     throw thrown;
   }
 }

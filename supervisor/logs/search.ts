@@ -34,6 +34,8 @@ export interface Finds {
 const POLL_MS = 1_000;
 /** Matching lets other requests in after this long. */
 const TURN_MS = 10;
+/** A page ends early after this long, so that heartbeats go on under the slowest pattern. */
+const MATCHING_MS = 3_000;
 /** The last lines are found newest first, and wait for their turn; beyond this they are read a second time. */
 const HELD_CHARACTERS = 4 * 1024 * 1024;
 
@@ -104,15 +106,18 @@ async function matchingPage({ host, mask, signal }: Searching, { source, matches
   if (!page.ok) return page;
   const matching: JournalLine[] = [];
   let masked: Mask | undefined;
-  let turnMs = host.clock.monotonicMs();
-  for (const raw of page.value.lines) {
+  const beganMs = host.clock.monotonicMs();
+  let turnMs = beganMs;
+  for (const [at, raw] of page.value.lines.entries()) {
     masked ??= await mask();
     const line = { ...raw, message: masked(raw.message) };
     if (matches?.(line) ?? true) matching.push(line);
     if (host.clock.monotonicMs() - turnMs < TURN_MS) continue;
     await host.clock.sleep(0);
-    if (signal.aborted) break;
     turnMs = host.clock.monotonicMs();
+    if (signal.aborted || turnMs - beganMs > MATCHING_MS) {
+      return ok({ lines: page.value.lines.slice(0, at + 1), hasMore: true, matching });
+    }
   }
   return ok({ ...page.value, matching });
 }

@@ -4,6 +4,7 @@
  * what k0s does not survive, until it is reset. One machine; each test goes on with what the one before left.
  */
 import { afterAll, describe, expect, test } from "bun:test";
+import { unpackTar } from "../../backup/tar.ts";
 import { serveCharts } from "./harness/chart-repository.ts";
 import { HELLO_ADDON, K0S_UNIT, MIRRORED_NODE } from "./harness/documents.ts";
 import { testImage } from "./harness/image.ts";
@@ -160,6 +161,31 @@ describe("a node in service", () => {
     }
     expect(await unitRun(shell, K0S_UNIT)).toEqual(k0s);
     expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
+  }, 700_000);
+
+  test("logs of the kernel, of the boot and of any unit; a support archive without the key that the journal has", async () => {
+    const key = await node.shell.must("wg show wg0 private-key");
+    await node.shell.must('echo "planted $(wg show wg0 private-key)" | systemd-cat -t planter && journalctl --sync');
+    const logs = (...argv: string[]): Promise<string> => operator.must(["logs", "node1", ...argv], 180_000);
+    expect(await logs("--kernel", "--boot", "--grep", "^Linux version")).toMatch(/^\S+ +kernel +info +Linux version /);
+    expect(await logs("--boot", "--grep", "^planted", "--lines", "1")).toMatch(/ planted <secret>\n$/);
+    expect(await logs("systemd-journald", "--since", "1d")).toContain("Journal started");
+
+    const path = file("support.tar.zst", "");
+    await operator.must(["support", "node1", "--file", path, "--force"], 240_000);
+    const members = unpackTar(Bun.zstdDecompressSync(await Bun.file(path).bytes())) ?? [];
+    const texts = new Map(members.map(({ name, content }) => [name, Buffer.from(content).toString()]));
+    const part = (name: string): string | undefined => texts.get(`corium-support/${name}`);
+    expect(part("CONTENTS.txt")).not.toContain(": missing: ");
+    expect(part("journal/boot.log")).toContain("planted <secret>");
+    expect(part("journal/corium.log")).toContain("corium-apid.service");
+    expect(part("machine/mdstat.txt")).toContain("raid1");
+    expect(part("machine/lsblk.txt")).toContain("data-a");
+    expect(part("machine/wg.txt")).toContain("interface: wg0");
+    expect(part("files/etc/k0s/k0s.yaml")).toContain("site/hello");
+    expect(
+      [...texts].filter(([, text]) => text.includes(key) || text.includes("good morning")).map(([name]) => name),
+    ).toEqual([]);
   }, 700_000);
 
   test("a reset erases it, and restarts it", async () => {

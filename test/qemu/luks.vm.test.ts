@@ -183,6 +183,7 @@ describe("encrypted volumes", () => {
     expect(before).toContain("pods did not end");
     expect(before.match(/systemd-cryptsetup@\S+: Deactivated successfully/g)).toHaveLength(2);
     expect(before).not.toMatch(/fail|busy/i);
+    expect(await operator.must(["logs", "node1", "corium-pods", "--previous"], 120_000)).toContain("pods did not end");
   }, 1_800_000);
 
   test("B173: the TPM says no: the node boots on and names the volume; its recovery key opens it and binds it anew", async () => {

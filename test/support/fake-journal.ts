@@ -42,7 +42,10 @@ export function fakeJournal(): FakeJournal {
       const ordered = argv.includes("--reverse") ? entries.toReversed() : entries;
       const stdout = ordered
         .slice(cursor === undefined ? 0 : ordered.findIndex((entry) => entry.cursor === cursor))
-        .filter(({ unit, atMs }) => (units.length === 0 || units.includes(unit)) && atMs >= Number(since) * 1000)
+        .filter(
+          ({ unit, atMs }) =>
+            (units.length === 0 || units.some((one) => new Bun.Glob(one).match(unit))) && atMs >= Number(since) * 1000,
+        )
         .filter((entry) => offset === undefined || entry.boot === boot + Number(offset))
         .slice(0, Number(count))
         .map((entry) => ({

@@ -1,0 +1,62 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { maskOf } from "./mask.ts";
+
+const unknown = maskOf([]);
+
+test.each([
+  [
+    "GET https://ann:pw@example.net/a?x=1&sig=abc&X-Amz-Signature=def",
+    "GET https://<secret>@example.net/a?x=1&sig=<secret>&X-Amz-Signature=<secret>",
+  ],
+  ["ro corium.config=https://example.net/f00/n.yaml?t=1 quiet", "ro corium.config=https://example.net/<secret> quiet"],
+  ["ro corium.config=https://ann:pw@example.net/n.yaml quiet", "ro corium.config=<secret> quiet"],
+  [
+    "systemd.set_credential=passwd.plaintext-password.root:x",
+    "systemd.set_credential=passwd.plaintext-password.root:<secret>",
+  ],
+  ['header.Authorization = "Basic dTpw"', 'header.Authorization = "Basic <secret>"'],
+  ["sent Bearer abc123def456", "sent Bearer <secret>"],
+  ['{"dbPassword":"two words","user":"ann"}', '{"dbPassword":"<secret>","user":"ann"}'],
+  [String.raw`msg="{\"apiKey\": \"x y\"}"`, String.raw`msg="{\"apiKey\": \"<secret>\"}"`],
+  ['--token=x password="a b" PrivateKey=c', '--token=<secret> password="<secret>" PrivateKey=<secret>'],
+  ["auth_pass a", "auth_pass <secret>"],
+  ["joins with abcdef.0123456789uvwxyz", "joins with abcdef.<secret>"],
+  ["was eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJ4In0.c2ln", "was <secret>"],
+  ["-----BEGIN EC PRIVATE KEY-----\nMHcCAQ\n-----END", "-----BEGIN EC PRIVATE KEY-----<secret>-----END"],
+  ["Ab0+".repeat(16), "<secret>"],
+  [`key ${Array.from({ length: 8 }, () => "cbdefghi").join("-")}`, "key <secret>"],
+])("what looks like a secret is masked although nobody knows it: %s", (text, masked) =>
+  expect(unknown(text)).toBe(masked),
+);
+
+test.each([
+  'MountVolume.SetUp failed for volume "certs" : secret "webhook-cert" not found',
+  'secret="kube-system/ca" --token-file=/etc/k0s/join-token PrivateKeyFile=/etc/a.key',
+  "invalid bearer token, Basic authentication is off",
+  "event web123.17a8b3c4d5e6f7a8 of https://example.net/a@sha256:00",
+  "0123456789abcdef".repeat(4),
+  "corium.config.sha256=00 password: <secret:proxy.password>",
+])("an ordinary line stays: %s", (text) => expect(unknown(text)).toBe(text));
+
+test("secrets that overlap leave nothing of either", () => {
+  expect(maskOf(["abcdef", "defghi", "bcde"])("1abcdefghi2abcdef")).toBe("1<secret>2<secret>");
+});
+
+test("a known secret is found in the base64 of any text around it", () => {
+  const secret = fc.string({ unit: "grapheme", minLength: 7 }).map((text) => `<${text}>`);
+  fc.assert(
+    fc.property(
+      fc.string(),
+      secret,
+      fc.string(),
+      fc.constantFrom("base64", "base64url"),
+      (before, known, after, form) => {
+        const masked = maskOf([known])(Buffer.from(before + known + after).toString(form));
+        const others = Math.ceil((Buffer.byteLength(before + after) * 4) / 3);
+        // A character at each edge is shared with the neighbours, and two may be padding.
+        expect(masked.replace("<secret>", "").length).toBeLessThanOrEqual(others + 4);
+      },
+    ),
+  );
+});

@@ -1,0 +1,139 @@
+/** What a supporter needs of a node: its records, its journal, its files, and what its tools say. */
+import { callK0s } from "../../k0s/call.ts";
+import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "../../k0s/paths.ts";
+import type { ExecResult, Host } from "../../kit/ports.ts";
+import { keyFolder } from "../../wireguard/render.ts";
+import type { JournalSource } from "../logs/argv.ts";
+import { PAGE_LINES, readPage } from "../logs/journal.ts";
+import { KERNEL } from "../logs/parse.ts";
+import { type Content, PART_BYTES, type SupportPart, type SupportPorts } from "./model.ts";
+import { shownDocument, shownK0sConfig } from "./shown.ts";
+
+const TOOL_MS = 10_000;
+const JOURNAL_LINES = 10_000;
+const JOURNAL_MS = 10_000;
+const FILE_BYTES = 1024 * 1024;
+const [OPERATIONS, ENTRIES] = [200, 5_000];
+
+/** Nothing that prints command lines or environments: those of pods are not ours to know. `wg show` hides its keys. */
+const TOOLS: Readonly<Record<string, string>> = {
+  lsblk: "lsblk --output=NAME,SIZE,TYPE,FSTYPE,MOUNTPOINTS,MODEL,SERIAL,STATE,RO",
+  df: "df --human-readable --print-type --local --exclude-type=overlay --exclude-type=tmpfs",
+  wg: "wg show all",
+  addresses: "ip -details -statistics address",
+  routes: "ip route show table all",
+  resolver: "resolvectl status",
+  time: "timedatectl timesync-status",
+  units: "systemctl list-units --no-pager --full --type=service,mount,timer,target",
+  jobs: "systemctl list-jobs --no-pager",
+  boots: "journalctl --list-boots --no-pager",
+};
+
+const K0S: Readonly<Record<string, string>> = { status: "status" };
+const K0S_OF_CONTROLLERS: Readonly<Record<string, string>> = {
+  nodes: "kubectl get nodes --output=wide",
+  pods: "kubectl get pods --all-namespaces --output=wide",
+};
+
+const KERNEL_FILES = ["mdstat", "cmdline", "meminfo", "loadavg", "uptime", "version"];
+
+/** Each by itself, so that a k0s that says much does not push the rest out. */
+const JOURNALS: Readonly<Record<string, JournalSource>> = {
+  corium: { units: ["corium-*", "rauc.service"] },
+  k0s: { units: ["k0scontroller.service", "k0sworker.service"] },
+  kernel: { units: KERNEL, boot: 0 },
+  "kernel-previous": { units: KERNEL, boot: -1 },
+  boot: { units: [], boot: 0 },
+  "boot-previous": { units: [], boot: -1 },
+};
+
+const each = <T>(table: Readonly<Record<string, T>>, part: (name: string, row: T) => SupportPart): SupportPart[] =>
+  Object.entries(table).map(([name, row]) => part(name, row));
+
+/** What needs no database. */
+export function machineParts({ host, paths }: SupportPorts, isController: boolean): readonly SupportPart[] {
+  const limits = { timeoutMs: TOOL_MS, maxOutputBytes: FILE_BYTES };
+  return [
+    ...KERNEL_FILES.map((name) => ({ name: `machine/${name}.txt`, read: () => fileText(host, `/proc/${name}`) })),
+    { name: "machine/boot.json", read: () => fileText(host, paths.bootFacts) },
+    ...each(JOURNALS, (name, source) => ({ name: `journal/${name}.log`, read: () => journalText(host, source) })),
+    ...each(TOOLS, (name, line) => ({
+      name: `machine/${name}.txt`,
+      read: async () => toolText(await host.exec({ argv: line.split(" "), ...limits })),
+    })),
+    ...each({ ...K0S, ...(isController && K0S_OF_CONTROLLERS) }, (name, line) => ({
+      name: `k0s/${name}.txt`,
+      read: async () => toolText(await callK0s(host, line.split(" "), limits)),
+    })),
+  ];
+}
+
+export function recordParts({ host, state, paths }: SupportPorts): readonly SupportPart[] {
+  const document = async (): Promise<Content> => {
+    const known = state.baseline.get()?.document ?? state.documents.latest();
+    return { text: shownDocument((known ?? (await fileText(host, paths.config))).text) };
+  };
+  return [
+    { name: "operations.json", read: () => ({ json: state.operations.list(OPERATIONS) }) },
+    { name: "events.json", read: () => ({ json: state.events.last(ENTRIES) }) },
+    { name: "audit.json", read: () => ({ json: state.audit.last(ENTRIES) }) },
+    { name: "document.yaml", read: document },
+  ];
+}
+
+const isPrivate = (path: string): boolean =>
+  path === K0S_JOIN_TOKEN || [keyFolder.path, K0S_MANIFESTS].some((folder) => `${path}/`.startsWith(`${folder}/`));
+
+/** The rendered files as they are on the node, changes by hand included; never keys, the token or manifests. */
+export function renderedParts({ host, state }: SupportPorts): readonly SupportPart[] {
+  const baseline = state.baseline.get();
+  if (baseline === undefined) return [];
+  const read = async (path: string): Promise<Content> => {
+    const { text } = await fileText(host, path);
+    if (path !== K0S_CONFIG) return { text };
+    if (state.operations.running()?.kind === "apply") throw new Error("an apply is changing it");
+    return { text: shownK0sConfig(text, baseline.document.text) };
+  };
+  return Object.keys(baseline.rendered)
+    .filter((path) => path.startsWith("/") && !isPrivate(path))
+    .map((path) => ({ name: `files${path}`, read: () => read(path) }));
+}
+
+async function fileText({ files }: Host, path: string): Promise<{ readonly text: string }> {
+  const text = await files.readText(path, { maxBytes: FILE_BYTES });
+  if (!text.ok) throw new Error(text.error.message);
+  return { text: text.value };
+}
+
+/** What a tool says as it fails is kept: on a sick node that is the finding. */
+function toolText({ argv, stdout, stderr, exitCode, failure, timedOut, truncated }: ExecResult): Content {
+  if (failure !== undefined) throw new Error(`${argv[0] ?? ""} can't be run (${failure})`);
+  // Half a secret is not recognised.
+  const whole = (text: string): string => (truncated || timedOut ? text.slice(0, text.lastIndexOf("\n") + 1) : text);
+  const text = whole(stdout) + whole(stderr);
+  if (timedOut) return { text, note: `no end in ${TOOL_MS / 1000} s` };
+  if (exitCode !== 0) return { text, note: `exit status ${exitCode ?? "none"}` };
+  return { text, note: truncated ? "its end is cut off" : undefined };
+}
+
+/** The newest lines, as many as there is room and time for. */
+async function journalText(host: Host, source: JournalSource): Promise<Content> {
+  const untilMs = host.clock.monotonicMs() + JOURNAL_MS;
+  const lines: string[] = [];
+  const found = (note?: string): Content => ({ text: lines.toReversed().join(""), note });
+  let bytes = 0;
+  for (let from: string | undefined; ;) {
+    const page = await readPage(host, source, { direction: "older", from, count: PAGE_LINES });
+    if (!page.ok && page.error.code === "no-boot") return { text: `${page.error.message}\n` };
+    if (!page.ok) return found(page.error.message);
+    for (const { at, unit, level, message } of page.value.lines) {
+      const line = `${at} ${unit} ${level} ${message}\n`;
+      bytes += Buffer.byteLength(line);
+      if (bytes > PART_BYTES || lines.length === JOURNAL_LINES) return found();
+      lines.push(line);
+    }
+    from = page.value.lines.at(-1)?.cursor;
+    if (!page.value.hasMore || from === undefined) return found();
+    if (host.clock.monotonicMs() > untilMs) return found(`only ${lines.length} lines were read in time`);
+  }
+}
