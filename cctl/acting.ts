@@ -96,7 +96,9 @@ async function restart(context: Context, given: Arguments): Promise<Result<numbe
   }
   if (operand !== undefined && operand !== unit)
     return fail("usage", `restart takes one UNIT, got ${operand} and ${unit}`);
-  return act(context, given, `/v1/services/${encodeURIComponent(unit)}/restart`, `restart ${unit} on`);
+  const asked = await act(context, given, `/v1/services/${encodeURIComponent(unit)}/restart`, `restart ${unit} on`);
+  if (asked.ok || asked.error.hint !== undefined || unit.startsWith("k0s")) return asked;
+  return { ok: false, error: { ...asked.error, hint: `cctl services ${node} says which can be restarted` } };
 }
 
 const nodeBody = (given: Arguments): object => {

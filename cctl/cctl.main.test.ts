@@ -94,6 +94,7 @@ describe("usage", () => {
 
   test("--version is version", async () => {
     expect(await cctl(fakeHost(), ["--version"])).toEqual(await cctl(fakeHost(), ["version"]));
+    expect((await cctl(fakeHost(), ["--version", "-oyaml"])).out).toStartWith("version: ");
   });
 
   test.each([
@@ -109,6 +110,10 @@ describe("usage", () => {
     ["logs n1 --folow", "did you mean --follow?"],
     ["apply n1 -file a.yaml", "did you mean --file?"],
     ["health -n n1", "the node follows the command: cctl health ADDR"],
+    ["logs n1 --tail 5", "did you mean --lines?"],
+    ["status n1 -f", "did you mean --watch?"],
+    ["apply n1 node.yaml", "did you mean --file node.yaml?"],
+    ["status n1,n2", "several nodes have spaces between them"],
     ["frobnicate", "cctl --help"],
     ["reboot n1 --sideways", "cctl reboot --help"],
   ])("%s: %s", async (line, hint) => {

@@ -11,6 +11,7 @@ import { realRandom } from "../host/random.ts";
 import { accessCommands } from "./access.ts";
 import { actingCommands } from "./acting.ts";
 import { addonRemoveCommand } from "./addon-remove.ts";
+import { printValue } from "./answers.ts";
 import { caCommand } from "./ca.ts";
 import { confirmCommands } from "./confirm.ts";
 import { applyCommands } from "./apply.ts";
@@ -91,7 +92,7 @@ const versionCommand: CctlCommand = {
       theirs = health.value.headers.get("corium-version");
     }
     const skew = skewOf(version, theirs);
-    if (context.output === "json") context.io.out(`${JSON.stringify({ version, node: theirs })}\n`);
+    if (context.output !== "text") printValue(context, { version, node: theirs });
     else context.io.out(`cctl ${version}\n${theirs === undefined ? "" : `node ${printable(theirs)}\n`}`);
     return skew === undefined ? ok(exitStatus.done) : { ok: false, error: skew };
   },

@@ -30,6 +30,17 @@ const elsewhere: ReadonlyMap<string, string> = new Map([
   ["mv", "rename"],
 ]);
 
+const flagsElsewhere: ReadonlyMap<string, string> = new Map([
+  ["tail", "lines"],
+  ["filename", "file"],
+  ["f", "watch"],
+  ["follow", "watch"],
+  ["w", "follow"],
+  ["watch", "follow"],
+  ["v", "version"],
+  ["V", "version"],
+]);
+
 /** `others` are listed and suggested, and read their arguments themselves. */
 export function readCommandLine<C extends Usage>(
   argv: readonly string[],
@@ -100,7 +111,8 @@ function flagHint(flag: string, command: Usage | undefined): string {
     return `the node follows the command: cctl ${nameOf(command)} ${command.operands}`;
   }
   const known = [...globalFlags, ...(command?.flags ?? [])].map((each) => each.name);
-  const near = name.length > 1 ? nearest(name, known) : undefined;
+  const foreign = known.find((each) => each === flagsElsewhere.get(name));
+  const near = foreign ?? (name.length > 1 ? nearest(name, known) : undefined);
   return near === undefined ? helpOf(command) : asking([`--${near}`]);
 }
 
@@ -147,6 +159,11 @@ function checkUsage(command: Usage, given: Arguments, family: readonly Usage[]):
   const name = nameOf(command);
   const { min, max } = operandRange(command.operands);
   const count = given.positionals.length;
+  const document = given.positionals.find((operand) => /\.ya?ml$/.test(operand));
+  const takesFile = command.flags.some((flag) => flag.name === "file") && !/FILE|NAME/.test(command.operands);
+  if (document !== undefined && takesFile) {
+    return fail("usage", `${name} takes its file as a flag`, { hint: asking([`--file ${document}`]) });
+  }
   if (count < min) return fail("usage", `${name} needs ${command.operands}`, { hint: helpOf(command) });
   if (count > max) {
     const verb = command.words.length === 1 ? nearVerb(given.positionals[0], family) : undefined;

@@ -61,7 +61,7 @@ describe("status of several", () => {
       "health       healthy, up 1s",
       "node         n2",
       "health       not known: n2 (127.0.0.1:1) refuses the connection",
-      "node         shop-3, here n3, worker, cluster shop, in-service",
+      "node         shop-3, called n3 here, worker, cluster shop, in-service",
       "health       healthy, up 1s",
     ]);
     expect([ran.status, ran.err]).toEqual([3, "cctl: no status of n2 (1 of 3 nodes)\n"]);
@@ -123,6 +123,8 @@ describe("names", () => {
     for (const line of ["status harbor", "reboot harbor -y", "forget harbor", "rename harbor x"]) {
       expect(await cctl(line)).toMatchObject({ status: 1, err: expect.stringContaining("did you mean harbour?") });
     }
+    const numbered = await knowing({ n1: dead, n2: await start("n2") });
+    expect((await numbered.cctl("status n4")).err).toContain("did you mean n1 or n2?");
     expect((await cctl("status Harbour")).status).toBe(0);
   });
 

@@ -68,7 +68,9 @@ export function resolveIn(known: readonly PinnedNode[], text: string): Result<Ta
     });
   }
   const parsed = parseAddress(named[0]?.address ?? text, API_PORT);
-  if (!parsed.ok) return { ok: false, error: appError("usage", parsed.error) };
+  if (!parsed.ok) {
+    return fail("usage", parsed.error, text.includes(",") ? { hint: "several nodes have spaces between them" } : {});
+  }
   const key = formatAddress(parsed.value);
   const pinned = known.find(({ address }) => address === key);
   return ok({ address: parsed.value, ...(pinned === undefined ? {} : { pinned }) });
@@ -105,9 +107,10 @@ export const without = (known: readonly PinnedNode[], node: PinnedNode): readonl
 /** `text` means none of them: the names that are near it, or else the `hint`. */
 export function notKnown(known: readonly PinnedNode[], text: string, message: string, hint: string): AppError {
   const names = eachOnce(known).flatMap(({ name }) => name ?? []);
-  const near = isName(text) ? nearest(text, names) : undefined;
-  if (near === undefined) return appError("not-enrolled", message, { hint });
+  // All that are near: n4 is no more n1 than it is n2.
+  const near = isName(text) ? names.filter((name) => nearest(text, [name]) !== undefined) : [];
+  if (near.length === 0) return appError("not-enrolled", message, { hint });
   return appError("not-enrolled", `no node is called '${text}' here`, {
-    hint: `did you mean ${near}? cctl nodes lists them`,
+    hint: `${near.length > 4 ? "" : `did you mean ${near.join(" or ")}? `}cctl nodes lists them`,
   });
 }

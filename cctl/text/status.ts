@@ -40,7 +40,7 @@ export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAm
     if (text !== "") rows.push([label, text]);
   };
   const is = [node.role, node.cluster === undefined ? undefined : `cluster ${printable(node.cluster)}`, node.phase];
-  const here = isAmongSeveral && called !== node.hostname && `here ${printable(called)}`;
+  const here = isAmongSeveral && called !== node.hostname && `called ${printable(called)} here`;
   add("node", paint(printable(node.hostname), "bold"), here, ...is);
   add("health", verdict(node, paint), `up ${duration(node.health.uptimeSeconds)}`);
   const failed = node.health.checks.filter(({ ok }) => !ok);

@@ -4,7 +4,14 @@ import { join } from "node:path";
 export const root = join(import.meta.dir, "../..");
 
 /** Every page for people; architecture.md and the generated pages have tests of their own. */
-export const guides = ["README.md", "docs/first-node.md", "docs/cctl.md", "docs/access.md", "docs/logs.md"] as const;
+export const guides = [
+  "README.md",
+  "docs/first-node.md",
+  "docs/cctl.md",
+  "docs/changing.md",
+  "docs/access.md",
+  "docs/logs.md",
+] as const;
 
 /** Those, and pages without commands to follow. */
 export const pages = [...guides, "docs/overlay-and-ha.md", "docs/handover.md", "docs/monitoring.md"] as const;
