@@ -56,8 +56,13 @@ async function rotate(context: Context, given: Arguments): Promise<Result<number
   const nodes = await nodesOf(context, given.positionals);
   if (!nodes.ok) return nodes;
   // A refusal of the old CA is no news where the node has the new one, and must not be in the output.
-  const asked = await askEach(nodes.value, (address) => ask({ ...context, output: "text" }, next.value, address));
-  if (!asked.ok) return asked;
+  const refusals: string[] = [];
+  const held = { ...context, io: { ...context.io, out: (text: string) => void refusals.push(text) } };
+  const asked = await askEach(nodes.value, (address) => ask(held, next.value, address));
+  if (!asked.ok) {
+    if (nodes.value.length === 1) context.io.out(refusals[0] ?? "");
+    return asked;
+  }
   const isText = context.output === "text";
   const answers = new Map<KnownNode, ApiAnswer>();
   const changes = asked.value.there.map(({ node, found: { address, isDone } }): NodeChange => {

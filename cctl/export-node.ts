@@ -4,12 +4,12 @@ import { stringify } from "yaml";
 import { openConnection } from "../client/connection.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { ok, type Result } from "../kit/result.ts";
-import { claimedRole } from "../pki/verify.ts";
 import { printValue } from "./answers.ts";
 import type { Arguments } from "./arguments.ts";
 import { connectTimeoutMs } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { printable } from "./printable.ts";
+import { ownEntry } from "./revocation/ledger.ts";
 import { askEach, nodesOf, unlessAway } from "./several/each-node.ts";
 import type { Store } from "./store.ts";
 
@@ -32,7 +32,7 @@ interface Exported {
 
 async function exportNodes(context: Context, given: Arguments): Promise<Result<number, AppError>> {
   const { store, io } = context;
-  const own = await store.readText("certificate");
+  const own = await ownEntry(store);
   if (!own.ok) return own;
   const nodes = await nodesOf(context, given.positionals);
   if (!nodes.ok) return nodes;
@@ -46,7 +46,7 @@ async function exportNodes(context: Context, given: Arguments): Promise<Result<n
     if (!written.ok) return written;
     exported.push({ ...node, file });
   }
-  if (own.value !== undefined && claimedRole(own.value) !== "readonly") {
+  if (own.value.role !== "readonly") {
     io.err(
       `cctl: warning: the certificate in ${store.dir} may do more than look\n` +
         "  hint: give Prometheus a store of its own: cctl pki issue --to FOLDER --name prometheus --role readonly\n",

@@ -93,6 +93,12 @@ test("an earlier certificate that a wrong clock has dated is said to be of no us
   await program.stop(daemon);
 });
 
+test("a damaged client certificate is named, and nothing is exported", async () => {
+  const operator = fakeHost({ files: { "store/client.crt": "half" } });
+  const ran = await runCctl(operator, ["pki", "export", "--dir", "store"]);
+  expect([ran.status, ran.err]).toEqual([4, expect.stringContaining("no CA with a client certificate")]);
+});
+
 test("a revoked certificate loses its open connections before the revocation is answered, and stays out after a kill", async () => {
   const { daemon, operator, cctl } = await claimed();
   const pairOf = async (name: string) => {

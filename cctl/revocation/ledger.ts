@@ -4,7 +4,8 @@ import { parseJson } from "../../kit/json.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { Context } from "../context.ts";
 import { type Store, takeLock } from "../store.ts";
-import type { Ledger } from "./model.ts";
+import { entryOf } from "./entry.ts";
+import type { Entry, Ledger } from "./model.ts";
 
 /** A store of an earlier cctl has none. */
 export async function readLedger(store: Store): Promise<Result<Ledger, AppError>> {
@@ -15,6 +16,18 @@ export async function readLedger(store: Store): Promise<Result<Ledger, AppError>
   if (isLedger(ledger)) return ok(ledger);
   return fail("store", `${store.path("ledger")} is no list of certificates`, {
     hint: "repair it, or move it away: nodes keep what they were told",
+  });
+}
+
+/** The certificate that this store comes with. */
+export async function ownEntry(store: Store): Promise<Result<Entry, AppError>> {
+  const [ca, certificate] = [await store.readText("ca"), await store.readText("certificate")];
+  if (!ca.ok) return ca;
+  if (!certificate.ok) return certificate;
+  const own = entryOf(certificate.value ?? "", ca.value ?? "");
+  if (own.ok) return own;
+  return fail("not-authorised", `there is no CA with a client certificate of its own in ${store.dir}`, {
+    hint: "cctl pki init makes both; cctl pki issue makes a certificate from the CA that is there",
   });
 }
 

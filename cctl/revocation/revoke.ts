@@ -13,8 +13,7 @@ import { atSomeAddress } from "../several/each-node.ts";
 import type { PinnedNode } from "../pins.ts";
 import { catchingUp, type Reach, tell } from "./catch-up.ts";
 import { choose, type Revoker } from "./choose.ts";
-import { entryOf } from "./entry.ts";
-import { readLedger, updateLedger } from "./ledger.ts";
+import { ownEntry, readLedger, updateLedger } from "./ledger.ts";
 import { type Entry, revokedIn, unheardBy, whoseText, withHeard, withoutHeard, withRevoked } from "./model.ts";
 import { entriesText } from "./report.ts";
 
@@ -35,16 +34,11 @@ const reach =
     clientFor(context, address, { isUpgrading: true });
 
 async function readRevoker({ store }: Context): Promise<Result<Revoker, AppError>> {
-  const [ca, certificate, ledger] = await Promise.all([
-    store.readText("ca"),
-    store.readText("certificate"),
-    readLedger(store),
-  ]);
+  const [ca, own, ledger] = await Promise.all([store.readText("ca"), ownEntry(store), readLedger(store)]);
   if (!ca.ok) return ca;
-  if (!certificate.ok) return certificate;
+  if (!own.ok) return own;
   if (!ledger.ok) return ledger;
-  const own = entryOf(certificate.value ?? "", ca.value ?? "");
-  if (!own.ok || own.value.role !== "admin") {
+  if (own.value.role !== "admin") {
     return fail("not-authorised", `revoking takes an admin's certificate, and there is none in ${store.dir}`, {
       hint: "cctl pki issue makes one, with the CA key",
     });

@@ -162,11 +162,12 @@ async function change(context: Context, given: Arguments, wanted: Change): Promi
 
 function plannedText({ paint }: Context, { verb }: Change, { client: { label }, keys, apply }: Planned): string {
   if (apply === undefined) return `${printable(label)} ${verb === "add" ? "has it already" : "does not have it"}\n`;
-  const lines = keys.map((key) => `${printable(`${label} ${verb === "add" ? "gets" : "loses"} ${keyText(key)}`)}\n`);
-  // The lines above say the same as the field and its file; all else that the apply would do stays in sight.
+  const lines = keys.map((key) => `  ${verb === "add" ? "+" : "-"} ${printable(keyText(key))}`);
+  // These lines stand for the field and its file; all else that the apply would do stays in sight.
   const fields = apply.plan.fields.filter(({ path }) => !path.startsWith("access"));
   const files = apply.plan.files.filter(({ path }) => path !== SSH_KEYS_FILE);
-  return lines.join("") + planText({ ...apply.plan, fields, files }, label, paint);
+  const [head = "", ...rest] = planText({ ...apply.plan, fields, files }, label, paint).split("\n");
+  return [head, ...lines, ...rest].join("\n");
 }
 
 async function list(context: Context, given: Arguments): Promise<Result<number, AppError>> {

@@ -69,3 +69,10 @@ test("a node that a killed cctl left waiting for the new CA is not in the way of
   expect([(await fleet.type("ca rotate --to new --yes")).status, haveNew()]).toEqual([0, [true, true, true]]);
   expect((await fleet.type("health n1 --dir new")).status).toBe(0);
 });
+
+test("the refusal of the one node that is named is the JSON on standard output, as of any command", async () => {
+  await fleet.type("pki issue --to eve --name eve --role operator");
+  Object.assign(fleet.nodes[0].node.services.config, { redact: (document: string) => document });
+  const ran = await fleet.type("ca rotate n1 --to new --dir eve --yes -o json");
+  expect([ran.status, JSON.parse(ran.out)]).toMatchObject([4, { reason: "role" }]);
+});

@@ -28,7 +28,9 @@ const letIn = (key: string): readonly boolean[] =>
 const recorded = (): string | undefined => fleet.nodes[0].node.state.baseline.get()?.document.text;
 
 test("added, listed and revoked by comment or fingerprint, and the document is as before", async () => {
-  expect((await fleet.type("access ssh add n1 n2 --file ann.pub --dry-run")).out).toContain(`n2 (N2) gets ${ANNS}`);
+  expect((await fleet.type("access ssh add n1 n2 --file ann.pub --dry-run")).out).toContain(
+    `plan for n2 (N2)\n  + ${ANNS} ann@example.net\n`,
+  );
   expect(letIn(ANN)).toEqual([false, false, false]);
   const added = await fleet.type("access ssh add n1 n2 --file ann.pub", { answers: ["y"] });
   expect([added.status, added.out]).toEqual([0, expect.stringContaining("an apply of one without it takes it away")]);
