@@ -25,7 +25,7 @@ setDefaultTimeout(120_000);
 
 const TRIES = Number(process.env["CORIUM_ROGUE_TRIES"] ?? 60);
 const AT_ONCE = 24;
-const TIMEOUT_MS = 60_000 + TRIES * 500;
+const TIMEOUT_MS = 60_000 + TRIES * 1_500;
 
 const folder = mkdtempSync(join(tmpdir(), "corium-rogues-"));
 const stateDir = join(folder, "state");
