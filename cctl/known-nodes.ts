@@ -1,5 +1,5 @@
 /** The nodes of a store, each once: one that has moved is still pinned at its earlier addresses. Pure. */
-import type { PinnedNode } from "./pins.ts";
+import { labelOf, type PinnedNode } from "./pins.ts";
 
 export interface KnownNode {
   readonly fingerprint: string;
@@ -14,7 +14,7 @@ export function knownNodes(pins: readonly PinnedNode[]): readonly KnownNode[] {
     .map(([fingerprint, own]) => {
       const named = own.find(({ name }) => name !== undefined);
       const addresses = [...new Set([...(named === undefined ? [] : [named]), ...own].map(({ address }) => address))];
-      const label = named === undefined ? addresses.join(", ") : `${named.name} (${named.address})`;
+      const label = named === undefined ? addresses.join(", ") : labelOf(named);
       return { fingerprint, label, addresses };
     })
     .toSorted((a, b) => a.label.localeCompare(b.label, "en", { numeric: true }));
