@@ -112,3 +112,14 @@ describe("a whole bundle through the real listener", () => {
     expect((await put({ parts: [BUNDLE], promised: 2 * BUNDLE.length, node })).status).toBe(409);
   });
 });
+
+test("the plans and releases that it answers with are as the OpenAPI page says", async () => {
+  const node = new TwoSlots({ leastSleepMs: 60_000 });
+  const ask = async (method: string, path: string) => (await (await apiOf(node)).call(method, path, { json: {} })).json;
+  await node.stage(NEW);
+  expect(await ask("GET", "/v1/upgrade")).toHaveProperty("target.state", "staged");
+  expect(await ask("POST", "/v1/upgrade/apply?dryRun")).toHaveProperty("plan.to.version", NEW.version);
+  await node.upgrade(NEW);
+  expect(await ask("GET", "/v1/upgrade")).toHaveProperty("snapshots.length", 1);
+  expect(await ask("POST", "/v1/upgrade/rollback?dryRun")).toHaveProperty("plan.from.version", NEW.version);
+});

@@ -164,13 +164,13 @@ function apiPage(): string {
 
 HTTPS with TLS 1.3 on port ${API_PORT}, and the same routes on the root-only socket \`/run/corium/api.sock\`. A role includes
 the ones before it: readonly, operator, admin. A \`sender\` is [another node](../backup.md#another-node), and has its own routes alone.
-\`GET /v1/openapi.json\` says the same for programs.
+\`GET /v1/openapi.json\` says the same for programs, with the types of all answers: [using the API](../api.md).
 ${MADE}
 
 An unclaimed node answers \`POST /v1/enroll\` (code, operator CA, perhaps a document) and 409 "claim first" to all else.
 Controllers tell each other of a restore by \`POST /v1/restore/greeting\`, sealed with the key of their cluster's CA instead of a certificate.
 A refusal is \`{error, reason?, problems?, refused?, operation?}\`, with 400 (wrong), 401 (certificate), 403 (role), 404, 405,
-408, 409 (not now, or never on this node), 412 (somebody applied in between), 413, 415, 429 or 503 (state, systemd).
+408, 409 (not now, or never on this node), 412 (somebody applied in between), 413, 414, 415, 429, 431 or 503 (state, systemd).
 
 ${markdown(["route", "role", "what it does", "query"], rows)}
 

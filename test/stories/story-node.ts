@@ -32,6 +32,7 @@ import { carryOutReset } from "../../supervisor/operations/reset.ts";
 import { createResetService } from "../../supervisor/operations/reset-service.ts";
 import { type Collectors, createStatus } from "../../supervisor/status/status.ts";
 import { nodeVolumes } from "../../supervisor/node/volumes.ts";
+import { noteBreaches } from "../openapi/breaches.ts";
 import { type FakeHost, type FakeUnit, fakeHost } from "../support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../support/fake-k0s.ts";
 import { sha256Of } from "../../kit/sha256.ts";
@@ -160,6 +161,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
       begin: () => ({ kind: "busy", operation: "none", message: "operation none (apply) is running; wait for it" }),
     },
   };
+  const breaches: string[] = [];
   const listener = await listenOnTls({
     port: 0,
     address: "127.0.0.1",
@@ -167,7 +169,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
     privateKey: server.privateKey,
     door: createDoor(state, machine.clock, () => newCaOf(state)),
     connections,
-    handle: createApi(services).handle,
+    handle: noteBreaches(createApi(services).handle, breaches),
   });
   const readInventory: Parameters<typeof carryOutReset>[0]["readInventory"] = async () =>
     ok({ disks: [], arrays: [], unknown: [] });
@@ -200,6 +202,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
       await listener.close();
       state.close();
       rmSync(folder, { recursive: true });
+      if (breaches.length > 0) throw new Error(breaches.join("\n"));
     },
   };
 }

@@ -53,7 +53,8 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
     told: [],
   };
   let bundle: Buffer = Buffer.alloc(0);
-  const planTo = (to: ReleaseAnswer): UpgradePlan => {
+  const planTo = ({ version, digest, k0sVersion }: ReleaseAnswer): UpgradePlan => {
+    const to = { version, digest, k0sVersion };
     const from = slots.is.running;
     const k0s = from.k0sVersion === to.k0sVersion ? "same" : "minor";
     const isWorker = state.baseline.get()?.document.text.startsWith("role: worker") === true;

@@ -1,4 +1,4 @@
-/** The real API and a real (in-memory) state on a fake host: what is called is what a node would answer. */
+/** The real API and a real (in-memory) state on a fake host: what is called is what a node would answer. Each answer is held to the OpenAPI page. */
 import type { Caller } from "../../api/caller.ts";
 import { localCaller } from "../../api/caller.ts";
 import { caChallenge } from "../../api/ca-challenge.ts";
@@ -14,6 +14,7 @@ import type { OperatorRole } from "../../kit/operator-role.ts";
 import { err, ok } from "../../kit/result.ts";
 import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";
+import { breachesOf } from "../openapi/breaches.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
 
@@ -150,6 +151,8 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
         },
       );
       const body = await response.text();
+      const [breach] = breachesOf(method, path, { status: response.status, headers: response.headers, text: body });
+      if (breach !== undefined) throw new Error(breach);
       const isJson = response.headers.get("content-type") === "application/json";
       return {
         status: response.status,

@@ -1,0 +1,123 @@
+/** The compiled `corium serve` as a stranger meets it: its answers against its page, and the client of docs/api.md. */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { symlinkSync } from "node:fs";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import committed from "../../api/openapi.json";
+import { ROUTES } from "../../api/routes/all.ts";
+import { type Daemon, daemonProgram, putInService } from "../support/daemon.ts";
+import { fakeHost } from "../support/fake-host.ts";
+import { readGuide, root } from "../support/guides.ts";
+import { runCctl } from "../support/run-cctl.ts";
+import { type Answered, breachesOf } from "./breaches.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const program = daemonProgram();
+const { folder } = program;
+const operator = fakeHost({ nowMs: Date.now() });
+let daemon: Daemon;
+
+async function cctl(line: string): Promise<void> {
+  const { status, err } = await runCctl(operator, line.split(" "));
+  if (status !== 0) throw new Error(`cctl ${line}: ${err}`);
+}
+
+beforeAll(async () => {
+  program.build();
+  const unclaimed = await program.start();
+  const { port, fingerprint, stateDir } = unclaimed;
+  await cctl("pki init");
+  await cctl(`enroll 127.0.0.1:${port} --code ${unclaimed.enrolment().code} --fingerprint ${fingerprint} --name node1`);
+  await program.stop(unclaimed);
+  putInService(stateDir, "role: single\n");
+  daemon = await program.start(stateDir);
+  await cctl(`trust 127.0.0.1:${daemon.port}`);
+}, 120_000);
+afterAll(() => program.dispose());
+
+async function ask(method: string, path: string, more: RequestInit = {}): Promise<Answered> {
+  const response = await fetch(`http://localhost${path}`, {
+    unix: join(daemon.stateDir, "run/api.sock"),
+    method,
+    ...more,
+  });
+  const answer = { status: response.status, headers: response.headers, text: await response.text() };
+  expect(breachesOf(method, path, answer)).toEqual([]);
+  return answer;
+}
+
+test("its page is the committed one, with its release", async () => {
+  const { text } = await ask("GET", "/v1/openapi.json");
+  expect(JSON.parse(text)).toEqual({ ...committed, info: { ...committed.info, version: "1.2.3" } });
+});
+
+test("what it answers to each GET is as the page says", async () => {
+  const done: string[] = [];
+  for (const { id, path } of ROUTES.filter(({ method }) => method === "GET")) {
+    const { status, text } = await ask("GET", path.replaceAll(/:\w+/g, "none"));
+    if (status === 200 && text !== "") done.push(id);
+  }
+  // The others need k0s, systemd or an installed disk, and refuse here.
+  expect(done).toContainValues([
+    "getHealth",
+    "getNode",
+    "getConfig",
+    "getConfigStatus",
+    "getMetrics",
+    "listOperations",
+  ]);
+  expect(done).toContainValues(["listEvents", "listAudit", "listServices", "getTime", "getCaNonce"]);
+});
+
+test("so are a plan, a 304 and its refusals", async () => {
+  const plan = async (body: string, headers: Record<string, string> = {}): Promise<number> => {
+    const sent = { body, headers: { "content-type": "application/json", ...headers } };
+    return (await ask("POST", "/v1/config?dryRun=true", sent)).status;
+  };
+  const same = JSON.stringify({ document: "role: single\n" });
+  expect(await plan(same)).toBe(200);
+  expect(await plan(JSON.stringify({ document: "rolle: single\n" }))).toBe(400);
+  expect(await plan(JSON.stringify({ document: "role: single\ncluster: { name: other }\n" }))).toBe(409);
+  expect(await plan(same, { "if-match": '"other"' })).toBe(412);
+  expect(await plan(same, { "content-type": "text/plain" })).toBe(415);
+  expect((await ask("GET", `/v1/health?x=${"y".repeat(20_000)}`)).status).toBe(414);
+  expect((await ask("GET", "/v1/health", { headers: { x: "y".repeat(20_000) } })).status).toBe(431);
+  const etag = (await ask("GET", "/v1/config")).headers.get("etag") ?? "";
+  const held = await ask("GET", "/v1/config", { headers: { "if-none-match": etag } });
+  expect([held.status, held.headers.get("content-length")]).toEqual([304, null]);
+});
+
+async function bun(...argv: readonly string[]): Promise<{ readonly status: number; readonly said: string }> {
+  const child = Bun.spawn([process.execPath, ...argv], { cwd: folder, stdout: "pipe", stderr: "pipe" });
+  const [out, err, status] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
+  return { status, said: out + err };
+}
+
+test("the client of docs/api.md is generated, compiles, and reads the status over TLS", async () => {
+  const [steps, client] = await readGuide("docs/api.md");
+  const typed = (start: string): readonly string[] =>
+    (steps?.text.split("\n") ?? []).filter((line) => line.startsWith(start)).map((line) => line.slice(start.length));
+  for (const line of typed("cctl ")) await cctl(line);
+  for (const name of ["client.crt", "client.key", "nodes/node1.crt"]) {
+    await Bun.write(join(folder, "monitor", name), operator.text(`monitor/${name}`) ?? "");
+  }
+  // Instead of `bun add`: the packages of bun.lock.
+  symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
+  await Bun.write(join(folder, "api/openapi.json"), (await ask("GET", "/v1/openapi.json")).text);
+  const [generator = "", ...given] = typed("bun x ").join().split(" ");
+  expect(await bun(`node_modules/.bin/${generator}`, ...given)).toMatchObject({ status: 0 });
+
+  const { compilerOptions } = (await Bun.file(join(root, "tsconfig.json")).json()) as { compilerOptions: object };
+  await Bun.write(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));
+  await Bun.write(join(folder, "status.ts"), client?.text ?? "");
+  expect(await bun("check", "status.ts")).toMatchObject({ status: 0 });
+  await Bun.write(join(folder, "slip.ts"), client?.text.replace("booted.version", "booted.release") ?? "");
+  expect((await bun("check", "slip.ts")).said).toContain("Property 'release' does not exist");
+
+  const said = `${hostname()} is in-service, and runs 1.2.3\n`;
+  expect(await bun("status.ts", `127.0.0.1:${daemon.port}`)).toEqual({ status: 0, said });
+  const another = await program.start();
+  expect((await bun("status.ts", `127.0.0.1:${another.port}`)).said).toContain("UNABLE_TO_VERIFY_LEAF_SIGNATURE");
+});

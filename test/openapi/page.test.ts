@@ -1,0 +1,73 @@
+/** The page and the check of answers against it are each shown a fault that they must find. */
+import { describe, expect, test } from "bun:test";
+import { json } from "../../api/problem.ts";
+import type { Route } from "../../api/route.ts";
+import { breachesOf, operationAt, page } from "./breaches.ts";
+import { DESCRIBED, type Described, openApi } from "./page.ts";
+
+const time = { method: "GET", path: "/v1/time", role: "readonly", summary: "" } as const;
+
+describe("routes and their answers", () => {
+  test("each route is in the page under an id of its own, with a type for what it answers", () => {
+    const ids = DESCRIBED.map(({ method, path }) => operationAt(method, path)?.operationId);
+    expect(ids).toEqual(DESCRIBED.map(({ id }) => id));
+    expect(new Set(ids).size).toBe(DESCRIBED.length);
+    for (const { operationId, responses } of Object.values(page.paths).flatMap((methods) => Object.values(methods))) {
+      const schemas = [200, 202].flatMap((status) => Object.values(responses[status]?.content ?? {}));
+      const typed = schemas.filter(({ schema }) => ["$ref", "type", "anyOf"].some((keyword) => keyword in schema));
+      expect([operationId, typed.length]).toEqual([operationId, Math.max(1, schemas.length)]);
+    }
+  });
+
+  test("no page is made of a route without id or answer, of an id twice, or of an answer without route", () => {
+    const types = { answers: { getTime: { properties: { 200: { type: "object" } } } }, schemas: {} };
+    const route: Described = { ...time, id: "getTime" };
+    expect(openApi([route], types)).toHaveProperty(["paths", "/v1/time", "get", "operationId"], "getTime");
+    expect(() => openApi([time as Described], types)).toThrow("its id is no row");
+    expect(() => openApi([{ ...route, id: "setTime" }], types)).toThrow("its id is no row");
+    expect(() => openApi([route, { ...route, path: "/v1/clock" }], types)).toThrow("another route has the id");
+    expect(() => openApi([], types)).toThrow("no route has the id getTime");
+  });
+});
+
+/** For `bun check`, which fails where one of these is no error. */
+export const REFUSED_BY_THE_COMPILER: readonly Route[] = [
+  { ...time, id: "getTime", run: () => json(200, { now: "", synchronized: true }) },
+  // @ts-expect-error -- a field is missing
+  { ...time, id: "getTime", run: () => json(200, { now: "" }) },
+  // @ts-expect-error -- another status
+  { ...time, id: "getTime", run: () => json(202, { now: "", synchronized: true }) },
+  // @ts-expect-error -- no id
+  { ...time, run: () => json(200, { now: "", synchronized: true }) },
+];
+
+describe("an answer is held to the page", () => {
+  const usual = { "content-type": "application/json", "corium-version": "1.2.3" };
+  const now = '{"now":"2026-01-01T00:00:00Z","synchronized":true}';
+  const found = (path: string, status: number, text: string, headers: Record<string, string> = usual): string =>
+    breachesOf("GET", path, { status, headers: new Headers(headers), text }).join();
+
+  test("its fields", () => {
+    expect(found("/v1/time", 200, now)).toBe("");
+    expect(found("/v1/time", 200, '{"now":""}')).toContain("required property 'synchronized'");
+    expect(found("/v1/time", 200, now.replace("true", '"yes"'))).toContain("must be boolean");
+    expect(found("/v1/time", 200, now.replace("{", '{"zone":"UTC",'))).toContain("additional properties");
+    expect(found("/v1/time", 409, "{}")).toContain("required property 'error'");
+  });
+
+  test("its status and headers", () => {
+    expect(found("/v1/time", 404, '{"error":""}')).toContain("status is not described");
+    expect(found("/v1/time", 200, now, { ...usual, etag: '"1"' })).toContain("ETag is not described");
+    expect(found("/v1/time", 405, '{"error":""}')).toContain("Allow is missing");
+    expect(found("/v1/time", 200, now, { ...usual, "content-type": "text/html" })).toContain(
+      "text/html is not described",
+    );
+  });
+
+  test("each line of a stream", () => {
+    const lines = { ...usual, "content-type": "application/x-ndjson" };
+    const line = '{"at":"","unit":"","message":""}\n';
+    expect(found("/v1/logs?lines=2", 200, line + line, lines)).toBe("");
+    expect(found("/v1/logs?lines=2", 200, `${line}{"at":""}\n`, lines)).toContain("required property 'unit'");
+  });
+});
