@@ -1,3 +1,4 @@
+import { maskQueries } from "../kit/secret.ts";
 import type { Document } from "./document.ts";
 import { getAt } from "./path.ts";
 import { patternsWhere } from "./schema/table.ts";
@@ -10,7 +11,7 @@ const PRIVATE_PATTERNS = patternsWhere(({ hidden }) => hidden === "from-readers"
 export interface RedactOptions {
   /** What stands in the place of a value. Default `<secret:PATH>`, which is what rendered files have. */
   readonly mark?: (path: string, value: unknown) => unknown;
-  /** Also add-on values, patches, and manifest files that hold a Secret. */
+  /** Also add-on values, patches, manifest files that hold a Secret, and the queries of URLs. */
   readonly isForReaders?: boolean;
 }
 
@@ -28,6 +29,8 @@ export function redactPlain(value: unknown, options: RedactOptions = {}): unknow
     const isSecretManifest =
       options.isForReaders === true && pattern === "manifests[].files[].content" && holdsSecret(item);
     if (isSecret || isSecretManifest) return mark(path, item);
+    if (options.isForReaders === true && typeof item === "string")
+      return maskQueries(item, (query) => String(mark(path, query)));
     if (Array.isArray(item)) {
       return item.map((entry: unknown, index) =>
         copy(entry, `${pattern}[]`, `${path}[${nameOf(pattern, entry) ?? index}]`),

@@ -66,6 +66,14 @@ describe("redact", () => {
     expect(copy).toContain("Namespace");
   });
 
+  test("a reader was shown the key of a signed link", () => {
+    const url = "https://depot.example.net/a.tar?sig=key";
+    const linked = { images: [{ name: "a", url }], join: { tokenFrom: { url } }, upgrades: { source: url } };
+    const copy = JSON.stringify(redactPlain(linked, { isForReaders: true, mark: () => "digest" }));
+    expect(copy).toBe(JSON.stringify(linked).replaceAll("sig=key", "digest"));
+    expect(redactPlain(linked)).toEqual(linked);
+  });
+
   test("takes whatever a wrong document holds", () => {
     expect(redactPlain({ join: { token: [1] }, wireguard: "x", ha: null })).toEqual({
       join: { token: "<secret:join.token>" },

@@ -30,3 +30,7 @@ export class Secret {
 
 /** Keys in chart values, patches and manifests whose text is most likely one. */
 export const SECRET_LIKE = /(?:password|passwd|passphrase|secret|token|api[_-]?key|private[_-]?key)$/i;
+
+/** The query of each URL in a text, replaced: a signed link has its key there. */
+export const maskQueries = (text: string, mask: (query: string) => string): string =>
+  text.replaceAll(/https?:\/\/[^\s"']+/gi, (url) => url.replace(/(?<=\?).+/, mask));
