@@ -13,7 +13,11 @@ export const hostSays = {
   size: (text: string, range: string): Problem =>
     problem("value", `${quote(text)} is no size from ${range}`, "a whole number with Mi or Gi: 512Mi"),
   cpu: (text: string): Problem =>
-    problem("value", `${quote(text)} is no amount of processors`, "a whole number, or thousandths of one: 500m"),
+    problem(
+      "value",
+      `${quote(text)} is no amount of processors`,
+      "a number such as 2 or 0.5, or thousandths of one: 500m",
+    ),
   percent: (text: string): Problem =>
     problem("value", `${quote(text)} is no share from 1% to 50%`, "a whole number with a per cent sign: 10%"),
   noKubelet: (): Problem =>

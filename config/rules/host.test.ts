@@ -10,7 +10,7 @@ test.each([
   ["node: {modules: [-r]}", "node.modules[0]"],
   ["node: {modules: ['nbd max_part=8']}", "node.modules[0]"],
   ["node: {kubelet: {maxPods: 251}}", "node.kubelet.maxPods"],
-  ["node: {kubelet: {reserved: {cpu: 0.5}}}", "node.kubelet.reserved.cpu"],
+  ["node: {kubelet: {reserved: {cpu: 0.0005}}}", "node.kubelet.reserved.cpu"],
   ["node: {kubelet: {reserved: {cpu: '1 --v=9'}}}", "node.kubelet.reserved.cpu"],
   ["node: {kubelet: {reserved: {memory: 512m}}}", "node.kubelet.reserved.memory"],
   ["node: {kubelet: {eviction: {disk: 90%}}}", "node.kubelet.eviction.disk"],

@@ -22,11 +22,14 @@ export const CIDR_FORM: TextForm = { pattern: "^[0-9A-Fa-f:.]+/[0-9]{1,3}$" };
 /** Schemas are made at every start, and each call makes one more: `.meta()` a copy, which `.register()` spares. */
 const [STRING, INT] = [z.string(), z.int()];
 
+export const issueOf = (problem: Problem) =>
+  ({ code: "custom", message: problem.message, params: { problem } }) as const;
+
 /** Text with a check that says what is wrong; undefined is fine. */
 export function text(check: (value: string) => Problem | undefined, form: TextForm = {}): z.ZodString {
   return STRING.superRefine((value, context) => {
     const found = value.trim() === "" ? valueSays.empty() : check(value);
-    if (found !== undefined) context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
+    if (found !== undefined) context.addIssue(issueOf(found));
   }).register(z.globalRegistry, { pattern: "\\S", ...form });
 }
 
@@ -36,7 +39,7 @@ export function wholeNumber(min: number, max: number): z.ZodInt {
   return INT.superRefine((value, context) => {
     if (value >= min && value <= max) return;
     const found = valueSays.range(min, max, value);
-    context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
+    context.addIssue(issueOf(found));
   }).register(z.globalRegistry, { minimum: min, maximum: max });
 }
 
@@ -49,7 +52,7 @@ export const atMost = <T extends z.ZodType>(most: number, item: T) =>
     .superRefine(({ length }, context) => {
       if (length <= most) return;
       const found = valueSays.tooMany(most, length);
-      context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
+      context.addIssue(issueOf(found));
     })
     .register(z.globalRegistry, { maxItems: most });
 

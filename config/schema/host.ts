@@ -6,7 +6,9 @@ import { hostSays } from "../messages/host.ts";
 import { valueSays } from "../messages/values.ts";
 import { formatMebibytes, parseMebibytes } from "../size.ts";
 import { isSshKey, spellKey } from "../ssh-key.ts";
-import { asSet, atMost, isPlainUrl, MAX_ENTRIES, plainUrl, text, wholeNumber } from "./fields.ts";
+import { asSet, atMost, isPlainUrl, issueOf, MAX_ENTRIES, plainUrl, text, wholeNumber } from "./fields.ts";
+
+const spellSize = (value?: string): string | undefined => value && formatMebibytes(parseMebibytes(value) ?? 0);
 
 function size(leastMiB: number, mostMiB: number) {
   const range = `${formatMebibytes(leastMiB)} to ${formatMebibytes(mostMiB)}`;
@@ -16,7 +18,7 @@ function size(leastMiB: number, mostMiB: number) {
   })
     .optional()
     .meta({
-      normal: (value?: string) => value && formatMebibytes(parseMebibytes(value) ?? 0),
+      normal: spellSize,
       rule: `${range}, in Mi or Gi`,
     });
 }
@@ -37,17 +39,24 @@ export const modules = atMost(
     examples: [["ip_vs", "nbd"]],
   });
 
+/** In thousandths of a processor, below a thousand processors; 0 for anything else. */
+function millisOf(written: string | number): number {
+  const text = String(written);
+  if (/^\d{1,6}m$/.test(text)) return Number.parseInt(text, 10);
+  return /^\d{1,3}(?:\.\d{1,3})?$/.test(text) ? Math.round(Number(text) * 1000) : 0;
+}
+
 const cpu = z
-  .union([
-    text((value) => (/^[1-9](?:\d{0,2}|\d{0,5}m)$/.test(value) ? undefined : hostSays.cpu(value))),
-    wholeNumber(1, 999),
-  ])
+  .union([z.string(), z.number()])
+  .superRefine((value, context) => {
+    if (millisOf(value) === 0) context.addIssue(issueOf(hostSays.cpu(String(value))));
+  })
   .optional()
   .meta({
     class: "safe",
-    normal: (value?: string | number) => value && (String(value).endsWith("m") ? value : `${value}000m`),
+    normal: (value?: string | number) => value && `${millisOf(value)}m`,
     description: "Processors.",
-    rule: "a whole number, or thousandths with m; less than the machine has",
+    rule: "a number with up to three decimals, or thousandths with m; less than the machine has",
     examples: ["500m", 2],
   });
 
@@ -102,11 +111,15 @@ export const kubelet = z
 /** systemd-journal-upload puts `/upload` behind it. */
 const isCollector = (value: string): boolean => isPlainUrl(value) && !/\/upload\/?$/.test(new URL(value).pathname);
 
+/** What the image has. */
+const JOURNAL_SIZE = "256Mi";
+
 export const logs = z
   .strictObject({
     maxSize: size(64, 4096).meta({
       class: "host",
-      description: "How much of the data partition the journal may take. Default: 256Mi.",
+      normal: (value?: string) => (spellSize(value) === JOURNAL_SIZE ? undefined : spellSize(value)),
+      description: `How much of the data partition the journal may take. Default: ${JOURNAL_SIZE}.`,
       examples: ["1Gi"],
     }),
     upload: text((value) => (isCollector(value) ? undefined : hostSays.collector()))

@@ -84,6 +84,13 @@ const proxyUrl = (scheme: string) =>
 const isException = (value: string): boolean =>
   parseIp(value) !== undefined || parseCidr(value) !== undefined || isDnsName(value.replace(/^\./, ""));
 
+/** A range of one address is that address. */
+const spellException = (written: string): string =>
+  plainIp(maskCidr(written.toLowerCase())).replace(written.includes(":") ? /\/128$/ : /\/32$/, "");
+
+/** containerd puts `/v2` behind a mirror that lacks it. */
+const spellMirror = (written: string): string | undefined => plainUrl(written)?.replace(/^(\w+:\/\/[^/]+)\/v2$/, "$1");
+
 /** Basic authentication parts user and password at the first colon (RFC 7617). */
 const login = (where: string) => ({
   user: text((value) => (/^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : outboundSays.user()))
@@ -119,7 +126,7 @@ export const proxy = z
       .optional()
       .meta({
         class: "safe",
-        normal: asSet((one) => plainIp(maskCidr(one.toLowerCase()))),
+        normal: asSet(spellException),
         description: "What is called directly, beside the cluster's own ranges and the networks that the node is on.",
         rule: `a name (with all below it), .name (only those below), an address or a range; at most ${MAX_ENTRIES}`,
         examples: [["example.net", "192.0.2.0/24"]],
@@ -164,7 +171,7 @@ const registry = z.strictObject({
     .optional()
     .meta({
       class: "safe",
-      normal: (given?: readonly string[]) => absentIfEmpty([...new Set(given?.map(plainUrl))]),
+      normal: (given?: readonly string[]) => absentIfEmpty([...new Set(given?.map(spellMirror))]),
       valueless: "told",
       description: "Asked first, in this order. A mirror has the CA and the user of the entry for its own host.",
       rule: `https or http, no user or password in it; a path that begins with /v2/ is the root of its API; at most ${MAX_MIRRORS}`,

@@ -65,15 +65,20 @@ test.each([
   [{}, { trust: { certificates: [] }, registries: [] }],
   [{ trust }, { trust: { certificates: [`the site's\r\n${AUTHORITY.replaceAll("\n", "\r\n")}`, AUTHORITY] } }],
   [
-    { proxy: { https: "http://proxy", exceptions: ["a.net", "10.1.0.0/16"] } },
-    { proxy: { https: "HTTP://Proxy:80/", exceptions: ["10.1.2.3/16", "A.net", "a.net"] } },
+    { proxy: { https: "http://proxy", exceptions: ["a.net", "10.1.0.0/16", "10.2.0.1", "2001:db8::1"] } },
+    {
+      proxy: {
+        https: "HTTP://Proxy:80/",
+        exceptions: ["10.1.2.3/16", "A.net", "a.net", "10.2.0.1/32", "2001:db8::1/128"],
+      },
+    },
   ],
   [
     { registries: [{ host: "a.net", mirrors: ["https://m.net"] }, { host: "b.net" }] },
     {
       registries: [
         { host: "B.net", mirrors: [] },
-        { host: "a.net", mirrors: ["https://M.net:443/"] },
+        { host: "a.net", mirrors: ["https://M.net:443/v2/"] },
       ],
     },
   ],

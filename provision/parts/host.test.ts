@@ -78,6 +78,9 @@ const running = (fake: FakeHost): readonly string[] =>
 
 test.each([
   ["node: {modules: [nbd, ip-vs, nbd]}", "node: {modules: [ip_vs, nbd]}"],
+  ["node: {kubelet: {reserved: {cpu: 0.5}}}", "node: {kubelet: {reserved: {cpu: 500m}}}"],
+  ["node: {kubelet: {reserved: {cpu: '1.25'}}}", "node: {kubelet: {reserved: {cpu: 1250m}}}"],
+  ["logs: {maxSize: 256Mi}", ""],
   ["node: {kubelet: {reserved: {cpu: 1, memory: 1GiB}}}", "node: {kubelet: {reserved: {memory: 1024Mi, cpu: 1000m}}}"],
   ["logs: {upload: 'https://Logs.example.net:443/'}", "logs: {upload: 'https://logs.example.net'}"],
   [`access: {ssh: ["${BOB}", "${ANN}  ann\\n"]}`, `access: {ssh: ["${ANN} ann", "${BOB}"]}`],
