@@ -12,14 +12,15 @@ export interface ControllerMember extends Member {
   readonly unicastSourceIp: string | undefined;
 }
 
-/** All controllers of one cluster, and nobody else. */
+/** All controllers of one cluster, or a single node, and nobody else. */
 export async function openControllers(
   context: Context,
   addresses: readonly string[],
 ): Promise<Result<readonly ControllerMember[], AppError>> {
   const members = await openMembers(context, addresses);
   if (!members.ok) return members;
-  const roles = checkRoles(members.value, undefined);
+  const isSingle = members.value.length === 1 && members.value[0]?.node.role === "single";
+  const roles = isSingle ? ok(undefined) : checkRoles(members.value, undefined);
   if (!roles.ok) return roles;
   const found = [];
   for (const member of members.value) {
@@ -29,7 +30,7 @@ export async function openControllers(
     found.push({ ...member, hostname: member.node.hostname, unicastSourceIp, ...(controlPlane && { controlPlane }) });
   }
   // Without etcd there is nobody else, and nobody to ask.
-  const isAlone = found.length === 1 && found[0]?.document.storage.type !== "etcd";
+  const isAlone = isSingle || (found.length === 1 && found[0]?.document.storage.type !== "etcd");
   const all = isAlone ? ok(undefined) : checkMembers(found);
   return all.ok ? ok(found) : all;
 }

@@ -46,7 +46,7 @@ testNeeding(["git"], "no test file is started by nothing: any ten commits in a r
 test.each(turns)("turn %i brings a node into service, cuts the power, and is not planned too full", (turn) => {
   const names = filesOf(turn).map(({ path }) => shortName(path));
   expect(names).toContain("power-cuts");
-  expect(names).toContainEqual(expect.stringMatching(/^(day-two|two-sites|cluster\/.+)$/));
+  expect(names).toContainEqual(expect.stringMatching(/^(day-two|verbs|two-sites|cluster\/.+)$/));
   expect(plannedSeconds(filesOf(turn))).toBeLessThanOrEqual(TURN_SECONDS);
 });
 

@@ -20,8 +20,9 @@ const EACH = Array.from({ length: TURNS }, (_, at) => at + 1);
 
 /** By the name of the file below test/qemu. */
 const ROWS: Readonly<Record<string, Row>> = {
-  // In the other turns a cluster is claimed and brought into service.
-  "day-two": { seconds: 550, turns: [1, 2, 4, 6, 8] },
+  // In the turns of neither a cluster is claimed and brought into service.
+  "day-two": { seconds: 550, turns: [1, 2, 4, 8] },
+  verbs: { seconds: 550, turns: [6] },
   // Another of its ten cuts in each.
   "power-cuts": { seconds: 130, turns: EACH },
   console: { seconds: 500, turns: [1] },

@@ -1,0 +1,66 @@
+// budget: 2400 s
+/** One node whose first document cuts it off, and then the verbs that change its peers, key, names and add-ons in service. */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { publicKeyOf } from "../../wireguard/key.ts";
+import { HELLO_ADDON } from "./harness/documents.ts";
+import { testImage } from "./harness/image.ts";
+import { openOneNode } from "./harness/one-node.ts";
+import { documentWith, expectPeers, HUB, lay, newKey, peerAt, SLOW_MS } from "./site/hub.ts";
+
+setDefaultTimeout(1_200_000);
+
+const node = await openOneNode(await testImage(), { name: "verbs" });
+afterAll(() => node.close());
+
+const [OLD, NEW] = [peerAt(2), peerAt(3)];
+const NEW_HUB_KEY = newKey();
+const WRONG_GATEWAY = 'links: [{ match: "52:54:00:12:34:56", addresses: [10.0.2.15/24], gateway: 10.0.2.99 }]\n';
+
+const run = (script: string): Promise<string> => node.shell.must(script, SLOW_MS);
+const change = (...argv: readonly string[]): Promise<string> => node.operator.must([...argv, "--yes"], 2 * SLOW_MS);
+const applyArgv = (text: string): readonly string[] => ["apply", "node1", "--file", node.file("node.yaml", text)];
+const ping = (namespace: string, seconds = 60): string => `ip netns exec ${namespace} ping -c 1 -w ${seconds} ${HUB}`;
+
+test("links that cut off a first boot are taken back, and a corrected document brings the node into service", async () => {
+  await node.claim();
+  await node.operator.cctl([...applyArgv(documentWith([OLD]) + HELLO_ADDON + WRONG_GATEWAY), "--yes"], 2 * SLOW_MS);
+  const failed = await node.until("the first boot has failed", async () =>
+    (await node.operations()).find(({ kind, phase }) => kind === "bootstrap" && phase === "failed"),
+  );
+  expect(failed.failureReason).toContain("were taken back: the gateway 10.0.2.99 does not answer");
+  expect(await run("ip route show default")).toMatch(/^default via 10\.0\.2\.2 [^\n]*$/);
+
+  await change(...applyArgv(documentWith([OLD]) + HELLO_ADDON));
+  await node.operator.waitInService("node1", 2 * SLOW_MS);
+  await run(`${lay("old", OLD)}\n${lay("new", NEW)}\n${ping("old")}`);
+});
+
+test("a peer is added, gets an endpoint and is removed", async () => {
+  const key = publicKeyOf(NEW.key) ?? "";
+  const peer = ["node1", "--key", key];
+  await change("peer", "add", ...peer, "--allowed-ip", `${NEW.address}/32`);
+  await run(ping("new"));
+  await change("peer", "endpoint", ...peer, "--endpoint", "192.0.2.7:51820");
+  expect(await run("wg show wg0 endpoints")).toContain(`${key}\t192.0.2.7:51820`);
+  await change("peer", "remove", ...peer);
+  await expectPeers(node, [OLD]);
+  await run(`! ${ping("new", 3)} && ${ping("old")}`);
+});
+
+test("the API server's certificate gains a name", async () => {
+  const names = "openssl x509 -noout -ext subjectAltName -in /var/lib/k0s/pki/server.crt";
+  expect(await run(names)).not.toContain("k8s.example.net");
+  await change("cluster", "names", "node1", "--add", "k8s.example.net");
+  expect(await run(names)).toContain("DNS:k8s.example.net");
+});
+
+test("an add-on is removed and leaves the document, in the apply that gives the overlay another key", async () => {
+  await change("addon", "remove", "node1", "hello");
+  expect(await run("k0s kubectl get charts -n kube-system -o json")).not.toContain("hello");
+  const next = `${documentWith([OLD], NEW_HUB_KEY)}cluster: { subjectAltNames: [k8s.example.net] }\n`;
+  await change(...applyArgv(next), "--confirm-within", "1h");
+  await node.operator.must(["confirm", "node1"], SLOW_MS);
+  expect(await run("wg show wg0 public-key")).toBe(publicKeyOf(NEW_HUB_KEY) ?? "");
+  await run(`${lay("told", OLD, NEW_HUB_KEY)}\n${ping("told")}`);
+  expect(await node.operator.must(["diff", "node1", "--output", "json"], SLOW_MS)).toContain("in-sync");
+});
