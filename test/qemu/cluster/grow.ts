@@ -50,9 +50,12 @@ async function whilePodsTalk(what: string, work: () => Promise<unknown>): Promis
   const lay = (own: number, other: number) =>
     on(own, `${layPod(own)}; ip route add 10.244.${other}.0/24 via ${member(other).address}`);
   await Promise.all([lay(11, 12), lay(12, 11)]);
-  await withoutLoss(`${what}, between two pods`, member(11).vm().shell, "10.244.12.2", work);
-  for (const own of [11, 12])
-    await on(own, `ip link delete veth-pod; ip netns delete pod; ip route flush root 10.244/16`);
+  try {
+    await withoutLoss(`${what}, between two pods`, member(11).vm().shell, "10.244.12.2", work);
+  } finally {
+    for (const own of [11, 12])
+      await on(own, `ip link delete veth-pod; ip netns delete pod; ip route flush root 10.244/16`);
+  }
 }
 
 /** Calls that restarts of k0s cost are counted and printed; before and after, none may be lost. */
