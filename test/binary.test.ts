@@ -4,6 +4,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { compile } from "../iso/compile.ts";
+import { servedBy } from "./support/ui.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);
@@ -49,6 +50,22 @@ describe("the binary", () => {
       expect(ran.err).toContain("usage: corium ");
     },
   );
+
+  test("the page of cctl ui is in it, and needs no file beside it", async () => {
+    const dir = join(folder, "store");
+    mkdirSync(dir);
+    // No page asks, so nothing is sent there.
+    writeFileSync(join(dir, "config.yaml"), `nodes: { "127.0.0.1:1": { fingerprint: "SHA256:${"A".repeat(43)}" } }`);
+    const ui = Bun.spawn([corium, "cctl", "ui", "--no-open", "--dir", dir], { cwd: folder, env: {}, stdout: "pipe" });
+    try {
+      const { origin } = servedBy(new TextDecoder().decode((await ui.stdout.getReader().read()).value));
+      expect(await (await fetch(`${origin}/page.js`)).text()).toContain("Load what it runs");
+      expect(await (await fetch(`${origin}/page.css`)).text()).toContain("prefers-color-scheme");
+    } finally {
+      ui.kill();
+      await ui.exited;
+    }
+  });
 
   test("help lists the commands", async () => {
     const ran = await run([corium, "--help"]);

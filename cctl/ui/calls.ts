@@ -40,11 +40,13 @@ export function openDesk(context: Context, fleet: Fleet): Desk {
   const readRole = roleReader(context);
   const change = changes();
   const visit = async <T>(address: string, gone: AbortSignal | undefined, does: (visit: Visit) => Answer<T>) => {
-    const seen = await fleet.find(address);
-    if (!seen.ok) return seen;
+    const all = await fleet.known();
+    if (!all.ok) return all;
+    const seen = all.value.find((each) => each.address === address);
+    if (seen === undefined) return fail("not-offered", "that is no node of this page");
     const own = unattended(context, gone);
     const client = await clientFor(own, address);
-    return client.ok ? does({ context: own, client: client.value, seen: seen.value }) : client;
+    return client.ok ? does({ context: own, client: client.value, seen, all: all.value }) : client;
   };
   /** Goes on when the tab is closed. */
   const asAdmin = async <T>(address: string, does: (visit: Visit) => Answer<T>): Answer<T> =>

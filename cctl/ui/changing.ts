@@ -48,7 +48,11 @@ export function changes(): Changes {
       const planned = await client.post("/v1/config?dryRun=true", body);
       if (!planned.ok) return planned;
       const answer = planned.value.json as ApplyAnswer;
-      const plan: Plan = { findings, listing: linesOf(planText(answer, client.label, coloured)) };
+      // Those that were found here too stand above it, with their lines.
+      const warnings = answer.warnings.filter(
+        ({ code, path }) => !checked.findings.some((own) => own.code === code && own.path === path),
+      );
+      const plan: Plan = { findings, listing: linesOf(planText({ ...answer, warnings }, client.label, coloured)) };
       if (answer.status === "unchanged") {
         const settled = await refuseWhileWaiting(client);
         return settled.ok ? ok(plan) : settled;

@@ -19,8 +19,8 @@ const STALE_MS = 25_000;
 export interface Fleet {
   /** At once; begins the looks that are due. `isUrgent`: a person asks for them. */
   readonly glance: (isUrgent: boolean) => Promise<Result<readonly Seen[], AppError>>;
-  /** Only a node of the page is found. */
-  readonly find: (address: string) => Promise<Result<Seen, AppError>>;
+  /** The same, and nobody is asked. */
+  readonly known: () => Promise<Result<readonly Seen[], AppError>>;
   /** The node is being changed, or was: it is looked at soon. */
   readonly stir: (address: string) => void;
   /** What cctl would have said on a terminal. */
@@ -81,11 +81,9 @@ export async function openFleet(context: Context, names: readonly string[]): Pro
       for (const { address } of all.value) void lookIfDue(address, isUrgent);
       return ok(all.value.map(seen));
     },
-    async find(address) {
+    async known() {
       const all = await members();
-      if (!all.ok) return all;
-      const node = all.value.find((each) => each.address === address);
-      return node === undefined ? fail("not-offered", "that is no node of this page") : ok(seen(node));
+      return all.ok ? ok(all.value.map(seen)) : all;
     },
     stir: (address) => void (entryOf(address).isStirred = true),
     warning: () => warning,

@@ -68,8 +68,10 @@ export const VIEWS = ["status", "storage", "disks", "network", "configuration", 
 export type View = (typeof VIEWS)[number];
 export type Tab = Exclude<View, "disks"> | "logs" | "events" | "apply";
 
+export type Fact = readonly [label: string, lines: readonly Line[]];
+
 export type Section = { readonly title: string } & (
-  | { readonly facts: readonly (readonly [label: string, lines: readonly Line[]])[] }
+  | { readonly facts: readonly Fact[] }
   | { readonly head: readonly string[]; readonly rows: readonly (readonly Line[])[] }
   | { readonly listing: readonly Line[] }
   | { readonly note: Line }

@@ -10,6 +10,7 @@ import type {
 } from "../../contract/wire.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import { type Result, ok } from "../../kit/result.ts";
+import { KERNEL } from "../../supervisor/logs/parse.ts";
 import type { Client } from "../client.ts";
 import type { Context } from "../context.ts";
 import { printable } from "../printable.ts";
@@ -18,10 +19,10 @@ import type { FeedLine, FeedWish, Section, View } from "./model.ts";
 import { contactLine, ofEvent, ofLog } from "./views/feed.ts";
 import { line } from "./views/lines.ts";
 import type { Seen } from "./views/look.ts";
+import { networkSections } from "./views/network.ts";
 import {
   configurationSections,
   diskSections,
-  networkSections,
   operationSections,
   statusSections,
   storageSections,
@@ -32,6 +33,8 @@ export interface Visit {
   readonly context: Context;
   readonly client: Client;
   readonly seen: Seen;
+  /** With the other nodes of the page. */
+  readonly all: readonly Seen[];
 }
 
 async function read<Answer, T>(client: Client, path: string, to: (answer: Answer) => T): Promise<Result<T, AppError>> {
@@ -40,7 +43,10 @@ async function read<Answer, T>(client: Client, path: string, to: (answer: Answer
 }
 
 /** The node is asked only for what its last status does not hold, and not at all while it gives none. */
-export async function readView({ client, seen }: Visit, view: View): Promise<Result<readonly Section[], AppError>> {
+export async function readView(
+  { client, seen, all }: Visit,
+  view: View,
+): Promise<Result<readonly Section[], AppError>> {
   if (view === "disks") return read(client, "/v1/disks", ({ disks }: DisksAnswer) => diskSections(disks));
   const status = seen.look?.status;
   if (status?.ok !== true) return ok([{ title: "No status", note: line("The node has given none.", "quiet") }]);
@@ -50,7 +56,7 @@ export async function readView({ client, seen }: Visit, view: View): Promise<Res
     case "storage":
       return ok(storageSections(status.value));
     case "network":
-      return ok(networkSections(status.value));
+      return ok(networkSections(status.value, all));
     case "configuration":
       if (status.value.config.state === "in-sync") return ok(configurationSections({ state: "in-sync", reasons: [] }));
       return read(client, "/v1/config/status", (answer: ConfigStatusAnswer) => configurationSections(answer));
@@ -60,7 +66,10 @@ export async function readView({ client, seen }: Visit, view: View): Promise<Res
 }
 
 export const readUnits = ({ client }: Visit): Promise<Result<readonly string[], AppError>> =>
-  read(client, "/v1/services", ({ services }: ServicesAnswer) => services.map(({ unit }) => printable(unit)));
+  read(client, "/v1/services", ({ services }: ServicesAnswer) => [
+    ...services.map(({ unit }) => printable(unit)),
+    KERNEL,
+  ]);
 
 export const readDocumentOf = ({ client }: Visit, which: "running" | "previous"): Promise<Result<string, AppError>> =>
   read(client, which === "running" ? "/v1/config" : "/v1/config/previous", ({ document }: ConfigAnswer) => document);

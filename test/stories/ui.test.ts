@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Browser, type Locator, type Page, chromium } from "playwright-core";
 import { type Site, type Ui, documentOf, openSite } from "../support/ui.ts";
+import { until } from "../support/until.ts";
 import { standIns } from "./ui-site.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
@@ -92,7 +93,8 @@ test("a node's tabs: serials, the overlay and the shared address, the difference
   await picture("storage", DESK, "dark");
   await link("Network").click();
   await shows("192.0.2.100, held by 52:54:00:00:00:01");
-  expect(await rowOf("192.0.2.1:51820")).toContain("up");
+  expect(await page.locator("dl").first().innerText()).toMatch(/holder\s+shop-1/);
+  expect(await rowOf("192.0.2.1:51820")).toMatch(/^shop-1.*up/s);
   await link("Configuration").click();
   await shows("+edited-by-hand");
   await link("All nodes").click();
@@ -104,7 +106,7 @@ test("an apply by keyboard alone: a finding, the plan, the name, the time left, 
   await press(link("shop-1"));
   await press(link("Apply"));
   await press(button("Load what it runs"));
-  await page.waitForFunction("document.querySelector('textarea').value !== ''");
+  await until("it is loaded", async () => (await editor.inputValue()) !== "");
   await tabTo(editor);
   await keyboard.press("Control+End");
   await keyboard.type("adons: []");
@@ -133,6 +135,21 @@ test("an apply by keyboard alone: a finding, the plan, the name, the time left, 
   await keyboard.type("-1\n");
   await shows("shop-1: kept: restarted k0scontroller");
   expect(nodes.healthy.state.baseline.get()?.document.text).toBe(documentOf("shop-1") + ADDON);
+});
+
+test("what was typed outlives a change of tabs, and a file takes its place only when that is agreed", async () => {
+  const editor = page.getByLabel("Document");
+  const open = (): Promise<void> =>
+    page
+      .getByLabel("Open a file")
+      .setInputFiles({ name: "n.yaml", mimeType: "text/yaml", buffer: Buffer.from("a: 1") });
+  await editor.fill("# typed");
+  await link("Status").click();
+  await link("Apply").click();
+  await Promise.all([page.waitForEvent("dialog").then((dialog) => dialog.dismiss()), open()]);
+  expect(await editor.inputValue()).toBe("# typed");
+  await Promise.all([page.waitForEvent("dialog").then((dialog) => dialog.accept()), open()]);
+  await until("the file stands there", async () => (await editor.inputValue()) === "a: 1");
 });
 
 test("logs and events come live, and markup in them stays text", async () => {

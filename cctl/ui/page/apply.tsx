@@ -23,20 +23,23 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
     edit({ busyWith: what });
     change({ ...(await does()), busyWith: undefined });
   };
+  const mayReplace = (): boolean =>
+    draft.isTyped !== true || document === "" || confirm("Replace what you have typed?");
   const load = (which: "running" | "previous") =>
     work("asking…", async () => {
+      if (!mayReplace()) return {};
       const answer = await call("document", { node, which });
-      return answer.ok ? { document: answer.value } : { outcome: answer };
+      return answer.ok ? { document: answer.value, isTyped: false } : { outcome: answer };
     });
   const open = async (input: HTMLInputElement): Promise<void> => {
     const file = input.files?.[0];
     input.value = "";
-    if (file === undefined) return;
+    if (file === undefined || !mayReplace()) return;
     await work("reading…", async () => {
       if (file.size > MAX_DOCUMENT_BYTES)
         return { outcome: err(`${file.name} is larger than a document may be, 1 MiB`) };
       return file.text().then(
-        (text) => ({ document: text }),
+        (text) => ({ document: text, isTyped: false }),
         () => ({ outcome: err(`${file.name} can't be read`) }),
       );
     });
@@ -49,7 +52,9 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
   const apply = (id: string) => (typed: string) =>
     work("applying… the node goes on if this page is closed", async () => {
       const answer = await call("apply", { node, plan: id, typed });
-      return answer.ok ? { outcome: ok(answer.value.said), waits: answer.value.waits } : { outcome: answer };
+      return answer.ok
+        ? { outcome: ok(answer.value.said), waits: answer.value.waits, isTyped: false }
+        : { outcome: answer };
     });
   if (!canChange && document === "") return <p class="quiet">{name} can't be changed from here now.</p>;
   return (
@@ -73,7 +78,7 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
           ref={editor}
           value={document}
           readOnly={isBusy}
-          onInput={({ currentTarget }) => edit({ document: currentTarget.value })}
+          onInput={({ currentTarget }) => edit({ document: currentTarget.value, isTyped: true })}
           autocomplete="off"
           autocapitalize="off"
           spellcheck={false}

@@ -5,6 +5,8 @@ import { useEvent } from "./hooks.ts";
 
 export interface Draft {
   readonly document: string;
+  /** The document has changes that were typed here and are not applied. */
+  readonly isTyped?: boolean;
   readonly confirmWithin: string;
   readonly ownsPatch: boolean;
   readonly busyWith?: string | undefined;

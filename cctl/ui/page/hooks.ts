@@ -29,6 +29,9 @@ export const pause = (ms: number): Promise<void> => new Promise((resolve) => set
 /** For an element that takes the focus when it appears or `cause` changes: what had it may be gone by then. */
 export function useFocus<Element extends HTMLElement>(cause?: unknown) {
   const element = useRef<Element>(null);
-  useEffect(() => element.current?.focus(), [cause]);
+  useEffect(() => {
+    const isTyping = document.activeElement?.matches("textarea, input:not([type=file])") === true;
+    if (!isTyping) element.current?.focus();
+  }, [cause]);
   return element;
 }

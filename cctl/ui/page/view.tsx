@@ -65,8 +65,11 @@ function Body({ section }: { section: Section }) {
         <tbody>
           {section.rows.map((row) => (
             <tr>
-              {row.map((cell) => (
-                <td class={cell.every(({ text }) => text.length < SHORT) ? "short" : ""}>
+              {row.map((cell, at) => (
+                <td
+                  data-title={section.head[at]?.toLowerCase()}
+                  class={cell.every(({ text }) => text.length < SHORT) ? "short" : ""}
+                >
                   <Text line={cell} />
                 </td>
               ))}

@@ -60,6 +60,14 @@ test("controllers that disagree are not well, although each is", () => {
   expect(words(faults[0]?.cure ?? [])).toBe("cctl apply to all of them");
 });
 
+test("a first boot is work, not a fault; a node that nobody gave a document is told how", () => {
+  const blank = { ...well, phase: "provisioning", config: { state: "unconfigured", reasons: [] } } as const;
+  const status = ok({ ...blank, operation: { id: "op1", kind: "bootstrap" } });
+  const { verdict } = overviewOf([seen({ status, ...watching({ phase: "running" }) })], "admin");
+  expect(verdict.word).toBe("Not all is well: n1 is still at work.");
+  expect(faultsOf({ status: ok(blank) })?.[0]?.[2]).toContain("cctl apply n1");
+});
+
 test("what this certificate can't confirm has no button for it", () => {
   const newCa = { operatorCA: "" } as never;
   const running = (message: string) => rowOf(watching({ message }))?.running;

@@ -106,14 +106,14 @@ function verdictOf(all: readonly Judged[], doClustersDiffer: boolean): Standing 
   const known = all.filter((each) => !asked.includes(each));
   const silent = known.filter(({ node }) => node === undefined);
   const waiting = known.filter(({ node, row }) => node !== undefined && row.running?.leftMs !== undefined);
-  const unwell = known.filter(
-    (each) =>
-      each.node !== undefined && !isAsWished(each.node) && (!waiting.includes(each) || each.row.faults.length > 0),
-  );
+  const notAsWished = known.filter(({ node }) => node !== undefined && !isAsWished(node));
+  const unwell = notAsWished.filter(({ row }) => row.faults.length > 0 || row.running === undefined);
+  const busy = notAsWished.filter((each) => !unwell.includes(each) && !waiting.includes(each));
   const clauses = [
     clause(silent, "gives no status", "give no status"),
     clause(unwell, "needs attention", "need attention"),
     clause(waiting, "waits for a confirmation", "wait for a confirmation"),
+    clause(busy, "is still at work", "are still at work"),
     doClustersDiffer ? "the controllers of a cluster disagree" : undefined,
   ].filter((text) => text !== undefined);
   const open = clause(asked, "has not answered yet", "have not answered yet");

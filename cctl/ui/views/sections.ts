@@ -1,13 +1,12 @@
 /** The tabs of a node. */
 import type { ConfigStatusAnswer, DiskAnswer, NodeAnswer } from "../../../contract/wire.ts";
-import { formatSize } from "../../../disks/describe.ts";
 import { countMembers } from "../../../raid/report.ts";
 import { type Operation, isOver } from "../../../state/model.ts";
 import { coloured } from "../../printable.ts";
 import { DISK_COLUMNS, diskCells, operationText, requesterText, time } from "../../text/lists.ts";
 import { configStatusText } from "../../text/plan.ts";
-import { isQuiet, statusRows } from "../../text/status.ts";
-import type { Line, Section, Tone } from "../model.ts";
+import { statusRows } from "../../text/status.ts";
+import type { Fact, Line, Section, Tone } from "../model.ts";
 import { line, linesOf } from "./lines.ts";
 import { hasFailed } from "./look.ts";
 
@@ -16,22 +15,22 @@ const STORAGE = ["volume", "mount", "scrub", "trim", "disk"];
 const ELSEWHERE = [...STORAGE, "array", "overlay", "address"];
 
 /** Rows of `cctl status`; one without a label goes on with the one before it. */
-function statusFacts(title: string, node: NodeAnswer, isWanted: (label: string) => boolean): readonly Section[] {
+export function statusFacts(node: NodeAnswer, isWanted: (label: string) => boolean): readonly Fact[] {
   const facts: [string, Line[]][] = [];
   for (const [label, text] of statusRows(node, coloured)) {
     const last = facts.at(-1);
     if (last !== undefined && (label === "" || label === last[0])) last[1].push(...linesOf(text));
     else facts.push([label, [...linesOf(text)]]);
   }
-  const wanted = facts.filter(([label]) => isWanted(label));
-  return wanted.length === 0 ? [] : [{ title, facts: wanted }];
+  return facts.filter(([label]) => isWanted(label));
 }
 
-const table = (title: string, head: readonly string[], rows: readonly (readonly Line[])[]): Section =>
+export const table = (title: string, head: readonly string[], rows: readonly (readonly Line[])[]): Section =>
   rows.length === 0 ? { title, note: line("none", "quiet") } : { title, head, rows };
 
-export const statusSections = (node: NodeAnswer): readonly Section[] =>
-  statusFacts("Status", node, (label) => !ELSEWHERE.includes(label));
+export const statusSections = (node: NodeAnswer): readonly Section[] => [
+  { title: "Status", facts: statusFacts(node, (label) => !ELSEWHERE.includes(label)) },
+];
 
 export function storageSections(node: NodeAnswer): readonly Section[] {
   const rows = node.storage.arrays.flatMap((array) => {
@@ -50,9 +49,10 @@ export function storageSections(node: NodeAnswer): readonly Section[] {
       line(is, is === "active" || is === "spare" ? undefined : is === "rebuilding" ? "warn" : "bad"),
     ]);
   });
+  const facts = statusFacts(node, (label) => STORAGE.includes(label));
   return [
     table("Arrays", ["array", "level", "state", "serial", "device", "member"], rows),
-    ...statusFacts("Filesystems and disk health", node, (label) => STORAGE.includes(label)),
+    ...(facts.length === 0 ? [] : [{ title: "Filesystems and disk health", facts }]),
   ];
 }
 
@@ -62,40 +62,9 @@ export function diskSections(disks: readonly DiskAnswer[]): readonly Section[] {
   return [table("Disks", DISK_COLUMNS, disks.map(cells))];
 }
 
-export function networkSections(node: NodeAnswer): readonly Section[] {
-  const size = (bytes: number | undefined): Line => line(bytes === undefined ? undefined : formatSize(bytes));
-  const overlays = node.overlay.flatMap(({ name, up, addresses, listenPort, publicKey, peers }): Section[] => [
-    {
-      title: `Overlay ${name}`,
-      facts: [
-        ["link", [up ? line("up") : line("down", "bad")]],
-        ["addresses", [line(addresses.join(", "))]],
-        ["port", [line(listenPort?.toString())]],
-        ["key", [line(publicKey, "code")]],
-      ],
-    },
-    table(
-      `Peers of ${name}`,
-      ["key", "state", "endpoint", "handshake", "received", "sent"],
-      peers.map(({ state, cause, ...peer }) => [
-        line(peer.publicKey, "code"),
-        cause === undefined ? line(state) : line(`${state}: ${cause}`, isQuiet(state) ? undefined : "bad"),
-        line(peer.endpoint),
-        line(peer.lastHandshake ?? "none yet"),
-        size(peer.receivedBytes),
-        size(peer.sentBytes),
-      ]),
-    ),
-  ]);
-  const shared = statusFacts("Shared address", node, (label) => label === "address");
-  return [
-    ...(shared.length > 0 ? shared : [table("Shared address", [], [])]),
-    ...(overlays.length > 0 ? overlays : [table("Overlay", [], [])]),
-  ];
-}
-
 export function configurationSections(answer: ConfigStatusAnswer): readonly Section[] {
   if (answer.state === "in-sync") return [{ title: "In sync", note: line("The node is what was last applied.") }];
+  if (answer.state === "unconfigured") return [{ title: "Unconfigured", note: line("The node runs no document yet.") }];
   return [{ title: "What differs", listing: linesOf(configStatusText(answer, coloured)) }];
 }
 
