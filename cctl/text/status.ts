@@ -176,7 +176,7 @@ export function unsaidReasons({ config, health }: NodeAnswer): readonly string[]
 }
 
 /** A document without a role only says how the node is claimed. */
-const awaitsDocument = ({ management, role, config, operation, health, phase }: NodeAnswer): boolean =>
+export const awaitsDocument = ({ management, role, config, operation, health, phase }: NodeAnswer): boolean =>
   management.claimedBy !== undefined &&
   role === undefined &&
   config.state === "unconfigured" &&

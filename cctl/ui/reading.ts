@@ -52,7 +52,7 @@ export async function readView(
   if (status?.ok !== true) return ok([{ title: "No status", note: line("The node has given none.", "quiet") }]);
   switch (view) {
     case "status":
-      return ok(statusSections(status.value));
+      return ok(statusSections(status.value, seen.name));
     case "storage":
       return ok(storageSections(status.value));
     case "network":

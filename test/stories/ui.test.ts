@@ -81,7 +81,9 @@ test("the file leads in; each node has its row, each fault its cure, and one sen
   expect(await rowOf("shop-1")).toMatch(/healthy.*in-sync.*0\.1\.0.*v1\.36.*cpu 12.*holds 192\.0\.2\.100/s);
   expect(await rowOf("shop-2")).toMatch(/degraded.*drifted/s);
   expect(await rowOf("shop-3")).toMatch(/unreachable.*refuses the connection/s);
-  expect(await page.getByRole("listitem").first().innerText()).toMatch(/array data.*cctl disk replace shop-2 /s);
+  expect(await page.getByRole("listitem").first().innerText()).toMatch(
+    /array data.*cctl disk replace shop-2 data --old S6PNNJ0X/s,
+  );
   await picture("overview");
   await picture("phone", PHONE, "dark");
 });

@@ -3,7 +3,8 @@ import type { NodeAnswer } from "../../../contract/wire.ts";
 import type { AppError } from "../../../kit/app-error.ts";
 import type { Operation } from "../../../state/model.ts";
 import { printable } from "../../printable.ts";
-import { unsaidReasons } from "../../text/status.ts";
+import { cureOf, memberLines, withLevel } from "../../text/arrays.ts";
+import { awaitsDocument, unsaidReasons } from "../../text/status.ts";
 import type { Fault, Tab } from "../model.ts";
 import { line, withCommands } from "./lines.ts";
 
@@ -15,7 +16,7 @@ const ELSE: Step = ["events", "its events say when it began; `cctl logs NODE` sa
 const NEXT = new Map<string, Step>([
   ["k0s", ["logs", "its log says why it ended; then `cctl restart NODE`"]],
   ["node", ["logs", "the log of k0s says what the kubelet waits for"]],
-  ["array", ["storage", "`cctl disk replace NODE ARRAY --old SERIAL --new SERIAL` puts another disk in"]],
+  ["array", ["storage", "its members say which disk it lacks"]],
   ["disk", ["storage", "replace the disk before it fails"]],
   ["volume", ["storage", "bring back the disk or array that it lies on"]],
   ["mount", ["storage", "bring back the disk, array or volume below it, then `cctl reboot NODE`"]],
@@ -37,12 +38,16 @@ export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
     const [tab, next] = NEXT.get(subject.split(" ")[0] ?? "") ?? ELSE;
     const [what = "", ...rest] = message.split("; ");
     if (rest.some((part) => /\bcctl /.test(part))) return fault(subject, what, [tab, rest.join("; ")]);
-    if (message.startsWith("rebuilding")) return fault(subject, message, [tab, "none needed: it ends by itself"]);
+    const array = node.storage.arrays.find((each) => subject === `array ${each.name}`);
+    if (array !== undefined) {
+      const cure = cureOf(array, "NODE")?.replace(/cctl disk replace .* --new SERIAL|cctl disks NODE/g, "`$&`");
+      return fault(subject, [withLevel(message, array), ...memberLines(array)].join("; "), [tab, cure ?? next]);
+    }
     return fault(subject, message, message === "could not be read" ? ELSE : [tab, next]);
   });
   const { state } = node.config;
-  if (state === "unconfigured" && failed.length === 0 && node.operation === undefined)
-    return [fault("configuration", "it has no document yet", ["status", "`cctl apply NODE --file FILE` gives it one"])];
+  if (awaitsDocument(node))
+    return [...faults, fault("configuration", "it has no document yet", ["status", NO_DOCUMENT])];
   // A change that waits is pending too, and is said once.
   const unsaid = unsaidReasons(node).filter((reason) => !reason.startsWith(`operation ${node.operation?.id} `));
   if (unsaid.length === 0) return faults;
@@ -50,6 +55,7 @@ export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
   return [...faults, fault(`configuration ${state}`, unsaid.join("; "), ["configuration", cure])];
 }
 
+const NO_DOCUMENT = "`cctl apply NODE --file FILE` gives it one";
 const DRIFTED = "undo it on the node; a file below /etc comes back with `cctl reboot NODE`";
 const PENDING = "apply the document that is meant; what no apply takes is marked as such";
 

@@ -15,7 +15,7 @@ const well: NodeAnswer = {
   phase: "in-service",
   os: { name: "Debian", kernel: "6", booted: { version: "0.1.0" } },
   health: { verdict: "healthy", uptimeSeconds: 1, checks: [] },
-  management: {},
+  management: { claimedBy: "SHA256:x" },
   storage: { arrays: [], mounts: [] },
   overlay: [],
   config: { state: "in-sync", reasons: [] },

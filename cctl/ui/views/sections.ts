@@ -15,9 +15,9 @@ const STORAGE = ["volume", "mount", "scrub", "trim", "disk"];
 const ELSEWHERE = [...STORAGE, "array", "overlay", "address"];
 
 /** Rows of `cctl status`; one without a label goes on with the one before it. */
-export function statusFacts(node: NodeAnswer, isWanted: (label: string) => boolean): readonly Fact[] {
+export function statusFacts(node: NodeAnswer, isWanted: (label: string) => boolean, name?: string): readonly Fact[] {
   const facts: [string, Line[]][] = [];
-  for (const [label, text] of statusRows(node, coloured)) {
+  for (const [label, text] of statusRows(node, coloured, name)) {
     const last = facts.at(-1);
     if (last !== undefined && (label === "" || label === last[0])) last[1].push(...linesOf(text));
     else facts.push([label, [...linesOf(text)]]);
@@ -28,8 +28,8 @@ export function statusFacts(node: NodeAnswer, isWanted: (label: string) => boole
 export const table = (title: string, head: readonly string[], rows: readonly (readonly Line[])[]): Section =>
   rows.length === 0 ? { title, note: line("none", "quiet") } : { title, head, rows };
 
-export const statusSections = (node: NodeAnswer): readonly Section[] => [
-  { title: "Status", facts: statusFacts(node, (label) => !ELSEWHERE.includes(label)) },
+export const statusSections = (node: NodeAnswer, name: string): readonly Section[] => [
+  { title: "Status", facts: statusFacts(node, (label) => !ELSEWHERE.includes(label), name) },
 ];
 
 export function storageSections(node: NodeAnswer): readonly Section[] {
