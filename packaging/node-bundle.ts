@@ -31,7 +31,8 @@ export function writeNodeBundle(folder: string, version: string): string {
   const other = readdirSync(folder).find((name) => !name.endsWith(".js"));
   if (other !== undefined) throw new BuildError(`cctl imports ${other}, which is no JavaScript`);
   writeFileSync(join(folder, "cctl.js"), LAUNCHER, { mode: 0o755 });
-  const notices = licencesOf(Object.keys(inputs));
+  // The page of `cctl ui` is bundled apart, and is a text in this bundle.
+  const notices = licencesOf([...Object.keys(inputs), "node_modules/preact"]);
   writeFileSync(join(folder, "LICENSES"), notices);
   return notices;
 }

@@ -1,13 +1,14 @@
 /** What Node does in another way than Bun, with the package that npm installed. The node is that of the stories. */
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { run } from "../../iso/build/run.ts";
-import { isMet, testNeeding } from "../runner/needs.ts";
+import { isMet, nodeFolder, testNeeding } from "../runner/needs.ts";
 import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { bundleFolder, fakeSlots, NEW } from "../stories/story-upgrades.ts";
 import { CLEAR, fitBackups } from "../support/fake-backups.ts";
 import { root } from "../support/guides.ts";
+import { servedBy, sessionOf } from "../support/ui.ts";
 import { type Answers, NODE_22, succeeded, workstation } from "./workstation.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
@@ -44,6 +45,7 @@ test("the package is JavaScript and licences: no script, no dependency, no path 
   ).toEqual([]);
   expect(files.filter((name) => read(name).includes(join(root, "node_modules")))).toEqual([]);
   expect(read("LICENSES")).toMatch(/== zod \S+ \(MIT\)\n\nMIT License/);
+  expect(read("LICENSES")).toContain("== preact ");
 });
 
 test("an older Node is told so; here Node 22 stands in for it, under another number", async () => {
@@ -79,6 +81,19 @@ test("a stream is shown as it comes, and Ctrl-C ends it, as it ends a question",
   expect(await type("cctl logs n1")).toContain("k0s is up");
   expect((await machine.type("cctl events n1 --follow", [[/\n/, "\u0003"]])).status).toBe(130);
   expect((await machine.type("cctl reboot n1", [[/\[y\/N\] $/, "\u0003"]])).status).toBe(130);
+});
+
+test("the page is served from the bundle, and its calls reach the node", async () => {
+  const argv = [join(nodeFolder, "node"), join(installed, "cctl.js"), "ui", "--no-open"];
+  await using ui = Bun.spawn(argv, { cwd: machine.home, env: { HOME: machine.home }, stdout: "pipe" });
+  const served = servedBy(new TextDecoder().decode((await ui.stdout.getReader().read()).value));
+  expect(await (await fetch(`${served.origin}/page.js`)).text()).toContain("Load what it runs");
+  const session = await sessionOf(served);
+  expect(await session.row("n1")).toMatchObject({ state: { word: "healthy" }, canChange: true });
+  const asks = { node: node.address, document: `${DOCUMENT}upgrades: {automatic: download}\n` };
+  expect(await session.call("plan", { ...asks, confirmWithin: "", ownsPatch: false })).toHaveProperty("id");
+  ui.kill("SIGINT");
+  expect([await ui.exited, existsSync(served.file)]).toEqual([130, false]);
 });
 
 test("a backup comes home encrypted, and opens unless a bit of it was changed", async () => {
