@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { realClock } from "../../host/clock.ts";
 import { type Site, openSite, sessionOf } from "../../test/support/ui.ts";
 import { LOOK_EVERY_MS } from "./fleet.ts";
 
@@ -6,7 +7,13 @@ import { LOOK_EVERY_MS } from "./fleet.ts";
 setDefaultTimeout(60_000);
 
 let site: Site;
-beforeEach(async () => void (site = await openSite()));
+/** Time passes for cctl only where a test says so. */
+let nowMs = 0;
+const pass = (ms: number): void => void (nowMs += ms);
+beforeEach(async () => {
+  nowMs = Date.now();
+  site = await openSite({ ...realClock, nowMs: () => nowMs, monotonicMs: () => nowMs });
+});
 afterEach(() => site.close());
 
 test("a node that hangs holds up no other, is asked once, and is not called well", async () => {
@@ -17,7 +24,7 @@ test("a node that hangs holds up no other, is asked once, and is not called well
   const asked = spyOn(status, "node").mockReturnValue(held.promise);
   const session = await sessionOf(await site.ui());
   expect((await session.row("quick")).state.word).toBe("healthy");
-  site.pass(LOOK_EVERY_MS.atRest);
+  pass(LOOK_EVERY_MS.atRest);
   await session.row("quick", ({ looks }) => looks > 1);
   expect((await session.overview()).verdict).toEqual({
     word: "No verdict so far: slow has not answered yet.",
@@ -37,7 +44,7 @@ test("a node is asked only while a page asks, once for all pages; what is old is
   for (const page of pages) await page.row("n1");
   for (const page of pages) await page.call("view", { node: (await page.row("n1")).address, view: "status" });
   expect(asked).toHaveBeenCalledTimes(1);
-  site.pass(3_600_000);
+  pass(3_600_000);
   expect((await pages[0].overview()).verdict.tone).toBe("quiet");
   await pages[1].row("n1", ({ looks }) => looks === 2);
   expect(asked).toHaveBeenCalledTimes(2);

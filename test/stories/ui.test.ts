@@ -2,10 +2,11 @@
  * `cctl ui` in headless Chromium, against the stand-ins of ui-site.ts. The tests go on from one another.
  * `CORIUM_PICTURES=write bun test ./test/stories/ui.test.ts` writes the pictures of docs/ui.md anew.
  */
-import { afterAll, afterEach, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, afterEach, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Browser, type Locator, type Page, chromium } from "playwright-core";
+import { testNeeding } from "../runner/needs.ts";
 import { type Site, type Ui, documentOf, openSite } from "../support/ui.ts";
 import { until } from "../support/until.ts";
 import { standIns } from "./ui-site.ts";
@@ -19,6 +20,9 @@ const MARKUP = '<img src="/x" onerror="document.title=1"><b>bold</b>';
 const ADDON =
   "addons:\n  - name: metallb\n    chart: oci://r.example.com/metallb\n    version: 0.14.9\n    namespace: lb\n";
 
+const executablePath = Bun.which("chromium");
+const test = (name: string, work: () => Promise<void>): void => testNeeding(["chromium"], name, work);
+
 let site: Site;
 let nodes: Awaited<ReturnType<typeof standIns>>;
 let ui: Ui;
@@ -27,8 +31,7 @@ let page: Page;
 const complaints: string[] = [];
 
 beforeAll(async () => {
-  const executablePath = Bun.which("chromium");
-  if (executablePath === null) throw new Error("chromium is not in PATH: apt-get install chromium");
+  if (executablePath === null) return;
   site = await openSite();
   nodes = await standIns(site);
   ui = await site.ui();
@@ -40,6 +43,7 @@ beforeAll(async () => {
 });
 afterEach(() => expect(complaints.splice(0)).toEqual([]));
 afterAll(async () => {
+  if (executablePath === null) return;
   await browser.close();
   await site.close();
 });
@@ -69,8 +73,11 @@ async function picture(name: string, viewport = DESK, colorScheme: "light" | "da
   await page.setViewportSize(viewport);
   await page.emulateMedia({ colorScheme });
   expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(viewport.width);
-  const path = join(import.meta.dir, `../../docs/ui/${name}.png`);
-  await page.screenshot({ fullPage: true, ...(process.env["CORIUM_PICTURES"] === "write" && { path }) });
+  const shot = await page.screenshot({ fullPage: true });
+  if (process.env["CORIUM_PICTURES"] === "write") {
+    const small = await new Bun.Image(shot).png({ palette: true, compressionLevel: 9 }).bytes();
+    await Bun.write(join(import.meta.dir, `../../docs/ui/${name}.png`), small);
+  }
   await page.setViewportSize(DESK);
 }
 

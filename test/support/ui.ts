@@ -8,6 +8,7 @@ import { realClock } from "../../host/clock.ts";
 import { realFiles } from "../../host/files.ts";
 import { realLargeFiles } from "../../host/large-files.ts";
 import { realRandom } from "../../host/random.ts";
+import type { Clock } from "../../kit/ports.ts";
 import type { Collectors } from "../../supervisor/status/status.ts";
 import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { until } from "./until.ts";
@@ -25,11 +26,10 @@ export interface Ui {
 
 export type Site = Awaited<ReturnType<typeof openSite>>;
 
-export async function openSite() {
+/** `clock`: cctl's. */
+export async function openSite(clock: Clock = realClock) {
   const home = mkdtempSync(join(tmpdir(), "corium-ui-"));
   const closers: (() => Promise<unknown>)[] = [];
-  let aheadMs = 0;
-  const clock = { ...realClock, monotonicMs: () => realClock.monotonicMs() + aheadMs };
 
   function start(argv: readonly string[], env: Readonly<Record<string, string>> = {}) {
     const stopping = new AbortController();
@@ -50,8 +50,6 @@ export async function openSite() {
   return {
     home,
     cctl,
-    /** Makes it later for cctl. */
-    pass: (ms: number): void => void (aheadMs += ms),
     /** In service. */
     async addNode(name: string, collectors: Partial<Collectors> = {}, text = documentOf(name)): Promise<StoryNode> {
       const node = await startStoryNode(collectors);

@@ -40,7 +40,7 @@ export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
     if (rest.some((part) => /\bcctl /.test(part))) return fault(subject, what, [tab, rest.join("; ")]);
     const array = node.storage.arrays.find((each) => subject === `array ${each.name}`);
     if (array !== undefined) {
-      const cure = cureOf(array, "NODE")?.replace(/cctl disk replace .* --new SERIAL|cctl disks NODE/g, "`$&`");
+      const cure = cureOf(array, name)?.replace(/cctl disk replace .* --new SERIAL/, "`$&`");
       return fault(subject, [withLevel(message, array), ...memberLines(array)].join("; "), [tab, cure ?? next]);
     }
     return fault(subject, message, message === "could not be read" ? ELSE : [tab, next]);
