@@ -5,7 +5,6 @@
  * to node:http. On such sockets none of node's deadlines fire, so that `guard` keeps all of them. Nothing that the
  * runtime says about the certificate is believed (`authorized` was wrong before): only its bytes are taken.
  */
-import { constants } from "node:crypto";
 import { chmodSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
 import type { Server, ServerResponse } from "node:http";
@@ -22,6 +21,7 @@ import { localCaller } from "./caller.ts";
 import type { Handle } from "./http-server.ts";
 import { exchange } from "./http-server.ts";
 import { problem } from "./problem.ts";
+import { TLS_SETTINGS } from "./tls-settings.ts";
 
 export interface Limits {
   readonly headMs: number;
@@ -154,15 +154,8 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
     {
       cert: options.certificate,
       key: options.privateKey,
-      minVersion: "TLSv1.3",
-      maxVersion: "TLSv1.3",
-      ALPNProtocols: ["http/1.1"],
-      requestCert: true,
-      // The runtime would judge by its own rules and before a CA is pinned; `door` judges each request.
-      rejectUnauthorized: false,
+      ...TLS_SETTINGS,
       handshakeTimeout: limits.headMs,
-      // A resumed session would show an old identity without any certificate.
-      secureOptions: constants.SSL_OP_NO_TICKET,
     },
     (socket) => {
       socket.on("error", () => socket.destroy());

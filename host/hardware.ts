@@ -7,12 +7,12 @@ export function hardwareReader(clock: Pick<Clock, "monotonicMs">): () => Promise
   const bornMs = clock.monotonicMs();
   return async () => {
     // Asking starts two dozen programs, and a machine that boots has better things to do.
-    if (asked === undefined && clock.monotonicMs() - bornMs < REST_MS) return undefined;
+    if (asked === undefined && clock.monotonicMs() - bornMs < HARDWARE_REST_MS) return undefined;
     return (asked ??= readHardware());
   };
 }
 
-const REST_MS = 60_000;
+export const HARDWARE_REST_MS = 60_000;
 
 async function readHardware(): Promise<Hardware> {
   const { system, cpu, mem } = await import("systeminformation");

@@ -1,9 +1,10 @@
 /** `bun run bench [NAME]…`: prints figures with machine and date. Nothing passes or fails here: docs/benchmarks.md. */
 import { availableParallelism, release } from "node:os";
+import { daemon } from "./daemon.ts";
 import type { Bench } from "./model.ts";
 import { validate } from "./validate.ts";
 
-const BENCHES: readonly Bench[] = [validate];
+const BENCHES: readonly Bench[] = [daemon, validate];
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 

@@ -1,0 +1,33 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { compile } from "../../iso/compile.ts";
+import type { Bench } from "./model.ts";
+
+/** Mounts, network, processes and host name of its own: the daemon runs as on a node, and touches nothing of this machine. */
+const APART = ["--mount", "--net", "--uts", "--pid", "--mount-proc", "--kill-child"];
+
+export const daemon: Bench = {
+  name: "daemon",
+  title: "corium serve, claimed and in service, against a bare hello with the same TLS; both compiled",
+  async run() {
+    if (Bun.which("unshare") === null || Bun.which("ip") === null) return ["not measured: it needs unshare and ip"];
+    const folder = mkdtempSync(join(tmpdir(), "corium-bench-"));
+    try {
+      compile(join(import.meta.dir, "../../main.ts"), join(folder, "corium"), "0.0.0-bench");
+      compile(join(import.meta.dir, "daemon/hello.main.ts"), join(folder, "hello"), "0.0.0-bench");
+      const asRoot = process.getuid?.() === 0 ? [] : ["--map-root-user"];
+      const measure = [process.execPath, join(import.meta.dir, "daemon/measure.main.ts"), folder];
+      const child = Bun.spawn(["unshare", ...asRoot, ...APART, ...measure], {
+        env: { PATH: `${process.env["PATH"] ?? ""}:/usr/sbin` },
+        stdout: "pipe",
+        stderr: "inherit",
+      });
+      const lines = (await child.stdout.text()).trimEnd().split("\n");
+      if ((await child.exited) !== 0) throw new Error(`the measurement failed after:\n${lines.join("\n")}`);
+      return lines;
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
+    }
+  },
+};

@@ -1,0 +1,39 @@
+/** The document that the bench's node runs, and the largest that a node takes. */
+import { DOCUMENT_BODY_BYTES } from "../../../api/route.ts";
+
+const HEAD = `role: single
+cluster: { name: shop }
+api: { allowFrom: [127.0.0.0/8] }
+addons:
+  - name: shop
+    chart: oci://registry.example.net/charts/shop
+    version: 1.0.0
+    namespace: shop
+    values:
+`;
+
+const setting = (at: number): string =>
+  `      service${at}:\n        image: registry.example.net/shop/service${at}:1.0\n        replicas: 2\n        enabled: true\n`;
+
+const times = (count: number, make: (at: number) => string): string =>
+  Array.from({ length: count }, (_, at) => make(at)).join("");
+
+/** 200 lines or so. */
+export const USUAL_DOCUMENT = HEAD + times(48, setting);
+
+/** As many pieces as fit into the body of a request. */
+function largest(head: string, make: (at: number) => string): string {
+  const room = DOCUMENT_BODY_BYTES - JSON.stringify({ document: head }).length;
+  return head + times(Math.floor(room / (JSON.stringify(make(9_999)).length - 2)), make);
+}
+
+const configMap = (at: number): string =>
+  `---\napiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: page${at}\n  namespace: shop\ndata:\n${times(20, (line) => `  line${line}: ${"some words ".repeat(5)}\n`)}`;
+
+export const LARGEST_DOCUMENTS: Readonly<Record<string, string>> = {
+  manifests: largest(
+    `${USUAL_DOCUMENT}manifests:\n  - name: pages\n    files:\n      - name: pages.yaml\n        content: |\n`,
+    (at) => configMap(at).replace(/^(?=.)/gm, " ".repeat(10)),
+  ),
+  "add-on values": largest(HEAD, setting),
+};

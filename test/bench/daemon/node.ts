@@ -1,0 +1,139 @@
+/**
+ * A claimed node in service, laid over /etc, /run and /var of a mount namespace. STAND-INS: shell scripts for its programs,
+ * and a server that calls its Node ready. The daemon, its database, its watches and its rendered files are the real ones.
+ */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expectedNode } from "../../../apply/expected.ts";
+import { parseDocument } from "../../../config/load.ts";
+import { realRandom } from "../../../host/random.ts";
+import { installArgv } from "../../../k0s/argv.ts";
+import { K0S_BINARY, K0S_DATA, KUBELET_KUBECONFIG, unitFile } from "../../../k0s/paths.ts";
+import type { OperatorRole } from "../../../kit/operator-role.ts";
+import { nodePaths } from "../../../kit/paths.ts";
+import { sha256Of } from "../../../kit/sha256.ts";
+import { fingerprintOfPem } from "../../../pki/fingerprint.ts";
+import { issueClient, mintAuthority, mintServer } from "../../../pki/issue.ts";
+import type { KeyPair } from "../../../pki/model.ts";
+import { beginRun } from "../../../state/runner.ts";
+import type { State } from "../../../state/open.ts";
+import { putInService } from "../../support/daemon.ts";
+import { USUAL_DOCUMENT } from "./documents.ts";
+
+const FACTS = { hostname: "n1", machineId: "m", addresses: {}, k0sVersion: "v1.36.3+k0s.2" };
+const CARD = {
+  ifname: "eth0",
+  flags: ["UP"],
+  addr_info: [{ family: "inet", local: "192.0.2.5", prefixlen: 24, scope: "global" }],
+};
+export const LOG_LINES = 10_000;
+export const EVENTS = 10_000;
+const OPERATIONS = 100;
+const K0S_CERTIFICATES = 12;
+
+const PROGRAMS: Readonly<Record<string, string>> = {
+  systemctl: String.raw`printf 'LoadState=loaded\nActiveState=active\nSubState=running\nUnitFileState=enabled\n'`,
+  journalctl: `case "$*" in *--output=json*) cat /var/journal.json ;; esac`,
+  ip: `case "$*" in *addr*) echo '${JSON.stringify([CARD])}' ;; *) echo [] ;; esac`,
+  findmnt: `echo '{"filesystems":[]}'`,
+  lsblk: `echo '{"blockdevices":[]}'`,
+  ...Object.fromEntries(["mdadm", "wg", "udevadm", "blkid", "timedatectl", "dmidecode"].map((name) => [name, ""])),
+};
+
+function put(path: string, content: string, mode = 0o600): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, content, { mode });
+}
+
+function run(...argv: string[]): void {
+  const { exitCode, stderr } = Bun.spawnSync(argv);
+  if (exitCode !== 0) throw new Error(`${argv.join(" ")}: ${stderr.toString()}`);
+}
+
+/** Returns a certificate for each role. */
+export async function layNode(folder: string): Promise<Readonly<Record<OperatorRole, KeyPair>>> {
+  // Anywhere else it would cover the machine's own /etc.
+  if (process.pid !== 1) throw new Error("this runs in namespaces of its own alone: `bun run bench daemon`");
+  run("ip", "link", "set", "lo", "up");
+  run("hostname", FACTS.hostname);
+  put(join(folder, "bin/k0s"), `#!/bin/sh\n[ "$1" != version ] || echo ${FACTS.k0sVersion}\n`, 0o755);
+  run("mount", "-t", "overlay", "overlay", "-o", `lowerdir=${folder}/bin:${dirname(K0S_BINARY)}`, dirname(K0S_BINARY));
+  for (const place of ["/usr/local/sbin", "/run", "/var", "/etc"]) {
+    mkdirSync(join(folder, place), { recursive: true });
+    run("mount", "--no-mtab", "--bind", join(folder, place), place);
+  }
+  for (const [name, script] of Object.entries(PROGRAMS))
+    put(`/usr/local/sbin/${name}`, `#!/bin/sh\n${script}\n`, 0o755);
+  put("/etc/machine-id", FACTS.machineId);
+  put("/etc/os-release", 'PRETTY_NAME="Debian GNU/Linux 13 (trixie)"\n');
+  put("/var/journal.json", Array.from({ length: LOG_LINES }, (_, at) => journalLine(at)).join(""));
+
+  const now = { nowMs: Date.now(), random: realRandom };
+  const authority = await mintAuthority({ commonName: "bench", ...now });
+  const paths = nodePaths();
+  putInService(paths.stateDir, USUAL_DOCUMENT, { rendered: layFiles(), also: (state) => record(state, authority) });
+  put(paths.config, USUAL_DOCUMENT);
+  mkdirSync(paths.tmpDir);
+  const own = await mintServer({ hostname: FACTS.hostname, ...now });
+  put(`${paths.apiDir}/server.pem`, own.privateKey + own.certificate);
+  layKubernetes(await mintServer({ hostname: "localhost", ...now }));
+  const issue = (role: OperatorRole) => issueClient({ authority, name: role, role, ...now });
+  return { readonly: await issue("readonly"), operator: await issue("operator"), admin: await issue("admin") };
+}
+
+const journalLine = (at: number): string =>
+  `${JSON.stringify({
+    __CURSOR: `s=${"0".repeat(32)};i=${at};b=${"0".repeat(32)};m=${at};t=${at};x=${"0".repeat(16)}`,
+    __REALTIME_TIMESTAMP: String(Date.now() * 1000),
+    _SYSTEMD_UNIT: "k0scontroller.service",
+    MESSAGE: `time="2026-01-01 10:00:00" level=info msg="${at} ${"what k0s says ".repeat(20)}" component=kubelet`,
+  })}\n`;
+
+/** What a first boot renders; returns the digests. */
+function layFiles(): Record<string, string> {
+  const { document, findings } = parseDocument(USUAL_DOCUMENT, { nowMs: Date.now() });
+  if (document === undefined) throw new Error(JSON.stringify(findings));
+  const files = [...expectedNode({ document, node: FACTS, owned: [] }).files.values()];
+  for (const { path, content } of files) put(path, content);
+  const command = [K0S_BINARY, ...(installArgv(document, {}) ?? []).slice(1)];
+  put(unitFile("k0scontroller"), `[Service]\nExecStart=${command.join(" ")}\n`);
+  return Object.fromEntries(files.map(({ path, content }) => [path, sha256Of(content)]));
+}
+
+/** The claim, and the history of a node that has run for long. */
+function record(state: State, { certificate }: KeyPair): void {
+  const atMs = Date.now();
+  state.claim.record({ operatorCA: certificate, fingerprint: fingerprintOfPem(certificate) ?? "", atMs, by: "enroll" });
+  state.transaction(() => {
+    for (let at = 0; at < EVENTS; at++) {
+      state.events.add({
+        atMs,
+        kind: "config-in-sync",
+        severity: "info",
+        message: "the node is what was applied again",
+      });
+    }
+  });
+  for (let at = 0; at < OPERATIONS; at++) {
+    const begun = beginRun({ host: { clock: { nowMs: Date.now } }, state, version: "bench" }, "apply", {
+      kind: "local",
+    });
+    if (begun.ok) begun.value.succeed();
+  }
+}
+
+function layKubernetes({ certificate, privateKey }: KeyPair): void {
+  const ready = { kind: "Node", status: { conditions: [{ type: "Ready", status: "True" }] } };
+  const { port } = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    tls: { cert: certificate, key: privateKey },
+    fetch: ({ url }) => Response.json(url.includes("/nodes/") ? ready : { items: [] }),
+  });
+  const pem = `${K0S_DATA}/kubelet/pki/kubelet-client-current.pem`;
+  put(pem, certificate + privateKey);
+  for (let at = 0; at < K0S_CERTIFICATES; at++) put(`${K0S_DATA}/pki/part${at}.crt`, certificate);
+  const cluster = { server: `https://localhost:${port}`, "certificate-authority": `${K0S_DATA}/pki/part0.crt` };
+  const user = { "client-certificate": pem, "client-key": pem };
+  put(KUBELET_KUBECONFIG, JSON.stringify({ clusters: [{ cluster }], users: [{ user }] }));
+}
