@@ -10,7 +10,7 @@ import type { OperationId } from "../contract/answers.ts";
 import { STORE_PATH } from "../contract/backup.ts";
 import type { ErrorBody } from "../contract/wire.ts";
 import { unlessHeld } from "./etag.ts";
-import type { Handle, Wire } from "./http-server.ts";
+import { type Handle, ORIGIN, type Wire } from "./http-server.ts";
 import { problem, sentence } from "./problem.ts";
 import { type Reply, responseOf } from "./reply.ts";
 import type { Route, SenderRoute } from "./route.ts";
@@ -52,14 +52,27 @@ export function createApi(services: ApiServices): { readonly handle: Handle } {
   app.notFound(() => problem(404, "there is no such route; /v1/openapi.json lists all"));
   app.onError((thrown) => failed(thrown));
 
+  // What monitors ask all day, by its whole address: finding it through the router costs as much as answering it.
+  const plainReads = new Map<string, Route>(
+    ALL_ROUTES.flatMap((route) =>
+      route.method === "GET" && route.role !== "sender" && !route.path.includes(":")
+        ? [[`${ORIGIN}${route.path}`, route] as const]
+        : [],
+    ),
+  );
+
   return {
     async handle(request, wire) {
+      const { method } = request;
+      const read = method === "GET" && wire.caller.kind === "operator" ? plainReads.get(request.url) : undefined;
       let response: Response;
       try {
-        response = await app.fetch(request, wire);
+        response = await (read === undefined ? app.fetch(request, wire) : runRoute(services, read, request, wire, {}));
       } catch (thrown) {
         response = failed(thrown);
       }
+      // Also after a refusal or a failure: something may have been done before it.
+      if (method !== "GET" && method !== "HEAD") services.status.outdate();
       response.headers.set("corium-version", services.version);
       return response;
     },

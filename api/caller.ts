@@ -1,6 +1,7 @@
 /** Who is calling: decided anew for every request, from the certificate of the connection and what is pinned now. */
 import type { AppError } from "../kit/app-error.ts";
 import { appError } from "../kit/app-error.ts";
+import { last } from "../kit/last.ts";
 import type { OperatorRole } from "../kit/operator-role.ts";
 import type { Clock } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
@@ -62,21 +63,32 @@ interface Obeyed {
   readonly incoming?: Authority;
 }
 
+/** What was read of the database; each request asks it whether anybody has written since. */
+interface Records {
+  readonly operatorCA: string | undefined;
+  readonly floorMs: number;
+  readonly revoked: WeakMap<ClientIdentity, boolean>;
+}
+
 export type Door = (credentials: Credentials) => Caller;
 
 /** `newCa`: PEM of the one that waits to be confirmed. */
 export function createDoor(state: State, clock: Clock, newCa: () => string | undefined = () => undefined): Door {
-  let last: Obeyed | undefined;
-  const obeyed = (): Obeyed | undefined => {
-    const claim = state.claim.get();
-    if (claim === undefined) return (last = undefined);
+  let obeyed: Obeyed | undefined;
+  const casOf = (pem: string): Obeyed => {
     const incoming = newCa();
-    if (last?.pinned.pem !== claim.operatorCA || last.incoming?.pem !== incoming) {
-      const pinned = read(claim.operatorCA);
-      last = incoming === undefined ? { pinned } : { pinned, incoming: read(incoming) };
+    if (obeyed?.pinned.pem !== pem || obeyed.incoming?.pem !== incoming) {
+      const pinned = read(pem);
+      obeyed = incoming === undefined ? { pinned } : { pinned, incoming: read(incoming) };
     }
-    return last;
+    return obeyed;
   };
+  const lastRecords = last<Records>();
+  const readRecords = (): Records => ({
+    operatorCA: state.claim.get()?.operatorCA,
+    floorMs: state.meta.timeFloorMs(),
+    revoked: new WeakMap(),
+  });
 
   const known = documentReader(state);
   const senderOf = ({ certificate }: Credentials): Caller | undefined => {
@@ -87,15 +99,19 @@ export function createDoor(state: State, clock: Clock, newCa: () => string | und
   };
 
   const decide = (credentials: Credentials): Caller => {
-    const cas = obeyed();
-    if (cas === undefined) return { kind: "unclaimed" };
+    const { operatorCA, floorMs, revoked } = lastRecords(state.revision(), readRecords);
+    if (operatorCA === undefined) return { kind: "unclaimed" };
+    const cas = casOf(operatorCA);
     const verdict = verdictOn(credentials, cas);
     if (!verdict.ok) return { kind: "refused", error: verdict.error };
     const { authority, identity } = verdict.value;
     if (!identity.ok) return senderOf(credentials) ?? { kind: "refused", error: identity.error };
     const standing = checkStanding(identity.value, authority, {
-      nowMs: Math.max(clock.nowMs(), state.meta.timeFloorMs()),
-      isRevoked: (issuer, serial) => state.claim.isRevoked(issuer, serial),
+      nowMs: Math.max(clock.nowMs(), floorMs),
+      isRevoked(issuer, serial) {
+        if (!revoked.has(identity.value)) revoked.set(identity.value, state.claim.isRevoked(issuer, serial));
+        return revoked.get(identity.value) !== false;
+      },
     });
     if (!standing.ok) return { kind: "refused", error: standing.error };
     const { name, role, fingerprint } = identity.value;

@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../kit/app-error.ts";
 import { ok, type Result } from "../kit/result.ts";
 import type { Connections } from "./connections.ts";
-import { type Listener, listenOnSocket, listenOnTls, ownAddresses, type TlsOptions } from "./listener.ts";
+import { type Listener, listenOnSocket, listenOnTls, ownAddresses, readNow, type TlsOptions } from "./listener.ts";
 import { type ReachPorts, withinReach } from "./reach.ts";
 import type { ServeOptions } from "./serve-options.ts";
 
@@ -10,11 +10,11 @@ import type { ServeOptions } from "./serve-options.ts";
 export async function openDoors(
   { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
   tls: Omit<TlsOptions, "port" | "address"> & { readonly connections: Connections },
-  reach: Omit<ReachPorts, "ownAddresses">,
+  reach: Pick<ReachPorts, "wasReKeyed">,
 ): Promise<Result<{ readonly remote: Listener; readonly local: Listener }, AppError>> {
   let remote: Listener | undefined;
   try {
-    const handle = withinReach(tls.handle, { ...reach, ownAddresses });
+    const handle = withinReach(tls.handle, { ...reach, ownAddresses, readNow });
     remote = await listenOnTls({ ...tls, handle, port, ...(address === undefined ? {} : { address }) });
     return ok({
       remote,

@@ -8,7 +8,7 @@ import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
 import { version } from "../kit/version.ts";
 import type { Caller } from "./caller.ts";
-import { problem } from "./problem.ts";
+import { problem, WholeResponse } from "./problem.ts";
 
 export type BodyProblem = "too-large" | "timeout" | "broken";
 
@@ -56,6 +56,9 @@ export async function exchange(...given: Parameters<typeof answer>): Promise<voi
 const complain = (thrown: unknown): void =>
   void process.stderr.write(`${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}\n`);
 
+/** Without a reason the runtime would make one for each request, with a stack. */
+const GONE = new DOMException("the exchange is over", "AbortError");
+
 async function answer(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
@@ -65,9 +68,10 @@ async function answer(
   limits: ExchangeLimits,
 ): Promise<void> {
   const gone = new AbortController();
-  outgoing.on("close", () => gone.abort());
-  outgoing.on("error", () => gone.abort());
-  incoming.on("error", () => gone.abort());
+  const leave = (): void => gone.abort(GONE);
+  outgoing.on("close", leave);
+  outgoing.on("error", leave);
+  incoming.on("error", leave);
   let response: Response;
   let isBodyRead = false;
   try {
@@ -111,16 +115,19 @@ function lingering(response: Response, { socket }: IncomingMessage): Response {
   return new Response(response.body?.pipeThrough(late), response);
 }
 
+/** What the address of each request begins with. */
+export const ORIGIN = "http://node";
+
 function toRequest(incoming: IncomingMessage): Request | undefined {
   try {
     const target = incoming.url ?? "/";
     // `//x` would be read as a host. The Host header is never believed: it may be empty or anybody's.
-    const url = new URL(target.startsWith("/") ? `http://node/${target.replace(/^\/+/, "")}` : target, "http://node");
+    const url = target.startsWith("/") ? `${ORIGIN}/${target.replace(/^\/+/, "")}` : new URL(target, ORIGIN).href;
     const headers = new Headers();
     for (let at = 0; at + 1 < incoming.rawHeaders.length; at += 2) {
       headers.append(incoming.rawHeaders[at] ?? "", incoming.rawHeaders[at + 1] ?? "");
     }
-    return new Request(url.href, { method: incoming.method ?? "GET", headers });
+    return new Request(url, { method: incoming.method ?? "GET", headers });
   } catch {
     return undefined;
   }
@@ -179,6 +186,9 @@ async function readBytes(
   }
 }
 
+/** A longer answer goes the way of streams, on which a slow reader is cut. */
+const AT_ONCE = 64 * 1024;
+
 async function send(
   response: Response,
   outgoing: ServerResponse,
@@ -191,6 +201,15 @@ async function send(
   const headers: Record<string, string> = { "corium-version": version };
   for (const [name, value] of response.headers) headers[name] = value;
   if (mustClose) headers["connection"] = "close";
+  if (response instanceof WholeResponse && response.whole.length <= AT_ONCE && !isHead) {
+    // Or head and body would be a packet each.
+    const { socket } = outgoing;
+    socket?.cork();
+    outgoing.writeHead(response.status, headers);
+    outgoing.end(response.whole);
+    socket?.uncork();
+    return;
+  }
   const reader = response.body?.getReader();
   if (reader === undefined || isHead) {
     if (response.status !== 304) headers["content-length"] ??= "0";

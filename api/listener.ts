@@ -5,7 +5,7 @@
  * to node:http. On such sockets none of node's deadlines fire, so that `guard` keeps all of them. Nothing that the
  * runtime says about the certificate is believed (`authorized` was wrong before): only its bytes are taken.
  */
-import { chmodSync, rmSync } from "node:fs";
+import { chmodSync, readFileSync, rmSync, statSync } from "node:fs";
 import { createServer } from "node:http";
 import type { Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
@@ -13,6 +13,7 @@ import { networkInterfaces } from "node:os";
 import { createServer as createTlsServer } from "node:tls";
 import type { TLSSocket } from "node:tls";
 
+import { last } from "../kit/last.ts";
 import { type ParserError, refuseHead } from "./bad-head.ts";
 import type { Credentials, Door } from "./caller.ts";
 import type { Connections } from "./connections.ts";
@@ -68,6 +69,7 @@ export interface TlsOptions {
 interface Connection extends Credentials {
   readonly socket: Socket;
   readonly number: number;
+  readonly calledAt: string;
   isAuthenticated: boolean;
   inFlight: number;
   /** performance.now() of the last sign of life that counts: opening, end of a response. */
@@ -85,6 +87,22 @@ const unmapped = (address = ""): string => address.replace(/^::ffff:/, "");
 /** Those of links that are up. */
 export const ownAddresses = (): readonly string[] =>
   Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
+
+/** Two writes within a tick of the filesystem's clock leave the same time: a file this young is read anew. */
+const SETTLED_MS = 1_000;
+const lastRead = last<string>();
+
+/** For a small file that each request is judged by: the way through another thread would cost more than the request. */
+export function readNow(path: string): string | undefined {
+  try {
+    const stat = statSync(path, { throwIfNoEntry: false });
+    if (stat === undefined) return "";
+    const key = Date.now() - stat.ctimeMs > SETTLED_MS ? `${path} ${stat.ino} ${stat.ctimeMs}` : Number.NaN;
+    return lastRead(key, () => readFileSync(path, "utf8"));
+  } catch {
+    return undefined;
+  }
+}
 
 export function listenOnTls(options: TlsOptions): Promise<Listener> {
   const limits = { ...LIMITS, ...options.limits };
@@ -138,7 +156,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       () => options.door(connection),
       {
         address: connection.address,
-        calledAt: unmapped(connection.socket.localAddress),
+        calledAt: connection.calledAt,
         connection: connection.number,
       },
       handle,
@@ -183,6 +201,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       socket,
       number: numbers.open(),
       address: unmapped(socket.remoteAddress),
+      calledAt: unmapped(socket.localAddress),
       ...(certificate === undefined ? {} : { certificate }),
       isAuthenticated: false,
       inFlight: 0,

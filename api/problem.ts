@@ -42,17 +42,40 @@ export function plainText(text: string, type: string): Answer<"text", string> {
   return { response: new Response(text, { headers: { "content-type": type, "cache-control": "no-store" } }) };
 }
 
-function jsonResponse(status: number, body: unknown, headers: Readonly<Record<string, string>>): Response {
+/** For a body that is sent many times: it is put into words once. */
+export function preparedJson<const Body>(
+  body: Body,
+  headers: Readonly<Record<string, string>> = {},
+): () => Answer<200, Body> {
+  const whole = wholeOf(body, headers);
+  return () => ({ response: new WholeResponse(200, whole) });
+}
+
+const jsonResponse = (status: number, body: unknown, headers: Readonly<Record<string, string>>): Response =>
+  new WholeResponse(status, wholeOf(body, headers));
+
+function wholeOf(body: unknown, headers: Readonly<Record<string, string>>): Whole {
   const text = `${JSON.stringify(body)}\n`;
-  return new Response(text, {
-    status,
-    headers: {
-      "content-type": "application/json",
-      "content-length": String(Buffer.byteLength(text)),
-      "cache-control": "no-store",
-      ...headers,
-    },
-  });
+  const length = String(Buffer.byteLength(text));
+  return {
+    text,
+    headers: { "content-type": "application/json", "content-length": length, "cache-control": "no-store", ...headers },
+  };
+}
+
+interface Whole {
+  readonly text: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+/** The server sends its text as it is, without a stream to read it from. */
+export class WholeResponse extends Response {
+  readonly whole: string;
+
+  constructor(status: number, { text, headers }: Whole) {
+    super(text, { status, headers });
+    this.whole = text;
+  }
 }
 
 /** The server gives a reader a limited time for each piece. */

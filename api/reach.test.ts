@@ -16,7 +16,10 @@ import { refuseLockOut, withinReach } from "./reach.ts";
 
 const fake = fakeHost();
 const echo: Handle = (_, { isInReach }) => json(200, isInReach === true ? "in reach" : "excepted").response;
-const ports = { files: fake.files, ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"] };
+const ports = {
+  readNow: (path: string) => fake.text(path) ?? "",
+  ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"],
+};
 const handle = withinReach(echo, { ...ports, wasReKeyed: false });
 const server = await mintServer({ hostname: "n1", nowMs: Date.now(), random: realRandom });
 const listener = await listenOnTls({ ...server, port: 0, door: () => ({ kind: "unclaimed" }), handle });

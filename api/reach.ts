@@ -4,7 +4,7 @@
  */
 import type { Document } from "../config/document.ts";
 import { contains, parseCidr, parseIp } from "../config/ip.ts";
-import type { Files } from "../kit/ports.ts";
+import { last } from "../kit/last.ts";
 import { isSameAddress } from "../provision/addresses.ts";
 import { linesOf, REACH_FILE } from "../provision/host-files.ts";
 import { GREETING_PATH } from "../supervisor/restore/greeting.ts";
@@ -27,25 +27,40 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
 const notInReach = (why: string): Response => problem(403, why, { reason: "not-in-reach" });
 
 export interface ReachPorts {
-  readonly files: Files;
+  /** The file as it is now: empty where there is none, undefined where it can't be read. */
+  readonly readNow: (path: string) => string | undefined;
   readonly ownAddresses: () => readonly string[];
   /** Somebody at the console has asked to be let in: the limits rest until they have let an operator in themselves. */
   readonly wasReKeyed: boolean;
 }
 
+function rulesIn(text: string) {
+  const lines = linesOf(text).map((line) => line.split(" "));
+  const valuesOf = (key: string): readonly string[] =>
+    lines.flatMap(([name, value = ""]) => (name === key ? value : []));
+  const [listen, allowFrom] = [valuesOf("listen"), valuesOf("allowFrom")];
+  const isListed = (address: string): boolean => listen.some((one) => isSameAddress(one, address));
+  // Reading addresses costs more than the rest of a request.
+  const judged = last<Readonly<Record<"isRightCaller" | "isRightAddress", boolean>>>();
+  return {
+    isListed,
+    judge: ({ address, calledAt }: Wire) =>
+      judged(`${address} ${calledAt ?? ""}`, () => ({
+        isRightCaller: isAllowed(allowFrom, address),
+        isRightAddress: listen.length === 0 || (calledAt !== undefined && isListed(calledAt)),
+      })),
+  };
+}
+
 /** For the port alone: the local socket is served whatever the document says. */
-export function withinReach(handle: Handle, { files, ownAddresses, wasReKeyed }: ReachPorts): Handle {
+export function withinReach(handle: Handle, { readNow, ownAddresses, wasReKeyed }: ReachPorts): Handle {
   let isResting = wasReKeyed;
-  return async (request, wire) => {
-    const file = await files.readText(REACH_FILE);
-    if (!file.ok && file.error.code !== "ENOENT") return problem(503, `${REACH_FILE} can't be read; try again`);
-    const lines = linesOf(file.ok ? file.value : "").map((line) => line.split(" "));
-    const valuesOf = (key: string): readonly string[] =>
-      lines.flatMap(([name, value = ""]) => (name === key ? value : []));
-    const listen = valuesOf("listen");
-    const isListed = (address: string): boolean => listen.some((one) => isSameAddress(one, address));
-    const isRightCaller = isAllowed(valuesOf("allowFrom"), wire.address);
-    const isRightAddress = listen.length === 0 || (wire.calledAt !== undefined && isListed(wire.calledAt));
+  const lastRules = last<ReturnType<typeof rulesIn>>();
+  return (request, wire) => {
+    const text = readNow(REACH_FILE);
+    if (text === undefined) return problem(503, `${REACH_FILE} can't be read; try again`);
+    const { isListed, judge } = lastRules(text, () => rulesIn(text));
+    const { isRightCaller, isRightAddress } = judge(wire);
     if (isRightCaller && isRightAddress) {
       if (wire.caller.kind === "operator") isResting = false;
       return handle(request, { ...wire, isInReach: true });

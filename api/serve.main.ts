@@ -21,6 +21,7 @@ import { watchPaths } from "../host/watch.ts";
 import type { AppError } from "../kit/app-error.ts";
 import { formatError } from "../kit/app-error.ts";
 import type { Command, CommandIo } from "../kit/command.ts";
+import { last } from "../kit/last.ts";
 import type { Paths } from "../kit/paths.ts";
 import type { Host } from "../kit/ports.ts";
 import { ok } from "../kit/result.ts";
@@ -180,12 +181,15 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     identities,
     ...(boot?.isMirrored === true ? { mirrored: boot.installation ?? "" } : {}),
     config: {
-      watchPaths,
+      watchPaths: (watched, wake) =>
+        watchPaths(watched, () => {
+          status.outdate();
+          wake();
+        }),
       read: (): Promise<ConfigStatus> => status.config(),
       ...(isKeptEtc ? { keptConfig: `${paths.keptEtc}/corium/config.yaml` } : {}),
     },
   });
-  wakeWatches = watches.wake;
   const backups = { host, state, paths, version, openBucket: realBucket };
   const upgrades =
     options.isNode && boot?.mode === "disk" ? createUpgradeService({ ...gate, boot, backups }) : undefined;
@@ -211,6 +215,11 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     ...booted,
     ...(stateProblem === undefined ? {} : { stateProblem }),
   });
+  wakeWatches = () => {
+    status.outdate();
+    watches.wake();
+  };
+  const redacted = last<string>();
   const services: ApiServices = {
     host,
     paths,
@@ -222,7 +231,10 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     config: {
       parse: (text, nowMs = host.clock.nowMs()) => parse(text, nowMs),
       findOwn,
-      redact: (text) => redactForReaders(text, nodeFingerprintKey(state.meta, host.random)),
+      redact(text) {
+        const key = nodeFingerprintKey(state.meta, host.random);
+        return redacted(`${key} ${text}`, () => redactForReaders(text, key));
+      },
     },
     status: {
       ...status,
@@ -281,7 +293,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
       handle,
       connections,
     },
-    { files: host.files, wasReKeyed: isReKeyed(state) },
+    { wasReKeyed: isReKeyed(state) },
   );
   if (!doors.ok) {
     say(formatError(doors.error));

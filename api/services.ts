@@ -102,6 +102,10 @@ export interface StatusService {
   /** `isJudged`: with the verdict over all checks, for which the machine is looked at. */
   health(isJudged?: boolean): Promise<HealthAnswer>;
   node(maxAgeMs?: number): Promise<NodeAnswer>;
+  /** A second old at most, and younger than all that is recorded or was told by `outdate`. */
+  recent(): Promise<NodeAnswer>;
+  /** Something may have been changed. */
+  outdate(): void;
   disks(): Promise<Result<readonly DiskAnswer[], AppError>>;
   config(): Promise<ConfigStatusAnswer>;
 }

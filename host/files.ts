@@ -107,8 +107,9 @@ async function readCapped(path: string, maxBytes = Number.POSITIVE_INFINITY): Pr
     const chunks: Uint8Array[] = [];
     let size = 0;
     // Files of /proc and /sys say that they are empty: read until the end instead of trusting stat.
+    // Most are small, and a status reads dozens: the pieces grow with the file.
     for (;;) {
-      const buffer = new Uint8Array(64 * 1024);
+      const buffer = new Uint8Array(Math.min(64 * 1024, Math.max(4 * 1024, size)));
       const { bytesRead } = await handle.read(buffer, 0, buffer.length, null);
       if (bytesRead === 0) break;
       size += bytesRead;

@@ -32,7 +32,7 @@ import { type Pruning, pruneEntries } from "./prune.ts";
 import type { Replacements } from "./replacements.ts";
 import { replacementsIn } from "./replacements.ts";
 import type { Database } from "./sqlite.ts";
-import { isSqliteError, openDatabase } from "./sqlite.ts";
+import { isSqliteError, openDatabase, revisionOf } from "./sqlite.ts";
 
 /** Every call is synchronous and durable when it returns. A failing disk throws what `isSqliteError` knows. */
 export interface State {
@@ -48,6 +48,8 @@ export interface State {
   readonly handover: HandoverRepository;
   readonly meta: Meta;
   readonly bootId: string;
+  /** What was read holds for as long as this stays the same: `revisionOf`. */
+  revision(): number;
   /** All or nothing; the lock is taken at the start. Not nested. */
   transaction<T>(work: () => T): T;
   /** Removes some of the oldest events, audit and operations, where there are too many; how many entries. */
@@ -135,6 +137,7 @@ export function stateIn(database: Database): State {
     handover: handoverIn(meta),
     meta,
     bootId,
+    revision: revisionOf(database),
     transaction: (work) => database.transaction(work).immediate(),
     prune: (pruning) => pruneEntries(database, pruning),
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),

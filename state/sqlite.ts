@@ -42,6 +42,16 @@ export function openDatabase(path: string): Database {
   }
 }
 
+/**
+ * Reads a number that is another one after each write, of this connection or of any process; the database is asked every time.
+ * NaN inside a transaction, which may yet be taken back.
+ */
+export function revisionOf(database: Database): () => number {
+  const ofOthers = database.prepare<[], number>("PRAGMA data_version").pluck();
+  const ofOurs = database.prepare<[], number>("SELECT total_changes()").pluck();
+  return () => (database.inTransaction ? Number.NaN : Number(ofOthers.get()) + Number(ofOurs.get()));
+}
+
 export const isSqliteError = (thrown: unknown): thrown is Error & { readonly code: string } =>
   thrown instanceof Error && "code" in thrown && String(thrown.code).startsWith("SQLITE_");
 

@@ -8,6 +8,7 @@ import { withBlocks } from "../../config/with-blocks.ts";
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
 import { type Finding, hasErrors } from "../../kit/finding.ts";
 import { MAX_SECRET_BYTES } from "../../config/secret-files.ts";
+import { last } from "../../kit/last.ts";
 import { includesRole } from "../../kit/operator-role.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import type { Baseline, StoredDocument } from "../../state/model.ts";
@@ -22,14 +23,16 @@ import type {
 } from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { acceptDocument } from "../accept-document.ts";
+import { auditTogether } from "../audit-together.ts";
 import { readDryRun } from "../dry-run.ts";
 import { isHeld, jsonWithEtag, tagsIn } from "../etag.ts";
-import { json, problem, refusalOf, sentence } from "../problem.ts";
+import { json, preparedJson, problem, refusalOf, sentence } from "../problem.ts";
 import { refuseLockOut } from "../reach.ts";
-import type { Reply } from "../reply.ts";
+import type { Answer, Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
 import { applyWithSecrets, missingIn, refuseSecrets, secretsSchema, takeSecrets } from "../secrets.ts";
+import type { ApiServices } from "../services.ts";
 
 const applySchema = z.strictObject({
   document: z.string().optional(),
@@ -150,25 +153,41 @@ export const CONFIG_ROUTES: readonly Route[] = [
   }),
 ];
 
-function getConfig({ services, role, requester, headers }: RouteContext): Reply<"getConfig"> {
-  const baseline = services.state.baseline.get();
-  const stored: StoredDocument | undefined = baseline?.document ?? services.state.documents.latest();
-  if (stored === undefined) {
-    return problem(404, "this node has no document yet; give it one with `cctl apply`", { reason: "unconfigured" });
-  }
-  const etag = currentEtag(services.state) ?? "";
-  // The document holds secrets, so the audit records who read it.
-  if (includesRole(role, "admin") && !isHeld(headers, etag)) {
-    const atMs = services.host.clock.nowMs();
-    services.state.audit.add({ atMs, requester, route: "GET /v1/config", status: 200, outcome: "done" });
-  }
+/** What GET /v1/config answers, for admins and for the others; each is made when it is first asked for. */
+function answersOf({ state, config }: ApiServices) {
+  const stored: StoredDocument | undefined = state.baseline.get()?.document ?? state.documents.latest();
+  if (stored === undefined) return undefined;
+  const etag = currentEtag(state) ?? "";
   const answer: ConfigAnswer = {
-    document: includesRole(role, "admin") ? stored.text : services.config.redact(stored.text),
+    document: stored.text,
     sha256: stored.sha256,
     at: new Date(stored.atMs).toISOString(),
     etag,
   };
-  return json(200, answer, { etag: includesRole(role, "admin") ? etag : forReaders(etag) });
+  type Prepared = () => Answer<200, ConfigAnswer>;
+  let [whole, redacted]: (Prepared | undefined)[] = [];
+  return {
+    etag,
+    whole: () => (whole ??= preparedJson(answer, { etag }))(),
+    redacted: () =>
+      (redacted ??= preparedJson({ ...answer, document: config.redact(stored.text) }, { etag: forReaders(etag) }))(),
+  };
+}
+
+const lastAnswers = new WeakMap<ApiServices, ReturnType<typeof last<ReturnType<typeof answersOf>>>>();
+
+async function getConfig({ services, role, requester, headers }: RouteContext): Promise<Reply<"getConfig">> {
+  const answers = lastAnswers.getOrInsertComputed(services, last)(services.state.revision(), () => answersOf(services));
+  if (answers === undefined) {
+    return problem(404, "this node has no document yet; give it one with `cctl apply`", { reason: "unconfigured" });
+  }
+  if (!includesRole(role, "admin")) return answers.redacted();
+  // The document holds secrets, so the audit records who read it.
+  if (!isHeld(headers, answers.etag)) {
+    const atMs = services.host.clock.nowMs();
+    await auditTogether(services.state, { atMs, requester, route: "GET /v1/config", status: 200, outcome: "done" });
+  }
+  return answers.whole();
 }
 
 async function getStatus({ services, role }: RouteContext): Promise<Reply<"getConfigStatus">> {

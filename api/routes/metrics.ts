@@ -1,6 +1,7 @@
 import { METRICS_TYPE, metricsOf } from "../metrics.ts";
 import { plainText } from "../problem.ts";
 import type { Route } from "../route.ts";
+import { nodeFor } from "./status.ts";
 
 export const METRICS_ROUTES: readonly Route[] = [
   {
@@ -10,8 +11,8 @@ export const METRICS_ROUTES: readonly Route[] = [
     role: "readonly",
     summary: "what the node says of itself, for Prometheus",
     needsNoState: true,
-    async run({ services }) {
-      const text = metricsOf(await services.status.node());
+    async run(context) {
+      const text = metricsOf(await nodeFor(context));
       return plainText(text, METRICS_TYPE);
     },
   },

@@ -1,10 +1,21 @@
-import type { DisksAnswer } from "../../contract/wire.ts";
-import { json, problem, sentence } from "../problem.ts";
-import type { Route } from "../route.ts";
+import type { DisksAnswer, NodeAnswer } from "../../contract/wire.ts";
+import { last } from "../../kit/last.ts";
+import { json, preparedJson, problem, sentence } from "../problem.ts";
+import type { Answer } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
 import { isTrue } from "./operations.ts";
 
 /** The consoles of all terminals share a look: each one asks k0s, mdadm, wg and systemd. */
 const CONSOLE_AGE_MS = 3_000;
+
+/** Programs of the node itself change it by other ways than the API: they, and who says `no-cache`, get a look of their own. */
+export function nodeFor({ services: { status }, requester, headers }: RouteContext): Promise<NodeAnswer> {
+  if (requester.kind === "console") return status.node(CONSOLE_AGE_MS);
+  const isOwnLook = requester.kind !== "operator" || /\bno-cache\b/i.test(headers.get("cache-control") ?? "");
+  return isOwnLook ? status.node() : status.recent();
+}
+
+const prepared = last<() => Answer<200, NodeAnswer>>();
 
 export const STATUS_ROUTES: readonly Route[] = [
   {
@@ -30,8 +41,10 @@ export const STATUS_ROUTES: readonly Route[] = [
     role: "readonly",
     summary: "what the node is and how it fares",
     needsNoState: true,
-    run: async ({ services, requester }) =>
-      json(200, await services.status.node(requester.kind === "console" ? CONSOLE_AGE_MS : 0)),
+    async run(context) {
+      const node = await nodeFor(context);
+      return prepared(node, () => preparedJson(node))();
+    },
   },
   {
     id: "listDisks",

@@ -31,6 +31,7 @@ export function steadyState(state: State, { clock, say }: Steadying): State {
   const unwritten: Unwritten[] = [];
   const closing = new AbortController();
   let isInTransaction = false;
+  let putOff = 0;
 
   /** Whether nothing is left. */
   function flush(): boolean {
@@ -68,6 +69,7 @@ export function steadyState(state: State, { clock, say }: Steadying): State {
       }
     }
     if (is === "shown" && unwritten.length >= SHOWN_AT_MOST) return;
+    putOff += 1;
     unwritten.push({ work, ...(tells === undefined ? {} : { tells }) });
   }
 
@@ -119,6 +121,7 @@ export function steadyState(state: State, { clock, say }: Steadying): State {
   return {
     ...state,
     operations: steady,
+    revision: () => state.revision() + putOff,
     events: {
       ...events,
       add(event) {

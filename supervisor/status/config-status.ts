@@ -22,6 +22,7 @@ import {
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import { secretFields } from "../../config/secrets.ts";
+import { last } from "../../kit/last.ts";
 import type { Paths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import { goneAddresses } from "../../provision/addresses.ts";
@@ -115,12 +116,6 @@ export function configReader(world: ConfigWorld): (facts: ConfigFacts) => Promis
     const found = wished.length > 0 ? "pending" : differs.length > 0 ? "drifted" : "in-sync";
     return { state: found, reasons: [...wished, ...differs] };
   };
-}
-
-/** The last answer stays for as long as the question has the same key. */
-function last<T>(): (key: string, make: () => T) => T {
-  let known: { readonly key: string; readonly value: T } | undefined;
-  return (key, make) => (known?.key === key ? known : (known = { key, value: make() })).value;
 }
 
 function sourceReader({

@@ -1,6 +1,7 @@
 /** What the node says of itself. Collected when asked; each part on its own, so that one that hangs hides no other. */
 import type { HealthAnswer, NodeAnswer } from "../../contract/wire.ts";
 import type { AppError } from "../../kit/app-error.ts";
+import { last } from "../../kit/last.ts";
 import type { BootFacts, Paths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { Document } from "../../config/document.ts";
@@ -27,6 +28,7 @@ import { readKubernetes } from "./kubernetes-status.ts";
 import { k0sVersionReader, readMachine } from "../node/machine.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
 import { part } from "./part.ts";
+import { sharedLook } from "./shared-look.ts";
 import { usageReader } from "./usage.ts";
 import { isErasing } from "../node/reset-files.ts";
 import { fullDisk } from "../node/state-disk.ts";
@@ -73,6 +75,9 @@ export interface Status {
   health(isJudged?: boolean): Promise<HealthAnswer>;
   /** Not older than that; default: as it is now. */
   node(maxAgeMs?: number): Promise<NodeAnswer>;
+  /** A second old at most, and younger than all that is recorded or was told by `outdate`. */
+  readonly recent: () => Promise<NodeAnswer>;
+  readonly outdate: () => void;
   config(): Promise<ConfigStatus>;
 }
 
@@ -234,41 +239,18 @@ export function createStatus(input: StatusInput): Status {
     const answer = await collect();
     return recorded() === before ? answer : collectWhole();
   };
-  let last: { readonly answer: NodeAnswer; readonly atMs: number } | undefined;
-  let looking: Promise<NodeAnswer> | undefined;
-  /** Begins when the one that is under way ends. */
-  let next: Promise<NodeAnswer> | undefined;
-  const look = (): Promise<NodeAnswer> => {
-    const begun = collectWhole()
-      .then((answer) => {
-        last = { answer, atMs: host.clock.monotonicMs() };
-        return answer;
-      })
-      .finally(() => {
-        looking = undefined;
-      });
-    looking = begun;
-    return begun;
-  };
-
-  // Consoles and people ask at the same time: one look at the machine answers them all, but nobody whose question is
-  // younger than it: what ended meanwhile would still be under way in it.
-  const node = (maxAgeMs = 0): Promise<NodeAnswer> => {
-    if (last !== undefined && host.clock.monotonicMs() - last.atMs < maxAgeMs) return Promise.resolve(last.answer);
-    if (looking === undefined) return look();
-    if (maxAgeMs > 0) return looking;
-    const again = async (): Promise<NodeAnswer> => {
-      next = undefined;
-      return look();
-    };
-    return (next ??= looking.then(again, again));
-  };
+  const looks = sharedLook(collectWhole, host.clock, () => state.revision());
+  const node = (maxAgeMs = 0): Promise<NodeAnswer> => (maxAgeMs > 0 ? looks.within(maxAgeMs) : looks.now());
+  const recordedHealth = last<{ readonly role: Document["role"]; readonly phase: Phase | undefined }>();
 
   return {
     async health(isJudged = false) {
-      const role = readKnown()?.document.role;
+      const { role, phase: recorded } = recordedHealth(state.revision(), () => ({
+        role: readKnown()?.document.role,
+        phase: isInService() ? phaseOf("done") : undefined,
+      }));
       // In service nothing is asked of other programs unless somebody wants it: health answers under any load.
-      const phase = phaseOf(isInService() ? "done" : await input.bootstrap.state());
+      const phase = recorded ?? phaseOf(await input.bootstrap.state());
       const judged = isJudged ? (await node()).health : undefined;
       const isDegraded = phase === "degraded" || (judged !== undefined && judged.verdict !== "healthy");
       return {
@@ -290,6 +272,8 @@ export function createStatus(input: StatusInput): Status {
       return configStatus({ hostname, arrays, mounts, links, addresses });
     },
     node,
+    recent: looks.recent,
+    outdate: looks.outdate,
   };
 }
 

@@ -87,6 +87,8 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     status: {
       health: async () => ({ status: "ok", version: "1.2.3" }),
       node: () => Promise.reject(new Error("not in this test")),
+      recent: () => Promise.reject(new Error("not in this test")),
+      outdate: () => undefined,
       disks: async () => err({ code: "lsblk", message: "lsblk can't be run" }),
       config: async () => ({ state: "unconfigured", reasons: [] }),
     },

@@ -109,13 +109,18 @@ async function measureSpeed(): Promise<void> {
 
 /** One after another in the same daemon: each begins with what the ones before have left. */
 async function measurePeak(): Promise<void> {
-  const atOnce = (path: string) => () => Promise.all(Array.from({ length: READERS }, () => call(reader, path)));
+  const read = async (path: string, wanted: number): Promise<void> => {
+    const got = (await call(reader, path)).split("\n").length - 1;
+    if (got < wanted) throw new Error(`${path}: only ${got} lines`);
+  };
+  const atOnce = (path: string, lines: number) => () =>
+    Promise.all(Array.from({ length: READERS }, () => read(path, lines)));
   const burdens: Record<string, () => Promise<unknown>> = {
     "all of the above": async () => {},
     [`${LIMITS.connections} connections`]: () =>
       load({ port: API_PORT, path: "/v1/health", as: reader }, LIMITS.connections, (asked) => asked >= REQUESTS),
-    [`${READERS} readers of ${EVENTS} events`]: atOnce("/v1/events?since=0"),
-    [`${READERS} readers of ${LOG_LINES} log lines`]: atOnce(`/v1/logs?lines=${LOG_LINES}`),
+    [`${READERS} readers of ${EVENTS} events`]: atOnce("/v1/events?since=0", EVENTS),
+    [`${READERS} readers of ${LOG_LINES} log lines`]: atOnce(`/v1/logs?lines=${LOG_LINES}`, LOG_LINES),
   };
   for (const [name, document] of Object.entries(LARGEST_DOCUMENTS)) {
     burdens[`the plan for 1 MiB of ${name}`] = () => call(admin, "/v1/config?dryRun=true", { document });

@@ -33,7 +33,12 @@ const K0S_CERTIFICATES = 12;
 
 const PROGRAMS: Readonly<Record<string, string>> = {
   systemctl: String.raw`printf 'LoadState=loaded\nActiveState=active\nSubState=running\nUnitFileState=enabled\n'`,
-  journalctl: `case "$*" in *--output=json*) cat /var/journal.json ;; esac`,
+  journalctl: String.raw`case "$*" in *--output=json*) ;; *) exit ;; esac
+order=cat; from=.
+for word; do case $word in
+  --reverse) order=tac ;; --lines=*) count=$(echo "$word" | tr -dc 0-9) ;; --cursor=*) from=$(echo "$word" | cut -c10-) ;;
+esac; done
+$order /var/journal.json | sed -n "/$from/,\$p" | head -n "$count"`,
   ip: `case "$*" in *addr*) echo '${JSON.stringify([CARD])}' ;; *) echo [] ;; esac`,
   findmnt: `echo '{"filesystems":[]}'`,
   lsblk: `echo '{"blockdevices":[]}'`,
