@@ -6,9 +6,12 @@ import { TLS_SETTINGS } from "../../../api/tls-settings.ts";
 
 const [file = "", port] = process.argv.slice(2);
 const pem = readFileSync(file, "utf8");
-const web = createServer((_incoming, outgoing) => {
+const web = createServer(({ url, socket }, outgoing) => {
+  const isOnePacket = url === "/one-packet";
+  if (isOnePacket) socket.cork();
   outgoing.writeHead(200, { "content-type": "text/plain", "content-length": "6" });
   outgoing.end("hello\n");
+  if (isOnePacket) socket.uncork();
 });
 createTlsServer({ ...TLS_SETTINGS, cert: pem, key: pem }, (socket) => {
   socket.on("error", () => socket.destroy());

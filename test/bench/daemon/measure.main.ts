@@ -86,18 +86,26 @@ async function round(server: Server, target: Target) {
 }
 
 async function measureSpeed(): Promise<void> {
-  const targets = [bare, ...routes, { port: API_PORT, path: "/v1/config", as: admin }];
+  const targets = [
+    bare,
+    { ...bare, path: "/one-packet" },
+    ...routes,
+    { port: API_PORT, path: "/v1/config", as: admin },
+  ];
   const rounds = targets.map((): Awaited<ReturnType<typeof round>>[] => []);
   for (let left = ROUNDS; left > 0; left--) {
     for (const [at, target] of targets.entries())
-      rounds[at]?.push(await round(target === bare ? hello : corium, target));
+      rounds[at]?.push(await round(target.port === HELLO_PORT ? hello : corium, target));
   }
   for (const [at, target] of targets.entries()) {
     const of = (key: keyof Awaited<ReturnType<typeof round>>, index = at): number =>
       median(rounds[index]?.map((each) => each[key]) ?? []);
-    const name = target === bare ? "hello" : `${target.path}${target.as === admin ? " as admin, audited" : ""}`;
+    const name =
+      target.port === HELLO_PORT
+        ? `hello ${target.path}`
+        : `${target.path}${target.as === admin ? " as admin, audited" : ""}`;
     const ratio = of("rate") / of("rate", 0);
-    const judged = (text: string): string => (target === bare ? "" : `; ${text}`);
+    const judged = (text: string): string => (target.port === HELLO_PORT ? "" : `; ${text}`);
     say(`${name}:`);
     say(
       `  ${of("rate").toFixed(0)} a second${judged(`${ratio.toFixed(2)} of hello, ${against(ratio >= GOALS.ratio, `at least ${GOALS.ratio}`)}`)}`,
