@@ -13,6 +13,7 @@ import { rerender } from "../apply/rerender/rerender.ts";
 import { readInventory } from "../disks/read-inventory.ts";
 import { judgeDisk } from "../disks/select.ts";
 import { hardwareReader } from "../host/hardware.ts";
+import { collectingAround, collectingExec } from "../host/heap.ts";
 import { createUpgradeService } from "../supervisor/upgrade/service.ts";
 import { realNotify } from "../host/notify.ts";
 import { realHost } from "../host/real.ts";
@@ -100,7 +101,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const notify = realNotify(io.env["NOTIFY_SOCKET"]);
   const boot = await readBootFacts(realHost(), paths);
   const isKeptEtc = options.isNode && boot?.mode !== "live";
-  const host = realHost(isKeptEtc ? { keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } } : {});
+  const real = realHost(isKeptEtc ? { keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } } : {});
+  const host: Host = { ...real, exec: collectingExec(real.exec) };
 
   const opened = openState(paths);
   if (!opened.ok) say(formatError(opened.error));
@@ -109,7 +111,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const steady = steadyState(opened.ok ? opened.value : (incomplete ?? memoryState()), { clock: host.clock, say });
   const state = onOperationEnd(steady, () => wakeWatches?.());
   const stateProblem = opened.ok ? undefined : opened.error;
-  const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs, k0sVersions: listedK0sVersions });
+  const parse = (text: string, nowMs: number) =>
+    collectingAround(text, () => parseDocument(text, { nowMs, k0sVersions: listedK0sVersions }));
   const connections = countConnections();
   const gate = { host, paths, state, version, parse, lastConnection: () => connections.last };
   await removeTemporaries({ host, paths, isNode: options.isNode });
@@ -233,7 +236,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
       findOwn,
       redact(text) {
         const key = nodeFingerprintKey(state.meta, host.random);
-        return redacted(`${key} ${text}`, () => redactForReaders(text, key));
+        return redacted(`${key} ${text}`, () => collectingAround(text, () => redactForReaders(text, key)));
       },
     },
     status: {
