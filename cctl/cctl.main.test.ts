@@ -2,8 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { type FakeHost, fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
-import { commands, interpret } from "./cctl.main.ts";
+import { commands, interpret } from "./commands.ts";
 import { globalFlags } from "./context.ts";
+import { meaningOf } from "./run-command.ts";
 
 const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCctl> => runCctl(host, argv);
 
@@ -14,6 +15,14 @@ describe("usage", () => {
       const shape = `${value === undefined ? "switch" : "value"} ${short ?? ""}`;
       expect(seen.get(name) ?? shape).toBe(shape);
       seen.set(name, shape);
+    }
+  });
+
+  test("status is read without the other commands, and no line means anything else for that", async () => {
+    const words = ["status", "logs", "upgrade", "help", "n1", "--dir", "-w", "-f", "--status", "--version", "-h", "--"];
+    const lines = words.flatMap((a) => words.flatMap((b) => words.map((c) => [a, b, c])));
+    for (const argv of lines.filter((line) => line.includes("status"))) {
+      expect([argv, await meaningOf(argv)]).toEqual([argv, interpret(argv)]);
     }
   });
 

@@ -11,7 +11,6 @@ import { type HttpCall, openConnection } from "../client/connection.ts";
 import type { Context } from "./context.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { catchingUp } from "./revocation/catch-up.ts";
-import { skewOf } from "./skew.ts";
 import { labelOf, notKnown } from "./pins.ts";
 
 export const connectTimeoutMs = 10_000;
@@ -125,6 +124,7 @@ export async function clientFor(
         // What a node of another time makes of a write is anybody's guess; reading its version harms nothing.
         const health = await get("/v1/health");
         if (!health.ok) return health;
+        const { skewOf } = await import("./skew.ts");
         const skew = skewOf(version, health.value.headers.get("corium-version"));
         if (skew !== undefined) return { ok: false, error: skew };
       }
@@ -169,7 +169,7 @@ async function readCredentials(context: Context): Promise<Result<Credentials, Ap
 function checkLifetime(context: Context, pem: string): Result<void, AppError> {
   let endsAtMs: number;
   try {
-    endsAtMs = new X509Certificate(pem).validToDate.getTime();
+    endsAtMs = Date.parse(new X509Certificate(pem).validTo);
   } catch {
     return fail("store", `${context.store.path("certificate")} is no certificate`);
   }

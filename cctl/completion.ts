@@ -4,10 +4,9 @@
  */
 import { type FlagSpec, parseArguments } from "./arguments.ts";
 import { commandOf, flagsFor } from "./command-line.ts";
-import { type Usage, globalFlags } from "./context.ts";
+import { COMPLETE, type Usage, globalFlags } from "./context.ts";
 import { type PinnedNode, isName } from "./pins.ts";
 
-export const COMPLETE = "__complete";
 /** In place of candidates: the shell completes file names. */
 const FILES = ":files";
 

@@ -7,6 +7,9 @@ import type { Arguments, FlagSpec } from "./arguments.ts";
 import type { Paint } from "./printable.ts";
 import type { Store } from "./store.ts";
 
+/** The word by which a shell asks what may follow. */
+export const COMPLETE = "__complete";
+
 export type Output = "text" | "json" | "yaml";
 
 export interface Context {

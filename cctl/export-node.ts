@@ -82,7 +82,7 @@ async function fetchCertificate(
   const hint = "it keeps its certificate until a reset; curl can hold it by --pinnedpubkey, Prometheus can't verify it";
   if (serverName === undefined)
     return fail("no-name", `the certificate of ${at} has no name that can be called`, { hint });
-  const [from, to] = [certificate.validFromDate, certificate.validToDate];
+  const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)];
   if (clock.nowMs() < from.getTime() || clock.nowMs() > to.getTime()) {
     const dates = `from ${from.toISOString()} to ${to.toISOString()}`;
     return fail("not-valid", `the certificate of ${at} was made by a wrong clock: it is valid ${dates}`, { hint });

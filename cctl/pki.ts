@@ -235,6 +235,6 @@ function describe(pem: string): { subject: string; fingerprint: string; expires:
   return {
     subject: certificate.subject.split("\n").reverse().join(", "),
     fingerprint: fingerprintOfPem(pem) ?? "",
-    expires: certificate.validToDate.toISOString().slice(0, 10),
+    expires: new Date(certificate.validTo).toISOString().slice(0, 10),
   };
 }

@@ -1,8 +1,7 @@
-import { randomBytes, randomUUID } from "node:crypto";
-
+import { nodeCrypto } from "../kit/builtin.ts";
 import type { Random } from "../kit/ports.ts";
 
 export const realRandom: Random = {
-  bytes: (count) => new Uint8Array(randomBytes(count)),
-  uuid: () => randomUUID(),
+  bytes: (count) => new Uint8Array(nodeCrypto().randomBytes(count)),
+  uuid: () => nodeCrypto().randomUUID(),
 };

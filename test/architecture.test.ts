@@ -183,6 +183,7 @@ const NOT_ON_NODE = [
   /\bBun\.\w+|"(bun(:\w+)?|better-sqlite3[^"]*)"|\bimport\.meta\.(dir|file|path|main|require)\b|\btype: "file"/,
   /\.(to|from|setFrom)(Base64|Hex)\(|\.getOrInsert|\b(Promise\.try|RegExp\.escape|Error\.isError|Math\.sumPrecise)\b/,
   /\b(Async)?DisposableStack\b|\bURLPattern\b|\bTemporal\.|\bIterator\.(concat|zip)|\bzstd\w*[cC]ompress|\bcreateZstd/,
+  /\.valid(To|From)Date\b/,
 ];
 
 /** Among the files that the entry point reaches. A macro runs while the program is built. */

@@ -2,9 +2,10 @@
 import { availableParallelism, release } from "node:os";
 import { daemon } from "./daemon.ts";
 import type { Bench } from "./model.ts";
+import { status } from "./status.ts";
 import { validate } from "./validate.ts";
 
-const BENCHES: readonly Bench[] = [daemon, validate];
+const BENCHES: readonly Bench[] = [daemon, validate, status];
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 

@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { compile } from "../../iso/compile.ts";
-import { type Bench, inTurns, median } from "./model.ts";
+import type { Bench } from "./model.ts";
+import { showTimes, timePrograms } from "./programs.ts";
 
-const ROUNDS = 41;
 const LINES = 200;
 
 /** As people write them: an overlay with many peers, disks, labels, an add-on with its values. */
@@ -53,11 +53,6 @@ wireguard:
   return `${lines.join("\n")}\n`;
 }
 
-function run(argv: readonly string[]): void {
-  const { exitCode } = Bun.spawnSync([...argv], { stdout: "ignore", stderr: "ignore", env: {} });
-  if (exitCode !== 0) throw new Error(`${argv.join(" ")}: exit status ${exitCode}`);
-}
-
 export const validate: Bench = {
   name: "validate",
   title: `corium validate of a valid document of ${LINES} lines against corium version, start-up included`,
@@ -68,14 +63,15 @@ export const validate: Bench = {
       compile(join(import.meta.dir, "../../main.ts"), corium, "0.0.0-bench");
       const document = join(folder, "node.yaml");
       writeFileSync(document, longDocument());
-      const works = [[corium, "version"], [corium, "validate", document]].map((argv) => () => run(argv)); // prettier-ignore
-      // The first start reads the program from disk.
-      inTurns(3, works);
-      const [started = 0, validated = 0] = inTurns(ROUNDS, works).map(median);
+      const times = timePrograms({
+        version: [corium, "version"],
+        validate: [corium, "validate", document],
+        "cctl validate": [corium, "cctl", "validate", document],
+      });
+      const ratio = times.validate.wallMs / times.version.wallMs;
       return [
-        `version:  ${started.toFixed(1)} ms (median of ${ROUNDS})`,
-        `validate: ${validated.toFixed(1)} ms (median of ${ROUNDS}), goal under 150 ms`,
-        `ratio:    ${(validated / started).toFixed(2)}`,
+        ...showTimes(times),
+        `validate takes ${ratio.toFixed(2)} times as long as version; the goal is at most 60 ms`,
       ];
     } finally {
       rmSync(folder, { recursive: true, force: true });

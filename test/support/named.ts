@@ -3,7 +3,7 @@ import { ALL_ROUTES } from "../../api/routes/all.ts";
 import { ENROLL_PATH } from "../../api/routes/enroll.ts";
 import { GREETING_PATH } from "../../supervisor/restore/greeting.ts";
 import { globalFlags } from "../../cctl/context.ts";
-import { commands } from "../../cctl/cctl.main.ts";
+import { commands } from "../../cctl/commands.ts";
 import { explain, explainAll } from "../../config/explain.ts";
 
 /** A string or template of a program; what a template puts in is one word. Good enough for formatted code. */
