@@ -1,5 +1,5 @@
 import { createHmac } from "node:crypto";
-import { SECRET_PATTERNS } from "../config/redact.ts";
+import { SECRET_PATTERNS } from "../config/schema/table.ts";
 import { maskQueries, SECRET_LIKE } from "../kit/secret.ts";
 
 /** Fields of the document that hold a secret themselves (not a source of one). */

@@ -1,12 +1,9 @@
 import { maskQueries } from "../kit/secret.ts";
 import type { Document } from "./document.ts";
 import { getAt } from "./path.ts";
-import { patternsWhere } from "./schema/table.ts";
-import { fromEntries } from "./schema/walk.ts";
-
-/** The fields whose value is a secret; entries of lists stand for all of them. */
-export const SECRET_PATTERNS = patternsWhere(({ hidden }) => hidden === "always");
-const PRIVATE_PATTERNS = patternsWhere(({ hidden }) => hidden === "from-readers");
+import { metaOf } from "./schema/meta.ts";
+import { documentSchema } from "./schema/root.ts";
+import { fieldAt, fromEntries } from "./schema/walk.ts";
 
 export interface RedactOptions {
   /** What stands in the place of a value. Default `<secret:PATH>`, which is what rendered files have. */
@@ -23,9 +20,13 @@ export function redact(document: Document, options: RedactOptions = {}): Documen
 /** The same for a document as it was given (`raw` of parseDocument), which may be wrong. */
 export function redactPlain(value: unknown, options: RedactOptions = {}): unknown {
   const mark = options.mark ?? ((path: string): unknown => `<secret:${path}>`);
-  const hidden = [...SECRET_PATTERNS, ...(options.isForReaders === true ? PRIVATE_PATTERNS : [])];
+  const isHidden = (pattern: string): boolean => {
+    const field = fieldAt(documentSchema, pattern);
+    const hidden = field && metaOf(field).hidden;
+    return hidden === "always" || (hidden === "from-readers" && options.isForReaders === true);
+  };
   function copy(item: unknown, pattern: string, path: string): unknown {
-    const isSecret = hidden.includes(pattern) && item !== undefined && item !== null;
+    const isSecret = isHidden(pattern) && item !== undefined && item !== null;
     const isSecretManifest =
       options.isForReaders === true && pattern === "manifests[].files[].content" && holdsSecret(item);
     if (isSecret || isSecretManifest) return mark(path, item);

@@ -8,7 +8,8 @@ import type { Document, Role, SecretSource } from "./document.ts";
 import { isKey32 } from "./schema/wireguard.ts";
 import { decodeJoinToken, NO_AUTHORITY, serverElsewhere } from "./token.ts";
 import { getAt } from "./path.ts";
-import { nameOf, SECRET_PATTERNS } from "./redact.ts";
+import { nameOf } from "./redact.ts";
+import { SECRET_PATTERNS } from "./schema/table.ts";
 
 /** Exactly one of inline and source. */
 export interface SecretField {

@@ -10,12 +10,11 @@ import { metaOf } from "../config/schema/meta.ts";
 import { parseDocument } from "../config/load.ts";
 import { CODES, type Code } from "../config/messages/codes.ts";
 import { getAt, isSecretPath } from "../config/path.ts";
-import { SECRET_PATTERNS } from "../config/redact.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { schemaFields } from "../config/schema/walk.ts";
 import { nodePaths } from "../kit/paths.ts";
 import { explainText } from "../supervisor/offline/explain-text.ts";
-import { classOf } from "../config/schema/table.ts";
+import { classOf, SECRET_PATTERNS } from "../config/schema/table.ts";
 import { outdatedPages } from "./reference.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 

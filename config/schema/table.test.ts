@@ -1,9 +1,10 @@
 import { expect, test } from "bun:test";
 import * as z from "zod";
-import { fieldTable, patternsWhere } from "./table.ts";
+import { documentSchema } from "./root.ts";
+import { FIELDS, fieldTable, patternsWhere, SECRET_PATTERNS } from "./table.ts";
+import { fieldAt } from "./walk.ts";
 import { NOT_IN_RELEASE } from "../../provision/storage.ts";
 import { isSecretPath } from "../path.ts";
-import { SECRET_PATTERNS } from "../redact.ts";
 
 const tableOf = (field: z.ZodType) => fieldTable(z.strictObject({ node: z.strictObject({ field }) }));
 const named = z.array(z.strictObject({ name: z.string().meta({ class: "immutable" }) }));
@@ -30,4 +31,12 @@ test("no source is left unfetched: each stands beside a hidden field, whose valu
 
 test("a node refuses the very lists that the schema says are not carried out yet", () => {
   expect(patternsWhere(({ notYet, shape }) => notYet !== undefined && shape.kind === "list")).toEqual(NOT_IN_RELEASE);
+});
+
+test("each field is found by its pattern, and nothing by another", () => {
+  expect(
+    FIELDS.filter(({ pattern, schema }) => fieldAt(documentSchema, pattern) !== schema).map(({ pattern }) => pattern),
+  ).toEqual([]);
+  const others = ["", "ha.", "ha[].authPass", "wireguard[]", "wireguard.name", "node.labels.x", "__proto__", "role x"];
+  expect(others.filter((pattern) => fieldAt(documentSchema, pattern) !== undefined)).toEqual([]);
 });

@@ -30,3 +30,6 @@ export const classOf = (pattern: string): FieldClass | undefined => TABLE.get(pa
 
 export const patternsWhere = (holds: (field: Field) => boolean): readonly string[] =>
   FIELDS.filter(holds).map(({ pattern }) => pattern);
+
+/** The fields whose value is a secret; entries of lists stand for all of them. */
+export const SECRET_PATTERNS = patternsWhere(({ hidden }) => hidden === "always");

@@ -133,3 +133,15 @@ export function schemaFields(root: z.core.$ZodType, prefix = ""): readonly Schem
     return [{ pattern, schema, shape: shapeOf(schema), isRequired }, ...schemaFields(schema, pattern)];
   });
 }
+
+/** The one of `schemaFields` that has this pattern, without a look at the others. */
+export function fieldAt(schema: z.core.$ZodType, pattern: string): z.core.$ZodType | undefined {
+  const below = (above: z.core.$ZodType, rest: string): z.core.$ZodType | undefined => {
+    const shape = pick(shapeOf(above), {});
+    if (shape.kind === "list") return rest.startsWith("[]") ? below(shape.item, rest.slice(2)) : undefined;
+    const [step, name = ""] = /^\.(\w+)/.exec(rest) ?? [];
+    const field = shape.kind === "map" ? child(shape, name) : undefined;
+    return field === undefined || step === rest ? field : below(field, rest.slice(name.length + 1));
+  };
+  return below(schema, `.${pattern}`);
+}
