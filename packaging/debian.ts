@@ -51,6 +51,6 @@ export function debianPackage({ program, architecture, notices }: Contents, buil
   // Whatever the umask is.
   run(["chmod", "-R", "u=rwX,go=rX", root]);
   const path = join(build.out, `cctl_${version}_${architecture}.deb`);
-  run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", root, path]);
+  run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", root, path]);
   return path;
 }
