@@ -1,4 +1,5 @@
 /** What Node does in another way than Bun, with the package that npm installed. The node is that of the stories. */
+// budget: 480 s
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
