@@ -50,11 +50,10 @@ test("a node is asked only while a page asks, once for all pages; what is old is
   expect(asked).toHaveBeenCalledTimes(2);
 });
 
-test("a node that is enrolled meanwhile gets its row, and one whose status is nonsense takes no row away", async () => {
+test("a node that is enrolled meanwhile gets its row", async () => {
   await site.addNode("n1");
   const session = await sessionOf(await site.ui());
-  const { status } = (await site.addNode("n2")).services;
-  spyOn(status, "node").mockResolvedValue({ hostname: 7 } as never);
-  expect((await session.row("n2")).faults[0]?.what).toEqual([{ text: "its status is not understood" }]);
-  expect((await session.row("n1")).state.word).toBe("healthy");
+  await session.row("n1");
+  await site.addNode("n2");
+  expect((await session.row("n2")).state.word).toBe("healthy");
 });

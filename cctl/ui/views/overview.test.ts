@@ -52,6 +52,12 @@ test("a fault has the node's own cure with its name put in, or else a next step;
   ]);
 });
 
+test("a node whose status is nonsense takes no other's row away", () => {
+  const { nodes } = overviewOf([seen({ status: ok({ hostname: 7 } as never) }), seen({}, "n2")], "admin");
+  expect(nodes.map(({ state }) => state.word)).toEqual(["no status", "healthy"]);
+  expect(nodes[0]?.faults[0]?.what).toEqual([{ text: "its status is not understood" }]);
+});
+
 test("controllers that disagree are not well, although each is", () => {
   const of = (name: string): Seen =>
     seen({ status: ok({ ...well, hostname: name, config: { ...well.config, clusterDigest: name } }) }, name);
