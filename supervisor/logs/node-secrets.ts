@@ -24,7 +24,7 @@ export interface SecretPorts {
   readonly state: Pick<State, "documents">;
 }
 
-/** A document may name a file on a disk that hangs. */
+/** A document may name a file on a disk that hangs. The node's own files are waited for, or a busy node would show what they hold. */
 const FILE_MS = 2_000;
 const DOCUMENT_BYTES = 4 * 1024 * 1024;
 
@@ -35,6 +35,7 @@ const DOCUMENT_BYTES = 4 * 1024 * 1024;
 export function secretMasker(ports: SecretPorts, { isWary = false } = {}): () => Promise<Mask> {
   const parsed = new Map<string, DocumentSecrets>();
   const known = new Set<string>();
+  const readNamed = namedReader(ports);
   let mask: Mask | undefined;
   return async () => {
     const documents = (await documentTexts(ports)).map((text) => {
@@ -45,7 +46,7 @@ export function secretMasker(ports: SecretPorts, { isWary = false } = {}): () =>
     });
     const found = [
       ...documents.flatMap(({ secrets, doubtful }) => (isWary ? [...secrets, ...doubtful] : secrets)),
-      ...(await inFiles(ports, new Set(documents.flatMap(({ files }) => files)))),
+      ...(await inFiles(ports, new Set(documents.flatMap(({ files }) => files)), readNamed)),
       ...(await inRendered(ports)),
       ...(await ofBoot(ports, isWary)),
     ];
@@ -63,8 +64,17 @@ function withBearer(secret: string): readonly string[] {
 }
 
 async function bytesOf({ host }: SecretPorts, path: string, maxBytes: number): Promise<Buffer> {
-  const read = await withDeadline(host.files.read(path, { maxBytes }), FILE_MS, undefined);
-  return Buffer.from(read?.ok === true ? read.value : []);
+  const read = await host.files.read(path, { maxBytes });
+  return Buffer.from(read.ok ? read.value : []);
+}
+
+type ReadNamed = (path: string) => Promise<Buffer>;
+
+/** A read that hangs keeps one of the threads that all files share, so no second one is begun beside it. */
+function namedReader(ports: SecretPorts): ReadNamed {
+  const underWay = new Map<string, Promise<Buffer>>();
+  const begin = (path: string) => bytesOf(ports, path, MAX_SECRET_BYTES).finally(() => underWay.delete(path));
+  return (path) => withDeadline(underWay.getOrInsertComputed(path, begin), FILE_MS, Buffer.alloc(0));
 }
 
 const textOf = async (ports: SecretPorts, path: string): Promise<string> =>
@@ -92,12 +102,18 @@ async function documentTexts(ports: SecretPorts): Promise<readonly string[]> {
 }
 
 /** Files that are nothing but a secret. One that is no text can be printed only as base64 or in hex. */
-async function inFiles(ports: SecretPorts, named: ReadonlySet<string>): Promise<readonly string[]> {
-  const paths = new Set([...named, K0S_JOIN_TOKEN]);
+async function inFiles(
+  ports: SecretPorts,
+  named: ReadonlySet<string>,
+  readNamed: ReadNamed,
+): Promise<readonly string[]> {
+  const own = new Set([K0S_JOIN_TOKEN]);
   for (const folder of [SECRETS_FOLDER, keyFolder.path, KEY_FOLDER]) {
-    for (const name of await namesIn(ports, folder)) paths.add(`${folder}/${name}`);
+    for (const name of await namesIn(ports, folder)) own.add(`${folder}/${name}`);
   }
-  const contents = await Promise.all([...paths].map((path) => bytesOf(ports, path, MAX_SECRET_BYTES)));
+  const contents = await Promise.all(
+    [...own.union(named)].map((path) => (own.has(path) ? bytesOf(ports, path, MAX_SECRET_BYTES) : readNamed(path))),
+  );
   return contents.flatMap((bytes) =>
     bytes.toString().includes("\ufffd") ? [bytes.toString("base64"), bytes.toString("hex")] : [bytes.toString()],
   );
