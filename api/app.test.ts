@@ -159,6 +159,13 @@ describe("every answer", () => {
     expect((await post("/v1/config?dryRun=true")).json["error"]).toStartWith("nothing was changed; ");
   });
 
+  test("a readonly caller filled the state disk with refusals of 16 KiB each", async () => {
+    const { call, state } = await fakeApi();
+    const path = `/v1/operations/${"x".repeat(16_000)}/confirm`;
+    expect((await call("POST", path, { as: operator("readonly") })).status).toBe(403);
+    expect(state.audit.last().map(({ route }) => route)).toEqual([`POST ${path.slice(0, 200)}`]);
+  });
+
   test("B186: who changed what is in the audit, refusals too, bodies never", async () => {
     const { call, state } = await fakeApi();
     await call("POST", "/v1/config?dryRun=true", { as: operator("admin"), json: { document: "token: s3cret" } });

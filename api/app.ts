@@ -164,6 +164,9 @@ async function runForSender(
   );
 }
 
+/** Above every real path. Who may only look is refused, but chooses the path, and each refusal takes room on the state disk. */
+const AUDITED_PATH = 200;
+
 async function runRoute(
   services: ApiServices,
   route: Route,
@@ -220,7 +223,7 @@ async function runRoute(
       services.state.audit.add({
         atMs: services.host.clock.nowMs(),
         requester: caller.requester,
-        route: `${route.method} ${pathname}${isDryRun ? "?dryRun" : ""}`,
+        route: `${route.method} ${pathname.slice(0, AUDITED_PATH)}${isDryRun ? "?dryRun" : ""}`,
         status: response.status,
         outcome,
       });
