@@ -47,8 +47,6 @@ async function ask(
     return fail("journal", `the journal can't be read (${why})`);
   }
   const read = parseJournal(ran.stdout);
-  // Left to itself the runtime lets the pages of a long search pile up to twice what the daemon otherwise needs.
-  if (read.length >= PAGE_LINES || ran.truncated) Bun.gc(true);
   const lines = read.filter(({ cursor }) => cursor === undefined || !isSameLine(cursor, from));
   return ok({ lines, hasMore: ran.truncated || read.length >= count });
 }
