@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../contract/wire.ts";
 import type { EventRecord } from "../../state/model.ts";
+import { RECENT_MS } from "../../supervisor/status/shared-look.ts";
 import { diskDeviceId } from "./harness/argv.ts";
 import { createRaw } from "./harness/disk.ts";
 import { testImage } from "./harness/image.ts";
@@ -60,7 +61,10 @@ const sh = (script: string): Promise<string> =>
   vm.shell.must(`md=/sys/block/$(basename $(readlink -f /dev/md/data))/md\n${script}`, LIMIT_MS);
 const cctl = (verb: string, ...more: readonly string[]): Promise<string> =>
   operator.must([verb, NODE, ...more], LIMIT_MS);
-const status = async (): Promise<NodeAnswer> => JSON.parse(await cctl("status", "--output", "json")) as NodeAnswer;
+/** By a look that is younger than what the shell has just done. */
+const freshStatus = (...more: readonly string[]): Promise<string> =>
+  Bun.sleep(RECENT_MS).then(() => cctl("status", ...more));
+const status = async (): Promise<NodeAnswer> => JSON.parse(await freshStatus("--output", "json")) as NodeAnswer;
 const told = async (kind: RegExp): Promise<readonly string[]> =>
   (await cctl("events", "--output", "json"))
     .split("\n")
@@ -109,7 +113,7 @@ test(
     });
     await runCare();
     expect(await told(/^disk-failing/)).toEqual([expect.stringMatching(/serial nvme .* its reliability is degraded/)]);
-    expect(await cctl("status")).toContain("disk serial nvme (/dev/nvme0n1): announces its end");
+    expect(await freshStatus()).toContain("disk serial nvme (/dev/nvme0n1): announces its end");
     expect(await operator.metrics(vm)).toContain(
       'corium_disk_health{device="/dev/nvme0n1",serial="nvme",health="failing"} 1',
     );

@@ -9,6 +9,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { RECENT_MS } from "../../supervisor/status/shared-look.ts";
 import { prepareMember, type Member, type Site } from "./harness/cluster.ts";
 import { createTestCa, startServer } from "./harness/http.ts";
 import { testImage } from "./harness/image.ts";
@@ -301,6 +302,7 @@ test(
       .vm()
       .shell.must("until [ $(systemctl show -P NRestarts corium-overlay@wg0) != 0 ]; do sleep 2; done", LONG_MS);
     expect(await on(14, "systemctl is-active k0sworker || true")).toBe("inactive");
+    await Bun.sleep(RECENT_MS);
     const checks = (await operator.status("n14"))?.health.checks;
     const k0s = { name: "k0s", ok: false, message: expect.stringContaining("it is not started without overlay wg0") };
     expect(checks).toContainEqual(k0s);

@@ -129,7 +129,8 @@ export async function openOperator(): Promise<Operator> {
       );
       // Nodes are known by their fingerprint, which is cctl's business.
       const tls = { cert, key, rejectUnauthorized: false };
-      const answer = await fetch(`https://127.0.0.1:${vm.port(7443)}/metrics`, { tls });
+      const headers = { "cache-control": "no-cache" };
+      const answer = await fetch(`https://127.0.0.1:${vm.port(7443)}/metrics`, { tls, headers });
       if (!answer.ok) throw new Error(`/metrics: status ${answer.status}`);
       return answer.text();
     },
