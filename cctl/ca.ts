@@ -111,7 +111,8 @@ async function introduce(context: Context, next: NewCa, nodes: readonly KnownNod
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
   const meant = pins.value.filter(({ address }) => nodes.some(({ addresses }) => addresses.includes(address)));
-  for (const pin of meant) {
+  // Those with a name last: a name goes to the address that was pinned last.
+  for (const pin of meant.toSorted((a, b) => Number(a.name !== undefined) - Number(b.name !== undefined))) {
     const known = await next.store.pin(pin, context.clock);
     if (!known.ok) return known;
   }

@@ -4,7 +4,7 @@ import type { AppError } from "../kit/app-error.ts";
 import { formatAddress } from "../kit/node-address.ts";
 import type { Result } from "../kit/result.ts";
 import type { Context } from "./context.ts";
-import type { PinnedNode, Target } from "./pins.ts";
+import { type PinnedNode, type Target, isCalled } from "./pins.ts";
 import { printable } from "./printable.ts";
 
 const ANSWER_WITHIN_MS = 3_000;
@@ -28,8 +28,8 @@ export async function pinWithName(context: Context, node: Newcomer): Promise<Res
   if (!known.ok) return known;
   const address = formatAddress(target.address);
   const before = target.pinned;
-  const chosen = node.chosen ?? (before?.name?.toLowerCase() === node.typed.toLowerCase() ? before.name : undefined);
-  const own = known.value.filter((each) => each.fingerprint === fingerprint && each.name !== undefined);
+  const chosen = node.chosen ?? (before !== undefined && isCalled(before, node.typed) ? before.name : undefined);
+  const own = known.value.filter((each) => each.fingerprint === fingerprint);
   const wanted = chosen ?? node.suggested ?? (own.length > 0 ? undefined : before?.name);
   const holders = known.value.filter(
     (each) => wanted !== undefined && each.name === wanted && each.address !== address && !own.includes(each),
@@ -46,6 +46,9 @@ export async function pinWithName(context: Context, node: Newcomer): Promise<Res
         ? `it keeps the name ${before.name}, which stood for ${before.fingerprint}; for another machine: cctl rename ${before.name} NAME`
         : `${before.name} was known at this address; if it is elsewhere now: cctl trust ADDR --name ${before.name} --fingerprint ${before.fingerprint}`,
     );
+  }
+  for (const { address: other } of pinned.value === undefined ? own : []) {
+    if (other !== address) note(`it is known at ${other} too; if it has left that address: cctl forget ${other}`);
   }
   if (alive !== undefined) {
     note(`${wanted} stays the node that answers at ${alive.address}; name this one: cctl rename ${address} NAME`);

@@ -78,6 +78,22 @@ describe("status of several", () => {
     expect(ran.status).toBe(4);
   });
 
+  test("control characters in a node's role, phase and verdict reached the terminal", async () => {
+    const red = "\u001b[31m";
+    const { health, config, ...rest } = statusOf("n1");
+    const body = {
+      ...rest,
+      role: red,
+      phase: red,
+      health: { ...health, verdict: red },
+      config: { ...config, state: red },
+    };
+    const node = await scriptedNode(() => ({ body }));
+    started.push(node);
+    const { out } = await (await knowing({ n1: node })).cctl("status");
+    expect(out.match(/\\x1b\[31m/g)).toHaveLength(4);
+  });
+
   test("YAML of two nodes was one document with every key twice", async () => {
     const { cctl } = await knowing({ n1: await start("n1"), n2: await start("n2") });
     expect((await cctl("status -oyaml")).out.match(/^(---|hostname.*)/gm)).toEqual([
@@ -178,6 +194,38 @@ describe("names", () => {
     const ran = await cctl(`enroll ${other.address} --fingerprint ${other.fingerprint} -f /n1.yaml`);
     expect(ran.err).toContain(`cctl trust ADDR --name vault --fingerprint ${OLD}\n`);
     expect(await pins()).toEqual([pin(other, "n1")]);
+  });
+
+  test("trust of a name gave it, unasked, to another known node that had got its address", async () => {
+    const other = await start("other");
+    const { cctl, pins } = await knowing({ n1: { address: other.address, fingerprint: OLD } });
+    await cctl(`trust ${dead.address} --fingerprint ${other.fingerprint}`);
+    const before = await pins();
+    expect((await cctl("trust n1 --yes")).status).toBe(2);
+    expect((await cctl("trust n1", { answers: ["n"] })).err).toContain("ANOTHER one than n1 had");
+    expect(await pins()).toEqual(before);
+    // By the address it is the node that has moved, and that one was never n1.
+    expect((await cctl(`trust ${other.address}`)).err).toContain(`--name n1 --fingerprint ${OLD}\n`);
+    expect((await cctl("reboot n1 --yes")).status).toBe(1);
+    expect(other.requests).toEqual([]);
+  });
+
+  test("rename made another node's host name, or its name in capitals, lead here", async () => {
+    const host = { address: "db.example.net:7443", fingerprint: `SHA256:${"B".repeat(43)}` };
+    const { cctl } = await knowing({ n1: dead, n2: host });
+    for (const name of ["DB.example.net", "N2"]) {
+      expect(await cctl(`rename n1 ${name}`)).toMatchObject({ status: 1, err: expect.stringContaining(host.address) });
+    }
+    for (const line of ["n2 db.example.net", "n1 N1"]) expect((await cctl(`rename ${line}`)).status).toBe(0);
+  });
+
+  test("a node without a name that had moved was dead at its old address, and nothing said why", async () => {
+    const moved = await start("moved");
+    const { cctl } = await knowing({});
+    await cctl(`trust ${dead.address} --fingerprint ${moved.fingerprint}`);
+    expect((await cctl(`trust ${moved.address}`)).err).toContain(`cctl forget ${dead.address}\n`);
+    await cctl(`forget ${dead.address}`);
+    expect((await cctl("status")).status).toBe(0);
   });
 
   test("restart takes its unit as an operand or as a flag", async () => {

@@ -55,12 +55,16 @@ export function eachOnce(known: readonly PinnedNode[]): readonly PinnedNode[] {
 const isFormer = (entry: PinnedNode, node: PinnedNode): boolean =>
   entry.name === undefined && node.name !== undefined && entry.fingerprint === node.fingerprint;
 
+/** Host names know no letter case. */
+const isAtHost = ({ address }: PinnedNode, host: string): boolean => address === `${host.toLowerCase()}:${API_PORT}`;
+
+export const isCalled = ({ name }: PinnedNode, text: string): boolean => name?.toLowerCase() === text.toLowerCase();
+
 export function resolveIn(known: readonly PinnedNode[], text: string): Result<Target, AppError> {
   const exact = known.filter(({ name }) => name === text);
-  // Host names know no letter case; one that is known as an address stays that.
-  const isHost = known.some(({ address }) => address === `${text.toLowerCase()}:${API_PORT}`);
-  const named =
-    exact.length > 0 || isHost ? exact : known.filter(({ name }) => name?.toLowerCase() === text.toLowerCase());
+  // One that is known as an address stays that.
+  const isHost = known.some((node) => isAtHost(node, text));
+  const named = exact.length > 0 || isHost ? exact : known.filter((node) => isCalled(node, text));
   if (named.length > 1) {
     return fail("usage", `${named.length} nodes are called '${text}'`, {
       details: named.map(({ address }) => address),
@@ -82,10 +86,18 @@ export function withName(
   address: string,
   name: string | undefined,
 ): Result<readonly PinnedNode[], AppError> {
-  const holder = known.find((each) => name !== undefined && each.name === name && each.address !== address);
+  const others = known.filter((each) => each.address !== address);
+  const holder = others.find((each) => name !== undefined && isCalled(each, name));
   if (holder !== undefined) {
-    return fail("name-taken", `the node at ${holder.address} is called ${name}`, {
+    return fail("name-taken", `the node at ${holder.address} is called ${holder.name}`, {
       hint: `cctl rename ${holder.address} NAME or cctl forget ${holder.address} frees the name`,
+    });
+  }
+  const own = known.find((each) => each.address === address)?.fingerprint;
+  const host = others.find((each) => name !== undefined && isAtHost(each, name) && each.fingerprint !== own);
+  if (host !== undefined) {
+    return fail("name-taken", `${name} is the address of another node, ${labelOf(host)}`, {
+      hint: `if that one is gone: cctl forget ${host.address}`,
     });
   }
   return ok(

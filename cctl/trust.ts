@@ -9,6 +9,7 @@ import type { Arguments } from "./arguments.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { learnFingerprint } from "./fingerprint.ts";
 import { pinWithName } from "./naming.ts";
+import { isCalled } from "./pins.ts";
 import { printable } from "./printable.ts";
 
 export const trustCommand: CctlCommand = {
@@ -32,7 +33,10 @@ async function trust(context: Context, given: Arguments): Promise<Result<number,
   }
   const known = await context.store.nodes();
   if (!known.ok) return known;
-  const fingerprints = known.value.map((node) => node.fingerprint);
+  const { pinned: before } = target.value;
+  // A name means its own node: another known one at that address is not let into its place unasked.
+  const meant = before !== undefined && isCalled(before, typed) ? [before] : known.value;
+  const fingerprints = meant.map((node) => node.fingerprint);
   const fingerprint = await learnFingerprint(context, target.value, wanted, fingerprints);
   if (!fingerprint.ok) return fingerprint;
   const where = formatAddress(target.value.address);

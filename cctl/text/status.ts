@@ -2,7 +2,7 @@
 import type { NodeAnswer } from "../../contract/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, formatError } from "../../kit/app-error.ts";
-import { type Paint, duration, printable } from "../printable.ts";
+import { type Paint, duration, printable, printableValue } from "../printable.ts";
 import { cureOf, memberLines, percent, withLevel } from "./arrays.ts";
 import { automaticRows } from "./automatic.ts";
 import { standingText } from "./backup.ts";
@@ -30,7 +30,7 @@ export function absenceText(called: string, error: AppError, paint: Paint): stri
 
 /** `called`: its name here, for the commands that are suggested. Among several it is said where the host name is another. */
 export const statusText = (node: NodeAnswer, paint: Paint, called?: string, isAmongSeveral?: boolean): string =>
-  rowsText(statusRows(node, paint, called, isAmongSeveral));
+  rowsText(statusRows(printableValue(node) as NodeAnswer, paint, called, isAmongSeveral));
 
 /** A row without a label goes on with the one before it. */
 export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAmongSeveral = false): readonly Row[] {

@@ -76,3 +76,13 @@ test("the refusal of the one node that is named is the JSON on standard output, 
   const ran = await fleet.type("ca rotate n1 --to new --dir eve --yes -o json");
   expect([ran.status, JSON.parse(ran.out)]).toMatchObject([4, { reason: "role" }]);
 });
+
+test("in the new store the name of a node that had moved led to its old address", async () => {
+  const [n1] = fleet.nodes;
+  // Both ways round: the order of the addresses decided.
+  for (const address of ["127.0.0.1:1", "127.0.0.1:9", n1.address]) {
+    await fleet.type(`trust ${address} --fingerprint ${n1.node.fingerprint}`);
+  }
+  expect((await fleet.type("ca rotate --to new --yes")).status).toBe(0);
+  expect((await fleet.type("nodes --offline --dir new")).out).toBe((await fleet.type("nodes --offline")).out);
+});
