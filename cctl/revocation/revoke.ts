@@ -69,7 +69,9 @@ async function revoke(context: Context, given: Arguments): Promise<Result<number
     knownNodes(pins.value).map(async (node): Promise<Outcome> => {
       const told = await atSomeAddress(node, (address) => tell(context, reach(address), all));
       // Whoever answers in its place may be the same machine after a reset, and knows nothing then.
-      const lacks = told.ok ? [] : told.error.code === "wrong-peer" ? all : unheardBy(ledger, node.fingerprint);
+      // Nor may the system that a live one installs.
+      const isBlank = told.ok ? !told.value.kept : told.error.code === "wrong-peer";
+      const lacks = isBlank ? all : told.ok ? [] : unheardBy(ledger, node.fingerprint);
       const outcome = { node, told, lacks };
       if (context.output === "text") context.io.out(`${printable(node.label)}: ${printable(outcomeText(outcome))}\n`);
       return outcome;
@@ -92,7 +94,8 @@ function outcomeText({ told, lacks }: Outcome): string {
     const why = told.error.code === "unreachable" ? told.error.message : inOneLine(told.error);
     return `${lacks.length === 0 ? "was told before; now" : "NOT told:"} ${why}`;
   }
-  const { added, ended } = told.value;
+  const { added, ended, kept } = told.value;
+  if (!kept) return "told, but only until it is installed: it runs the live system";
   if (ended > 0) return `told; ${ended} open ${ended === 1 ? "connection" : "connections"} ended`;
   return added === 0 ? "knew it already" : "told";
 }

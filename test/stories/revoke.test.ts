@@ -190,3 +190,12 @@ test("the node takes it from admins only, all or nothing, and never for the call
   expect((await post([serialOf("bob")])).json).toMatchObject({ added: 0 });
   expect(await getsIn("bob")).toEqual([4, 0, 0]);
 });
+
+test("a live system, which may install itself without the revocation, counted as told", async () => {
+  const live = await scriptedNode(() => ({ body: { added: 1, ended: 0, kept: false } }));
+  await fleet.type(`trust ${live.address} --fingerprint ${live.fingerprint} --name live`);
+  const ran = await fleet.type("pki revoke bob --yes");
+  live.close();
+  expect([ran.status, ran.out]).toEqual([1, expect.stringContaining("told, but only until it is installed")]);
+  expect(ran.err).toContain("bob may still get into live");
+});

@@ -14,7 +14,7 @@ const ELSE: Step = ["events", "its events say when it began; `cctl logs NODE` sa
 
 /** By the first word of a check's name. */
 const NEXT = new Map<string, Step>([
-  ["k0s", ["logs", "its log says why it ended; then `cctl restart NODE`"]],
+  ["k0s", ["logs", "its log says why it ended; then `cctl restart NODE UNIT`"]],
   ["node", ["logs", "the log of k0s says what the kubelet waits for"]],
   ["array", ["storage", "its members say which disk it lacks"]],
   ["disk", ["storage", "replace the disk before it fails"]],
@@ -33,9 +33,11 @@ export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
     cure: withCommands(cure, name),
     tab,
   });
+  const unit = node.kubernetes?.service.replace(/\.service$/, "") ?? "UNIT";
   const failed = node.health.checks.filter(({ ok }) => !ok);
   const faults = failed.map(({ name: subject, message = "not ok" }) => {
-    const [tab, next] = NEXT.get(subject.split(" ")[0] ?? "") ?? ELSE;
+    const [tab, step] = NEXT.get(subject.split(" ")[0] ?? "") ?? ELSE;
+    const next = step.replace("UNIT", () => unit);
     const [what = "", ...rest] = message.split("; ");
     if (rest.some((part) => /\bcctl /.test(part))) return fault(subject, what, [tab, rest.join("; ")]);
     const array = node.storage.arrays.find((each) => subject === `array ${each.name}`);
@@ -56,7 +58,7 @@ export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
 }
 
 const NO_DOCUMENT = "`cctl apply NODE --file FILE` gives it one";
-const DRIFTED = "undo it on the node; a file below /etc comes back with `cctl reboot NODE`";
+const DRIFTED = "undo it on the node; a file below /etc that is no unit comes back with `cctl reboot NODE`";
 const PENDING = "apply the document that is meant; what no apply takes is marked as such";
 
 export const errorFault = (subject: string, { message, details = [], hint }: AppError): Fault => ({

@@ -52,6 +52,12 @@ test("a fault has the node's own cure with its name put in, or else a next step;
   ]);
 });
 
+test("the cure for a k0s that has ended was a restart without its unit, which cctl refuses", () => {
+  const health = { ...well.health, checks: [{ name: "k0s", ok: false, message: "not active" }] };
+  const kubernetes = { version: "v1", service: "k0sworker.service", active: false };
+  expect(faultsOf({ status: ok({ ...well, health, kubernetes }) })?.[0]?.[2]).toEndWith("cctl restart n1 k0sworker");
+});
+
 test("a node whose status is nonsense takes no other's row away", () => {
   const { nodes } = overviewOf([seen({ status: ok({ hostname: 7 } as never) }), seen({}, "n2")], "admin");
   expect(nodes.map(({ state }) => state.word)).toEqual(["no status", "healthy"]);
