@@ -3,7 +3,7 @@ import { RENDER_VERSION } from "../apply/render-version.ts";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { parse } from "yaml";
 import { realRandom } from "../host/random.ts";
-import { mintServer } from "../pki/issue.ts";
+import { mintServer } from "../test/support/mint-server.ts";
 import type { FakeProgram } from "../test/support/fake-host.ts";
 import type { FakeApi } from "../test/support/fake-api.ts";
 import { fakeApi, operator } from "../test/support/fake-api.ts";

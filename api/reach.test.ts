@@ -4,7 +4,7 @@ import { Socket } from "node:net";
 import { connect } from "node:tls";
 import { parseDocument } from "../config/load.ts";
 import { realRandom } from "../host/random.ts";
-import { mintServer } from "../pki/issue.ts";
+import { mintServer } from "../test/support/mint-server.ts";
 import { REACH_FILE } from "../provision/host-files.ts";
 import { GREETING_PATH } from "../supervisor/restore/greeting.ts";
 import { fakeHost } from "../test/support/fake-host.ts";

@@ -11,7 +11,7 @@ import { type ApiAnswer, type Client, clientFor } from "./client.ts";
 import { refuseWhileWaiting } from "./confirm.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { judge } from "./follow.ts";
-import type { KnownNode } from "./known-nodes.ts";
+import { type KnownNode, namedFirst } from "./pins.ts";
 import { printable } from "./printable.ts";
 import { askEach, changeEach, type NodeChange, nodesOf, runningDocument, unlessAway } from "./several/each-node.ts";
 import { openStore, type Store } from "./store.ts";
@@ -112,7 +112,7 @@ async function introduce(context: Context, next: NewCa, nodes: readonly KnownNod
   if (!pins.ok) return pins;
   const meant = pins.value.filter(({ address }) => nodes.some(({ addresses }) => addresses.includes(address)));
   // Those with a name last: a name goes to the address that was pinned last.
-  for (const pin of meant.toSorted((a, b) => Number(a.name !== undefined) - Number(b.name !== undefined))) {
+  for (const pin of namedFirst(meant).toReversed()) {
     const known = await next.store.pin(pin, context.clock);
     if (!known.ok) return known;
   }

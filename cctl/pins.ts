@@ -44,13 +44,39 @@ export function withPinned(known: readonly PinnedNode[], node: PinnedNode): read
   return [...others, pinned].sort((a, b) => (a.address < b.address ? -1 : 1));
 }
 
-/** By name, without the addresses that a named node had before. */
-export function eachOnce(known: readonly PinnedNode[]): readonly PinnedNode[] {
-  const called = ({ name, address }: PinnedNode): string => name ?? address;
-  return known
-    .filter((node) => !known.some((other) => isFormer(node, other)))
-    .toSorted((a, b) => called(a).localeCompare(called(b), "en", { numeric: true }));
+export const namedFirst = (pins: readonly PinnedNode[]): readonly PinnedNode[] =>
+  pins.toSorted((a, b) => Number(a.name === undefined) - Number(b.name === undefined));
+
+const inOrder = <T>(all: readonly T[], called: (each: T) => string): readonly T[] =>
+  all.toSorted((a, b) => called(a).localeCompare(called(b), "en", { numeric: true }));
+
+/** What is listed, by name: all but the addresses that a named node had before. */
+export const eachOnce = (known: readonly PinnedNode[]): readonly PinnedNode[] =>
+  inOrder(
+    known.filter((node) => !known.some((other) => isFormer(node, other))),
+    ({ name, address }) => name ?? address,
+  );
+
+/** What is changed: a node, with every address at which it may answer. */
+export interface KnownNode {
+  readonly fingerprint: string;
+  /** As it is shown. */
+  readonly label: string;
+  /** The one that has its name first. */
+  readonly addresses: readonly string[];
 }
+
+export function knownNodes(known: readonly PinnedNode[]): readonly KnownNode[] {
+  const nodes = [...Map.groupBy(namedFirst(known), ({ fingerprint }) => fingerprint)].map(([fingerprint, own]) => ({
+    fingerprint,
+    label: eachOnce(own).map(labelOf).join(", "),
+    addresses: own.map(({ address }) => address),
+  }));
+  return inOrder(nodes, ({ label }) => label);
+}
+
+export const labelsOf = (rows: readonly { readonly node: KnownNode }[]): string =>
+  rows.map(({ node }) => node.label).join(", ");
 
 const isFormer = (entry: PinnedNode, node: PinnedNode): boolean =>
   entry.name === undefined && node.name !== undefined && entry.fingerprint === node.fingerprint;

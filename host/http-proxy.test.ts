@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type AddressInfo, connect, createServer } from "node:net";
 import type { Proxy } from "../kit/ports.ts";
 import { Secret } from "../kit/secret.ts";
-import { mintServer } from "../pki/issue.ts";
+import { mintServer } from "../test/support/mint-server.ts";
 import { realHttp } from "./http.ts";
 import { proxyFor } from "./http-proxy.ts";
 import { realRandom } from "./random.ts";

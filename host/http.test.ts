@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 
 import { Secret } from "../kit/secret.ts";
-import { mintServer } from "../pki/issue.ts";
+import { mintServer } from "../test/support/mint-server.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { fetchError, realHttp } from "./http.ts";
 import { realRandom } from "./random.ts";

@@ -70,7 +70,7 @@ export async function issueClient(request: ClientRequest): Promise<KeyPair> {
   return toPem(certificate, keys.privateKey);
 }
 
-interface ServerRequest {
+export interface ServerRequest {
   readonly hostname: string;
   readonly nowMs: number;
   readonly random: Random;
@@ -85,11 +85,7 @@ export function mintNode(input: ServerRequest): Promise<KeyPair> {
   return selfSigned(input, { name, also: [input.hostname], notBeforeMs: Date.UTC(2000, 0, 1) });
 }
 
-/** Called by its host name alone, as the nodes of the first release are. */
-export const mintServer = (input: ServerRequest): Promise<KeyPair> =>
-  selfSigned(input, { name: input.hostname, also: [], notBeforeMs: input.nowMs - BACKDATE_MS });
-
-async function selfSigned(
+export async function selfSigned(
   input: ServerRequest,
   {
     name,

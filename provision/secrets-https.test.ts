@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { realHttp } from "../host/http.ts";
 import { realRandom } from "../host/random.ts";
 import { formatError } from "../kit/app-error.ts";
-import { mintServer } from "../pki/issue.ts";
+import { mintServer } from "../test/support/mint-server.ts";
 import type { KeyPair } from "../pki/model.ts";
 import { type FakeHost, fakeHost } from "../test/support/fake-host.ts";
 import { resolveSecrets } from "./gather.ts";

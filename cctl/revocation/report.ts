@@ -1,7 +1,6 @@
 /** The list of certificates as `cctl pki show` gives it. Pure. */
-import { knownNodes } from "../known-nodes.ts";
+import { knownNodes, type PinnedNode } from "../pins.ts";
 import { printable, table } from "../printable.ts";
-import type { PinnedNode } from "../pins.ts";
 import { type Entry, type Ledger, unheardBy, whoseText } from "./model.ts";
 
 interface Issued extends Entry {

@@ -9,7 +9,7 @@ import { agree } from "../agree.ts";
 import { type Client, clientFor } from "../client.ts";
 import { refuseWhileWaiting } from "../confirm.ts";
 import type { Context } from "../context.ts";
-import { type KnownNode, knownNodes, labelsOf } from "../known-nodes.ts";
+import { type KnownNode, knownNodes, labelsOf } from "../pins.ts";
 import { printable } from "../printable.ts";
 
 /** Those that are named, each once; without a name, all that are known here. */

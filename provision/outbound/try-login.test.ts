@@ -2,7 +2,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { realHttp } from "../../host/http.ts";
 import { realRandom } from "../../host/random.ts";
-import { mintServer } from "../../pki/issue.ts";
+import { mintServer } from "../../test/support/mint-server.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { hostsFile } from "./passwords.ts";
 import { tryLogin } from "./try-login.ts";

@@ -10,7 +10,7 @@ import { realRandom } from "../../host/random.ts";
 import { publish } from "../../iso/publish.ts";
 import { formatError } from "../../kit/app-error.ts";
 import { SITE_AUTHORITY } from "../../kit/paths.ts";
-import { mintServer } from "../../pki/issue.ts";
+import { mintServer } from "../../test/support/mint-server.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { DAY_MS, listed, mintSigner } from "../../test/support/releases.ts";

@@ -5,7 +5,7 @@ import { realRandom } from "../../host/random.ts";
 import { BACKUP_FOLDER, BACKUP_UNIT } from "../../k0s/backup.ts";
 import { formatError } from "../../kit/app-error.ts";
 import { SITE_AUTHORITY } from "../../kit/paths.ts";
-import { mintServer } from "../../pki/issue.ts";
+import { mintServer } from "../../test/support/mint-server.ts";
 import type { KeyPair } from "../../pki/model.ts";
 import { beginRun } from "../../state/runner.ts";
 import { backupNode, CLEAR, DAY_MS, type FakeBackups } from "../../test/support/fake-backups.ts";

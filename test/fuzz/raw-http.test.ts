@@ -9,7 +9,7 @@ import type { Listener } from "../../api/listener.ts";
 import { listenOnTls } from "../../api/listener.ts";
 import { createApi } from "../../api/app.ts";
 import { realRandom } from "../../host/random.ts";
-import { mintServer } from "../../pki/issue.ts";
+import { mintServer } from "../support/mint-server.ts";
 import { fakeApi } from "../support/fake-api.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

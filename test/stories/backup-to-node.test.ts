@@ -9,7 +9,7 @@ import { realRandom } from "../../host/random.ts";
 import { Secret } from "../../kit/secret.ts";
 import { temporaryName } from "../../kit/temporary.ts";
 import { fingerprintOfPem } from "../../pki/fingerprint.ts";
-import { mintServer } from "../../pki/issue.ts";
+import { mintServer } from "../support/mint-server.ts";
 import type { KeyPair } from "../../pki/model.ts";
 import { CLEAR, DAY_MS, type FakeBackups, fitBackups } from "../support/fake-backups.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";

@@ -22,7 +22,7 @@ import type { RecordedAddresses } from "../../kit/addresses.ts";
 import { fail } from "../../kit/app-error.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import { ok } from "../../kit/result.ts";
-import { mintServer } from "../../pki/issue.ts";
+import { mintServer } from "../support/mint-server.ts";
 import { fingerprintOfPem } from "../../pki/fingerprint.ts";
 import { renderNode } from "../../provision/render.ts";
 import { openErasable } from "../../state/erase.ts";

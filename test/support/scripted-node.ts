@@ -2,7 +2,7 @@
 import { type Server, createServer } from "node:tls";
 import type { AddressInfo } from "node:net";
 import { realRandom } from "../../host/random.ts";
-import { mintServer } from "../../pki/issue.ts";
+import { mintServer } from "./mint-server.ts";
 import { fingerprintOfPem } from "../../pki/fingerprint.ts";
 
 export interface Received {
