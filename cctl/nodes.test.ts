@@ -94,6 +94,16 @@ describe("status of several", () => {
     expect(out.match(/\\x1b\[31m/g)).toHaveLength(4);
   });
 
+  test("so did those in an event's severity, an audited status and the state of a diff", async () => {
+    const red = "\u001b[31m";
+    const row = { seq: 1, atMs: 0, kind: "", message: "", route: "", outcome: "", requester: { kind: "local" } };
+    const body = `${JSON.stringify({ ...row, severity: red, status: red, state: red, reasons: [] })}\n`;
+    const node = await scriptedNode(() => ({ body }));
+    started.push(node);
+    const { cctl } = await knowing({ n1: node });
+    for (const verb of ["events", "audit", "diff"]) expect((await cctl(`${verb} n1`)).out).toContain("\\x1b[31m");
+  });
+
   test("YAML of two nodes was one document with every key twice", async () => {
     const { cctl } = await knowing({ n1: await start("n1"), n2: await start("n2") });
     expect((await cctl("status -oyaml")).out.match(/^(---|hostname.*)/gm)).toEqual([

@@ -83,9 +83,9 @@ export function operationText(operation: Operation): string {
 }
 
 export function eventLine({ seq, atMs, severity, kind, message }: EventsLine): string {
-  return `${seq}  ${time(atMs)}  ${severity.padEnd(7)}  ${printable(kind)}  ${printable(message)}\n`;
+  return `${printable([seq, time(atMs), severity.padEnd(7), kind, message].join("  "))}\n`;
 }
 
 export function auditLine({ seq, atMs, requester, route, status, outcome }: AuditLine): string {
-  return `${seq}  ${time(atMs)}  ${status}  ${printable(route)}  ${printable(requesterText(requester))}  ${printable(outcome)}\n`;
+  return `${printable([seq, time(atMs), status, route, requesterText(requester), outcome].join("  "))}\n`;
 }

@@ -68,7 +68,7 @@ function diffLine(line: string, paint: Paint): string {
 }
 
 export function configStatusText(answer: ConfigStatusAnswer, paint: Paint): string {
-  const lines: string[] = [answer.state];
+  const lines: string[] = [printable(answer.state)];
   for (const { code, message, class: effect, diff = "" } of answer.reasons) {
     lines.push(`  ${printable(code)}${effect === undefined ? "" : ` (${printable(effect)})`}: ${printable(message)}`);
     lines.push(...diffLines(diff, paint));
