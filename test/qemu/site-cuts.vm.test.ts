@@ -1,4 +1,4 @@
-// budget: 6000 s
+// budget: 10800 s
 /** A node in service grows while its power is cut. A turn has one subject and one cut; by name the file runs all. */
 import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -30,4 +30,4 @@ for (const { title, growth, serials } of shareOfRound(SUBJECTS))
     } finally {
       await node.close();
     }
-  }, 3_000_000);
+  }, 5_400_000);

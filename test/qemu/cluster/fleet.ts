@@ -115,7 +115,7 @@ export async function holderOnWire(): Promise<string> {
 export async function claim(machine: Member, text?: string): Promise<void> {
   await machine.ready();
   // As the installation from a medium with corium.config.ca= would have left it.
-  await machine.vm().shell.must(`mkdir -p /etc/corium; cat >/etc/corium/site-ca.pem <<'END'\n${authority.cert}END\n`);
+  await machine.lay("corium/site-ca.pem", authority.cert);
   // As the pod of a CNI that the document leaves to somebody else: Kubernetes calls no node ready before.
   await machine.lay("cni/net.d/10-site.conflist", '{ "cniVersion": "1.0.0", "name": "site", "plugins": [] }\n');
   await operator.enroll(machine.vm(), machine.name, LONG_MS, text);
