@@ -21,7 +21,7 @@ test("a node that hangs holds up no other, is asked once, and is not called well
   await site.addNode("quick");
   const answer = await status.node();
   const held = Promise.withResolvers<typeof answer>();
-  const asked = spyOn(status, "node").mockReturnValue(held.promise);
+  const asked = spyOn(status, "recent").mockReturnValue(held.promise);
   const session = await sessionOf(await site.ui());
   expect((await session.row("quick")).state.word).toBe("healthy");
   pass(LOOK_EVERY_MS.atRest);
@@ -37,7 +37,7 @@ test("a node that hangs holds up no other, is asked once, and is not called well
 });
 
 test("a node is asked only while a page asks, once for all pages; what is old is not called well", async () => {
-  const asked = spyOn((await site.addNode("n1")).services.status, "node");
+  const asked = spyOn((await site.addNode("n1")).services.status, "recent");
   const ui = await site.ui();
   const pages = [await sessionOf(ui), await sessionOf(ui)] as const;
   expect(asked).not.toHaveBeenCalled();

@@ -146,7 +146,7 @@ test("the next one begins only when the virtual address has a holder", async () 
   for (const { services } of Object.values(nodes)) {
     const node = services.status.node.bind(services.status);
     const ha = () => ({ vip: "192.0.2.100", holder: false, state: hasHolder ? "elsewhere" : "unheld" });
-    Object.assign(services.status, { node: async () => ({ ...(await node()), ha: ha() }) });
+    Object.assign(services.status, { recent: async () => ({ ...(await node()), ha: ha() }) });
   }
   const ran = await cctl("upgrade c1 c2 FILE --yes");
   expect([ran.err, boots]).toEqual([expect.stringContaining("192.0.2.100 has no holder"), ["c2"]]);
