@@ -107,3 +107,12 @@ test("of nodes enrolled at the same time the store knew only the last", async ()
   expect(known.ok && known.value.map(({ address }) => address).toSorted()).toEqual(addresses.toSorted());
   expect(host.text("/s/config.yaml.lock")).toBeUndefined();
 });
+
+test("a cctl that was killed while it wrote the store locked it for good", async () => {
+  const host = fakeHost();
+  host.put("/s/config.yaml.lock", "");
+  const store = openStore(host.files, "/s");
+  await store.pin({ address: "10.0.0.5:7443", fingerprint }, host.clock);
+  expect(await store.nodes()).toEqual({ ok: true, value: [{ address: "10.0.0.5:7443", fingerprint }] });
+  expect(host.text("/s/config.yaml.lock")).toBeUndefined();
+});

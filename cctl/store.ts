@@ -133,18 +133,23 @@ export function openStore(files: Files, dir: string): Store {
   };
 }
 
-/** Held for as long as it takes to write one small file. */
+/** Held for as long as it takes to write one small file: one that stays for ten seconds is of a cctl that was killed. */
 export async function takeLock(
   files: Files,
   path: string,
   clock: Pick<Clock, "sleep">,
 ): Promise<Result<void, AppError>> {
-  for (let tries = 0; tries < 100; tries += 1) {
+  let madeMs: number | undefined;
+  for (let looks = 0; ; looks += 1) {
     const taken = await files.write(path, "", { mode: 0o600, isNew: true });
     if (taken.ok || taken.error.code !== "EEXIST") return taken;
+    const lock = await files.stat(path);
+    if (!lock.ok) return lock;
+    if (lock.value?.mtimeMs !== madeMs) [madeMs, looks] = [lock.value?.mtimeMs, 0];
+    const removed = looks < 100 ? ok(undefined) : await files.remove(path);
+    if (!removed.ok) return removed;
     await clock.sleep(100);
   }
-  return fail("store", `another cctl holds ${path}`, { hint: "if none runs, one was killed: remove that file" });
 }
 
 function parseNodes(text: string, file: string): Result<readonly PinnedNode[], AppError> {
