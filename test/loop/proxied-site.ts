@@ -70,6 +70,14 @@ export class ProxiedSite {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
+  /** The registry's image as `docker save` packs it. */
+  bundle(): Buffer {
+    const listed = [{ Config: "config.json", RepoTags: [`${REGISTRY}/${IMAGE}`], Layers: ["layer.tar"] }];
+    writeFileSync(this.path("manifest.json"), JSON.stringify(listed));
+    must(["tar", "-C", this.folder, "-cf", this.path("bundle.tar"), "manifest.json", "config.json", "layer.tar"]);
+    return readFileSync(this.path("bundle.tar"));
+  }
+
   #startProxy(): void {
     const { user, password } = LOGINS.proxy;
     const settings = ["Port 3128", `LogFile "${this.path("proxy.log")}"`, "LogLevel Connect"];
@@ -124,7 +132,8 @@ export class ProxiedSite {
     const layer = blob("layer.v1.tar", readFileSync(this.path("layer.tar")));
     const architecture = process.arch === "x64" ? "amd64" : process.arch;
     const rootfs = { type: "layers", diff_ids: [layer.digest] };
-    const config = blob("config.v1+json", JSON.stringify({ architecture, os: "linux", config: {}, rootfs }));
+    writeFileSync(this.path("config.json"), JSON.stringify({ architecture, os: "linux", config: {}, rootfs }));
+    const config = blob("config.v1+json", this.text("config.json"));
     const mediaType = "application/vnd.oci.image.manifest.v1+json";
     const manifest = JSON.stringify({ schemaVersion: 2, mediaType, config, layers: [layer] });
     put(`https://${REGISTRY}/v2/${name}/manifests/${tag}`, mediaType, manifest);

@@ -1,23 +1,32 @@
 /**
  * A real containerd, given the files and the environment that Corium renders, is asked for an image as the kubelet asks. The
- * files lie below a folder of the test, and the test does what systemd and k0s do to start it.
+ * files lie below a folder of the test, and the test does what systemd and k0s do to start it and to import a bundle.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { createConnection } from "node:net";
 import { dirname, join } from "node:path";
+import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { inlineSecrets } from "../../config/secrets.ts";
+import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { WAITING_IMAGES } from "../../kit/paths.ts";
+import { sha256Of } from "../../kit/sha256.ts";
+import { pathIn } from "../../provision/images/model.ts";
+import { renderImages } from "../../provision/images/render.ts";
 import { DROP_IN, renderOutbound } from "../../provision/outbound/render.ts";
 import { CONTAINERD_DROP_IN, renderRegistries } from "../../provision/outbound/render-registries.ts";
-import { fillFiles } from "../../provision/parts/change.ts";
+import { changeParts, fillFiles } from "../../provision/parts/change.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
+import { fakeHost } from "../support/fake-host.ts";
+import { imagePrograms } from "../support/fake-images.ts";
+import { until } from "../support/until.ts";
 import { IMAGE, LOGINS, must, PLAIN_ENVIRONMENT, ProxiedSite, PROXY, REGISTRY } from "./proxied-site.ts";
 
 setDefaultTimeout(120_000);
 
-const needs = ["network namespaces", "containerd", "docker-registry", "tinyproxy", "openssl", "curl"];
+const needs = ["network namespaces", "containerd", "ctr", "docker-registry", "tinyproxy", "openssl", "curl"];
 let site: ProxiedSite;
 let containerd: Bun.Subprocess | undefined;
 
@@ -31,9 +40,14 @@ afterAll(() => site?.close());
 const proxy = { https: PROXY, ...LOGINS.proxy };
 const registry = (more: object = {}) => ({ host: REGISTRY, ca: site.text("ca.pem"), ...LOGINS.registry, ...more });
 
-function writeFiles(blocks: object): void {
+function documentOf(blocks: object): Document {
   const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...blocks }), { nowMs: Date.now() });
   if (document === undefined) throw new Error(JSON.stringify(findings));
+  return document;
+}
+
+function writeFiles(blocks: object): void {
+  const document = documentOf(blocks);
   const files = fillFiles([...renderOutbound(document), ...renderRegistries(document)], inlineSecrets(document));
   if (!files.ok) throw new Error(files.error.message);
   rmSync(site.path("etc"), { recursive: true, force: true });
@@ -104,13 +118,13 @@ async function startNode(blocks: object): Promise<void> {
 const firstField = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from([0x0a, bytes.length]), bytes]);
 
 /** The id of the image, or why there is none. */
-async function pull(image = `${REGISTRY}/${IMAGE}`): Promise<string> {
+async function ask(method: "PullImage" | "ImageStatus", image = `${REGISTRY}/${IMAGE}`): Promise<string> {
   const message = firstField(firstField(Buffer.from(image)));
   const socket = () => createConnection(site.path("containerd/address"));
   const session = connect("http://localhost", { createConnection: socket });
   const call = session.request({
     ":method": "POST",
-    ":path": "/runtime.v1.ImageService/PullImage",
+    ":path": `/runtime.v1.ImageService/${method}`,
     "content-type": "application/grpc",
     te: "trailers",
   });
@@ -124,8 +138,10 @@ async function pull(image = `${REGISTRY}/${IMAGE}`): Promise<string> {
   session.close();
   if (!said.includes("not initialized yet")) return said;
   await Bun.sleep(100);
-  return pull(image);
+  return ask(method, image);
 }
+
+const pull = (image?: string): Promise<string> => ask("PullImage", image);
 
 const tunnels = (): number => site.text("proxy.log").split(`CONNECT ${REGISTRY}`).length - 1;
 
@@ -136,6 +152,33 @@ testNeeding(needs, "the image is pulled through the proxy, with the registry's C
   expect(tunnels()).toBeGreaterThan(0);
   expect(must(["grep", "-rh", "from the site", site.path("containerd/root"), "--include=hello"])).toContain("site");
   expect(site.text("containerd.log")).not.toContain(LOGINS.proxy.password);
+});
+
+/** The bundle's way to k0s's folder, on a machine in memory; what lies there afterwards. */
+async function placed(content: Buffer): Promise<Uint8Array> {
+  const bundle = { name: "shop", sha256: sha256Of(content) };
+  const host = fakeHost({ programs: imagePrograms });
+  host.put(pathIn(WAITING_IMAGES, bundle), content);
+  const files = renderImages(documentOf({ images: [bundle] }));
+  expect(await changeParts({ host, reason: "first-boot", warn: () => {} }, files)).toMatchObject({ ok: true });
+  expect(host.calls.filter((call) => call.startsWith("http"))).toEqual([]);
+  const read = await host.large.readAt(pathIn(K0S_IMAGES, bundle), 0, content.length);
+  return read.ok ? read.value : new Uint8Array();
+}
+
+// The kubelet pulls what ImageStatus does not know, and nothing else (IfNotPresent).
+testNeeding(needs, "an image of a bundle is there without a call to anybody", async () => {
+  await startNode({ proxy, registries: [registry()] });
+  const sent = () => Number(must(site.within("node", "awk", "/^Tcp: [0-9]/ { print $12 }", "/proc/net/snmp")));
+  const before = sent();
+  expect(await ask("ImageStatus")).toBe("");
+  writeFileSync(site.path("placed.tar"), await placed(site.bundle()));
+  const ctr = ["ctr", "--address", site.path("containerd/address"), "--namespace", "k8s.io"];
+  must([...ctr, "images", "import", "--snapshotter", "native", site.path("placed.tar")]);
+  await until("the image is known", async () => (await ask("ImageStatus")) === site.imageId);
+  expect(sent()).toBe(before);
+  await pull();
+  expect(sent()).toBeGreaterThan(before);
 });
 
 testNeeding(needs, "without the CA or with a wrong password it fails, and each is mended with no restart", async () => {
