@@ -89,6 +89,8 @@ export interface NodeAnswer {
   readonly config: {
     readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
     readonly reasons: readonly string[];
+    /** While it is `unconfigured`: the role in a document that it was given, and has not carried out yet. */
+    readonly givenRole?: Role;
     /** Equal on controllers whose documents say the same of the cluster. */
     readonly clusterDigest?: string;
   };

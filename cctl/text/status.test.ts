@@ -211,6 +211,7 @@ describe("what is to be done", () => {
       node,
       { ...empty, operation: { id: "op1", kind: "bootstrap" } },
       { ...empty, health: failed },
+      { ...empty, config: { ...empty.config, givenRole: "single" as const } },
     ]) {
       expect(statusText(other, plain, "n1")).not.toContain("no document");
     }

@@ -180,6 +180,7 @@ export const awaitsDocument = ({ management, role, config, operation, health, ph
   management.claimedBy !== undefined &&
   role === undefined &&
   config.state === "unconfigured" &&
+  config.givenRole === undefined &&
   phase !== "degraded" &&
   operation === undefined &&
   !health.checks.some(({ name, ok }) => name === "bootstrap" && !ok);

@@ -226,6 +226,7 @@ export function createStatus(input: StatusInput): Status {
       config: {
         state: config.state,
         reasons: config.reasons.map(inWords),
+        ...(config.state === "unconfigured" && document?.role !== undefined && { givenRole: document.role }),
         ...(digest === undefined ? {} : { clusterDigest: digest }),
       },
       certificates: ends.map((end) => certificateOf(end, nowMs)),

@@ -55,6 +55,7 @@ testNeeding(
     expect(shown.get("enroll")).toContain(`is yours; it is known by ${daemon.fingerprint}`);
     const authority = /operator CA +(\S+)/.exec(shown.get("pki") ?? "")?.[1];
     expect(shown.get("status")).toMatch(/^node .*, provisioning\n/);
+    expect(shown.get("status")).not.toContain("no document yet");
     expect(/^managed by +(\S+)$/m.exec(shown.get("status") ?? "")?.[1] ?? "nobody").toBe(authority ?? "");
   },
   TIMEOUT_MS,
