@@ -41,8 +41,13 @@ export function request(options: ClientOptions, requests: readonly string[]): Pr
     socket.setTimeout(20_000, () => socket.destroy(new Error("timed out")));
     socket.on("secureConnect", sendNext);
     socket.on("session", (session) => options.onSession?.(session));
-    socket.on("error", reject);
-    socket.on("close", () => reject(new Error("closed early")));
+    const beganMs = performance.now();
+    const broke = (why: string): void => {
+      const when = `${Math.round(performance.now() - beganMs)} ms and ${answers.length} answers`;
+      reject(new Error(`${why} after ${when} of: ${requests.join(", ")}`));
+    };
+    socket.on("error", ({ message }: Error) => broke(message));
+    socket.on("close", () => broke("closed early"));
     socket.on("data", (chunk) => {
       received += chunk.toString("latin1");
       const end = received.indexOf("\r\n\r\n");
