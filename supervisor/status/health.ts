@@ -55,7 +55,7 @@ export function judgeHealth(found: Judged): readonly Check[] {
   // The cures for a node in service would mislead while it is held back: a clone must not get the original's address.
   const isServing = found.isInService && found.otherBoard === undefined;
   if (found.bootstrap === "failed" && !found.isInService) {
-    checks.push({ name: "bootstrap", ok: false, message: "failed; `cctl operations` says why, `cctl retry` goes on" });
+    checks.push({ name: "bootstrap", ok: false, message: "failed; `cctl events` says why, `cctl retry` goes on" });
   }
   if (isServing) {
     const { kubernetes } = found;

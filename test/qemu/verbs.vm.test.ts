@@ -24,10 +24,9 @@ const ping = (namespace: string, seconds = 60): string => `ip netns exec ${names
 test("links that cut off a first boot are taken back, and a corrected document brings the node into service", async () => {
   await node.claim();
   await node.operator.cctl([...applyArgv(documentWith([OLD]) + HELLO_ADDON + WRONG_GATEWAY), "--yes"], 2 * SLOW_MS);
-  const failed = await node.until("the first boot has failed", async () =>
-    (await node.operations()).find(({ kind, phase }) => kind === "bootstrap" && phase === "failed"),
-  );
-  expect(failed.failureReason).toContain("were taken back: the gateway 10.0.2.99 does not answer");
+  await node.console.expect(/event: .* were taken back/, 2 * SLOW_MS);
+  const events = await node.operator.must(["events", "node1"], SLOW_MS);
+  expect(events).toContain("were taken back: the gateway 10.0.2.99 does not answer");
   expect(await run("ip route show default")).toMatch(/^default via 10\.0\.2\.2 [^\n]*$/);
 
   await change(...applyArgv(documentWith([OLD]) + HELLO_ADDON));
