@@ -1,11 +1,11 @@
 /** Conditional requests: RFC 9110, section 13. */
-import { createHash } from "node:crypto";
+import { sha256Of } from "../kit/sha256.ts";
 import { json } from "./problem.ts";
 import type { Answer } from "./reply.ts";
 
 /** For a body that has no version of its own. */
 export function jsonWithEtag<Body>(body: Body): Answer<200, Body> {
-  const hash = createHash("sha256").update(JSON.stringify(body)).digest("hex");
+  const hash = sha256Of(JSON.stringify(body));
   return json(200, body, { etag: `"${hash.slice(0, 32)}"` });
 }
 

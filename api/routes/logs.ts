@@ -80,8 +80,7 @@ async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
   if (!matches.ok) return matches.error;
   const source = await readSource(context);
   if (!source.ok) return source.error;
-  const mask = maskers.get(services) ?? secretMasker(services);
-  maskers.set(services, mask);
+  const mask = maskers.getOrInsertComputed(services, () => secretMasker(services));
   const isFollowing = isTrue(query.get("follow"));
   const pages = searchJournal(
     { host: services.host, mask, signal: wire.signal },
