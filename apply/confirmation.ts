@@ -44,7 +44,7 @@ export function waitingMessage(
   return `made; it is taken back at ${until} unless somebody confirms it ${how}: cctl confirm ADDR ${operation}`;
 }
 
-/** What `waitingMessage` has said, in this release and in earlier ones; undefined for any other message. */
+/** What `waitingMessage` has said on a node whose answers have no `confirmation`; undefined for any other message. */
 export function readWaiting(message: string): { readonly untilMs: number; readonly needsNewCa: boolean } | undefined {
   const untilMs = Date.parse(/^made; it is taken back at (\S+) /.exec(message)?.[1] ?? "");
   return Number.isNaN(untilMs) ? undefined : { untilMs, needsNewCa: message.includes("of the new CA") };

@@ -26,6 +26,8 @@ export interface Wait {
   readonly sleep: (signal: AbortSignal) => Promise<void>;
   /** What the operation shows meanwhile. */
   readonly message: string;
+  /** Until it is taken back; absent where cctl itself gives the word. */
+  readonly leftMs?: () => number;
   /** Why it is given up when the sleep is over. */
   readonly late: AppError;
   /** Why a confirmation does not count that comes from there. */

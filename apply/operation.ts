@@ -140,10 +140,12 @@ function waitingPorts(
 
 function confirmationOf(dependencies: ApplyDependencies, record: UndoRecord, awaited: Awaited): Wait {
   const { host, holdFor, lastConnection } = dependencies;
-  const leftMs = awaited.untilMs - host.clock.monotonicMs();
+  const left = (): number => awaited.untilMs - host.clock.monotonicMs();
+  const leftMs = left();
   const since = lastConnection?.() ?? 0;
   return {
     sleep: holdFor ?? ((signal) => host.clock.sleep(leftMs, signal)),
+    leftMs: left,
     late: notConfirmed(),
     message: waitingMessage(record.operation, awaited, host.clock.nowMs() + leftMs),
     objection: (teller) => objectionTo(teller, awaited, since) ?? objectionToReach(teller, record),

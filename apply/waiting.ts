@@ -1,5 +1,6 @@
 /** Applies that wait for a word in this process: where they are found, and how they go on. */
-import type { ApplyAnswer } from "../contract/wire.ts";
+import type { ApplyAnswer, OperationAnswer } from "../contract/wire.ts";
+import type { Operation } from "../state/model.ts";
 import type { State } from "../state/open.ts";
 import type { Run } from "../state/runner.ts";
 import { type Hold, newHold, NOT_WAITING, type Teller, type Word } from "./hold.ts";
@@ -55,6 +56,15 @@ export async function resumeApply(
 
 /** The CA that becomes the node's if the change that waits is confirmed: its operators are let in until then. */
 export const newCaOf = (state: State): string | undefined => waiting.get(state)?.hold.current()?.newCa;
+
+/** With the time that is left to confirm it, where it waits for that. */
+export function withConfirmation(state: State, operation: Operation): OperationAnswer {
+  const apply = waiting.get(state);
+  const wait = apply?.run.id === operation.id ? apply.hold.current() : undefined;
+  if (wait?.leftMs === undefined) return operation;
+  const leftMs = Math.max(0, Math.round(wait.leftMs()));
+  return { ...operation, confirmation: { leftMs, needsNewCa: wait.newCa !== undefined } };
+}
 
 /** Somebody came with a certificate of the new CA: where that alone is what is waited for, it is done when this resolves. */
 export async function confirmByConnection(

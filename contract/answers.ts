@@ -37,7 +37,7 @@ export interface Answers {
   tryRegistryLogin: { 200: wire.LoginAnswer };
 
   listOperations: { 200: wire.OperationsAnswer };
-  getOperation: { 200: Operation; lines: Operation | wire.StreamMark };
+  getOperation: { 200: wire.OperationAnswer; lines: Operation | wire.StreamMark };
   confirmOperation: { 200: wire.ResumeAnswer };
   cancelOperation: { 200: wire.ResumeAnswer };
   retryOperation: { 200: wire.RetryAnswer };

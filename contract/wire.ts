@@ -348,6 +348,11 @@ export interface StreamMark {
 /** `synchronized`: a time server keeps it. `latest`: a later time, that this node had confirmed once. */
 export type TimeAnswer = { readonly now: string; readonly synchronized: boolean; readonly latest?: string };
 /** `next`: there are older ones; as `after` it asks for them. */
+export interface OperationAnswer extends Operation {
+  /** While a change waits to be confirmed: how long until it is taken back, and whether only the new CA can keep it. */
+  readonly confirmation?: { readonly leftMs: number; readonly needsNewCa: boolean };
+}
+
 export type OperationsAnswer = { readonly operations: readonly Operation[]; readonly next?: string };
 export type DisksAnswer = { readonly disks: readonly DiskAnswer[] };
 export type ServicesAnswer = { readonly services: readonly ServiceAnswer[] };

@@ -1,4 +1,5 @@
 import { TAKEN_BACK, type Word } from "../../apply/hold.ts";
+import { withConfirmation } from "../../apply/waiting.ts";
 import { isOver } from "../../state/model.ts";
 import type { Operation } from "../../state/model.ts";
 import { LIST_LIMIT } from "../../state/operations.ts";
@@ -44,7 +45,7 @@ export const OPERATION_ROUTES: readonly Route[] = [
       if (operation === undefined) return unknownOperation(context);
       return isTrue(context.query.get("follow"))
         ? streamOf(context, follow(context, operation.id))
-        : json(200, operation);
+        : json(200, withConfirmation(context.services.state, operation));
     },
   },
   {

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { waitingMessage } from "../../apply/confirmation.ts";
 import type { StoryNode } from "../../test/stories/story-node.ts";
 import { type Session, type Site, documentOf, openSite, sessionOf } from "../../test/support/ui.ts";
 
@@ -73,6 +74,21 @@ test("the time left is counted by the node's clock; keeping takes the name, taki
   await expect(session.call("keep", { ...asks, typed: "" })).rejects.toThrow("not the node's name");
   expect(await session.call("undo", asks)).toBe("taken back: everything is as before");
   expect([recorded(), node.state.operations.get(waits)?.phase]).toEqual([base, "cancelled"]);
+});
+
+test.each([
+  ["was read out of a message, whose words may change", "it waits", true],
+  ["is still read out of the message of a node that has no field for it", undefined, false],
+])("the time left %s", async (_, message, hasField) => {
+  const requester = { kind: "local" } as const;
+  if (hasField) await applyAtTerminal(changed, "--confirm-within", "1h");
+  else node.state.operations.begin({ kind: "apply", requester, version: "0.1.0", atMs: 0 });
+  const id = node.state.operations.running()?.id ?? "";
+  node.machine.clock.nowMs = () => Date.now() + 5 * 3_600_000;
+  node.state.operations.phase(id, "awaiting-confirmation", 0);
+  node.state.operations.message(id, message ?? waitingMessage(id, {}, Date.now() + 6 * 3_600_000), 0);
+  const { running } = await session.row("n1", (row) => row.running !== undefined);
+  expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
 });
 
 test("below admin nothing is offered, and nothing is sent", async () => {

@@ -1,9 +1,10 @@
 /** One look at one node: its status, and the operation that it is or was in the middle of. */
-import type { TimeAnswer } from "../../contract/wire.ts";
+import { readWaiting } from "../../apply/confirmation.ts";
+import type { OperationAnswer, TimeAnswer } from "../../contract/wire.ts";
 import { fail } from "../../kit/app-error.ts";
 import { ok } from "../../kit/result.ts";
 import { type Operation, isOver } from "../../state/model.ts";
-import { clientFor } from "../client.ts";
+import { type Client, clientFor } from "../client.ts";
 import type { Context } from "../context.ts";
 import { describe } from "../follow.ts";
 import { survey } from "../survey.ts";
@@ -42,15 +43,25 @@ export async function lookAt(
   }
 }
 
-/** The time left to confirm is counted by the node's clock, which may not be this machine's. */
 async function readOperation(context: Context, address: string, id: string): Promise<Watched | undefined> {
   const client = await clientFor(unattended(context, AbortSignal.timeout(ANSWER_WITHIN_MS)), address);
   if (!client.ok) return undefined;
   const answer = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
   if (!answer.ok) return undefined;
-  const operation = answer.value.json as Operation;
-  const watched = { operation, doing: describe(operation), atMs: context.clock.nowMs() };
-  const time = operation.phase === "awaiting-confirmation" ? await client.value.get("/v1/time") : undefined;
-  if (time?.ok !== true) return watched;
-  return { ...watched, aheadMs: Date.parse((time.value.json as TimeAnswer).now) - context.clock.nowMs() };
+  const operation = answer.value.json as OperationAnswer;
+  const confirmation = operation.confirmation ?? (await ofEarlierNode(context, client.value, operation));
+  return { operation, doing: describe(operation), atMs: context.clock.nowMs(), confirmation };
+}
+
+/** Such a node says the time in its message alone, and by its own clock, which may not be this machine's. */
+async function ofEarlierNode(
+  context: Context,
+  client: Client,
+  { phase, message = "" }: Operation,
+): Promise<Watched["confirmation"]> {
+  const waiting = phase === "awaiting-confirmation" ? readWaiting(message) : undefined;
+  if (waiting === undefined) return undefined;
+  const time = await client.get("/v1/time");
+  const nowMs = time.ok ? Date.parse((time.value.json as TimeAnswer).now) : context.clock.nowMs();
+  return { leftMs: waiting.untilMs - nowMs, needsNewCa: waiting.needsNewCa };
 }

@@ -1,4 +1,4 @@
-import type { NodeAnswer } from "../../../contract/wire.ts";
+import type { NodeAnswer, OperationAnswer } from "../../../contract/wire.ts";
 import type { AppError } from "../../../kit/app-error.ts";
 import type { Result } from "../../../kit/result.ts";
 import type { Operation } from "../../../state/model.ts";
@@ -9,8 +9,8 @@ export interface Watched {
   /** How far it is, in words. */
   readonly doing: string;
   readonly atMs: number;
-  /** By how much the node's clock is ahead of this machine's, where it waits to be confirmed. */
-  readonly aheadMs?: number;
+  /** As it was at `atMs`. */
+  readonly confirmation?: OperationAnswer["confirmation"];
 }
 
 /** What came of asking a node, and when by this machine's clocks. */

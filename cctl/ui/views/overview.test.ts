@@ -1,11 +1,10 @@
 import { expect, test } from "bun:test";
-import { waitingMessage } from "../../../apply/confirmation.ts";
 import type { NodeAnswer } from "../../../contract/wire.ts";
 import { fail } from "../../../kit/app-error.ts";
 import { ok } from "../../../kit/result.ts";
 import type { Operation } from "../../../state/model.ts";
 import type { Line } from "../model.ts";
-import type { Look, Seen } from "./look.ts";
+import type { Look, Seen, Watched } from "./look.ts";
 import { overviewOf } from "./overview.ts";
 
 const well: NodeAnswer = {
@@ -26,10 +25,12 @@ function seen(look: Partial<Look>, name = "n1"): Seen {
   return { address: name, name, looks: 1, look: whole, ageMs: 1_000, isStale: false };
 }
 
-function watching(more: Partial<Operation>): Partial<Look> {
+function watching(more: Partial<Operation>, confirmation?: Watched["confirmation"]): Partial<Look> {
   const requester = { kind: "local" } as const;
   const base = { id: "op1", kind: "apply", steps: [], requester, version: "", createdAtMs: 0 } as const;
-  return { watched: { operation: { ...base, phase: "awaiting-confirmation", ...more }, doing: "apply", atMs: 0 } };
+  return {
+    watched: { operation: { ...base, phase: "awaiting-confirmation", ...more }, doing: "apply", atMs: 0, confirmation },
+  };
 }
 
 const rowOf = (look: Partial<Look>) => overviewOf([seen(look)], "admin").nodes[0];
@@ -81,19 +82,17 @@ test("a first boot is work, not a fault; a node that nobody gave a document is t
 });
 
 test("what this certificate can't confirm has no button for it", () => {
-  const newCa = { operatorCA: "" } as never;
-  const running = (message: string) => rowOf(watching({ message }))?.running;
-  expect(running(waitingMessage("op1", {}, 60_000))).toMatchObject({ leftMs: 59_000, canKeep: true });
-  for (const awaited of [{ newCa }, { newCa, isByConnection: true as const }])
-    expect(running(waitingMessage("op1", awaited, 60_000))).toMatchObject({ leftMs: 59_000, canKeep: false });
-  expect(running("written; waiting until every controller has it")).toMatchObject({
+  const running = (confirmation?: Watched["confirmation"]) => rowOf(watching({}, confirmation))?.running;
+  expect(running({ leftMs: 60_000, needsNewCa: false })).toMatchObject({ leftMs: 59_000, canKeep: true });
+  expect(running({ leftMs: 60_000, needsNewCa: true })).toMatchObject({ leftMs: 59_000, canKeep: false });
+  expect(running()).toMatchObject({
     canKeep: false,
     canTakeBack: true,
   });
 });
 
 test("the time runs on while the change has cut the node off, and that it was taken back is told", () => {
-  const cutOff = { ...watching({ message: waitingMessage("op1", {}, 60_000) }), status: fail("unreachable", "silent") };
+  const cutOff = { ...watching({}, { leftMs: 60_000, needsNewCa: false }), status: fail("unreachable", "silent") };
   expect(rowOf(cutOff)?.running).toMatchObject({ leftMs: 59_000, canKeep: false, canTakeBack: false });
   expect(faultsOf(watching({ phase: "rolled-back", failureReason: "it was not confirmed in time" }))).toEqual([
     ["apply rolled-back", "it was not confirmed in time", "cctl operations n1 op1 says how far it came"],
