@@ -1,6 +1,6 @@
 /** The commands that make a node do one thing. */
 import { type AppError, fail } from "../kit/app-error.ts";
-import { type Result, ok } from "../kit/result.ts";
+import { type Result, err, ok } from "../kit/result.ts";
 import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../contract/wire.ts";
 import { agree } from "./agree.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";
@@ -9,6 +9,7 @@ import { type Client, clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { followOperation } from "./follow.ts";
 import { jsonPrintable, printable } from "./printable.ts";
+import { checkRestartable, K0S_UNITS } from "./units.ts";
 
 const nodeFlag: FlagSpec = {
   name: "node",
@@ -22,6 +23,7 @@ export const actingCommands: readonly CctlCommand[] = [
     operands: "ADDR [UNIT]",
     summary: "restart k0scontroller or k0sworker",
     flags: [{ name: "unit", short: "u", value: "UNIT", help: "in place of the operand, as logs takes it" }],
+    values: () => ({ UNIT: K0S_UNITS }),
     run: restart,
   },
   {
@@ -88,7 +90,7 @@ export const actingCommands: readonly CctlCommand[] = [
 ];
 
 async function restart(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [node, operand] = given.positionals;
+  const [node = "", operand] = given.positionals;
   const unit = given.flags.get("unit") ?? operand ?? "";
   if (unit === "") {
     const hint = `cctl restart ${node} k0scontroller, or k0sworker; the whole machine: cctl reboot ${node}`;
@@ -96,9 +98,18 @@ async function restart(context: Context, given: Arguments): Promise<Result<numbe
   }
   if (operand !== undefined && operand !== unit)
     return fail("usage", `restart takes one UNIT, got ${operand} and ${unit}`);
-  const asked = await act(context, given, `/v1/services/${encodeURIComponent(unit)}/restart`, `restart ${unit} on`);
-  if (asked.ok || asked.error.hint !== undefined || unit.startsWith("k0s")) return asked;
-  return { ok: false, error: { ...asked.error, hint: `cctl services ${node} says which can be restarted` } };
+  const client = await clientFor(context, node);
+  if (!client.ok) return client;
+  // Nobody is asked in vain; a script gets the node's own refusal.
+  const isAsking = !context.isAgreed && context.io.ask !== undefined;
+  const known = isAsking ? await checkRestartable(client.value, unit) : ok(undefined);
+  if (!known.ok) return known;
+  const path = `/v1/services/${encodeURIComponent(unit)}/restart`;
+  const asked = await actOn(context, client.value, path, `restart ${unit} on`);
+  if (asked.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(asked.error.code))
+    return asked;
+  const why = await checkRestartable(client.value, unit);
+  return why.ok || why.error.hint === undefined ? asked : err({ hint: why.error.hint, ...asked.error });
 }
 
 const nodeBody = (given: Arguments): object => {
@@ -209,17 +220,25 @@ async function act(
   question: string,
 ): Promise<Result<number, AppError>> {
   const client = await clientFor(context, given.positionals[0] ?? "");
-  if (!client.ok) return client;
-  const agreed = await agree(context, `${question} ${client.value.label}`);
+  return client.ok ? actOn(context, client.value, path, question) : client;
+}
+
+async function actOn(
+  context: Context,
+  client: Client,
+  path: string,
+  question: string,
+): Promise<Result<number, AppError>> {
+  const agreed = await agree(context, `${question} ${client.label}`);
   if (!agreed.ok) return agreed;
-  const answer = await client.value.post(path, {});
+  const answer = await client.post(path, {});
   if (!answer.ok) return answer;
   if (context.output === "json" && answer.value.body !== "")
     context.io.out(`${jsonPrintable(answer.value.body.trimEnd())}\n`);
   const operation = operationOf(answer.value.json);
   return operation === undefined || path.startsWith("/v1/lifecycle/")
     ? done(context, "asked for")
-    : watch(context, client.value, operation);
+    : watch(context, client, operation);
 }
 
 async function watch(context: Context, client: Client, id: string): Promise<Result<number, AppError>> {

@@ -16,6 +16,7 @@ import { ownBackupKey, readBackupKey } from "./backup-key.ts";
 import { type Client, clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { followOperation } from "./follow.ts";
+import { needFolderOf } from "./new-file.ts";
 import { printable } from "./printable.ts";
 import { backupsText, manifestText } from "./text/backup.ts";
 
@@ -173,8 +174,10 @@ async function fetchStored(context: Context, { positionals: [node = "", wanted],
   return ok(exitStatus.done);
 }
 
-async function refuseTaken({ files }: Context, file: string): Promise<Result<void, AppError>> {
-  const there = await files.stat(file, { noFollow: true });
+async function refuseTaken(context: Context, file: string): Promise<Result<void, AppError>> {
+  const folder = await needFolderOf(context, file);
+  if (!folder.ok) return folder;
+  const there = await context.files.stat(file, { noFollow: true });
   if (!there.ok) return there;
   return there.value === null
     ? ok(undefined)
@@ -197,7 +200,7 @@ async function save(
   const query = sender === undefined ? "" : `?sender=${encodeURIComponent(sender)}`;
   const bytes = await client.download(`/v1/backup/${name}${query}`, MAX_BACKUP_BYTES);
   if (!bytes.ok) {
-    const hint = `\`cctl backup fetch NODE ${name}${sender === undefined ? "" : ` --sender ${sender}`}\` tries again`;
+    const hint = `\`cctl backup fetch ${client.name} ${name}${sender === undefined ? "" : ` --sender ${sender}`}\` tries again`;
     return bytes.error.code === "unreachable" ? { ok: false, error: { ...bytes.error, hint } } : bytes;
   }
   const written = await context.files.write(file, bytes.value, { mode: 0o600 });

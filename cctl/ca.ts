@@ -11,7 +11,7 @@ import { type ApiAnswer, type Client, clientFor } from "./client.ts";
 import { refuseWhileWaiting } from "./confirm.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { judge } from "./follow.ts";
-import { type KnownNode, namedFirst } from "./pins.ts";
+import { type KnownNode, namedFirst, saidOf } from "./pins.ts";
 import { printable } from "./printable.ts";
 import { askEach, changeEach, type NodeChange, nodesOf, runningDocument, unlessAway } from "./several/each-node.ts";
 import { openStore, type Store } from "./store.ts";
@@ -159,8 +159,8 @@ async function rotateOne(context: Context, next: NewCa, address: string): Promis
   const kept = await connect(asNew(context, next), address, operation);
   if (kept.ok) return made;
   return fail(kept.error.code, `${client.value.label} could not be reached with the new CA`, {
-    cause: kept.error,
-    hint: `it obeys the old one again within ten minutes; cctl cancel ${address} undoes it at once`,
+    cause: saidOf(client.value.label, kept.error),
+    hint: `it obeys the old one again within ten minutes; cctl cancel ${client.value.name} undoes it at once`,
   });
 }
 

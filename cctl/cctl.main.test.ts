@@ -44,6 +44,8 @@ describe("usage", () => {
     [["disk"], 2, "cctl: disk needs replace or add\n  hint: cctl disk --help\n"],
     [["luks"], 2, "cctl: luks needs recovery or unlock\n"],
     [["luks", "open"], 2, "cctl: no command 'luks open'"],
+    [["access", "ssh"], 2, "cctl: access ssh needs add or list or revoke\n"],
+    [["access", "ssh", "remove"], 2, "cctl: no command 'access ssh remove'\n  hint: did you mean access ssh revoke?\n"],
     [["status"], 2, "cctl: no node is known here yet"],
     [["health"], 2, "cctl: health needs ADDR"],
     [["restart", "a"], 2, "cctl: restart needs a UNIT"],

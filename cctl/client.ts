@@ -11,7 +11,8 @@ import { type HttpCall, openConnection } from "../client/connection.ts";
 import type { Context } from "./context.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { catchingUp } from "./revocation/catch-up.ts";
-import { labelOf, notKnown } from "./pins.ts";
+import { answerWithOwnName, lineWithOwnName } from "./own-name.ts";
+import { labelOf, notKnown, typedAs } from "./pins.ts";
 
 export const connectTimeoutMs = 10_000;
 /** An apply answers only when k0s is back, or when the old files are. */
@@ -24,6 +25,7 @@ export interface ApiAnswer {
   readonly headers: ReadonlyMap<string, string>;
   /** Verbatim. */
   readonly body: string;
+  /** For text, the commands that it suggests have the node's name in them. */
   readonly json: unknown;
 }
 
@@ -71,7 +73,7 @@ export async function clientFor(
     return known.ok ? err(notKnown(known.value, node, `${where} was not enrolled from here`, hint)) : known;
   }
   const label = labelOf(pinned);
-  const name = pinned.name ?? where;
+  const name = typedAs(pinned);
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
   const catchUp = catchingUp(context, pinned, (quiet) => clientFor(quiet, node, { isUpgrading: true }));
@@ -118,7 +120,12 @@ export async function clientFor(
       const answer = await call({ method: "GET", path, onBytes, idleTimeoutMs: answerTimeoutMs });
       return answer.ok ? ok(Buffer.concat(pieces)) : answer;
     },
-    stream: (path, onLine, idleTimeoutMs = answerTimeoutMs) => call({ method: "GET", path, onLine, idleTimeoutMs }),
+    stream(path, onLine, idleTimeoutMs = answerTimeoutMs) {
+      // A journal is shown as it was written.
+      const isVerbatim = context.output !== "text" || path.startsWith("/v1/logs");
+      const named = (line: string): void => onLine(lineWithOwnName(line, name));
+      return call({ method: "GET", path, onLine: isVerbatim ? onLine : named, idleTimeoutMs });
+    },
     async post(path, body, headers = {}) {
       if (!isUpgrading) {
         // What a node of another time makes of a write is anybody's guess; reading its version harms nothing.
@@ -200,9 +207,10 @@ function judge(
       return fail("protocol", `${where} answered something that is no JSON`);
     }
   }
-  if (answer.status < 300) return ok({ ...answer, json });
+  const named = answer.body.includes("cctl ") ? answerWithOwnName(json, where) : json;
+  if (answer.status < 300) return ok({ ...answer, json: context.output === "text" ? named : json });
   if (context.output === "json" && answer.body !== "") context.io.out(`${jsonPrintable(answer.body.trimEnd())}\n`);
-  const error = refusal(where, answer.status, json);
+  const error = refusal(where, answer.status, named);
   const reason = typeof json === "object" && json !== null && "reason" in json ? json.reason : undefined;
   if (reason !== "certificate-expired" && reason !== "ca-expired") return { ok: false, error };
   // Here it is valid, or nothing would have been sent.

@@ -116,11 +116,11 @@ function flagHint(flag: string, command: Usage | undefined): string {
   return near === undefined ? helpOf(command) : asking([`--${near}`]);
 }
 
-function nearVerb(word: string | undefined, family: readonly Usage[]): string | undefined {
-  const verbs = family.map(({ words }) => words[1] ?? "");
+function nearVerb(word: string | undefined, family: readonly Usage[], at = 1): string | undefined {
+  const verbs = family.map(({ words }) => words[at] ?? "");
   const near =
     word === undefined ? undefined : nearest(word === "ls" ? "list" : word === "rm" ? "remove" : word, verbs);
-  return near === undefined ? undefined : asking([`${family[0]?.words[0]} ${near}`]);
+  return near === undefined ? undefined : asking([`${family[0]?.words.slice(0, at).join(" ")} ${near}`]);
 }
 
 function unknown(
@@ -133,11 +133,13 @@ function unknown(
     const meant = probablyMeant(positionals, all);
     return fail("usage", `no command '${first}'`, { hint: meant.length === 0 ? helpOf() : asking(meant) });
   }
-  const verbs = family.map(({ words }) => words.slice(1).join(" ")).join(" or ");
-  if (second === undefined) return fail("usage", `${first} needs ${verbs}`, { hint: `cctl ${first} --help` });
-  return fail("usage", `no command '${first} ${second}'`, {
-    hint: nearVerb(second, family) ?? `${first} needs ${verbs}`,
-  });
+  // `access ssh` has verbs of its own.
+  const deeper = family.filter(({ words }) => words[1] === second);
+  const [meant, at] = deeper.length > 0 ? [deeper, 2] : [family, 1];
+  const [known, verb] = [positionals.slice(0, at).join(" "), positionals[at]];
+  const needs = `${known} needs ${meant.map(({ words }) => words.slice(at).join(" ")).join(" or ")}`;
+  if (verb === undefined) return fail("usage", needs, { hint: `cctl ${known} --help` });
+  return fail("usage", `no command '${known} ${verb}'`, { hint: nearVerb(verb, meant, at) ?? needs });
 }
 
 function probablyMeant([first = "", ...rest]: readonly string[], all: readonly Usage[]): readonly string[] {

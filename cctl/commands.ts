@@ -76,6 +76,7 @@ const completionCommand: CctlCommand = {
   operands: "SHELL",
   summary: "for bash, zsh or fish: load its output",
   flags: [],
+  values: () => ({ SHELL: [...scripts.keys()] }),
   async run(context, given) {
     const text = scripts.get(given.positionals[0] ?? "");
     if (text === undefined) return fail("usage", "completions are there for bash, zsh and fish");

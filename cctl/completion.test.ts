@@ -42,8 +42,27 @@ test.each([
   ["upgrade n1 ./", ":files"],
   ["upgrade n1 --via n", "n1 n2"],
   ["validate ", ":files"],
+  ["logs n1 --level w", "warning"],
+  ["logs n1 --level=e", "--level=error"],
+  ["logs n1 -u k", "k0scontroller k0sworker kernel"],
+  ["restart n1 ", "k0scontroller k0sworker"],
+  ["explain cluster.nam", "cluster.name"],
+  ["completion z", "zsh"],
+  ["disk replace n1 data --new ", ""],
   ["--dir ~/lab status ", "lab1"],
   ["status --dir=/damaged ", ""],
 ])("after '%s': %s", async (line, wanted) => {
   expect(await offered(line)).toBe(wanted);
+});
+
+test("no names after pki revoke: those that can be revoked, and that a shell may put into a line", async () => {
+  const host = fakeHost({ nowMs: Date.now() });
+  await runCctl(host, ["pki", "init"]);
+  for (const [at, name] of ["bob", "eve", "x y"].entries()) {
+    const issued = await runCctl(host, ["pki", "issue", "--to", `/s${at}`, "--name", name, "--role", "readonly"]);
+    expect(issued.status).toBe(0);
+  }
+  await runCctl(host, ["pki", "revoke", "eve", "--yes"]);
+  expect((await runCctl(host, ["__complete", "pki", "revoke", ""])).out).toBe("bob\n");
+  expect((await runCctl(host, ["__complete", "pki", "revoke", "--serial", ""])).out).toMatch(/^([0-9a-f]+\n){2}$/);
 });

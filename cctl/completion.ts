@@ -4,8 +4,9 @@
  */
 import { type FlagSpec, parseArguments } from "./arguments.ts";
 import { commandOf, flagsFor } from "./command-line.ts";
-import { COMPLETE, type Usage, globalFlags } from "./context.ts";
-import { type PinnedNode, isName } from "./pins.ts";
+import { COMPLETE, type Usage, type Values, globalFlags } from "./context.ts";
+import { type PinnedNode, eachOnce, isName } from "./pins.ts";
+import type { Store } from "./store.ts";
 
 /** In place of candidates: the shell completes file names. */
 const FILES = ":files";
@@ -70,6 +71,14 @@ complete -f -a '(__cctl_complete)' -c cctl
 type Candidate = readonly [word: string, note?: string];
 type Offer = readonly Candidate[] | typeof FILES;
 
+interface Known {
+  readonly nodes: readonly PinnedNode[];
+  readonly values: Values;
+}
+
+/** A shell puts the word into the line as it is. */
+const isPlain = (word: string): boolean => /^[\w.:@[\]-]+$/.test(word);
+
 /** The store that the line names so far. */
 export function dirIn(typed: readonly string[]): string | undefined {
   const before = typed.slice(0, -1);
@@ -78,9 +87,15 @@ export function dirIn(typed: readonly string[]): string | undefined {
 }
 
 /** `typed` ends with the word under the cursor. A line for each candidate, with a note behind a tab. */
-export function complete(typed: readonly string[], commands: readonly Usage[], nodes: readonly PinnedNode[]): string {
-  const word = typed.at(-1) ?? "";
-  const offer = offerFor(typed.slice(0, -1), word, commands, nodes);
+export async function complete(
+  typed: readonly string[],
+  commands: readonly Usage[],
+  store: Store | undefined,
+): Promise<string> {
+  const [before, word] = [typed.slice(0, -1), typed.at(-1) ?? ""];
+  const pins = await store?.nodes();
+  const values = (await flagsFor(before, commands).meant?.values?.(store)) ?? {};
+  const offer = offerFor(before, word, commands, { nodes: pins?.ok === true ? eachOnce(pins.value) : [], values });
   if (offer === FILES) return `${FILES}\n`;
   return [...new Map(offer.map(([text, note]) => [text, note]))]
     .filter(([text]) => text.startsWith(word))
@@ -88,20 +103,15 @@ export function complete(typed: readonly string[], commands: readonly Usage[], n
     .join("");
 }
 
-function offerFor(
-  before: readonly string[],
-  word: string,
-  commands: readonly Usage[],
-  nodes: readonly PinnedNode[],
-): Offer {
+function offerFor(before: readonly string[], word: string, commands: readonly Usage[], known: Known): Offer {
   const { meant, specs } = flagsFor(before, commands);
   const flagOf = (text = ""): FlagSpec | undefined =>
     specs.find(({ name, short }) => text === `--${name}` || (short !== undefined && text === `-${short}`));
   const waiting = flagOf(before.at(-1))?.value;
-  if (waiting !== undefined) return valuesOf(waiting, nodes);
+  if (waiting !== undefined) return valuesOf(waiting, known);
   if (word.startsWith("--") && word.includes("=")) {
     const [flag] = word.split("=");
-    const values = valuesOf(flagOf(flag)?.value ?? "", nodes);
+    const values = valuesOf(flagOf(flag)?.value ?? "", known);
     return values === FILES ? values : values.map(([text]) => [`${flag}=${text}`]);
   }
   if (word.startsWith("-")) {
@@ -117,7 +127,7 @@ function offerFor(
   const command = commandOf(positionals, commands);
   if (command === undefined || isHelp) return next;
   const operands = positionals.slice(command.words.length);
-  const offers = operandsAt(command, operands.length).map((operand) => valuesOf(operand, nodes));
+  const offers = operandsAt(command, operands.length).map((operand) => valuesOf(operand, known));
   const words = offers.flatMap((offer) => (offer === FILES ? [] : offer)).filter(([text]) => !operands.includes(text));
   const found = [...next, ...words];
   return offers.includes(FILES) && !found.some(([text]) => text.startsWith(word)) ? FILES : found;
@@ -145,14 +155,13 @@ function operandsAt({ operands }: Usage, at: number): readonly string[] {
 }
 
 /** By what the help calls the value. */
-function valuesOf(value: string, nodes: readonly PinnedNode[]): Offer {
+function valuesOf(value: string, { nodes, values }: Known): Offer {
+  const own = values[value];
+  if (own !== undefined) return own.filter(isPlain).map((word) => [word]);
   if (/^(ADDR|PEER|OLD|NEW|CONTROLLER)$/.test(value)) {
-    // A shell puts the word into the line as it is.
-    const plain = nodes.filter(({ address }) => /^[\w.:[\]-]+$/.test(address));
+    const plain = nodes.filter(({ address }) => isPlain(address));
     return plain.map(({ name, address }) => (name !== undefined && isName(name) ? [name, address] : [address]));
   }
-  if (/FILE|FOLDER|PATH/.test(value)) return FILES;
-  if (value === "SHELL") return [...scripts.keys()].map((shell) => [shell]);
-  if (value === "UNIT") return [["k0scontroller"], ["k0sworker"]];
+  if (/FILE|FOLDER/.test(value)) return FILES;
   return /^[a-z]+(\|[a-z]+)+$/.test(value) ? value.split("|").map((choice) => [choice]) : [];
 }

@@ -44,7 +44,12 @@ export interface Usage {
   readonly operands: string;
   readonly summary: string;
   readonly flags: readonly FlagSpec[];
+  /** What Tab offers for operands and values that are this command's own. */
+  readonly values?: (store: Store | undefined) => Values | Promise<Values>;
 }
+
+/** By what the help calls them. */
+export type Values = Readonly<Record<string, readonly string[]>>;
 
 export interface CctlCommand extends Usage {
   readonly run: (context: Context, given: Arguments) => Promise<Result<number, AppError>>;

@@ -14,6 +14,7 @@ import { readDocument } from "./document-file.ts";
 import { printAnswer } from "./answers.ts";
 import { isYes, learnFingerprint } from "./fingerprint.ts";
 import { pinWithName } from "./naming.ts";
+import { typedAs } from "./pins.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { tellClaimed } from "./revocation/revoke.ts";
 import { newNodeSecrets, secretFlag, takesNoSecrets, tooOldForSecrets } from "./secrets.ts";
@@ -103,13 +104,16 @@ async function enroll(context: Context, given: Arguments): Promise<Result<number
   const called = { chosen: given.flags.get("name"), suggested: document?.value.name };
   const pinned = await pinWithName(context, { typed, target: target.value, fingerprint: pin.fingerprint, ...called });
   if (!pinned.ok) return pinned;
-  await tellClaimed(context, { ...pin, ...(pinned.value !== undefined && { name: pinned.value }) });
+  const claimed = { ...pin, ...(pinned.value !== undefined && { name: pinned.value }) };
+  await tellClaimed(context, claimed);
   const result: ApiAnswer = { ...answer.value, json: parseJson(answer.value.body) };
   printAnswer<EnrollAnswer>(context, result, ({ operation }) => {
-    const node = printable(pinned.value ?? where);
+    const node = typedAs(claimed);
     const next =
       operation === undefined ? `cctl status ${node}` : `cctl operations ${node} ${printable(operation)} --follow`;
-    return `${where} is yours; it is known by ${fingerprint.value}\nNext: ${next}\n`;
+    const sent =
+      file === undefined ? "" : `it has taken the document of ${file === "-" ? "standard input" : printable(file)}\n`;
+    return `${where} is yours; it is known by ${fingerprint.value}\n${sent}Next: ${next}\n`;
   });
   return ok(exitStatus.done);
 }

@@ -8,6 +8,7 @@ import type { Arguments } from "./arguments.ts";
 import { type Client, clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { followOperation } from "./follow.ts";
+import { saidOf } from "./pins.ts";
 import { printable } from "./printable.ts";
 import { type Controller, checkMembers, leaderLast, leaderOf } from "./several/controllers.ts";
 
@@ -129,11 +130,12 @@ function stopped(
   left: readonly Node[],
 ): Result<never, AppError> {
   if (nodes.length === 1) return { ok: false, error };
+  const cause = saidOf(node.label, error);
   return fail(error.code, `${node.label} could not hand over; the others were not touched`, {
-    cause: error,
+    cause,
     details: [
       ...done.map(({ label }) => `${label}: handed over`),
-      `${node.label}: ${formatError(error).split("\n")[0] ?? error.message}`,
+      `${node.label}: ${formatError(cause).split("\n")[0] ?? cause.message}`,
       ...left.map(({ label }) => `${label}: as before`),
     ],
     hint: "name all of them again when that is mended: what is handed over stays so",

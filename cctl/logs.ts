@@ -1,7 +1,7 @@
 /** The commands that read what a node wrote down, line by line: its events, its audit and its journal. */
 import { LEVELS, levelNamed } from "../k0s/fold-line.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
-import { type Result, ok } from "../kit/result.ts";
+import { type Result, err, ok } from "../kit/result.ts";
 import type { AuditLine, EventsLine, LogLine } from "../contract/wire.ts";
 import { printLine } from "./answers.ts";
 import type { Arguments, FlagSpec } from "./arguments.ts";
@@ -11,6 +11,7 @@ import { printable } from "./printable.ts";
 import { readStream, type StreamOrder } from "./read-stream.ts";
 import { auditLine, eventLine } from "./text/lists.ts";
 import { foldedLine, rawLine } from "./text/log-line.ts";
+import { K0S_UNITS, OTHER_LOGS, withNearLog } from "./units.ts";
 
 const follow: FlagSpec = { name: "follow", short: "f", help: "go on as more comes, also over a restart of the node" };
 const since: FlagSpec = {
@@ -50,6 +51,7 @@ export const logCommands: readonly CctlCommand[] = [
       since,
       follow,
     ],
+    values: () => ({ LEVEL: LEVELS, UNIT: [...K0S_UNITS, ...OTHER_LOGS] }),
     run: logs,
   },
 ];
@@ -59,11 +61,17 @@ async function logs(context: Context, given: Arguments): Promise<Result<number, 
   if (!query.ok) return query;
   const toText = given.flags.has("raw") ? rawLine : (line: LogLine) => foldedLine(line, context.paint);
   const read = await lines(context, given, { path: "/v1/logs", query: query.value }, toText);
+  if (read.ok) return read;
+  // A line that the first release took ends as it did there: `--lines 0` with 1.
+  if (read.error.code === "invalid-query" && given.flags.has("grep")) return err({ ...read.error, code: "usage" });
   // The words of the first release.
-  if (read.ok || !read.error.message.includes("is not one of this node's services")) return read;
+  if (!read.error.message.includes("is not one of this node's services")) return read;
   return {
     ok: false,
-    error: { ...read.error, hint: "it runs an earlier release: the kernel and other units need an upgrade" },
+    error: {
+      ...read.error,
+      hint: read.error.hint ?? "it runs an earlier release: the kernel and other units need an upgrade",
+    },
   };
 }
 
@@ -117,6 +125,7 @@ async function lines<T>(
     },
   );
   if (read.ok) return ok(exitStatus.done);
+  if (read.error.code === "unknown-unit") return err(await withNearLog(client.value, query["unit"] ?? "", read.error));
   // Ctrl-C is how one stops following.
   return read.error.code === "interrupted" ? ok(exitStatus.done) : read;
 }

@@ -4,7 +4,7 @@ import type { AppError } from "../kit/app-error.ts";
 import { formatAddress } from "../kit/node-address.ts";
 import type { Result } from "../kit/result.ts";
 import type { Context } from "./context.ts";
-import { type PinnedNode, type Target, isCalled } from "./pins.ts";
+import { NAME_WANTED, type PinnedNode, type Target, isCalled, isName } from "./pins.ts";
 import { printable } from "./printable.ts";
 
 const ANSWER_WITHIN_MS = 3_000;
@@ -47,8 +47,14 @@ export async function pinWithName(context: Context, node: Newcomer): Promise<Res
         : `${before.name} was known at this address; if it is elsewhere now: cctl trust ADDR --name ${before.name} --fingerprint ${before.fingerprint}`,
     );
   }
-  for (const { address: other } of pinned.value === undefined ? own : []) {
-    if (other !== address) note(`it is known at ${other} too; if it has left that address: cctl forget ${other}`);
+  for (const { address: other, name: was } of own.filter((each) => each.address !== address)) {
+    if (was !== undefined && was === pinned.value) note(`${was} has moved from ${other} to ${address}`);
+    else if (was !== undefined || pinned.value === undefined)
+      note(`it is known at ${other} too; if it has left that address: cctl forget ${other}`);
+  }
+  // The first release took any name, so it is not refused as `cctl rename` refuses it.
+  if (node.chosen !== undefined && !isName(node.chosen)) {
+    note(`'${node.chosen}' is hard to use as a name: wanted ${NAME_WANTED}; cctl rename ${address} NAME gives it one`);
   }
   if (alive !== undefined) {
     note(`${wanted} stays the node that answers at ${alive.address}; name this one: cctl rename ${address} NAME`);

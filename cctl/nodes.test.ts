@@ -135,13 +135,45 @@ describe("names", () => {
       0,
       "NAME ADDRESS ROLE CLUSTER PHASE RELEASE CONFIG HEALTH",
       `n1 ${n1.address} worker shop in-service 0.1.0 in-sync healthy`,
-      "n2 127.0.0.1:1 - - - - - refuses the connection",
+      "n2 127.0.0.1:1 - - - - - unreachable",
       "",
     ]);
+    expect(ran.err).toBe("cctl: n2 (127.0.0.1:1) refuses the connection\n");
     expect(JSON.parse((await cctl("nodes -ojson")).out).nodes).toMatchObject([
       { ...pin(n1, "n1"), status: statusOf("n1") },
       { ...pin(dead, "n2"), error: { code: "unreachable" } },
     ]);
+  });
+
+  test("a whole refusal stood in the column HEALTH", async () => {
+    const { cctl } = await knowing({ n1: await start("n1", { error: "the client certificate was revoked" }) });
+    const ran = await cctl("nodes");
+    expect([ran.out, ran.err]).toEqual([
+      expect.stringMatching(/- +not-authorised\n$/),
+      "cctl: n1: the client certificate was revoked\n",
+    ]);
+  });
+
+  test("trust did not say that a known node has moved", async () => {
+    const n1 = await start("n1");
+    const { cctl } = await knowing({ n1: { ...n1, address: dead.address } });
+    expect((await cctl(`trust ${n1.address}`)).err).toBe(
+      `cctl: note: n1 has moved from ${dead.address} to ${n1.address}\n`,
+    );
+    expect((await cctl(`trust ${n1.address}`)).err).toBe("");
+  });
+
+  test("enroll took a name that rename refuses in silence, and did not say that it sent the document", async () => {
+    const { address, fingerprint } = await start("n1");
+    const { cctl } = await knowing({});
+    const ran = await cctl(`enroll ${address} --fingerprint ${fingerprint} --name a;b -f /n1.yaml`);
+    expect([ran.status, ran.err]).toEqual([0, expect.stringContaining("'a;b' is hard to use as a name")]);
+    expect(ran.out).toEndWith(`it has taken the document of /n1.yaml\nNext: cctl status ${address}\n`);
+  });
+
+  test.each(["status", "pki export", "access ssh list"])("%s had its own words for no node known", async (line) => {
+    const { cctl } = await knowing({});
+    expect(await cctl(line)).toMatchObject({ status: 2, err: expect.stringContaining("no node is known here yet") });
   });
 
   test("a mistyped name was taken for an address to enroll", async () => {

@@ -4,7 +4,7 @@ import { type Result, err, ok } from "../kit/result.ts";
 import { printValue } from "./answers.ts";
 import type { Arguments } from "./arguments.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
-import { NONE_KNOWN, type PinnedNode, eachOnce, isName, labelOf, notKnown } from "./pins.ts";
+import { NAME_WANTED, NONE_KNOWN, type PinnedNode, eachOnce, isName, labelOf, notKnown } from "./pins.ts";
 import { printable, table } from "./printable.ts";
 import { type Sighting, survey } from "./survey.ts";
 
@@ -51,15 +51,23 @@ async function list(context: Context): Promise<Result<number, AppError>> {
     ...(status.ok ? { status: status.value.node } : { error: status.error }),
   }));
   const head = ["NAME", "ADDRESS", "ROLE", "CLUSTER", "PHASE", "RELEASE", "CONFIG", "HEALTH"];
-  return show(context, nodes, head, seen.value.map(rowOf));
+  const shown = show(context, nodes, head, seen.value.map(rowOf));
+  for (const { status } of context.output === "text" ? seen.value : []) {
+    if (!status.ok) context.io.err(`cctl: ${printable(status.error.message, "line-feeds")}\n`);
+  }
+  return shown;
 }
+
+/** By the code of its error, in place of a node's health. The sentence follows the table. */
+const ABSENCES: ReadonlyMap<string, string> = new Map([
+  ["unreachable", "unreachable"],
+  ["not-authorised", "not-authorised"],
+  ["wrong-peer", "other-fingerprint"],
+]);
 
 function rowOf({ pinned, status }: Sighting): readonly string[] {
   const who = [pinned?.name ?? "-", pinned?.address ?? "-"];
-  if (!status.ok) {
-    const why = status.error.message.replace(`${pinned === undefined ? "" : labelOf(pinned)} `, "");
-    return [...who, "-", "-", "-", "-", "-", why];
-  }
+  if (!status.ok) return [...who, "-", "-", "-", "-", "-", ABSENCES.get(status.error.code) ?? "unknown"];
   const { role = "-", cluster = "-", phase, os, config, health } = status.value.node;
   return [...who, role, cluster, phase, os.booted.version, config.state, health.verdict];
 }
@@ -87,7 +95,7 @@ async function find({ store }: Context, text: string): Promise<Result<PinnedNode
 async function rename(context: Context, given: Arguments): Promise<Result<number, AppError>> {
   const [text = "", name = ""] = given.positionals;
   if (!isName(name)) {
-    return fail("usage", `'${name}' is no name: wanted letters, digits, '-', '_' and '.', and no IP address`);
+    return fail("usage", `'${name}' is no name: wanted ${NAME_WANTED}`);
   }
   const node = await find(context, text);
   if (!node.ok) return node;

@@ -18,7 +18,15 @@ export const offlineUsages: readonly Usage[] = [
     flags: [],
   },
   { words: ["schema"], operands: "", summary: "the JSON Schema of the document, for editors", flags: [] },
-  { words: ["explain"], operands: "FIELD", summary: "what a field of the document is", flags: [] },
+  {
+    words: ["explain"],
+    operands: "FIELD",
+    summary: "what a field of the document is",
+    flags: [],
+    values: async () => ({
+      FIELD: (await import("../config/explain.ts")).explainAll().map(({ pattern }) => pattern.replaceAll("[]", "")),
+    }),
+  },
 ];
 
 /** The exit status; undefined for a line that asks for another command. */

@@ -1,6 +1,6 @@
 /** What was asked of a node: the list, one of them, and one as it goes on. */
 import { type AppError, fail } from "../kit/app-error.ts";
-import { type Result, ok } from "../kit/result.ts";
+import { type Result, err, ok } from "../kit/result.ts";
 import type { OperationsAnswer } from "../contract/wire.ts";
 import { printAnswer } from "./answers.ts";
 import type { Arguments } from "./arguments.ts";
@@ -28,6 +28,9 @@ async function operations(context: Context, given: Arguments): Promise<Result<nu
   if (id === undefined && isFollowing) return fail("usage", "--follow needs the ID of an operation");
   const page = new URLSearchParams([...given.flags].filter(([name]) => name === "limit" || name === "after"));
   if (id !== undefined && page.size > 0) return fail("usage", "--limit and --after are for the list, without an ID");
+  const limit = page.get("limit");
+  if (limit !== null && !/^0*[1-9]\d*$/.test(limit))
+    return fail("usage", `'${limit}' is no limit: wanted a number from 1`);
   const client = await clientFor(context, node);
   if (!client.ok) return client;
   if (id === undefined) return list(context, client.value, page);
@@ -38,7 +41,7 @@ async function operations(context: Context, given: Arguments): Promise<Result<nu
 
 async function list(context: Context, client: Client, page: URLSearchParams): Promise<Result<number, AppError>> {
   const answer = await client.get(`/v1/operations${page.size === 0 ? "" : `?${page.toString()}`}`);
-  if (!answer.ok) return answer;
+  if (!answer.ok) return answer.error.code === "invalid-query" ? err({ ...answer.error, code: "usage" }) : answer;
   const { operations: listed, next } = answer.value.json as OperationsAnswer;
   // A node of the first release passes over both, and lists the newest.
   if (listed.length > Number(page.get("limit") ?? Infinity) || listed.some(({ id }) => id === page.get("after"))) {

@@ -16,6 +16,8 @@ export interface PinnedNode {
 /** What needs no quotes in a shell, and is neither a flag nor an IP address. */
 export const isName = (text: string): boolean => /^[A-Za-z0-9][\w.-]{0,252}$/.test(text) && isIP(text) === 0;
 
+export const NAME_WANTED = "letters, digits, '-', '_' and '.', and no IP address";
+
 export interface Target {
   readonly address: NodeAddress;
   readonly pinned?: PinnedNode;
@@ -23,6 +25,22 @@ export interface Target {
 
 export const labelOf = ({ name, address }: PinnedNode): string =>
   name === undefined ? address : `${name} (${address})`;
+
+/** What stands for it in a command that is suggested. */
+export const typedAs = ({ name, address }: Pick<PinnedNode, "name" | "address">): string =>
+  name !== undefined && isName(name) ? name : address;
+
+/** An error of the node with this label, for a sentence that has named it already. */
+export function saidOf(label: string, error: AppError): AppError {
+  for (const each of label.split(", ")) {
+    // A refusal begins with its name or address, what cctl says of it with both.
+    const beginnings = [`${each} `, ...each.split(/ \(|\)$/).map((part) => `${part}: `)];
+    const found = beginnings.find((beginning) => error.message.startsWith(beginning));
+    if (found === undefined) continue;
+    return { ...error, message: `${found.endsWith(": ") ? "" : "it "}${error.message.slice(found.length)}` };
+  }
+  return error;
+}
 
 export const NONE_KNOWN = appError("usage", "no node is known here yet", { hint: "cctl enroll ADDR claims one" });
 
@@ -77,6 +95,14 @@ export function knownNodes(known: readonly PinnedNode[]): readonly KnownNode[] {
 
 export const labelsOf = (rows: readonly { readonly node: KnownNode }[]): string =>
   rows.map(({ node }) => node.label).join(", ");
+
+/** For whoever waits for these nodes in vain. */
+export function forgetHint(rows: readonly { readonly node: KnownNode }[]): string {
+  const [first, second] = rows;
+  return first === undefined || second !== undefined
+    ? "cctl forget ADDR, if one is gone for good"
+    : `cctl forget ${first.node.addresses[0]}, if it is gone for good`;
+}
 
 const isFormer = (entry: PinnedNode, node: PinnedNode): boolean =>
   entry.name === undefined && node.name !== undefined && entry.fingerprint === node.fingerprint;

@@ -145,6 +145,25 @@ describe("a node that", () => {
     expect(await asked((_, count) => answers[count - 1] ?? [], {})).toEqual(["unreachable", "back", "not-authorised"]);
   });
 
+  const FIRST_BEAT = '{"mark":"heartbeat"}';
+
+  test("is back was said to be so only with its second heartbeat, five seconds later", async () => {
+    const answers = [END, "unreachable", [FIRST_BEAT], "not-authorised"];
+    expect(await asked((_, count) => answers[count - 1] ?? [], {})).toEqual(["unreachable", "back", "not-authorised"]);
+  });
+
+  test("is not followed was waited for a quarter of an hour", async () => {
+    const line = '{"cursor":"c1"}';
+    for (const later of ["unreachable", [FIRST_BEAT]]) {
+      let tries = 0;
+      const told = await asked((_, count) => ((tries = count) === 1 ? [FIRST_BEAT, line] : later), {
+        isFollowing: false,
+      });
+      expect([told[0], told.at(-1)]).toEqual([line, "the output is not whole"]);
+      expect(tries).toBeLessThan(20);
+    }
+  });
+
   test("runs the first release is read and followed, and what it would pass over is refused", async () => {
     const earlier = (path: string) => (path.includes("follow") ? ["{}", '{"new":1}'] : ["{}"]);
     expect(await asked(earlier, { isFollowing: false })).toEqual(["{}", "done"]);

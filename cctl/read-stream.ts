@@ -3,15 +3,20 @@
  * that die without a word. Each line is handed over once, and nothing is printed here.
  */
 import type { StreamMark } from "../contract/wire.ts";
-import { type AppError, fail } from "../kit/app-error.ts";
+import { type AppError, appError, fail } from "../kit/app-error.ts";
 import { parseJson } from "../kit/json.ts";
 import type { Clock } from "../kit/ports.ts";
 import { type Result, err, ok } from "../kit/result.ts";
 import type { Client } from "./client.ts";
+import { saidOf } from "./pins.ts";
 
 /** For how long a node that does not answer is waited for: a reboot with long firmware checks. */
 export const lostForMs = 900_000;
+/** The same where nothing is followed: a restart of its API, and no reboot. */
+const CUT_FOR_MS = 10_000;
 export const retryEveryMs = 2_000;
+/** An API that restarts is back at once, so the first tries come sooner. */
+const FIRST_RETRY_MS = 250;
 /** A node sends a heartbeat every 5 s, but none while it waits for its journal, which has 20 s. */
 export const silentForMs = 30_000;
 
@@ -43,13 +48,16 @@ const LASTING = ["not-authorised", "wrong-peer", "protocol", "invalid-query", "u
 export async function readStream(reading: Reading, order: StreamOrder): Promise<Result<void, AppError>> {
   const { client, clock, signal } = reading;
   const progress: Progress = { isCaughtUp: false };
-  let lostAtMs: number | undefined;
-  const onPlace = (): void => {
-    if (lostAtMs !== undefined) order.onContact?.();
-    lostAtMs = undefined;
+  let isLost = false;
+  /** Since then it has come no further, whether it has answered or not. */
+  let stuckAtMs: number | undefined;
+  const onHeard = (isFurther: boolean): void => {
+    if (isLost) order.onContact?.();
+    isLost = false;
+    if (isFurther) stuckAtMs = undefined;
   };
   for (let isFirst = true; ; isFirst = false) {
-    const part = await readPart(client, order, progress, onPlace);
+    const part = await readPart(client, order, progress, onHeard);
     if (signal.aborted) return fail("interrupted", "interrupted");
     if (part.kind === "unmarked" && isFirst) return ofEarlierNode(client, order, part);
     if (part.kind === "unmarked") return fail("too-old", `${client.label} runs an earlier release now: ask it again`);
@@ -58,20 +66,28 @@ export async function readStream(reading: Reading, order: StreamOrder): Promise<
       if (!order.isFollowing) return ok(undefined);
       continue;
     }
-    if (part.kind === "closed") {
+    if (part.kind === "closed" && order.isFollowing) {
       await clock.sleep(retryEveryMs, signal);
       continue;
     }
-    const { error } = part;
-    if (LASTING.includes(error.code) || (isFirst && part.kind === "unanswered")) return err(error);
-    if (lostAtMs === undefined) order.onContact?.(error);
-    lostAtMs ??= clock.monotonicMs();
-    if (clock.monotonicMs() - lostAtMs > lostForMs) {
-      return fail("unreachable", `${client.label} has not answered for ${lostForMs / 60_000} min`, { cause: error });
+    const error =
+      part.kind === "closed" ? appError("unreachable", `${client.label} ended its answer early`) : part.error;
+    if (isFirst && part.kind === "unanswered") return err(error);
+    if (LASTING.includes(error.code)) return err(order.isFollowing ? error : notWhole(error.code, error));
+    stuckAtMs ??= clock.monotonicMs();
+    const stuckMs = clock.monotonicMs() - stuckAtMs;
+    if (!order.isFollowing && stuckMs > CUT_FOR_MS) return err(notWhole("unreachable", error));
+    if (stuckMs > lostForMs) {
+      const cause = saidOf(client.label, error);
+      return fail("unreachable", `${client.label} has not answered for ${lostForMs / 60_000} min`, { cause });
     }
-    await clock.sleep(retryEveryMs, signal);
+    if (!isLost) order.onContact?.(error);
+    isLost = true;
+    await clock.sleep(Math.min(retryEveryMs, FIRST_RETRY_MS + stuckMs / 4), signal);
   }
 }
+
+const notWhole = (code: string, cause: AppError): AppError => appError(code, "the output is not whole", { cause });
 
 interface Progress {
   /** The place of the last line or heartbeat. */
@@ -92,7 +108,7 @@ async function readPart(
   client: Reading["client"],
   order: StreamOrder,
   progress: Progress,
-  onPlace: () => void,
+  onHeard: (isFurther: boolean) => void,
 ): Promise<Part> {
   const unmarked: string[] = [];
   let last: StreamMark["mark"] | undefined;
@@ -102,10 +118,8 @@ async function readPart(
     >;
     if (mark === undefined && last === undefined) return void unmarked.push(line);
     const place = after ?? cursor ?? seq;
-    if (place !== undefined) {
-      progress.after = String(place);
-      onPlace();
-    }
+    if (place !== undefined) progress.after = String(place);
+    onHeard(place !== undefined);
     if (mark === undefined) order.onLine(line);
     else last = mark;
   };

@@ -116,6 +116,6 @@ async function firstBoot(
     await clock.sleep(retryEveryMs, io.signal);
   }
   return fail("not-begun", `${client.label} has the backup, and its first boot was not seen to begin`, {
-    hint: "cctl status ADDR says what it waits for",
+    hint: `cctl status ${client.name} says what it waits for`,
   });
 }

@@ -7,7 +7,6 @@ import { type Meaning, readCommandLine } from "./command-line.ts";
 import { complete, dirIn } from "./completion.ts";
 import { type CctlCommand, exitStatus, statusOf } from "./context.ts";
 import { offlineUsages } from "./offline.ts";
-import { eachOnce } from "./pins.ts";
 import { coloured, plain, printable } from "./printable.ts";
 import { statusCommand } from "./status.ts";
 import { openStore } from "./store.ts";
@@ -69,9 +68,9 @@ function storeDir(given: string | undefined, { env }: CommandIo): string | undef
 
 export async function completeLine(typed: readonly string[], io: CommandIo, { files }: Machine): Promise<number> {
   const dir = storeDir(dirIn(typed), io);
-  const known = dir === undefined ? undefined : await openStore(files, dir).nodes();
+  const store = dir === undefined ? undefined : openStore(files, dir);
   const { commands } = await import("./commands.ts");
-  io.out(complete(typed, [...commands, ...offlineUsages], known?.ok === true ? eachOnce(known.value) : []));
+  io.out(await complete(typed, [...commands, ...offlineUsages], store));
   return exitStatus.done;
 }
 

@@ -7,6 +7,7 @@ import type { Arguments } from "./arguments.ts";
 import { clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { progress } from "./follow.ts";
+import { needFolderOf } from "./new-file.ts";
 import { printable } from "./printable.ts";
 
 /** Twice what a node puts into one before it is compressed. */
@@ -31,6 +32,8 @@ async function support(
   const time = new Date(clock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, "");
   const file = flags.get("file") ?? `support-${node.replace(/[^\w.-]+/g, "_")}-${time}.tar.zst`;
   if (file === "" || file === "-") return fail("usage", "--file needs the name of a file");
+  const folder = await needFolderOf(context, file);
+  if (!folder.ok) return folder;
   const isForced = flags.has("force");
   const taken = fail("exists", `${file} is there already`, { hint: "give another --file, or --force to replace it" });
   const there = await files.stat(file, { noFollow: true });

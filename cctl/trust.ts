@@ -9,8 +9,7 @@ import type { Arguments } from "./arguments.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { learnFingerprint } from "./fingerprint.ts";
 import { pinWithName } from "./naming.ts";
-import { isCalled } from "./pins.ts";
-import { printable } from "./printable.ts";
+import { isCalled, typedAs } from "./pins.ts";
 
 export const trustCommand: CctlCommand = {
   words: ["trust"],
@@ -43,7 +42,7 @@ async function trust(context: Context, given: Arguments): Promise<Result<number,
   const chosen = given.flags.get("name");
   const pinned = await pinWithName(context, { typed, target: target.value, fingerprint: fingerprint.value, chosen });
   if (!pinned.ok) return pinned;
-  const called = pinned.value === undefined ? where : printable(pinned.value);
+  const called = typedAs({ address: where, ...(pinned.value !== undefined && { name: pinned.value }) });
   context.io.out(`${where} is known by ${fingerprint.value}\nNext: cctl status ${called}\n`);
   return ok(exitStatus.done);
 }

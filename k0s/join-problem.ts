@@ -42,7 +42,7 @@ const KNOWN: readonly Known[] = [
     says: /wrong token type (\w+)-bootstrap, expected type: (\w+)-bootstrap/,
     message: ([, given = "", wanted = ""]) =>
       `the join token is for a ${roleOf(given)}, and this node is a ${roleOf(wanted)}`,
-    hint: "make one for its role (`cctl join-token NODE --role controller`, or worker) and give it to this node",
+    hint: "make one for its role (`cctl join-token CONTROLLER --role controller`, or worker) and give it to this node",
   },
   {
     code: "join-damaged",
@@ -62,14 +62,14 @@ const KNOWN: readonly Known[] = [
     says: /Peer URLs already exists/,
     message:
       "etcd has a member with this node's address already, and this node has no data of it: an earlier join was cut off",
-    hint: "`cctl free-member NODE` on a controller in service lets go of what is unfinished; then this node joins by itself, or with `cctl retry` where it has given up",
+    hint: "`cctl free-member CONTROLLER` on a controller in service lets go of what is unfinished; then this node joins by itself, or with `cctl retry` where it has given up",
   },
   {
     code: "member-joining",
     isPassing: true,
     says: /too many learner members in cluster/,
     message: "etcd takes one new controller at a time, and another one has begun to join and is not through",
-    hint: "it goes on by itself when that one is; if its join was cut off, `cctl free-member NODE` on a controller in service lets go of it",
+    hint: "it goes on by itself when that one is; if its join was cut off, `cctl free-member CONTROLLER` on a controller in service lets go of it",
   },
   {
     code: "join-version",

@@ -321,7 +321,7 @@ describe("a join token that the cluster does not take", () => {
     k0s.exits = [stuck, stuck, stuck];
     const { context, messages } = machine(k0s);
     expect(await run(stepsOf(worker), { ...context, secrets: token("QUJD") })).toBeUndefined();
-    expect(messages.join("\n")).toContain("`cctl free-member NODE` on a controller in service");
+    expect(messages.join("\n")).toContain("`cctl free-member CONTROLLER` on a controller in service");
   });
 });
 

@@ -4,7 +4,7 @@ import { type AppError, fail, inOneLine } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { Context } from "../context.ts";
 import { printable } from "../printable.ts";
-import type { PinnedNode } from "../pins.ts";
+import { labelOf, type PinnedNode, saidOf } from "../pins.ts";
 import { readLedger, updateLedger } from "./ledger.ts";
 import { type Entry, revokedIn, unheardBy, whoseText, withHeard } from "./model.ts";
 
@@ -67,7 +67,8 @@ async function catchUp(context: Context, node: PinnedNode, reach: Reach): Promis
   if (!told.ok) {
     if (["unreachable", "interrupted"].includes(told.error.code)) return told;
     if (SAID_ANYWAY.includes(told.error.code)) return ok(undefined);
-    return say(`warning: ${label} has not heard that these are revoked: ${whose}; ${inOneLine(told.error)}`);
+    const why = inOneLine(saidOf(labelOf(node), told.error));
+    return say(`warning: ${label} has not heard that these are revoked: ${whose}; ${why}`);
   }
   if (told.value.added > 0) say(`${label} has now heard that these are revoked: ${whose}`);
   if (!told.value.kept) return ok(undefined);

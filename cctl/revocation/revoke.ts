@@ -6,14 +6,24 @@ import { agree } from "../agree.ts";
 import { printValue } from "../answers.ts";
 import type { Arguments } from "../arguments.ts";
 import { clientFor } from "../client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../context.ts";
-import { type KnownNode, knownNodes, labelsOf, type PinnedNode } from "../pins.ts";
+import { type CctlCommand, type Context, exitStatus, type Values } from "../context.ts";
+import { forgetHint, type KnownNode, knownNodes, labelsOf, type PinnedNode, saidOf } from "../pins.ts";
 import { printable } from "../printable.ts";
 import { atSomeAddress } from "../several/each-node.ts";
+import type { Store } from "../store.ts";
 import { catchingUp, type Reach, tell } from "./catch-up.ts";
 import { choose, type Revoker } from "./choose.ts";
 import { ownEntry, readLedger, updateLedger } from "./ledger.ts";
-import { type Entry, revokedIn, unheardBy, whoseText, withHeard, withoutHeard, withRevoked } from "./model.ts";
+import {
+  type Entry,
+  isSameEntry,
+  revokedIn,
+  unheardBy,
+  whoseText,
+  withHeard,
+  withoutHeard,
+  withRevoked,
+} from "./model.ts";
 import { entriesText } from "./report.ts";
 
 export const revokeCommand: CctlCommand = {
@@ -24,8 +34,18 @@ export const revokeCommand: CctlCommand = {
     { name: "file", short: "f", value: "FILE", help: "instead of a name: this certificate; - is standard input" },
     { name: "serial", value: "HEX", help: "instead of a name: the certificate with this serial number" },
   ],
+  values: revocable,
   run: revoke,
 };
+
+/** Never the certificate of this store, which can't be revoked from it. */
+async function revocable(store: Store | undefined): Promise<Values> {
+  if (store === undefined) return {};
+  const [own, ledger] = await Promise.all([ownEntry(store), readLedger(store)]);
+  if (!own.ok || !ledger.ok) return {};
+  const open = ledger.value.certificates.filter((one) => one.revoked === undefined && !isSameEntry(one, own.value));
+  return { NAME: open.flatMap(({ name }) => name ?? []), HEX: open.map(({ serial }) => serial) };
+}
 
 const reach =
   (address: string): Reach =>
@@ -88,9 +108,10 @@ interface Outcome {
   readonly lacks: readonly Entry[];
 }
 
-function outcomeText({ told, lacks }: Outcome): string {
+function outcomeText({ node, told, lacks }: Outcome): string {
   if (!told.ok) {
-    const why = told.error.code === "unreachable" ? told.error.message : inOneLine(told.error);
+    const error = saidOf(node.label, told.error);
+    const why = error.code === "unreachable" ? error.message : inOneLine(error);
     return `${lacks.length === 0 ? "was told before; now" : "NOT told:"} ${why}`;
   }
   const { added, ended, kept } = told.value;
@@ -116,7 +137,7 @@ function conclude(context: Context, all: readonly Entry[], outcomes: readonly Ou
   const whose = whoseText(open.flatMap(({ lacks }) => lacks));
   const code = context.io.signal.aborted ? "interrupted" : isAway ? "unreachable" : "not-all";
   return fail(code, `${whose} may still get into ${labelsOf(open)}`, {
-    hint: "cctl pki revoke tells them again, as does your next command to each; cctl forget ADDR, if one is gone for good",
+    hint: `cctl pki revoke tells them again, as does your next command to each; ${forgetHint(open)}`,
   });
 }
 

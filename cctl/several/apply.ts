@@ -14,6 +14,7 @@ import { type Context, exitStatus } from "../context.ts";
 import { type DocumentFile, readDocument } from "../document-file.ts";
 import { refuseWhileWaiting } from "../confirm.ts";
 import { runConfirm } from "../follow.ts";
+import { saidOf } from "../pins.ts";
 import { printable } from "../printable.ts";
 import { planText } from "../text/plan.ts";
 import { type Controller, checkMembers, checkRoles, isLeader, leaderLast, leaderOf } from "./controllers.ts";
@@ -121,7 +122,9 @@ async function planAll(
 }
 
 const untouched = (client: Client, cause: AppError): Result<never, AppError> =>
-  fail(cause.code, `${client.label} can't be asked; nothing was changed on any node`, { cause });
+  fail(cause.code, `${client.label} can't be asked; nothing was changed on any node`, {
+    cause: saidOf(client.label, cause),
+  });
 
 /** The same plan is shown once, with the names of all whose it is. */
 function plansText(context: Context, nodes: readonly Node[]): string {
@@ -198,7 +201,7 @@ async function takeBack(written: readonly Written[]): Promise<readonly string[]>
     lines.push(
       answer.ok
         ? `${node.label}: as before, k0s was not restarted`
-        : `${node.label}: has the new files, which its k0s has not read; it puts them back within the hour (${answer.error.message})`,
+        : `${node.label}: has the new files, which its k0s has not read; it puts them back within the hour (${saidOf(node.label, answer.error).message})`,
     );
   }
   return lines;
@@ -283,7 +286,7 @@ async function stopped({
   ];
   const isSplit = done.length > 0 || nodes.some(({ plan }) => plan.status === "unchanged");
   return fail(error.code, `${node.label} did not come back with it; the others were not restarted`, {
-    cause: error,
+    cause: saidOf(node.label, error),
     details: states,
     hint: isSplit
       ? "until all have the same, what the cluster runs depends on who leads: correct the file and apply it to all again, or apply to all what they had before"

@@ -4,13 +4,14 @@
  */
 import type { ConfigAnswer, NodeAnswer } from "../../contract/wire.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { err, ok, type Result } from "../../kit/result.ts";
 import { agree } from "../agree.ts";
 import { type Client, clientFor } from "../client.ts";
 import { refuseWhileWaiting } from "../confirm.ts";
 import type { Context } from "../context.ts";
-import { type KnownNode, knownNodes, labelsOf } from "../pins.ts";
+import { forgetHint, type KnownNode, knownNodes, labelsOf, NONE_KNOWN, saidOf } from "../pins.ts";
 import { printable } from "../printable.ts";
+import { awaitsDocument } from "../text/status.ts";
 
 /** Those that are named, each once; without a name, all that are known here. */
 export async function nodesOf(
@@ -20,8 +21,7 @@ export async function nodesOf(
   if (names.length === 0) {
     const pins = await context.store.nodes();
     if (!pins.ok) return pins;
-    if (pins.value.length > 0) return ok(knownNodes(pins.value));
-    return fail("not-enrolled", `no node is known in ${context.store.dir}`, { hint: "cctl enroll ADDRESS" });
+    return pins.value.length > 0 ? ok(knownNodes(pins.value)) : err(NONE_KNOWN);
   }
   const nodes = new Map<string, KnownNode>();
   for (const name of names) {
@@ -68,9 +68,12 @@ export async function askEach<T>(
   const refused = away.find(({ error }) => error.code !== "unreachable") ?? (there.length === 0 ? away[0] : undefined);
   if (refused === undefined) return ok({ there, away });
   if (nodes.length === 1) return { ok: false, error: refused.error };
-  const why =
-    refused.error.code === "unreachable" ? "none of the nodes answers" : `${refused.node.label} is in the way`;
-  return fail(refused.error.code, `nothing was changed on any node; ${why}`, { cause: refused.error });
+  const { node, error } = refused;
+  const [why, cause] =
+    error.code === "unreachable"
+      ? ["none of the nodes answers", error]
+      : [`${node.label} is in the way`, saidOf(node.label, error)];
+  return fail(error.code, `nothing was changed on any node; ${why}`, { cause });
 }
 
 /** The document that a change starts from: that of a node in service on which nothing waits to be confirmed. */
@@ -78,9 +81,13 @@ export async function runningDocument(client: Client): Promise<Result<ConfigAnsw
   const settled = await refuseWhileWaiting(client);
   const status = settled.ok ? await client.get("/v1/node") : settled;
   if (!status.ok) return status;
-  if (!(status.value.json as NodeAnswer).bootstrapped) {
+  const node = status.value.json as NodeAnswer;
+  if (!node.bootstrapped) {
+    const cure = awaitsDocument(node)
+      ? `give it its document first: cctl apply ${client.name} --file FILE`
+      : `its first boot has to end first: cctl status ${client.name} says how far it is`;
     return fail("not-in-service", `${client.label} is not in service yet`, {
-      hint: "give it its document first, or name the other nodes",
+      hint: `${cure}; or name the other nodes`,
     });
   }
   const config = await client.get("/v1/config");
@@ -100,7 +107,8 @@ export async function changeEach(
   question: (labels: string) => string,
 ): Promise<Result<void, AppError>> {
   for (const { node, error } of away) {
-    context.io.err(`cctl: warning: ${printable(node.label)} is left out: ${printable(error.message)}\n`);
+    const why = saidOf(node.label, error).message;
+    context.io.err(`cctl: warning: ${printable(node.label)} is left out: ${printable(why)}\n`);
   }
   const due = changes.filter(({ make }) => make !== undefined);
   const agreed = due.length === 0 ? ok(undefined) : await agree(context, question(labelsOf(due)));
@@ -112,7 +120,7 @@ export async function changeEach(
     const stateOf = (other: NodeChange, index: number): string =>
       index < at || other.make === undefined ? "has it" : index === at ? "failed" : "as before";
     return fail(made.error.code, `stopped at ${node.label}`, {
-      cause: made.error,
+      cause: saidOf(node.label, made.error),
       details: [
         ...changes.map((other, index) => `${other.node.label}: ${stateOf(other, index)}`),
         ...away.map((other) => `${other.node.label}: away`),
@@ -127,6 +135,6 @@ export async function changeEach(
 export function unlessAway({ away }: Pick<Asked<unknown>, "away">, what: string): Result<void, AppError> {
   if (away.length === 0) return ok(undefined);
   return fail("unreachable", `away, and ${what}: ${labelsOf(away)}`, {
-    hint: "give the same command again when they are back; cctl forget ADDR, if one is gone for good",
+    hint: `give the same command again when they are back; ${forgetHint(away)}`,
   });
 }

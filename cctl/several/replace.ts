@@ -12,6 +12,7 @@ import { type Client, clientFor } from "../client.ts";
 import { type CctlCommand, type Context, exitStatus } from "../context.ts";
 import { type DocumentFile, readDocument } from "../document-file.ts";
 import { followOperation, listOperations, lostForMs, retryEveryMs } from "../follow.ts";
+import { saidOf } from "../pins.ts";
 import { printable } from "../printable.ts";
 import { givenSecrets, secretFlag, type Secrets } from "../secrets.ts";
 import { checkRoles } from "./controllers.ts";
@@ -152,7 +153,7 @@ async function join(context: Context, replacement: Replacement): Promise<Result<
   if (!removed.ok) return removed;
   const stopped = (cause: AppError): Result<never, AppError> =>
     fail(cause.code, `${old} is out of the cluster, but ${client.label} is not in service`, {
-      cause,
+      cause: saidOf(client.label, cause),
       hint: "the same command goes on from here",
     });
   const [minted, before] = [await via.client.post("/v1/join-token", { role }), await listOperations(client)];
@@ -184,7 +185,7 @@ async function followBootstrap(
     if (begun !== undefined) return followOperation(context, client, begun.id);
     await clock.sleep(retryEveryMs, io.signal);
   }
-  return fail("no-bootstrap", "it was not seen to begin its bootstrap", { hint: "cctl status ADDR" });
+  return fail("no-bootstrap", "it was not seen to begin its bootstrap", { hint: `cctl status ${client.name}` });
 }
 
 /** After the join: with three at work again, each restart leaves a quorum. */

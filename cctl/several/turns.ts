@@ -15,6 +15,7 @@ import { type Client, clientFor } from "../client.ts";
 import { refuseWhileWaiting, settledOperation } from "../confirm.ts";
 import { type Context, exitStatus } from "../context.ts";
 import { listOperations, runConfirm, runWrite } from "../follow.ts";
+import { saidOf } from "../pins.ts";
 import { printable } from "../printable.ts";
 import { planText } from "../text/plan.ts";
 
@@ -89,7 +90,7 @@ export async function openMembers(
 }
 
 const untouched = (label: string, what: string, cause: AppError): Result<never, AppError> =>
-  fail(cause.code, `${label} ${what}; nothing was changed on any node`, { cause });
+  fail(cause.code, `${label} ${what}; nothing was changed on any node`, { cause: saidOf(label, cause) });
 
 export async function planTurn({ member, body }: Turn, confirmWithin?: string): Promise<Result<ApplyAnswer, AppError>> {
   const asked = { ...body, inTurn: true, ...(confirmWithin === undefined ? {} : { confirmWithin }) };
@@ -196,12 +197,14 @@ async function carryOut(
     const back = await one.member.client.post(pathOf(one, "cancel"), {});
     states.set(
       one.member,
-      back.ok ? "as before again" : `goes back by itself within ${within} (${back.error.message})`,
+      back.ok
+        ? "as before again"
+        : `goes back by itself within ${within} (${saidOf(one.member.label, back.error).message})`,
     );
     return true;
   });
   return fail(error.code, `${member === undefined ? "it does not work" : `${member.label} failed`}, so none keeps it`, {
-    cause: error,
+    cause: member === undefined ? error : saidOf(member.label, error),
     details: [...states].map(([{ label }, state]) => `${label}: ${state}`),
   });
 }
@@ -246,7 +249,7 @@ async function confirmAll(context: Context, made: readonly Made[]): Promise<Resu
   for (const one of made) {
     const { client, label } = one.member;
     const kept = await runConfirm(context, client, one.id, () => client.post(pathOf(one, "confirm"), {}));
-    if (!kept.ok) details.push(`${label}: ${kept.error.message}`);
+    if (!kept.ok) details.push(`${label}: ${saidOf(label, kept.error).message}`);
   }
   if (details.length === 0) return ok(undefined);
   return fail("not-all", "these could not be confirmed and go back, while the others keep it", {

@@ -2,12 +2,12 @@
  * The nodes of the page, and the last look at each. A status costs a node real work, so a node is asked only while a page
  * asks here, once for all tabs; and nobody waits for it: the page gets what is known, and the answer with its next call.
  */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import { type Result, err, ok } from "../../kit/result.ts";
 import { isOver } from "../../state/model.ts";
 import { clientFor } from "../client.ts";
 import type { Context } from "../context.ts";
-import { type PinnedNode, eachOnce } from "../pins.ts";
+import { NONE_KNOWN, type PinnedNode, eachOnce } from "../pins.ts";
 import { lookAt } from "./look-at.ts";
 import { unattended } from "./unattended.ts";
 import type { Look, Seen } from "./views/look.ts";
@@ -72,8 +72,7 @@ export async function openFleet(context: Context, names: readonly string[]): Pro
   };
   const first = await members();
   if (!first.ok) return first;
-  if (first.value.length === 0)
-    return fail("not-enrolled", `no node is known in ${store.dir}`, { hint: "cctl enroll ADDR claims one" });
+  if (first.value.length === 0) return err(NONE_KNOWN);
   return ok({
     async glance(isUrgent) {
       const all = await members();

@@ -26,5 +26,9 @@ export async function tellOfBackup(context: Context, { client, status: before }:
   const backup = status.ok ? status.value.backup : undefined;
   if (backup === undefined || backup.path === before.backup?.path) return;
   const name = backup.path.split("/").at(-1);
-  say(context, client, `has a backup of ${backup.version}; keep it elsewhere: cctl backup fetch ADDR ${name}`);
+  say(
+    context,
+    client,
+    `has a backup of ${backup.version}; keep it elsewhere: cctl backup fetch ${client.name} ${name}`,
+  );
 }

@@ -61,7 +61,7 @@ async function stage(
   if (there?.digest !== plan.to.digest) {
     const has = there === undefined ? "no release" : describeRelease(there);
     return fail("overtaken", `${client.label} has ${has} in its other slot, not ${describeRelease(plan.to)}`, {
-      hint: "somebody else upgrades it too: cctl audit ADDR says who",
+      hint: `somebody else upgrades it too: cctl audit ${client.name} says who`,
     });
   }
   if (wish.bundle !== undefined) say(context, client, `${describeRelease(plan.to)} is staged`);
@@ -82,7 +82,7 @@ async function boot(context: Context, { client, plan }: Planned, wish: Wish): Pr
   const { running } = status.value;
   if (running.digest !== plan.to.digest) {
     return fail("overtaken", `${client.label} runs ${describeRelease(running)}, not ${describeRelease(plan.to)}`, {
-      hint: "cctl operations ADDR and cctl audit ADDR say how that came",
+      hint: `cctl operations ${client.name} and cctl audit ${client.name} say how that came`,
     });
   }
   say(context, client, `runs ${describeRelease(running)}, marked good`);

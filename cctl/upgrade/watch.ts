@@ -7,6 +7,7 @@ import { SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
 import type { Client } from "../client.ts";
 import type { Context } from "../context.ts";
 import { describe, judge, lostForMs, parseOperation, progress, runWrite } from "../follow.ts";
+import { saidOf } from "../pins.ts";
 import type { Wish } from "./model.ts";
 
 const AGAIN_MS = 1_000;
@@ -26,7 +27,7 @@ export async function watchOperation(
 ): Promise<Result<Operation, AppError>> {
   const { clock, io } = context;
   const show = progress(context);
-  const hint = "cctl upgrade --status ADDR says how it stands, and cctl upgrade of the same nodes goes on watching";
+  const hint = `cctl upgrade --status ${client.name} says how it stands, and cctl upgrade of the same nodes goes on watching`;
   let heardAtMs = clock.monotonicMs();
   try {
     for (;;) {
@@ -45,7 +46,7 @@ export async function watchOperation(
       if (last === undefined && clock.monotonicMs() - heardAtMs > silentForMs) {
         const message = `${client.label} has not answered for ${Math.round(silentForMs / 60_000)} min`;
         return fail("unreachable", message, {
-          ...(!answer.ok && { cause: answer.error }),
+          ...(!answer.ok && { cause: saidOf(client.label, answer.error) }),
           hint: `look at its console; ${hint}`,
         });
       }

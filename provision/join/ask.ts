@@ -195,7 +195,7 @@ const asker =
   };
 
 const EXPIRED_HINT =
-  "check this machine's clock; if it is right, restart k0s on that controller (`cctl restart NODE k0scontroller`), which renews its certificates, and `cctl retry` here";
+  "check this machine's clock; if it is right, restart k0s on that controller (`cctl restart CONTROLLER k0scontroller`), which renews its certificates, and `cctl retry` here";
 
 const unexpected = ({ status }: Answer, path: string): Unknown => ({
   kind: "unknown",

@@ -21,7 +21,7 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
       `every change to the cluster's objects since ${manifest.at}: what was made since is gone, what was deleted is back`,
       ...when(
         later.length > 0,
-        `the Nodes that joined since, until \`cctl restart NODE k0sworker\`: ${later.join(", ")}`,
+        `the Nodes that joined since, until \`cctl restart WORKER k0sworker\`: ${later.join(", ")}`,
       ),
       ...when(!isInService, `whatever datastore and certificates k0s has left in ${K0S_DATA} or on a disk for it`),
     ],

@@ -26,7 +26,7 @@ const SOON_MS = 20_000;
 const LATE_MS = 15 * 60_000;
 
 const LATE =
-  "k0s has done nothing for it for a quarter of an hour: it makes what is missing when it starts (`cctl restart NODE k0scontroller`, of the controller that leads), and its log says what hinders it";
+  "k0s has done nothing for it for a quarter of an hour: it makes what is missing when it starts (`cctl restart CONTROLLER k0scontroller`, of the controller that leads), and its log says what hinders it";
 
 function withoutProblem(report: AddonReport): AddonReport {
   const { problem: _, ...known } = report;

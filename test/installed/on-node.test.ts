@@ -4,8 +4,9 @@ import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { run } from "../../iso/build/run.ts";
+import { SSH_UNIT } from "../../provision/parts/set-services.ts";
 import { isMet, nodeFolder, testNeeding } from "../runner/needs.ts";
-import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
+import { activeUnit, type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { bundleFolder, fakeSlots, NEW } from "../stories/story-upgrades.ts";
 import { CLEAR, fitBackups } from "../support/fake-backups.ts";
 import { root } from "../support/guides.ts";
@@ -16,6 +17,8 @@ import { type Answers, NODE_22, succeeded, workstation } from "./workstation.ts"
 setDefaultTimeout(120_000);
 
 const DOCUMENT = "role: single\ncluster: {name: shop}\nnode: {name: n1}\n";
+
+const SSH_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIE/OCWu2F6h0e/0AVok5VKviLmcjlTt1zsfkMGkdPj3 ann";
 
 const machine = workstation();
 const installed = join(machine.prefix, "lib/node_modules/corium");
@@ -110,6 +113,15 @@ test("a backup comes home encrypted, and opens unless a bit of it was changed", 
     status: 1,
     shown: expect.stringContaining("was changed in the 64 KiB"),
   });
+});
+
+test("an SSH key is read and its fingerprint made, and another CA proves itself", async () => {
+  node.machine.unitTable.set(SSH_UNIT, { ...activeUnit, activeState: "inactive" });
+  await type(`cctl access ssh add n1 --key '${SSH_KEY}' --yes`);
+  expect(await type("cctl access ssh list")).toContain("SHA256:eQAJl0BnZSKHKK54G1os1aN8h1EeAvNLDdaUGK5LUsE");
+  await type("cctl --dir next pki init && cctl ca rotate n1 --to next --yes");
+  expect((await machine.type("cctl status n1")).status).toBe(4);
+  await type("cctl --dir next ca rotate n1 --to .corium --yes");
 });
 
 test("a bundle is uploaded, agreed to and followed", async () => {

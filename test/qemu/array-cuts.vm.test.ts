@@ -174,8 +174,8 @@ test("RAID 6 never started again: it waits untouched until cctl confirms, then v
   await until("systemctl -q is-failed corium-arrays && ! systemctl list-jobs | grep -q 'by.x2duuid'");
   await sh("! systemctl -q is-active k0scontroller");
   const health = await operator.cctl(["health", "node1"], LIMIT_MS);
-  expect(health.stdout + health.stderr).toContain("cctl array start NODE double");
-  expect(await cctl("status", "node1")).toContain("cctl array start NODE older");
+  expect(health.stdout + health.stderr).toContain("cctl array start node1 double");
+  expect(await cctl("status", "node1")).toContain("cctl array start node1 older");
   const unasked = await operator.cctl(["array", "start", "node1", "double"], LIMIT_MS);
   expect([unasked.exitCode, unasked.stdout]).toEqual([1, expect.stringContaining("what may be lost")]);
   expect(unasked.stdout).toMatch(/out of date, left out.*: serial double-0\n/);

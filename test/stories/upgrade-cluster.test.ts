@@ -171,7 +171,7 @@ test("before another minor version the first controller makes the one backup, fo
   expect([dry.out, dry.err]).toEqual([expect.stringContaining("c2 makes a backup first, into /backups"), ""]);
   during.c3 = () => "it fails once";
   expect((await cctl(`${all} --yes`)).out).toContain(
-    "c2: has a backup of 1.0.0; keep it elsewhere: cctl backup fetch ADDR before.tar.age\n",
+    "c2: has a backup of 1.0.0; keep it elsewhere: cctl backup fetch c2 before.tar.age\n",
   );
   during = {};
   const rest = await cctl(`${all} --yes --retry-failed`);

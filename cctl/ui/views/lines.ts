@@ -1,4 +1,5 @@
 /** Text for the page. Everything that a node said passes here, and has its control characters made visible. */
+import { withOwnName } from "../../own-name.ts";
 import { printable } from "../../printable.ts";
 import type { Line, Span, Tone } from "../model.ts";
 
@@ -30,11 +31,6 @@ export function linesOf(painted: string): readonly Line[] {
 
 /** Commands stand between backticks, and call their node NODE or ADDR. */
 export const withCommands = (text: string, name: string): Line =>
-  text.split("`").map((part, at) =>
-    at % 2 === 0
-      ? span(part)
-      : span(
-          part.replace(/\b(NODE|ADDR)\b/, () => name),
-          "code",
-        ),
-  );
+  withOwnName(text, name)
+    .split("`")
+    .map((part, at) => span(part, at % 2 === 0 ? undefined : "code"));
