@@ -1,7 +1,7 @@
 /** Before bootstrap a document that was let in becomes source 1, and bootstrap is set going with it. */
 import { type SecretChange, storeSecrets } from "../provision/store-secrets.ts";
 import type { Requester } from "../state/model.ts";
-import { problem, sentence } from "./problem.ts";
+import { problem, type Problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 
 /** The refusal; undefined when it is accepted. */
@@ -11,7 +11,7 @@ export async function acceptDocument(
   requester: Requester,
   origin: "apply" | "install",
   secrets: SecretChange = {},
-): Promise<Response | undefined> {
+): Promise<Problem | undefined> {
   const { state, host, paths, bootstrap } = services;
   if ((await bootstrap.settled()) === "running") {
     const operation = state.operations.running()?.id;

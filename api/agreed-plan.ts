@@ -1,6 +1,6 @@
 /** An operation that destroys begins only for the plan that a dry run has shown. */
 import type { Begun } from "../state/runner.ts";
-import { json, problem } from "./problem.ts";
+import { json, problem, type Problem } from "./problem.ts";
 import type { Answer } from "./reply.ts";
 
 export function beginAgreed<Plan extends { readonly confirmation: string; readonly status: string }>(
@@ -8,7 +8,7 @@ export function beginAgreed<Plan extends { readonly confirmation: string; readon
   confirmation: string | undefined,
   status: Plan["status"],
   begin: () => Begun,
-): Answer<202, Plan> | Response {
+): Answer<202, Plan> | Problem {
   if (confirmation !== answer.confirmation) {
     const error = "this is not the plan that was agreed to, and nothing was changed; look at the plan again";
     return problem(409, error, { reason: "changed-in-between" });

@@ -1,18 +1,16 @@
-import { Hono } from "hono";
-
 import { includesRole } from "../kit/operator-role.ts";
 import { isSqliteError } from "../state/sqlite.ts";
 import { heldError } from "../supervisor/node/board-hold.ts";
 import { GREETING_PATH } from "../supervisor/restore/greeting.ts";
+import type { Asked } from "./asked.ts";
 import { checkBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
-import type { OperationId } from "../contract/answers.ts";
 import { STORE_PATH } from "../contract/backup.ts";
-import type { ErrorBody } from "../contract/wire.ts";
 import { unlessHeld } from "./etag.ts";
-import { type Handle, ORIGIN, type Wire } from "./http-server.ts";
-import { problem, sentence } from "./problem.ts";
-import { type Reply, responseOf } from "./reply.ts";
+import { routeFinder } from "./find-route.ts";
+import { type Handle, unexpected, type Wire } from "./http-server.ts";
+import { Problem, problem, sentence } from "./problem.ts";
+import type { Outgoing } from "./reply.ts";
 import type { Route, SenderRoute } from "./route.ts";
 import { ENROLL_PATH, enroll } from "./routes/enroll.ts";
 import { ALL_ROUTES } from "./routes/all.ts";
@@ -20,61 +18,40 @@ import { greeting } from "./routes/former.ts";
 import { isOpenOnOtherBoard } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
 
-/** `handle` never rejects and never answers with a page of the runtime's. */
+/** They have checks of their own in the place of a role. */
+const OPEN_ROUTES = [
+  { method: "POST", path: ENROLL_PATH, role: "none", run: enroll },
+  { method: "POST", path: GREETING_PATH, role: "none", run: greeting },
+] as const;
+
+/** `handle` never rejects. */
 export function createApi(services: ApiServices): { readonly handle: Handle } {
-  const app = new Hono<{ Bindings: Wire }>();
+  const findRoute = routeFinder([...ALL_ROUTES, ...OPEN_ROUTES]);
 
-  // Before the door: its body says who sends it.
-  app.on("POST", GREETING_PATH, async ({ req, env }) => responseOf(await greeting(services, req.raw, env)));
-  app.use(async (context, next) => {
-    const refusal = refuseCaller(context.env.caller, services, context.req.method, context.req.path);
-    if (refusal === undefined) await next();
-    else context.res = refusal;
-  });
-
-  app.on("POST", ENROLL_PATH, async ({ req, env }) => responseOf(await enroll(services, req.raw, env)));
-  for (const route of ALL_ROUTES) {
-    app.on(route.method, route.path, ({ req, env }) =>
-      route.role === "sender"
-        ? runForSender(services, route, req.raw, env, req.param())
-        : runRoute(services, route, req.raw, env, req.param()),
-    );
+  function answer(asked: Asked, wire: Wire): Outgoing | Promise<Outgoing> {
+    // Its body says who sends it.
+    const isGreeting = asked.method === "POST" && asked.path === GREETING_PATH;
+    const found = (isGreeting ? undefined : refuseCaller(wire.caller, services, asked)) ?? findRoute(asked);
+    if (found instanceof Problem) return found;
+    const { route, params } = found;
+    if (route.role === "none") return route.run(services, asked, wire);
+    return route.role === "sender"
+      ? runForSender(services, route, asked, wire, params)
+      : runRoute(services, route, asked, wire, params);
   }
-  // After all of them: what is left of a known path is the wrong method.
-  const open = [ENROLL_PATH, GREETING_PATH];
-  for (const path of new Set([...ALL_ROUTES.map((route) => route.path), ...open])) {
-    const allowed = open.includes(path)
-      ? ["POST"]
-      : ALL_ROUTES.filter((route) => route.path === path).map(({ method }) => method);
-    const allow = [...allowed, ...(allowed.includes("GET") ? ["HEAD"] : [])].join(", ");
-    app.all(path, () => problem(405, `this route takes ${allow}`, {}, { allow }));
-  }
-  app.notFound(() => problem(404, "there is no such route; /v1/openapi.json lists all"));
-  app.onError((thrown) => failed(thrown));
-
-  // What monitors ask all day, by its whole address: finding it through the router costs as much as answering it.
-  const plainReads = new Map<string, Route>(
-    ALL_ROUTES.flatMap((route) =>
-      route.method === "GET" && route.role !== "sender" && !route.path.includes(":")
-        ? [[`${ORIGIN}${route.path}`, route] as const]
-        : [],
-    ),
-  );
 
   return {
-    async handle(request, wire) {
-      const { method } = request;
-      const read = method === "GET" && wire.caller.kind === "operator" ? plainReads.get(request.url) : undefined;
-      let response: Response;
+    async handle(asked, wire) {
+      let outgoing: Outgoing;
       try {
-        response = await (read === undefined ? app.fetch(request, wire) : runRoute(services, read, request, wire, {}));
+        outgoing = await answer(asked, wire);
       } catch (thrown) {
-        response = failed(thrown);
+        outgoing = failed(thrown);
       }
       // Also after a refusal or a failure: something may have been done before it.
-      if (method !== "GET" && method !== "HEAD") services.status.outdate();
-      response.headers.set("corium-version", services.version);
-      return response;
+      if (asked.method !== "GET" && asked.method !== "HEAD") services.status.outdate();
+      const { status, headers, body } = outgoing;
+      return { status, headers: { "corium-version": services.version, ...headers }, body };
     },
   };
 }
@@ -85,27 +62,25 @@ const saysOf = ({ code }: { readonly code: string }): string =>
     : `the state database can't be used (${code})`;
 
 /** The answer when the audit can't be written: the caller must still learn whether the request was carried out. */
-async function unaudited(response: Response, isDryRun: boolean, thrown: unknown): Promise<Response> {
+function unaudited(answer: Outgoing, isDryRun: boolean, thrown: unknown): Problem {
   if (!isSqliteError(thrown)) throw thrown;
-  const { error = `it was answered ${response.status}`, operation } =
-    response.status < 400 ? {} : ((await response.json()) as Partial<ErrorBody>);
-  const what = response.status >= 400 ? error : isDryRun ? "nothing was changed" : "what was asked for was done";
+  const { error, operation } = answer instanceof Problem ? answer.said : {};
+  const what = error ?? (isDryRun ? "nothing was changed" : "what was asked for was done");
   return problem(503, `${what}; it is not in the audit: ${saysOf(thrown)}; Kubernetes keeps running`, {
     reason: "state",
     ...(operation === undefined ? {} : { operation }),
   });
 }
 
-function failed(thrown: unknown): Response {
+function failed(thrown: unknown): Problem {
   if (isSqliteError(thrown)) {
     return problem(503, `${saysOf(thrown)}; Kubernetes keeps running`, { reason: "state" });
   }
-  process.stderr.write(`${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}\n`);
-  return problem(500, "something unexpected happened; the journal of corium-apid says what");
+  return unexpected(thrown);
 }
 
 /** Before the route is even looked for: strangers learn nothing of what there is. */
-function refuseCaller(caller: Caller, services: ApiServices, method: string, path: string): Response | undefined {
+function refuseCaller(caller: Caller, services: ApiServices, { method, path }: Asked): Problem | undefined {
   switch (caller.kind) {
     case "local":
     case "operator":
@@ -137,7 +112,7 @@ function refuseCaller(caller: Caller, services: ApiServices, method: string, pat
 }
 
 /** What the node can't do now, for anybody. */
-function refuseUnfit(services: ApiServices, route: Route | SenderRoute): Response | undefined {
+function refuseUnfit(services: ApiServices, route: Route | SenderRoute): Problem | undefined {
   if (services.stateProblem !== undefined && route.needsNoState !== true) {
     return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
   }
@@ -151,17 +126,14 @@ function refuseUnfit(services: ApiServices, route: Route | SenderRoute): Respons
 async function runForSender(
   services: ApiServices,
   route: SenderRoute,
-  { headers }: Request,
+  { header }: Asked,
   wire: Wire,
   params: Readonly<Record<string, string>>,
-): Promise<Response> {
+): Promise<Outgoing> {
   if (wire.caller.kind !== "sender") {
     return problem(403, "this is for nodes that send their backups; operators have /v1/backup", { reason: "role" });
   }
-  return (
-    refuseUnfit(services, route) ??
-    responseOf(await route.run({ services, params, headers, wire, sender: wire.caller.name }))
-  );
+  return refuseUnfit(services, route) ?? route.run({ services, params, header, wire, sender: wire.caller.name });
 }
 
 /** Above every real path. Who may only look is refused, but chooses the path, and each refusal takes room on the state disk. */
@@ -170,19 +142,19 @@ const AUDITED_PATH = 200;
 async function runRoute(
   services: ApiServices,
   route: Route,
-  request: Request,
+  asked: Asked,
   wire: Wire,
   params: Readonly<Record<string, string>>,
-): Promise<Response> {
+): Promise<Outgoing> {
   const { caller } = wire;
   if (caller.kind !== "local" && caller.kind !== "operator") {
     return problem(401, "not authorised", { reason: "no-certificate" });
   }
   if (caller.kind === "operator" && caller.isOfNewCa === true) await services.apply.greet(wire.connection);
-  const { pathname, searchParams: query } = new URL(request.url);
+  const { path, query, header } = asked;
   const isChange = route.method !== "GET";
   let noted = "done";
-  const answer = async (): Promise<Reply<OperationId>> => {
+  const answer = async (): Promise<Outgoing> => {
     if (!includesRole(caller.role, route.role)) {
       return problem(403, `this needs the role ${route.role}, and the certificate has ${caller.role}`, {
         reason: "role",
@@ -192,7 +164,7 @@ async function runRoute(
     if (unfit !== undefined) return unfit;
     let body: unknown;
     if (route.body !== undefined) {
-      const read = await readJsonBody(request, wire, route.body.limitBytes);
+      const read = await readJsonBody(asked, wire, route.body.limitBytes);
       if (!read.ok) return read.error;
       const checked = checkBody(route.body.schema, read.value);
       if (!checked.ok) return checked.error;
@@ -202,7 +174,7 @@ async function runRoute(
       services,
       params,
       query,
-      headers: request.headers,
+      header,
       body,
       requester: caller.requester,
       role: caller.role,
@@ -214,16 +186,16 @@ async function runRoute(
       },
     });
   };
-  const response = responseOf(await answer());
-  if (!isChange) return route.hasEtag === true ? unlessHeld(request.headers, response) : response;
+  const response = await answer();
+  if (!isChange) return route.hasEtag === true ? unlessHeld(header, response) : response;
   if (services.stateProblem === undefined) {
     const isDryRun = query.has("dryRun");
-    const outcome = response.status < 400 ? noted : ((await reasonOf(response)) ?? "refused");
+    const outcome = response instanceof Problem ? (response.said.reason ?? "refused") : noted;
     try {
       services.state.audit.add({
         atMs: services.host.clock.nowMs(),
         requester: caller.requester,
-        route: `${route.method} ${pathname.slice(0, AUDITED_PATH)}${isDryRun ? "?dryRun" : ""}`,
+        route: `${route.method} ${path.slice(0, AUDITED_PATH)}${isDryRun ? "?dryRun" : ""}`,
         status: response.status,
         outcome,
       });
@@ -232,9 +204,4 @@ async function runRoute(
     }
   }
   return response;
-}
-
-async function reasonOf(response: Response): Promise<string | undefined> {
-  const body = (await response.clone().json()) as { readonly reason?: string };
-  return body.reason;
 }

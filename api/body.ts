@@ -3,16 +3,17 @@ import type { ZodType } from "zod";
 import type { Finding } from "../kit/finding.ts";
 import type { Result } from "../kit/result.ts";
 import { err, ok } from "../kit/result.ts";
+import type { Asked } from "./asked.ts";
 import type { BodyProblem, Wire } from "./http-server.ts";
-import { problem } from "./problem.ts";
+import { problem, type Problem } from "./problem.ts";
 
 /** Reads and checks a JSON body; the error is the answer. */
 export async function readJsonBody(
-  request: Request,
+  { header }: Asked,
   wire: Wire,
   limitBytes: number,
-): Promise<Result<unknown, Response>> {
-  const type = request.headers.get("content-type")?.split(";")[0]?.trim().toLowerCase();
+): Promise<Result<unknown, Problem>> {
+  const type = header("content-type")?.split(";")[0]?.trim().toLowerCase();
   if (type !== "application/json") {
     return err(problem(415, "send the body as application/json", { reason: "content-type" }));
   }
@@ -32,13 +33,13 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 export async function readInBatches(
   wire: Wire,
   { offset, limitBytes }: { readonly offset: number; readonly limitBytes: number },
-  take: (offset: number, bytes: Uint8Array) => Promise<Response | undefined>,
-): Promise<Result<number, Response>> {
+  take: (offset: number, bytes: Uint8Array) => Promise<Problem | undefined>,
+): Promise<Result<number, Problem>> {
   let reached = offset;
   let batch: Uint8Array[] = [];
   let batchBytes = 0;
-  let refusal: Response | undefined;
-  const flush = (): Promise<Response | undefined> => {
+  let refusal: Problem | undefined;
+  const flush = (): Promise<Problem | undefined> => {
     const bytes = Buffer.concat(batch);
     [batch, batchBytes, reached] = [[], 0, reached + bytes.length];
     return take(reached - bytes.length, bytes);
@@ -54,7 +55,7 @@ export async function readInBatches(
   return refusal === undefined ? ok(reached) : err(refusal);
 }
 
-export function bodyRefusal(what: BodyProblem, limitBytes: number): Response {
+export function bodyRefusal(what: BodyProblem, limitBytes: number): Problem {
   switch (what) {
     case "too-large":
       return problem(413, `the body is larger than the ${limitBytes} bytes that this route takes`);
@@ -65,7 +66,7 @@ export function bodyRefusal(what: BodyProblem, limitBytes: number): Response {
   }
 }
 
-export function checkBody(schema: ZodType, value: unknown): Result<unknown, Response> {
+export function checkBody(schema: ZodType, value: unknown): Result<unknown, Problem> {
   const parsed = schema.safeParse(value);
   if (parsed.success) return ok(parsed.data);
   const problems = parsed.error.issues.map((issue): Finding => ({

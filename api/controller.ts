@@ -3,7 +3,7 @@ import type { Document } from "../config/document.ts";
 import { ANY_TIME } from "../config/load.ts";
 import { err, ok, type Result } from "../kit/result.ts";
 import type { Baseline } from "../state/model.ts";
-import { problem } from "./problem.ts";
+import { problem, type Problem } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 
 export interface OnController {
@@ -18,7 +18,7 @@ export function runningDocument({ state, config }: ApiServices): Document | unde
 }
 
 /** The refusal says why not, and whom to ask instead. */
-export function onController(services: ApiServices): Result<OnController, Response> {
+export function onController(services: ApiServices): Result<OnController, Problem> {
   const [baseline, document] = [services.state.baseline.get(), runningDocument(services)];
   if (baseline === undefined || document?.role === undefined) {
     return err(problem(409, "this node is in no cluster yet", { reason: "not-in-service" }));

@@ -9,11 +9,11 @@ test("a request is a plan only when it says so, and ?dryRun alone does", () => {
   expect(asked.every(({ ok }) => ok)).toBe(true);
 });
 
-test("dryRun=yes is neither done nor planned: the refusal shows what was given and what is taken", async () => {
+test("dryRun=yes is neither done nor planned: the refusal shows what was given and what is taken", () => {
   const asked = read("dryRun=yes");
   if (asked.ok) throw new Error("it was taken");
   expect(asked.error.status).toBe(400);
-  expect(await asked.error.json()).toEqual({
+  expect(asked.error.said).toEqual({
     error: 'dryRun is "yes", and takes true or false; nothing was done',
     reason: "invalid-query",
   });
@@ -21,9 +21,9 @@ test("dryRun=yes is neither done nor planned: the refusal shows what was given a
 
 test.each(["dryrun=true", "dry-run=true", "dry_run", "DRYRUN=1", "dryRun=false&dryRun=true", "dryRun&dryrun"])(
   "%s was asked to be a plan, and was carried out: refused",
-  async (query) => {
+  (query) => {
     const asked = read(query);
-    expect(asked.ok ? undefined : await asked.error.json()).toMatchObject({
+    expect(asked.ok ? undefined : asked.error.said).toMatchObject({
       reason: "invalid-query",
       error: expect.stringContaining("nothing was done"),
     });

@@ -1,8 +1,9 @@
 import { err, ok, type Result } from "../kit/result.ts";
-import { problem } from "./problem.ts";
+import type { Query } from "./asked.ts";
+import { problem, type Problem } from "./problem.ts";
 
 /** Whether only a plan is asked for: `?dryRun` alone says so, too. Anything but yes or no is refused, not guessed. */
-export function readDryRun(query: URLSearchParams): Result<boolean, Response> {
+export function readDryRun(query: Query): Result<boolean, Problem> {
   const given = query.getAll("dryRun");
   const other = [...query.keys()].find(
     (key) => key !== "dryRun" && key.replaceAll(/[-_]/g, "").toLowerCase() === "dryrun",

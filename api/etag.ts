@@ -1,7 +1,8 @@
 /** Conditional requests: RFC 9110, section 13. */
 import { sha256Of } from "../kit/sha256.ts";
+import type { Asked } from "./asked.ts";
 import { json } from "./problem.ts";
-import type { Answer } from "./reply.ts";
+import type { Answer, Outgoing } from "./reply.ts";
 
 /** For a body that has no version of its own. */
 export function jsonWithEtag<Body>(body: Body): Answer<200, Body> {
@@ -16,14 +17,14 @@ export const tagsIn = (list: string): readonly string[] =>
 const opaque = (tag: string): string => tag.replace(/^W\//, "");
 
 /** Whether If-None-Match names this one: by the weak comparison, in a list, or as `*`. */
-export function isHeld(headers: Headers, etag: string): boolean {
-  const list = headers.get("if-none-match");
-  return list !== null && tagsIn(list).some((tag) => tag === "*" || opaque(tag) === opaque(etag));
+export function isHeld(header: Asked["header"], etag: string): boolean {
+  const list = header("if-none-match");
+  return list !== undefined && tagsIn(list).some((tag) => tag === "*" || opaque(tag) === opaque(etag));
 }
 
 /** 304 in the place of an answer that the client holds already. */
-export function unlessHeld(headers: Headers, response: Response): Response {
-  const etag = response.status === 200 && headers.has("if-none-match") ? response.headers.get("etag") : null;
-  if (etag === null || !isHeld(headers, etag)) return response;
-  return new Response(null, { status: 304, headers: { etag, "cache-control": "no-store" } });
+export function unlessHeld(header: Asked["header"], answer: Outgoing): Outgoing {
+  const { etag } = answer.headers;
+  if (answer.status !== 200 || etag === undefined || !isHeld(header, etag)) return answer;
+  return { status: 304, headers: { etag, "cache-control": "no-store" }, body: "" };
 }

@@ -33,15 +33,15 @@ let waiting = 0;
 const disk = { isFree: Promise.withResolvers<void>(), takenBytes: 0 };
 
 const handle: Handle = async (request, wire) => {
-  const { pathname } = new URL(request.url);
+  const { path: pathname } = request;
   if (pathname === "/stream") {
     const pull = (controller: ReadableStreamDefaultController): void => controller.enqueue(new Uint8Array(65_536));
     const cancel = (): void => void (cancelled += 1);
-    return new Response(new ReadableStream({ pull, cancel }, { highWaterMark: 0 }));
+    return { status: 200, headers: {}, body: new ReadableStream({ pull, cancel }, { highWaterMark: 0 }) };
   }
   if (pathname === "/wait") {
     waiting += 1;
-    await new Promise<void>((resolve) => wire.signal.addEventListener("abort", () => resolve()));
+    await new Promise<void>((resolve) => wire.signal().addEventListener("abort", () => resolve()));
     waiting -= 1;
   }
   if (pathname === "/slow-disk") {
@@ -52,7 +52,7 @@ const handle: Handle = async (request, wire) => {
     });
   }
   const body = request.method === "POST" ? await wire.readBody(1_000) : undefined;
-  return json(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection }).response;
+  return json(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection });
 };
 
 beforeAll(async () => {
@@ -131,6 +131,16 @@ describe("who is there", () => {
     expect(await readAll(stranger, /\}\n/)).toContain('"path":"/a//b","caller":"refused"');
     stranger.destroy();
   });
+
+  test("who ends his half with the question gets the answer, and one who waits is seen to go", async () => {
+    const quick = await client(alice);
+    quick.end(get("/a"));
+    expect(await readAll(quick)).toContain('"path":"/a"');
+    const patient = await client(alice);
+    patient.end(get("/wait"));
+    await readAll(patient);
+    while (waiting > 0) await Bun.sleep(10);
+  });
 });
 
 describe("deadlines", () => {
@@ -146,6 +156,35 @@ describe("deadlines", () => {
     ]);
     expect(closed).toEqual([true, true, true]);
   }, 15_000);
+
+  test("a daemon that had stood still cut off good clients for being late, with ECONNRESET", async () => {
+    const [head, body] = [await client(alice), await client(alice)];
+    head.write("GET /a HT");
+    body.write("POST /b HTTP/1.1\r\nhost: n\r\ncontent-length: 3\r\n\r\na");
+    const plain = connectTcp(listener.port, "127.0.0.1");
+    await Bun.sleep(HEAD_MS / 10);
+    Bun.sleepSync(HEAD_MS * 3);
+    await Bun.sleep(HEAD_MS / 10);
+    const shaking = connect({ socket: plain, rejectUnauthorized: false });
+    shaking.write(get("/c"));
+    head.write("TP/1.1\r\nhost: n\r\n\r\n");
+    body.write("bc");
+    const sockets = [head, body, shaking];
+    expect(await Promise.all(sockets.map((socket) => readAll(socket, /\}\n/)))).toEqual([
+      expect.stringContaining('"path":"/a"'),
+      expect.stringContaining('"value":"abc"'),
+      expect.stringContaining('"path":"/c"'),
+    ]);
+    for (const socket of sockets) socket.destroy();
+  }, 15_000);
+
+  test("that of the handshake ends with the handshake", async () => {
+    const socket = await client(alice);
+    socket.write(get("/wait"));
+    await Bun.sleep(HEAD_MS * 2);
+    expect(waiting).toBe(1);
+    socket.destroy();
+  });
 
   test("of a body, which is told before the connection ends", async () => {
     const socket = await client(alice);

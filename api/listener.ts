@@ -19,6 +19,7 @@ import type { Credentials, Door } from "./caller.ts";
 import type { Connections } from "./connections.ts";
 import { countConnections } from "./connections.ts";
 import { localCaller } from "./caller.ts";
+import { deadline } from "./deadline.ts";
 import type { Handle } from "./http-server.ts";
 import { exchange } from "./http-server.ts";
 import { problem } from "./problem.ts";
@@ -72,17 +73,28 @@ interface Connection extends Credentials {
   readonly calledAt: string;
   isAuthenticated: boolean;
   inFlight: number;
-  /** performance.now() of the last sign of life that counts: opening, end of a response. */
+  /** By the guard's clock, the last sign of life that counts: opening, end of a response. */
   quietSince: number;
   /** bytesRead at that moment, and when more than that was first seen. */
   bytesAtQuiet: number;
-  headSince?: number;
+  headSince: number | undefined;
 }
 
 const GUARD_INTERVAL_MS = 500;
 
+const TOO_MANY = problem(
+  429,
+  "too many requests at once; wait for some of them to end",
+  { reason: "too-many-requests" },
+  { "retry-after": "1" },
+);
+
 /** A socket of both families shows an IPv4 address as an IPv6 one. */
 const unmapped = (address = ""): string => address.replace(/^::ffff:/, "");
+
+/** The same for a socket as it was accepted and for the one of TLS above it. */
+const endsOf = ({ remoteAddress, remotePort, localAddress }: Socket): string =>
+  [remoteAddress, remotePort, localAddress].join(" ");
 
 /** Those of links that are up. */
 export const ownAddresses = (): readonly string[] =>
@@ -114,8 +126,11 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
     ),
   );
   const inFlight = new Map<string, number>();
-  /** Accepted, and still shaking hands. */
   const raw = new Set<Socket>();
+  /** What calls off the deadline of a handshake, by `endsOf`. */
+  const shaking = new Map<string, () => void>();
+  /** The guard's clock, which stands still when the daemon does: see `deadline`. */
+  let now = 0;
 
   const web = createServer({ maxHeaderSize: limits.headBytes }, (incoming, outgoing) => {
     const connection = connections.get(incoming.socket);
@@ -129,54 +144,44 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
     const count = inFlight.get(client) ?? 0;
     inFlight.set(client, count + 1);
     connection.inFlight += 1;
-    outgoing.once("close", () => {
+    outgoing.on("close", () => {
       const left = (inFlight.get(client) ?? 1) - 1;
       if (left > 0) inFlight.set(client, left);
       else inFlight.delete(client);
       connection.inFlight -= 1;
-      connection.quietSince = performance.now();
+      connection.quietSince = now;
       connection.bytesAtQuiet = connection.socket.bytesRead;
-      delete connection.headSince;
+      connection.headSince = undefined;
     });
-    const handle: Handle = (request, wire) => {
-      if (wire.caller.kind === "operator") connection.isAuthenticated = true;
-      const isTooMany = count >= limits.inFlightPerClient && new URL(request.url).pathname !== "/v1/health";
-      return isTooMany
-        ? problem(
-            429,
-            "too many requests at once; wait for some of them to end",
-            { reason: "too-many-requests" },
-            { "retry-after": "1" },
-          )
-        : options.handle(request, wire);
-    };
-    void exchange(
-      incoming,
-      outgoing,
-      () => options.door(connection),
-      {
-        address: connection.address,
-        calledAt: connection.calledAt,
-        connection: connection.number,
+    void exchange(incoming, outgoing, {
+      address: connection.address,
+      calledAt: connection.calledAt,
+      connection: connection.number,
+      recheck: () => options.door(connection),
+      limits,
+      handle(asked, wire) {
+        if (wire.caller.kind === "operator") connection.isAuthenticated = true;
+        const isTooMany = count >= limits.inFlightPerClient && asked.path !== "/v1/health";
+        return isTooMany ? TOO_MANY : options.handle(asked, wire);
       },
-      handle,
-      {
-        bodyTimeoutMs: limits.bodyMs,
-        slowReaderMs: limits.slowReaderMs,
-      },
-    );
+    });
   });
   answerBadRequests(web, limits);
+  // Like `allowHalfOpen` below: the end of the client's half is seen to there.
+  Object.assign(web, { httpAllowHalfOpen: true });
 
   const server = createTlsServer(
     {
       cert: options.certificate,
       key: options.privateKey,
       ...TLS_SETTINGS,
-      handshakeTimeout: limits.headMs,
+      allowHalfOpen: true,
     },
     (socket) => {
+      shaking.get(endsOf(socket))?.();
       socket.on("error", () => socket.destroy());
+      // Who asks and ends his half at once, as a pipe into openssl does, still gets an answer that is at hand.
+      socket.once("end", () => setImmediate(() => socket.end()));
       if (socket.isSessionReused()) {
         socket.destroy();
         return;
@@ -190,8 +195,15 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
   );
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   server.on("connection", (socket: Socket) => {
+    const ends = endsOf(socket);
+    const callOff = deadline(limits.headMs, () => socket.destroy());
     raw.add(socket);
-    socket.once("close", () => raw.delete(socket));
+    shaking.set(ends, callOff);
+    socket.once("close", () => {
+      callOff();
+      raw.delete(socket);
+      if (shaking.get(ends) === callOff) shaking.delete(ends);
+    });
     socket.on("error", () => socket.destroy());
   });
 
@@ -205,8 +217,9 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       ...(certificate === undefined ? {} : { certificate }),
       isAuthenticated: false,
       inFlight: 0,
-      quietSince: performance.now(),
+      quietSince: now,
       bytesAtQuiet: socket.bytesRead,
+      headSince: undefined,
     };
     connection.isAuthenticated = options.door(connection).kind === "operator";
     const room = connection.isAuthenticated ? limits.connections : limits.connections - limits.keptForAuthenticated;
@@ -230,7 +243,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
   }
 
   const guard = setInterval(() => {
-    const now = performance.now();
+    now += GUARD_INTERVAL_MS;
     for (const connection of connections.values()) {
       if (connection.inFlight > 0) continue;
       if (connection.headSince === undefined && connection.socket.bytesRead > connection.bytesAtQuiet)
@@ -280,12 +293,9 @@ export function listenOnSocket(options: SocketOptions): Promise<Listener> {
   const numbers = new WeakMap<Socket, number>();
   const web = createServer((incoming, outgoing) => {
     const isConsole = incoming.headers["corium-client"] === "console";
-    const caller = () => localCaller(isConsole ? "console" : "local");
+    const recheck = () => localCaller(isConsole ? "console" : "local");
     const connection = numbers.get(incoming.socket) ?? 0;
-    void exchange(incoming, outgoing, caller, { address: "", connection }, options.handle, {
-      bodyTimeoutMs: limits.bodyMs,
-      slowReaderMs: limits.slowReaderMs,
-    });
+    void exchange(incoming, outgoing, { address: "", connection, recheck, limits, handle: options.handle });
   });
   web.on("connection", (socket) => void numbers.set(socket, connections.open()));
   answerBadRequests(web, limits);

@@ -1,11 +1,12 @@
 import type { StreamMark } from "../contract/wire.ts";
+import { isTrue } from "./paging.ts";
 import type { Answer } from "./reply.ts";
 import type { QueryParameter, RouteContext } from "./route.ts";
 
 /** Newline-delimited JSON, one line per value; pulled as fast as the client reads. */
-function ndjson(batches: AsyncGenerator<readonly unknown[]>): Response {
+function ndjson(batches: AsyncGenerator<readonly unknown[]>): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
-  const stream = new ReadableStream<Uint8Array>(
+  return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
         const next = await batches.next();
@@ -18,7 +19,6 @@ function ndjson(batches: AsyncGenerator<readonly unknown[]>): Response {
     },
     { highWaterMark: 0 },
   );
-  return new Response(stream, { headers: { "content-type": "application/x-ndjson", "cache-control": "no-store" } });
 }
 
 /** What one look has found, which may be nothing, and the place up to which it has looked. */
@@ -42,7 +42,7 @@ export const HEARTBEAT_QUERY: QueryParameter = {
 /** The answer of a stream. Between two looks it ends for a caller who has gone, or may no longer read it. */
 export function streamOf<T>(context: RouteContext, looks: AsyncIterable<Found<T>>): Answer<"lines", T | StreamMark> {
   const { clock } = context.services.host;
-  const hasMarks = ["", "true"].includes(context.query.get("heartbeat") ?? "false");
+  const hasMarks = isTrue(context.query.get("heartbeat"));
   const marked = (mark: StreamMark["mark"], after?: string): StreamMark[] => [
     { mark, ...(after !== undefined && { after }) },
   ];
@@ -50,7 +50,7 @@ export function streamOf<T>(context: RouteContext, looks: AsyncIterable<Found<T>
     if (hasMarks) yield marked("heartbeat");
     let markedAtMs = clock.monotonicMs();
     for await (const { lines, after, isLast } of looks) {
-      if (context.wire.signal.aborted || !context.isStillAllowed()) return;
+      if (context.wire.signal().aborted || !context.isStillAllowed()) return;
       for (let at = 0; at < lines.length; at += PIECE_LINES) yield lines.slice(at, at + PIECE_LINES);
       if (hasMarks && (isLast === true || clock.monotonicMs() - markedAtMs >= HEARTBEAT_MS)) {
         markedAtMs = clock.monotonicMs();
@@ -59,5 +59,6 @@ export function streamOf<T>(context: RouteContext, looks: AsyncIterable<Found<T>
       if (isLast === true) return;
     }
   }
-  return { response: ndjson(batches()) };
+  const headers = { "content-type": "application/x-ndjson", "cache-control": "no-store" };
+  return { status: 200, headers, body: ndjson(batches()) };
 }

@@ -1,23 +1,36 @@
 import { type AppError, withoutStop } from "../kit/app-error.ts";
 import type { ErrorBody } from "../contract/wire.ts";
-import type { Answer } from "./reply.ts";
+import type { Answer, Outgoing } from "./reply.ts";
 
 export type FailureStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 414 | 415 | 429 | 431 | 500 | 503;
 
-/** A refusal: `error` is a sentence that says what to do. */
-export function problem(
+type Headers = Outgoing["headers"];
+
+/** A refusal. */
+export class Problem implements Outgoing<string> {
+  readonly status: FailureStatus;
+  readonly headers: Headers;
+  readonly body: string;
+  readonly said: ErrorBody;
+
+  constructor(status: FailureStatus, said: ErrorBody, headers: Headers = {}) {
+    ({ headers: this.headers, body: this.body } = asJson(said, headers));
+    this.status = status;
+    this.said = said;
+  }
+}
+
+/** `error` is a sentence that says what to do. */
+export const problem = (
   status: FailureStatus,
   error: string,
   more: Omit<ErrorBody, "error"> = {},
-  headers: Readonly<Record<string, string>> = {},
-): Response {
-  const body: ErrorBody = { error, ...more };
-  return jsonResponse(status, body, headers);
-}
+  headers: Headers = {},
+): Problem => new Problem(status, { error, ...more }, headers);
 
 /** A refusal that a service has worded. */
-export const refusalOf = ({ status, body }: { readonly status: FailureStatus; readonly body: ErrorBody }): Response =>
-  jsonResponse(status, body, {});
+export const refusalOf = ({ status, body }: { readonly status: FailureStatus; readonly body: ErrorBody }): Problem =>
+  new Problem(status, body);
 
 /** The chain on one line and the cure behind it. */
 export function sentence(error: AppError): string {
@@ -30,62 +43,45 @@ export function sentence(error: AppError): string {
   return [chain.map(withoutStop).join(": "), ...hints].join("; ");
 }
 
-export function json<Status extends 200 | 202, const Body>(
+export const json = <Status extends 200 | 202, const Body>(
   status: Status,
   body: Body,
-  headers: Readonly<Record<string, string>> = {},
-): Answer<Status, Body> {
-  return { response: jsonResponse(status, body, headers) };
-}
+  headers: Headers = {},
+): Answer<Status, Body> => ({ status, ...asJson(body, headers) });
 
-export function plainText(text: string, type: string): Answer<"text", string> {
-  return { response: new Response(text, { headers: { "content-type": type, "cache-control": "no-store" } }) };
-}
+const asJson = (value: unknown, headers: Headers) => asText(`${JSON.stringify(value)}\n`, "application/json", headers);
 
-/** For a body that is sent many times: it is put into words once. */
-export function preparedJson<const Body>(
-  body: Body,
-  headers: Readonly<Record<string, string>> = {},
-): () => Answer<200, Body> {
-  const whole = wholeOf(body, headers);
-  return () => ({ response: new WholeResponse(200, whole) });
-}
+export const plainText = (text: string, type: string): Answer<"text", string> => ({
+  status: 200,
+  ...asText(text, type),
+});
 
-const jsonResponse = (status: number, body: unknown, headers: Readonly<Record<string, string>>): Response =>
-  new WholeResponse(status, wholeOf(body, headers));
-
-function wholeOf(body: unknown, headers: Readonly<Record<string, string>>): Whole {
-  const text = `${JSON.stringify(body)}\n`;
-  const length = String(Buffer.byteLength(text));
-  return {
-    text,
-    headers: { "content-type": "application/json", "content-length": length, "cache-control": "no-store", ...headers },
-  };
-}
-
-interface Whole {
-  readonly text: string;
-  readonly headers: Readonly<Record<string, string>>;
-}
-
-/** The server sends its text as it is, without a stream to read it from. */
-export class WholeResponse extends Response {
-  readonly whole: string;
-
-  constructor(status: number, { text, headers }: Whole) {
-    super(text, { status, headers });
-    this.whole = text;
-  }
-}
+const asText = (body: string, type: string, more: Headers = {}): Omit<Outgoing<string>, "status"> => ({
+  headers: {
+    "content-type": type,
+    "content-length": String(Buffer.byteLength(body)),
+    "cache-control": "no-store",
+    ...more,
+  },
+  body,
+});
 
 /** The server gives a reader a limited time for each piece. */
 const PIECE_BYTES = 64 * 1024;
 
-export function file(bytes: Uint8Array): Answer<"bytes", string> {
+export function inPieces(bytes: Uint8Array): ReadableStream<Uint8Array> {
   let at = 0;
-  const pieces = new ReadableStream<Uint8Array>({
+  return new ReadableStream({
     pull: (stream) => (at < bytes.length ? stream.enqueue(bytes.subarray(at, (at += PIECE_BYTES))) : stream.close()),
   });
-  const headers = { "content-type": "application/octet-stream", "cache-control": "no-store" };
-  return { response: new Response(pieces, { headers: { ...headers, "content-length": String(bytes.length) } }) };
 }
+
+export const file = (bytes: Uint8Array): Answer<"bytes", string> => ({
+  status: 200,
+  headers: {
+    "content-type": "application/octet-stream",
+    "content-length": String(bytes.length),
+    "cache-control": "no-store",
+  },
+  body: inPieces(bytes),
+});

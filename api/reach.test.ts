@@ -8,6 +8,7 @@ import { mintServer } from "../test/support/mint-server.ts";
 import { REACH_FILE } from "../provision/host-files.ts";
 import { GREETING_PATH } from "../supervisor/restore/greeting.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
+import { asked } from "../test/support/asked.ts";
 import type { Caller } from "./caller.ts";
 import type { Handle, Wire } from "./http-server.ts";
 import { listenOnTls } from "./listener.ts";
@@ -15,7 +16,7 @@ import { json } from "./problem.ts";
 import { refuseLockOut, withinReach } from "./reach.ts";
 
 const fake = fakeHost();
-const echo: Handle = (_, { isInReach }) => json(200, isInReach === true ? "in reach" : "excepted").response;
+const echo: Handle = (_, { isInReach }) => json(200, isInReach === true ? "in reach" : "excepted");
 const ports = {
   readNow: (path: string) => fake.text(path) ?? "",
   ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"],
@@ -55,14 +56,14 @@ test("other nodes need no entry", async () => {
   fake.put(REACH_FILE, BOTH);
   expect(await ask("127.0.2.5", "127.0.0.3", GREETING_PATH)).toContain("excepted");
   const wire = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as Wire;
-  expect((await handle(new Request("https://n1/v1/backup-store"), wire)).status).toBe(200);
+  expect((await handle(asked("GET", "/v1/backup-store"), wire)).status).toBe(200);
 });
 
 test("limits that shut everybody out cost a reset: after re-keying they rest until they let an operator in", async () => {
   fake.put(REACH_FILE, "allowFrom 198.51.100.0/24\n");
   const reKeyed = withinReach(echo, { ...ports, wasReKeyed: true });
-  const call = async (kind: Caller["kind"], address: string): Promise<string> =>
-    (await reKeyed(new Request("https://n1/v1/node"), { address, caller: { kind } } as Wire)).text();
+  const call = async (kind: Caller["kind"], address: string) =>
+    (await reKeyed(asked("GET", "/v1/node"), { address, caller: { kind } } as Wire)).body;
   expect(await call("unclaimed", "198.51.100.1")).toContain("in reach");
   expect(await call("unclaimed", "192.0.2.7")).toContain("excepted");
   expect(await call("operator", "192.0.2.7")).toContain("excepted");

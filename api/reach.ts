@@ -4,12 +4,12 @@
  */
 import type { Document } from "../config/document.ts";
 import { contains, parseCidr, parseIp } from "../config/ip.ts";
-import { last } from "../kit/last.ts";
+import { forNow, last } from "../kit/last.ts";
 import { isSameAddress } from "../provision/addresses.ts";
 import { linesOf, REACH_FILE } from "../provision/host-files.ts";
 import { GREETING_PATH } from "../supervisor/restore/greeting.ts";
 import type { Handle, Wire } from "./http-server.ts";
-import { problem } from "./problem.ts";
+import { problem, type Problem } from "./problem.ts";
 
 /** An upgrade's trial asks there whether the daemon answers. */
 const OWN = "127.0.0.1";
@@ -24,7 +24,7 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
   return ranges.length === 0 || ranges.some(has);
 }
 
-const notInReach = (why: string): Response => problem(403, why, { reason: "not-in-reach" });
+const notInReach = (why: string): Problem => problem(403, why, { reason: "not-in-reach" });
 
 export interface ReachPorts {
   /** The file as it is now: empty where there is none, undefined where it can't be read. */
@@ -56,31 +56,28 @@ function rulesIn(text: string) {
 export function withinReach(handle: Handle, { readNow, ownAddresses, wasReKeyed }: ReachPorts): Handle {
   let isResting = wasReKeyed;
   const lastRules = last<ReturnType<typeof rulesIn>>();
-  return (request, wire) => {
-    const text = readNow(REACH_FILE);
+  const readRules = forNow(() => readNow(REACH_FILE));
+  return (asked, wire) => {
+    const text = readRules();
     if (text === undefined) return problem(503, `${REACH_FILE} can't be read; try again`);
     const { isListed, judge } = lastRules(text, () => rulesIn(text));
     const { isRightCaller, isRightAddress } = judge(wire);
     if (isRightCaller && isRightAddress) {
       if (wire.caller.kind === "operator") isResting = false;
-      return handle(request, { ...wire, isInReach: true });
+      return handle(asked, { ...wire, isInReach: true });
     }
     // Other nodes prove who they are with keys of their own, and nobody knows the address of a restored controller beforehand.
-    const isNode = wire.caller.kind === "sender" || new URL(request.url).pathname === GREETING_PATH;
-    if (isNode || isResting || wire.address === OWN) return handle(request, wire);
+    const isNode = wire.caller.kind === "sender" || asked.path === GREETING_PATH;
+    if (isNode || isResting || wire.address === OWN) return handle(asked, wire);
     if (!isRightCaller) return notInReach(`api.allowFrom does not have ${wire.address}, which this call comes from`);
     // A node that has lost its addresses is not left without its API.
-    if (!ownAddresses().some(isListed)) return handle(request, wire);
+    if (!ownAddresses().some(isListed)) return handle(asked, wire);
     return notInReach("api.listen does not have the address that was called; call the node at one that it has");
   };
 }
 
 /** Nothing takes a first boot back, so its document must let in whoever sends it. */
-export function refuseLockOut(
-  document: Document | undefined,
-  { address }: Wire,
-  cure = "add it",
-): Response | undefined {
+export function refuseLockOut(document: Document | undefined, { address }: Wire, cure = "add it"): Problem | undefined {
   if (address === "" || address === OWN || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
   const error = `api.allowFrom does not have ${address}, which this call comes from, so the node would lock you out; ${cure}, and take it out with an apply once the node is in service`;
   return problem(409, error, { reason: "not-in-reach" });

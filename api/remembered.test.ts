@@ -55,7 +55,7 @@ test.each<[string, (state: State) => void, object]>([
     (state) => state.meta.raiseTimeFloor(Date.parse(alice.validTo)),
     { error: { code: "certificate-expired" } },
   ],
-])("%s counts from the very next request, whichever process wrote it", (_, write, verdict) => {
+])("%s counts from the very next request, whichever process wrote it", async (_, write, verdict) => {
   for (const writer of [0, 1] as const) {
     const states = twoConnections();
     states[0].claim.record(claimOf(ca));
@@ -63,6 +63,8 @@ test.each<[string, (state: State) => void, object]>([
     const connection = { certificate: alice.raw, address: "" };
     expect([door(connection).kind, door(connection).kind]).toEqual(["operator", "operator"]);
     write(states[writer]);
+    // As in the listener, the next request is read in another round of the event loop.
+    await new Promise(setImmediate);
     expect(door(connection)).toMatchObject(verdict);
   }
 });

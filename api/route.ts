@@ -4,6 +4,7 @@ import type { ZodType, z } from "zod";
 import type { OperationId } from "../contract/answers.ts";
 import type { OperatorRole } from "../kit/operator-role.ts";
 import type { Requester } from "../state/model.ts";
+import type { Asked, Query } from "./asked.ts";
 import type { Wire } from "./http-server.ts";
 import type { FailureStatus } from "./problem.ts";
 import type { Reply } from "./reply.ts";
@@ -12,8 +13,8 @@ import type { ApiServices } from "./services.ts";
 export interface RouteContext<B = unknown> {
   readonly services: ApiServices;
   readonly params: Readonly<Record<string, string>>;
-  readonly query: URLSearchParams;
-  readonly headers: Headers;
+  readonly query: Query;
+  readonly header: Asked["header"];
   readonly body: B;
   readonly requester: Requester;
   readonly role: OperatorRole;
@@ -36,7 +37,7 @@ export interface RouteFacts<I extends OperationId = OperationId> {
   /** Its row of contract/answers.ts, which says what `run` may answer. */
   readonly id: I;
   readonly method: "GET" | "POST" | "DELETE" | "PUT";
-  /** hono's pattern: `/v1/operations/:id`. */
+  /** Such as `/v1/operations/:id`. */
   readonly path: string;
   readonly summary: string;
   /** For the reference; what they may be is checked by `run`. */
@@ -59,7 +60,7 @@ interface RouteOf<I extends OperationId, B = unknown> extends RouteFacts<I> {
 
 export type Route = { [I in OperationId]: RouteOf<I> }[OperationId];
 
-export interface SenderContext extends Pick<RouteContext, "services" | "params" | "headers" | "wire"> {
+export interface SenderContext extends Pick<RouteContext, "services" | "params" | "header" | "wire"> {
   /** Its name in `backupStore.senders`. */
   readonly sender: string;
 }

@@ -8,7 +8,7 @@ import type { AppError } from "../kit/app-error.ts";
 import { appError } from "../kit/app-error.ts";
 import { missingSecrets, presentSecrets, storeSecrets } from "../provision/store-secrets.ts";
 import type { ApplyAnswer } from "../contract/wire.ts";
-import { problem, sentence } from "./problem.ts";
+import { problem, type Problem, sentence } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 import { keyPathsOf } from "../wireguard/render.ts";
 import { changesPassword, isPasswordField } from "../provision/outbound/passwords.ts";
@@ -22,7 +22,7 @@ const OPERATOR_CA = "api.operatorCA";
 type Secrets = Readonly<Record<string, string>>;
 
 /** The answer to any that can't be taken; undefined when all can. */
-export function refuseSecrets(secrets: Secrets = {}): Response | undefined {
+export function refuseSecrets(secrets: Secrets = {}): Problem | undefined {
   const entries = Object.entries(secrets);
   const errors = entries.flatMap(([name, text]) => secretProblem(name, text) ?? []);
   if (entries.length > MAX_SECRETS) errors.push(appError("secret-count", `more than ${MAX_SECRETS} secrets at once`));
@@ -36,7 +36,7 @@ export async function takeSecrets(
   services: ApiServices,
   secrets: Secrets,
   isDryRun: boolean,
-): Promise<Response | ApplyAnswer> {
+): Promise<Problem | ApplyAnswer> {
   const { host, state, bootstrap } = services;
   const names = Object.keys(secrets);
   const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [], secrets: names };
@@ -61,7 +61,7 @@ export async function applyWithSecrets(
   { host }: Pick<ApiServices, "host">,
   secrets: Secrets,
   apply: { readonly plan: () => Promise<ApplyOutcome>; readonly run: () => Promise<ApplyOutcome> },
-): Promise<ApplyOutcome | Response> {
+): Promise<ApplyOutcome | Problem> {
   if (Object.keys(secrets).length === 0) return apply.run();
   const planned = await apply.plan();
   if (planned.kind === "refused") return planned;
@@ -100,4 +100,4 @@ export async function missingIn(
   return missing.length === 0 ? {} : { missingSecrets: missing };
 }
 
-const notStored = (error: AppError): Response => problem(503, sentence(error), { reason: "not-written" });
+const notStored = (error: AppError): Problem => problem(503, sentence(error), { reason: "not-written" });

@@ -4,6 +4,7 @@ import { createApi } from "../api/app.ts";
 import { localCaller } from "../api/caller.ts";
 import { fail } from "../kit/app-error.ts";
 import { ok } from "../kit/result.ts";
+import { asked } from "../test/support/asked.ts";
 import { fakeApi } from "../test/support/fake-api.ts";
 import { fakeJournal } from "../test/support/fake-journal.ts";
 import type { Client } from "./client.ts";
@@ -21,12 +22,12 @@ async function node(cutsAfter: number, between: () => void = () => undefined) {
     const gone = new AbortController();
     const unread = () => Promise.reject(new Error("no body"));
     const wire = { caller, recheck: () => caller, address: "", connection: 1, readBody: unread, readBytes: unread };
-    const { body } = await createApi(api.services).handle(new Request(`http://node${path}`), {
+    const { body } = await createApi(api.services).handle(asked("GET", path), {
       ...wire,
-      signal: gone.signal,
+      signal: () => gone.signal,
     });
     let count = 0;
-    for await (const piece of body ?? []) {
+    for await (const piece of new Response(body).body ?? []) {
       for (const line of Buffer.from(piece).toString().trimEnd().split("\n")) {
         onLine(line);
         if ((count += 1) < cutsAfter && !stop.signal.aborted) continue;

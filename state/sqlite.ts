@@ -7,6 +7,8 @@ import { dirname } from "node:path";
 
 import type SqliteDatabase from "better-sqlite3";
 
+import { forNow } from "../kit/last.ts";
+
 export type Database = SqliteDatabase.Database;
 
 const BUSY_TIMEOUT_MS = 10_000;
@@ -43,13 +45,15 @@ export function openDatabase(path: string): Database {
 }
 
 /**
- * Reads a number that is another one after each write, of this connection or of any process; the database is asked every time.
+ * Reads a number that is another one after each write, of this connection or of any process; of another process from the next event on.
  * NaN inside a transaction, which may yet be taken back.
  */
 export function revisionOf(database: Database): () => number {
-  const ofOthers = database.prepare<[], number>("PRAGMA data_version").pluck();
+  const dataVersion = database.prepare<[], number>("PRAGMA data_version").pluck();
+  // It takes a lock of the file.
+  const ofOthers = forNow(() => Number(dataVersion.get()));
   const ofOurs = database.prepare<[], number>("SELECT total_changes()").pluck();
-  return () => (database.inTransaction ? Number.NaN : Number(ofOthers.get()) + Number(ofOurs.get()));
+  return () => (database.inTransaction ? Number.NaN : ofOthers() + Number(ofOurs.get()));
 }
 
 export const isSqliteError = (thrown: unknown): thrown is Error & { readonly code: string } =>

@@ -3,7 +3,7 @@ import type { AppError } from "../../kit/app-error.ts";
 import type { StoppedArraysAnswer } from "../../contract/wire.ts";
 import { readDryRun } from "../dry-run.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Route } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -13,7 +13,7 @@ const startSchema = z.strictObject({
 
 const CONFLICTS = new Set(["busy", "not-stopped", "too-few-members", "changed"]);
 
-const refused = (error: AppError): Response =>
+const refused = (error: AppError): Problem =>
   problem(CONFLICTS.has(error.code) ? 409 : 503, sentence(error), { reason: error.code });
 
 export const ARRAY_START_ROUTES: readonly Route[] = [

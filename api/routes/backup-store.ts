@@ -5,7 +5,7 @@ import { ok, type Result } from "../../kit/result.ts";
 import { giveBack, hasStore, judgeName, noTransfers, receive, senderPlace } from "../../supervisor/backup/store.ts";
 import type { Transfers, Visit } from "../../supervisor/backup/store.ts";
 import type { Wire } from "../http-server.ts";
-import { file, type FailureStatus, json, problem, sentence } from "../problem.ts";
+import { type FailureStatus, file, json, problem, type Problem, sentence } from "../problem.ts";
 import type { Answer } from "../reply.ts";
 import type { SenderContext, SenderRoute } from "../route.ts";
 import { runningDocument } from "../controller.ts";
@@ -30,8 +30,8 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     role: "sender",
     summary: "keep one more of them",
     bytes: "a backup of at most 256 MiB, with Content-Length",
-    run: visiting(async (visit, name, { headers, wire }) => {
-      const sizeBytes = Number(headers.get("content-length"));
+    run: visiting(async (visit, name, { header, wire }) => {
+      const sizeBytes = Number(header("content-length"));
       if (!(sizeBytes > 0)) return fail("body", "say by Content-Length how large the backup is");
       const kept = await receive(visit, { name, sizeBytes }, () => readWhole(wire, sizeBytes));
       return kept.ok ? ok(json(200, { name, sizeBytes })) : kept;
@@ -45,7 +45,7 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     summary: "one of them, as it was sent",
     refuses: { 404: "there is no such backup" },
     run: visiting(async (visit, name, { wire }) => {
-      const bytes = await giveBack(visit, name, wire.signal);
+      const bytes = await giveBack(visit, name, wire.signal());
       return bytes.ok ? ok(file(bytes.value)) : bytes;
     }),
   },
@@ -81,7 +81,7 @@ const transfersOf = new WeakMap<ApiServices, Transfers>();
 
 function visiting<A extends Answer<unknown, unknown>>(
   work: (visit: Visit, name: string, context: SenderContext) => Promise<Result<A, AppError>>,
-): (context: SenderContext) => Promise<A | Response> {
+): (context: SenderContext) => Promise<A | Problem> {
   return async (context) => {
     const { services, params, sender } = context;
     const [ports, document] = [services.backups, runningDocument(services)];

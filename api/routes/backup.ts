@@ -10,7 +10,7 @@ import { beginBackup } from "../../supervisor/backup/operation.ts";
 import { hasStore } from "../../supervisor/backup/store.ts";
 import { listBackups, readStored } from "../../supervisor/backup/stored.ts";
 import { onController, runningDocument } from "../controller.ts";
-import { file, json, problem, sentence } from "../problem.ts";
+import { file, json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
@@ -71,7 +71,7 @@ export const BACKUP_ROUTES: readonly Route[] = [
   },
 ];
 
-function backedUp(services: ApiServices): Result<readonly [BackupPorts, Document], Response> {
+function backedUp(services: ApiServices): Result<readonly [BackupPorts, Document], Problem> {
   const controller = onController(services);
   if (!controller.ok) return controller;
   if (services.backups === undefined) return err(problem(409, "this is no installed node", { reason: "not-a-node" }));

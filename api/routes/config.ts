@@ -26,7 +26,7 @@ import { acceptDocument } from "../accept-document.ts";
 import { auditTogether } from "../audit-together.ts";
 import { readDryRun } from "../dry-run.ts";
 import { isHeld, jsonWithEtag, tagsIn } from "../etag.ts";
-import { json, preparedJson, problem, refusalOf, sentence } from "../problem.ts";
+import { json, problem, Problem, refusalOf, sentence } from "../problem.ts";
 import { refuseLockOut } from "../reach.ts";
 import type { Answer, Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -83,10 +83,10 @@ function currentEtag({ baseline, documents }: State): string | undefined {
 const forReaders = (etag: string): string => `${etag.slice(0, -1)}-redacted"`;
 
 /** RFC 9110, section 13.1: any one of a list. Either ETag of the document stands for it. */
-function refuseStale({ services, headers }: RouteContext<Body>): Response | undefined {
+function refuseStale({ services, header }: RouteContext<Body>): Problem | undefined {
   const etag = currentEtag(services.state);
   const own = etag === undefined ? [] : [etag, forReaders(etag)];
-  const wanted = tagsIn(headers.get("if-match") ?? "*");
+  const wanted = tagsIn(header("if-match") ?? "*");
   if (wanted.length === 0) {
     const error = "If-Match holds no ETag; give one as the node gave it, its double quotes included; nothing was done";
     return problem(400, error, { reason: "invalid-header" });
@@ -94,7 +94,7 @@ function refuseStale({ services, headers }: RouteContext<Body>): Response | unde
   if (!wanted.some((tag) => tag === "*" || own.includes(tag))) {
     return problem(412, "somebody applied in between; look at the plan again", { reason: "changed-in-between" });
   }
-  if (!own.some((tag) => isHeld(headers, tag))) return undefined;
+  if (!own.some((tag) => isHeld(header, tag))) return undefined;
   return problem(412, "the node has a document that If-None-Match rules out; nothing was done", {
     reason: "has-document",
   });
@@ -164,26 +164,25 @@ function answersOf({ state, config }: ApiServices) {
     at: new Date(stored.atMs).toISOString(),
     etag,
   };
-  type Prepared = () => Answer<200, ConfigAnswer>;
-  let [whole, redacted]: (Prepared | undefined)[] = [];
+  let [whole, redacted]: (Answer<200, ConfigAnswer> | undefined)[] = [];
   return {
     etag,
-    whole: () => (whole ??= preparedJson(answer, { etag }))(),
+    whole: () => (whole ??= json(200, answer, { etag })),
     redacted: () =>
-      (redacted ??= preparedJson({ ...answer, document: config.redact(stored.text) }, { etag: forReaders(etag) }))(),
+      (redacted ??= json(200, { ...answer, document: config.redact(stored.text) }, { etag: forReaders(etag) })),
   };
 }
 
 const lastAnswers = new WeakMap<ApiServices, ReturnType<typeof last<ReturnType<typeof answersOf>>>>();
 
-async function getConfig({ services, role, requester, headers }: RouteContext): Promise<Reply<"getConfig">> {
+async function getConfig({ services, role, requester, header }: RouteContext): Promise<Reply<"getConfig">> {
   const answers = lastAnswers.getOrInsertComputed(services, last)(services.state.revision(), () => answersOf(services));
   if (answers === undefined) {
     return problem(404, "this node has no document yet; give it one with `cctl apply`", { reason: "unconfigured" });
   }
   if (!includesRole(role, "admin")) return answers.redacted();
   // The document holds secrets, so the audit records who read it.
-  if (!isHeld(headers, answers.etag)) {
+  if (!isHeld(header, answers.etag)) {
     const atMs = services.host.clock.nowMs();
     await auditTogether(services.state, { atMs, requester, route: "GET /v1/config", status: 200, outcome: "done" });
   }
@@ -249,7 +248,7 @@ async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConf
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
   if (isOnlySecrets(body)) {
     const taken = await oneAtATime(services, () => takeSecrets(services, secrets, isDryRun));
-    return taken instanceof Response ? taken : json(200, taken);
+    return taken instanceof Problem ? taken : json(200, taken);
   }
   const text = textOf(context);
   if (!text.ok) return text.error;
@@ -293,7 +292,7 @@ async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConf
     plan: () => services.apply.apply({ ...request, isDryRun: true }),
     run: () => services.apply.apply(request),
   });
-  if (outcome instanceof Response) return outcome;
+  if (outcome instanceof Problem) return outcome;
   if (outcome.kind === "refused") return refusalOf(outcome);
   const now = services.state.baseline.get();
   const etag = now === undefined ? undefined : etagOf(now);
@@ -306,14 +305,14 @@ async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConf
 const isOnlySecrets = ({ secrets = {}, ...others }: Body): boolean =>
   Object.keys(secrets).length > 0 && Object.keys(others).length === 0;
 
-const invalid = (problems: readonly Finding[]): Response =>
+const invalid = (problems: readonly Finding[]): Problem =>
   problem(400, "the document is not valid, and nothing was changed; see problems", {
     reason: "invalid-document",
     problems,
   });
 
 /** As it was given, or the node's own with the blocks that were given. */
-function textOf({ services, body }: RouteContext<Body>): Result<string, Response> {
+function textOf({ services, body }: RouteContext<Body>): Result<string, Problem> {
   const { document, blocks } = body;
   if ((document === undefined) === (blocks === undefined)) {
     return err(problem(400, "send either a document or blocks", { reason: "invalid-body" }));

@@ -8,11 +8,11 @@ import { nameOf } from "../../state/requester.ts";
 import { beginDrain } from "../../supervisor/operations/drain.ts";
 import type { CordonAnswer, DrainAnswer } from "../../contract/wire.ts";
 import { onController } from "../controller.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { isTrue } from "../paging.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
-import { isTrue } from "./operations.ts";
 
 const nodeSchema = z.strictObject({
   node: z
@@ -57,7 +57,7 @@ interface Target {
   readonly all: readonly ClusterNode[];
 }
 
-async function targetOf({ services, body }: Context): Promise<Result<Target, Response>> {
+async function targetOf({ services, body }: Context): Promise<Result<Target, Problem>> {
   const controller = onController(services);
   if (!controller.ok) return controller;
   const { document, baseline } = controller.value;

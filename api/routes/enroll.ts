@@ -12,13 +12,14 @@ import type { Requester } from "../../state/model.ts";
 import { nameOf } from "../../state/requester.ts";
 import { giveConsent } from "../../supervisor/node/own-consent.ts";
 import { isReKeyed } from "../../supervisor/node/re-key.ts";
+import type { Asked } from "../asked.ts";
 import { checkBody, readJsonBody } from "../body.ts";
 import { takeClaimersTime, TIME_HEADER } from "../clock.ts";
 import type { EnrollAnswer } from "../../contract/wire.ts";
 import type { Enrolment } from "../enrolment.ts";
 import type { Wire } from "../http-server.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import { refuseLockOut } from "../reach.ts";
 import { refuseSecrets, secretsSchema } from "../secrets.ts";
 import type { Reply } from "../reply.ts";
@@ -44,7 +45,7 @@ type Body = z.output<typeof enrollSchema>;
 const AUDITED_WRONG_CODES = 100;
 const wrongCodes = new WeakMap<ApiServices, number>();
 
-export async function enroll(services: ApiServices, request: Request, wire: Wire): Promise<Reply<"enroll">> {
+export async function enroll(services: ApiServices, asked: Asked, wire: Wire): Promise<Reply<"enroll">> {
   const { state, enrolment } = services;
   if (services.stateProblem !== undefined) {
     return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
@@ -53,7 +54,7 @@ export async function enroll(services: ApiServices, request: Request, wire: Wire
   if (taken !== undefined) return taken;
   if (enrolment === undefined) return problem(409, "this node can't be claimed now", { reason: "not-claimable" });
 
-  const read = await readJsonBody(request, wire, DOCUMENT_BODY_BYTES);
+  const read = await readJsonBody(asked, wire, DOCUMENT_BODY_BYTES);
   if (!read.ok) return read.error;
   const refused = await checkCode(services, enrolment, read.value, wire);
   if (refused !== undefined) return refused;
@@ -65,15 +66,15 @@ export async function enroll(services: ApiServices, request: Request, wire: Wire
     const late = refuseTaken(state);
     if (late !== undefined) return late;
     // First: whether a CA or a document is valid hangs on it.
-    const time = request.headers.get(TIME_HEADER);
-    if (time !== null && !hasUsedItsTime(state)) {
+    const time = asked.header(TIME_HEADER);
+    if (time !== undefined && !hasUsedItsTime(state)) {
       await takeClaimersTime(services, time, `who claims it from ${wire.address}`);
     }
     return claim(services, enrolment, body, wire);
   });
 }
 
-function refuseTaken(state: ApiServices["state"]): Response | undefined {
+function refuseTaken(state: ApiServices["state"]): Problem | undefined {
   if (state.claim.get() !== undefined) return problem(409, "this node is claimed already", { reason: "claimed" });
   // Invariant 2: what is in a cluster can't be claimed over the network, unless somebody at its console said so.
   if (!isMember(state) || isReKeyed(state)) return undefined;
@@ -88,7 +89,7 @@ async function checkCode(
   enrolment: Enrolment,
   body: unknown,
   wire: Wire,
-): Promise<Response | undefined> {
+): Promise<Problem | undefined> {
   if (enrolment.isInsecure()) return undefined;
   const given = codeSchema.safeParse(body);
   const code = (given.success ? given.data.code : undefined) ?? "";
@@ -206,7 +207,7 @@ async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wi
 }
 
 /** A node that would bootstrap at once from its own document is not claimed without saying so. */
-async function checkOwnDocument(services: ApiServices, body: Body): Promise<Response | undefined> {
+async function checkOwnDocument(services: ApiServices, body: Body): Promise<Problem | undefined> {
   if (body.document !== undefined || body.acknowledge === true) return undefined;
   const own = await services.config.findOwn();
   if (own.kind !== "found") return undefined;
@@ -224,7 +225,7 @@ function checkSentDocument(
   services: ApiServices,
   body: Body,
   authority: Authority,
-): Result<Document | undefined, Response> {
+): Result<Document | undefined, Problem> {
   if (body.document === undefined) return ok(undefined);
   const { findings, document } = services.config.parse(body.document);
   if (document === undefined || hasErrors(findings)) {

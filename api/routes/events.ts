@@ -2,11 +2,11 @@ import type { StreamMark } from "../../contract/wire.ts";
 import { type Result, ok } from "../../kit/result.ts";
 import type { AuditRecord, EventRecord } from "../../state/model.ts";
 import { type Found, HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
-import { invalidQuery, readCount } from "../paging.ts";
+import { isTrue, invalidQuery, readCount } from "../paging.ts";
 import type { Answer } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { parseSince } from "../since.ts";
-import { isTrue } from "./operations.ts";
+import type { Problem } from "../problem.ts";
 
 const POLL_MS = 500;
 const PAGE = 1_000;
@@ -60,7 +60,7 @@ interface Wanted {
 
 const isSeq = (text: string | null): boolean => /^\d{1,15}$/.test(text ?? "");
 
-function readWanted({ query, services }: RouteContext): Result<Wanted, Response> {
+function readWanted({ query, services }: RouteContext): Result<Wanted, Problem> {
   const [since, after] = [query.get("since"), query.get("after")];
   const fromMs = since === null ? undefined : parseSince(since, services.host.clock.nowMs());
   if (since !== null && !isSeq(since) && fromMs === undefined) {
@@ -81,7 +81,7 @@ function readWanted({ query, services }: RouteContext): Result<Wanted, Response>
 function lines<T extends EventRecord | AuditRecord>(
   context: RouteContext,
   log: Log<T>,
-): Answer<"lines", T | StreamMark> | Response {
+): Answer<"lines", T | StreamMark> | Problem {
   const wanted = readWanted(context);
   if (!wanted.ok) return wanted.error;
   const { after, limit } = wanted.value;
@@ -105,7 +105,7 @@ async function* pages<T extends EventRecord | AuditRecord>(
     seq = (left === 0 ? found : page).at(-1)?.seq ?? seq;
     const isAll = after === undefined || page.length < PAGE;
     yield { lines: found, after: String(seq), isLast: left === 0 || (isAll && !isFollowing) };
-    await services.host.clock.sleep(page.length < PAGE ? POLL_MS : 0, wire.signal);
-    if (wire.signal.aborted) return;
+    await services.host.clock.sleep(page.length < PAGE ? POLL_MS : 0, wire.signal());
+    if (wire.signal().aborted) return;
   }
 }

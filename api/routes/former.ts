@@ -1,6 +1,7 @@
 /** Controllers from before a restore: the greeting that makes them stand down, and the operator's word against it. */
 import { nameOf } from "../../state/requester.ts";
 import { GREETING_BYTES } from "../../supervisor/restore/greeting.ts";
+import type { Asked } from "../asked.ts";
 import { readJsonBody } from "../body.ts";
 import type { Wire } from "../http-server.ts";
 import { json, problem, sentence } from "../problem.ts";
@@ -20,8 +21,8 @@ export const FORMER_ROUTES: readonly Route[] = [
 ];
 
 /** Its caller is a node, which has no operator's certificate. One refusal for all, so that a stranger learns nothing. */
-export async function greeting({ standDown }: ApiServices, request: Request, wire: Wire): Promise<Reply<"greet">> {
-  const body = await readJsonBody(request, wire, GREETING_BYTES);
+export async function greeting({ standDown }: ApiServices, asked: Asked, wire: Wire): Promise<Reply<"greet">> {
+  const body = await readJsonBody(asked, wire, GREETING_BYTES);
   if (!body.ok) return body.error;
   const answer = await standDown?.answer(body.value);
   return answer === undefined ? problem(401, "not authorised", { reason: "not-greeted" }) : json(200, answer);

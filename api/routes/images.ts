@@ -12,7 +12,7 @@ import { bundlesIn } from "../../provision/images/store.ts";
 import { readInBatches } from "../body.ts";
 import { runningDocument } from "../controller.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -23,11 +23,11 @@ const offerSchema = z.strictObject({
 });
 const partSchema = offerSchema.extend({ offset: z.int().min(0) });
 
-const refused = (error: AppError): Response => problem(409, sentence(error), { reason: error.code });
+const refused = (error: AppError): Problem => problem(409, sentence(error), { reason: error.code });
 
 const onNode =
   <B, R>(run: (context: RouteContext<B>) => Promise<R>) =>
-  (context: RouteContext<B>): Response | Promise<R> => {
+  (context: RouteContext<B>): Problem | Promise<R> => {
     const { name } = context.params;
     if (name !== undefined && !isLabel(name))
       return problem(400, "the name of a bundle is of a-z, 0-9 and hyphens, at most 63", { reason: "invalid-name" });

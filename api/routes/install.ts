@@ -10,7 +10,7 @@ import { giveConsent } from "../../supervisor/node/own-consent.ts";
 import { acceptDocument } from "../accept-document.ts";
 import type { InstallAnswer, InstallOffersAnswer } from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
@@ -51,7 +51,7 @@ export const INSTALL_ROUTES: readonly Route[] = [
   }),
 ];
 
-const notLive = (): Response =>
+const notLive = (): Problem =>
   problem(409, "only a live system installs; start this machine from the ISO or by PXE", { reason: "not-live" });
 
 async function listOffers({ services }: RouteContext): Promise<Reply<"listInstallOffers">> {
@@ -99,7 +99,7 @@ async function install({ services, body, requester }: RouteContext<Body>): Promi
 }
 
 /** An intent that is there but can't be read is not replaced by another one. */
-async function ownText({ config }: ApiServices): Promise<Result<string, Response>> {
+async function ownText({ config }: ApiServices): Promise<Result<string, Problem>> {
   const own = await config.findOwn();
   if (own.kind === "none") return ok("");
   if (own.kind === "failed") return err(problem(409, sentence(own.error), { reason: own.error.code }));

@@ -1,6 +1,6 @@
 import { inTheWay, type OperationKind } from "../../state/model.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
-import { json, problem } from "../problem.ts";
+import { json, problem, type Problem } from "../problem.ts";
 import type { Answer } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
@@ -35,11 +35,7 @@ const WAYS = {
 } as const;
 type Way = keyof typeof WAYS;
 
-async function leave<A>(
-  { services, requester }: RouteContext,
-  way: Way,
-  answer: A,
-): Promise<Answer<202, A> | Response> {
+async function leave<A>({ services, requester }: RouteContext, way: Way, answer: A): Promise<Answer<202, A> | Problem> {
   const { state, host } = services;
   const atMs = host.clock.nowMs();
   const bootstrap = await services.bootstrap.state();

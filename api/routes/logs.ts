@@ -10,14 +10,14 @@ import { secretMasker } from "../../supervisor/logs/node-secrets.ts";
 import { type JournalLine, KERNEL } from "../../supervisor/logs/parse.ts";
 import { compilePattern, MAX_PATTERN } from "../../supervisor/logs/pattern.ts";
 import { type Finds, type Search, searchJournal } from "../../supervisor/logs/search.ts";
+import type { Query } from "../asked.ts";
 import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
-import { invalidQuery, readCount } from "../paging.ts";
-import { problem, sentence } from "../problem.ts";
+import { isTrue, invalidQuery, readCount } from "../paging.ts";
+import { problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 import { parseSince } from "../since.ts";
-import { isTrue } from "./operations.ts";
 import { UNITS } from "./services.ts";
 
 const DEFAULT_LINES = 200;
@@ -83,7 +83,7 @@ async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
   const mask = maskers.getOrInsertComputed(services, () => secretMasker(services));
   const isFollowing = isTrue(query.get("follow"));
   const pages = searchJournal(
-    { host: services.host, mask, signal: wire.signal },
+    { host: services.host, mask, signal: wire.signal() },
     { ...start.value, source: source.value, matches: matches.value, isFollowing },
   );
   const first = await pages.next();
@@ -100,10 +100,10 @@ async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
   return streamOf<JournalLine>(context, found());
 }
 
-const unreadable = (error: AppError): Response =>
+const unreadable = (error: AppError): Problem =>
   problem(error.code === "no-boot" ? 404 : 503, sentence(error), { reason: error.code });
 
-function readStart({ query, services }: RouteContext): Result<Pick<Search, "start" | "limit">, Response> {
+function readStart({ query, services }: RouteContext): Result<Pick<Search, "start" | "limit">, Problem> {
   const [lines, limit] = [readCount(query, "lines", MAX_LINES), readCount(query, "limit", MAX_LINES)];
   if (!lines.ok) return lines;
   if (!limit.ok) return limit;
@@ -121,7 +121,7 @@ function readStart({ query, services }: RouteContext): Result<Pick<Search, "star
   return ok({ start: { last: lines.value ?? limit.value ?? DEFAULT_LINES, sinceMs } });
 }
 
-async function readFilter(query: URLSearchParams): Promise<Result<Search["matches"], Response>> {
+async function readFilter(query: Query): Promise<Result<Search["matches"], Problem>> {
   if (!query.has("level") && !query.has("grep")) return ok(undefined);
   const least = levelNamed(query.get("level") ?? "debug");
   if (least === undefined) return invalidQuery(`level is one of ${LEVELS.join(", ")}`);
@@ -143,7 +143,7 @@ async function readFilter(query: URLSearchParams): Promise<Result<Search["matche
 
 const BOOTS: Readonly<Record<string, string>> = { current: "0", previous: "-1" };
 
-async function readSource(context: RouteContext): Promise<Result<JournalSource, Response>> {
+async function readSource(context: RouteContext): Promise<Result<JournalSource, Problem>> {
   const { query, services } = context;
   const [name, named] = [query.get("unit"), query.get("boot")];
   const offset = named === null ? undefined : Object.hasOwn(BOOTS, named) ? BOOTS[named] : named;

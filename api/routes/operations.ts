@@ -7,8 +7,8 @@ import { nameOf } from "../../state/requester.ts";
 import { giveConsent } from "../../supervisor/node/own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../contract/wire.ts";
 import { type Found, HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
-import { readCount } from "../paging.ts";
-import { json, problem, refusalOf, sentence } from "../problem.ts";
+import { isTrue, readCount } from "../paging.ts";
+import { json, problem, type Problem, refusalOf, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
@@ -84,9 +84,7 @@ export const OPERATION_ROUTES: readonly Route[] = [
   },
 ];
 
-export const isTrue = (value: string | null): boolean => value === "" || value === "true";
-
-const unknownOperation = ({ params }: Pick<RouteContext, "params">): Response =>
+const unknownOperation = ({ params }: Pick<RouteContext, "params">): Problem =>
   problem(404, `there is no operation ${params["id"] ?? ""}; \`cctl operations\` lists them`, {
     reason: "unknown-operation",
   });
@@ -109,13 +107,13 @@ function list(context: RouteContext): Reply<"listOperations"> {
 async function* follow({ services, wire }: RouteContext, id: string): AsyncGenerator<Found<Operation>> {
   const { operations } = services.state;
   let told: number | undefined;
-  while (!wire.signal.aborted) {
+  while (!wire.signal().aborted) {
     const revision = operations.revision(id);
     const changed = revision === told ? [] : [operations.get(id)];
     told = revision;
     const lines = changed.filter((operation) => operation !== undefined);
     yield { lines, isLast: changed.some((operation) => operation === undefined || isOver(operation.phase)) };
-    await services.host.clock.sleep(POLL_MS, wire.signal);
+    await services.host.clock.sleep(POLL_MS, wire.signal());
   }
 }
 

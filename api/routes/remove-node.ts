@@ -8,7 +8,7 @@ import { findRemains, removeRemains } from "../../k0s/cluster/remove.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import { onController } from "../controller.ts";
 import { readDryRun } from "../dry-run.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -28,7 +28,7 @@ export const REMOVE_NODE_ROUTES: readonly Route[] = [
   }),
 ];
 
-const refusal = (error: AppError): Response =>
+const refusal = (error: AppError): Problem =>
   problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, sentence(error), { reason: error.code });
 
 async function removeNode({

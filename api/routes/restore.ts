@@ -15,7 +15,7 @@ import { acceptDocument } from "../accept-document.ts";
 import { bodyRefusal } from "../body.ts";
 import { readDryRun } from "../dry-run.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem } from "../problem.ts";
+import { json, problem, type Problem } from "../problem.ts";
 import { refuseLockOut } from "../reach.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -67,9 +67,9 @@ export const RESTORE_ROUTES: readonly Route[] = [
   }),
 ];
 
-const live = (): Response => problem(409, "a live system keeps nothing: install it first", { reason: "live" });
+const live = (): Problem => problem(409, "a live system keeps nothing: install it first", { reason: "live" });
 
-const refused = (error: AppError): Response =>
+const refused = (error: AppError): Problem =>
   problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
 
 async function receive({ services, query, wire }: RouteContext): Promise<Reply<"uploadRestore">> {
@@ -124,7 +124,7 @@ async function restore({
   return json(202, { ...restoring, operation: begun.operation } satisfies RestoreAnswer);
 }
 
-async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<Response | undefined> {
+async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<Problem | undefined> {
   const isProvisioning = state.baseline.get() === undefined && (await bootstrap.settled()) === "running";
   const running = state.operations.running();
   if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });

@@ -1,21 +1,21 @@
 import type { DisksAnswer, NodeAnswer } from "../../contract/wire.ts";
 import { last } from "../../kit/last.ts";
-import { json, preparedJson, problem, sentence } from "../problem.ts";
+import { isTrue } from "../paging.ts";
+import { json, problem, sentence } from "../problem.ts";
 import type { Answer } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { isTrue } from "./operations.ts";
 
 /** The consoles of all terminals share a look: each one asks k0s, mdadm, wg and systemd. */
 const CONSOLE_AGE_MS = 3_000;
 
 /** Programs of the node itself change it by other ways than the API: they, and who says `no-cache`, get a look of their own. */
-export function nodeFor({ services: { status }, requester, headers }: RouteContext): Promise<NodeAnswer> {
+export function nodeFor({ services: { status }, requester, header }: RouteContext): Promise<NodeAnswer> {
   if (requester.kind === "console") return status.node(CONSOLE_AGE_MS);
-  const isOwnLook = requester.kind !== "operator" || /\bno-cache\b/i.test(headers.get("cache-control") ?? "");
+  const isOwnLook = requester.kind !== "operator" || /\bno-cache\b/i.test(header("cache-control") ?? "");
   return isOwnLook ? status.node() : status.recent();
 }
 
-const prepared = last<() => Answer<200, NodeAnswer>>();
+const prepared = last<Answer<200, NodeAnswer>>();
 
 export const STATUS_ROUTES: readonly Route[] = [
   {
@@ -43,7 +43,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     needsNoState: true,
     async run(context) {
       const node = await nodeFor(context);
-      return prepared(node, () => preparedJson(node))();
+      return prepared(node, () => json(200, node));
     },
   },
   {

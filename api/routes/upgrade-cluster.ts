@@ -11,7 +11,7 @@ import type { AppError } from "../../kit/app-error.ts";
 import { ok } from "../../kit/result.ts";
 import { nameOf } from "../../state/requester.ts";
 import { type OnController, onController } from "../controller.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 
@@ -71,7 +71,7 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
 ];
 
 function asController<B, R>(answer: (context: RouteContext<B>, own: OnController) => Promise<R>) {
-  return (context: RouteContext<B>): Response | Promise<R> => {
+  return (context: RouteContext<B>): Problem | Promise<R> => {
     const own = onController(context.services);
     return own.ok ? answer(context, own.value) : own.error;
   };
@@ -86,7 +86,7 @@ const leaseAnswer = ({ holder, untilMs }: UpgradeLease): LeaseAnswer => ({
 });
 
 /** 503: k0s did not answer, and may in a moment. */
-const refusal = (error: AppError): Response =>
+const refusal = (error: AppError): Problem =>
   problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, sentence(error), { reason: error.code });
 
 async function cluster(

@@ -12,11 +12,11 @@ import {
 } from "../../supervisor/upgrade/model.ts";
 import { readInBatches } from "../body.ts";
 import { readDryRun } from "../dry-run.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { isTrue } from "../paging.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import { type QueryParameter, type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
 import { recipientsSchema } from "./backup.ts";
-import { isTrue } from "./operations.ts";
 
 const LARGEST_PART_BYTES = 16 * 1024 * 1024;
 
@@ -60,7 +60,7 @@ const DRY_RUN: QueryParameter = {
   description: "true: check, and answer with the plan; no slot is written or booted",
 };
 
-const refused = (error: Refusal): Response =>
+const refused = (error: Refusal): Problem =>
   problem(409, sentence(error), {
     reason: error.code,
     ...(error.operation !== undefined && { operation: error.operation }),
@@ -68,7 +68,7 @@ const refused = (error: Refusal): Response =>
 
 const withService =
   <B, R>(run: (upgrades: UpgradeService, context: RouteContext<B>, asking: Asking) => Promise<R>) =>
-  (context: RouteContext<B>): Response | Promise<R> => {
+  (context: RouteContext<B>): Problem | Promise<R> => {
     const { services, query, requester } = context;
     const isDryRun = readDryRun(query);
     if (!isDryRun.ok) return isDryRun.error;

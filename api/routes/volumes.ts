@@ -4,7 +4,7 @@ import type { KnownVolume } from "../../luks/model.ts";
 import { Secret } from "../../kit/secret.ts";
 import type { RecoveryAnswer, UnlockAnswer } from "../../contract/wire.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { json, problem, Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
@@ -41,7 +41,7 @@ export const VOLUME_ROUTES: readonly Route[] = [
   }),
 ];
 
-function find({ services, params }: RouteContext): KnownVolume | Response {
+function find({ services, params }: RouteContext): KnownVolume | Problem {
   const name = params["name"] ?? "";
   const volumes = services.volumes.known();
   const known = volumes.find((volume) => volume.name === name);
@@ -53,12 +53,12 @@ function find({ services, params }: RouteContext): KnownVolume | Response {
 /** Something about the machine has to change first, or the request has to. */
 const CONFLICTS = ["missing", "locked", "has-recovery-key", "already-open", "wrong-key"];
 
-const refused = (error: AppError): Response =>
+const refused = (error: AppError): Problem =>
   problem(CONFLICTS.includes(error.code) ? 409 : 503, sentence(error), { reason: error.code });
 
 async function recovery(context: RouteContext<z.output<typeof recoverySchema>>): Promise<Reply<"createRecoveryKey">> {
   const volume = find(context);
-  if (volume instanceof Response) return volume;
+  if (volume instanceof Problem) return volume;
   const { services, body } = context;
   const minted = await oneAtATime(services, () => services.volumes.recovery(volume, body.replace === true));
   if (!minted.ok) return refused(minted.error);
@@ -68,7 +68,7 @@ async function recovery(context: RouteContext<z.output<typeof recoverySchema>>):
 
 async function unlock(context: RouteContext<z.output<typeof unlockSchema>>): Promise<Reply<"unlockVolume">> {
   const volume = find(context);
-  if (volume instanceof Response) return volume;
+  if (volume instanceof Problem) return volume;
   const { services, body } = context;
   const key = new Secret(`luks[${volume.name}].key`, body.key.trim());
   const opened = await oneAtATime(services, () => services.volumes.unlock(volume, key));

@@ -87,8 +87,8 @@ export const noteBreaches =
   (handle: Handle, breaches: string[]): Handle =>
   async (request, wire) => {
     const response = await handle(request, wire);
-    const { status, headers } = response;
-    const text = headers.get("content-type") === "application/json" ? await response.clone().text() : "";
-    breaches.push(...breachesOf(request.method, request.url, { status, headers, text }));
+    const { status, headers, body } = response;
+    const text = typeof body === "string" && headers["content-type"] === "application/json" ? body : "";
+    breaches.push(...breachesOf(request.method, request.path, { status, headers: new Headers(headers), text }));
     return response;
   };

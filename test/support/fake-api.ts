@@ -16,6 +16,7 @@ import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";
 import { breachesOf } from "../openapi/breaches.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
+import { asked } from "./asked.ts";
 import { fakeHost } from "./fake-host.ts";
 
 export interface FakeApi {
@@ -133,17 +134,17 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
       const caller = more.as ?? localCaller("local");
       const text = more.text ?? (more.json === undefined ? "" : JSON.stringify(more.json));
       const bytes = more.bytes ?? new TextEncoder().encode(text);
-      const response = await app.handle(
-        new Request(`http://node${path}`, {
-          method,
-          headers: { ...(more.json === undefined ? {} : { "content-type": "application/json" }), ...more.headers },
+      const outgoing = await app.handle(
+        asked(method, path, {
+          ...(more.json === undefined ? {} : { "content-type": "application/json" }),
+          ...more.headers,
         }),
         {
           caller,
           recheck: () => caller,
           address: "192.0.2.1",
           connection: 1,
-          signal: more.signal ?? new AbortController().signal,
+          signal: () => more.signal ?? new AbortController().signal,
           readBody: async (limit) => (text.length > limit ? err("too-large") : ok(text)),
           readBytes: async (limit, take) => {
             if (bytes.length > limit) return err("too-large");
@@ -152,6 +153,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
           },
         },
       );
+      const response = new Response(outgoing.body, outgoing);
       const body = await response.text();
       const [breach] = breachesOf(method, path, { status: response.status, headers: response.headers, text: body });
       if (breach !== undefined) throw new Error(breach);

@@ -1,0 +1,35 @@
+/** Which row of a table of routes a request means. */
+import { TrieRouter } from "hono/router/trie-router";
+import { tryDecode } from "hono/utils/url";
+import type { Asked } from "./asked.ts";
+import { problem, type Problem } from "./problem.ts";
+
+export interface FoundRoute<R> {
+  readonly route: R;
+  readonly params: Readonly<Record<string, string>>;
+}
+
+/** Gives the refusal where there is none. HEAD finds the route of GET. */
+export function routeFinder<R extends { readonly method: string; readonly path: string }>(
+  routes: readonly R[],
+): (asked: Pick<Asked, "method" | "path">) => FoundRoute<R> | Problem {
+  const router = new TrieRouter<R>();
+  for (const route of routes) router.add("ALL", route.path, route);
+  const search = (path: string): readonly FoundRoute<R>[] =>
+    router.match("ALL", path)[0].map(([route, params]) => ({
+      route,
+      params: Object.fromEntries(
+        Object.entries(params).map(([name, text]) => [name, tryDecode(String(text), decodeURIComponent)]),
+      ),
+    }));
+  const fixed = new Map(routes.map(({ path }) => [path, search(path)]));
+  return ({ method, path }) => {
+    const found = fixed.get(path) ?? search(path);
+    const meant = found.find(({ route }) => route.method === (method === "HEAD" ? "GET" : method));
+    if (meant !== undefined) return meant;
+    if (found.length === 0) return problem(404, "there is no such route; /v1/openapi.json lists all");
+    const methods = new Set(found.map(({ route }) => route.method));
+    const allow = [...methods, ...(methods.has("GET") ? ["HEAD"] : [])].join(", ");
+    return problem(405, `this route takes ${allow}`, { reason: "method" }, { allow });
+  };
+}
