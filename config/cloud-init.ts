@@ -1,6 +1,6 @@
 /** What cloud-init would read of the kernel command line and the firmware. Nothing here does, and that has to be said. */
+import { shownUrl } from "../kit/shown-url.ts";
 import type { KernelArgument } from "./cmdline.ts";
-import { shownUrl } from "./source.ts";
 
 /** Where a hypervisor puts `ds=nocloud;s=…` when it does not choose the kernel's arguments. */
 export const FIRMWARE_SERIAL = "/sys/class/dmi/id/product_serial";

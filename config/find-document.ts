@@ -18,12 +18,12 @@ import {
   decodeText,
   failure,
   judge,
-  shownUrl,
   UNUSED_FILES,
   unusedFile,
   warnClearText,
 } from "./source.ts";
 import { sha256Of } from "../kit/sha256.ts";
+import { shownUrl } from "../kit/shown-url.ts";
 
 /** `null`: absent. */
 type Read = Result<Uint8Array | null, AppError & { readonly retryable?: boolean }>;

@@ -8,6 +8,7 @@ import { appError } from "../kit/app-error.ts";
 import { parseDocument } from "./load.ts";
 import { redactPlain } from "./redact.ts";
 import { sha256Of } from "../kit/sha256.ts";
+import { shownUrl } from "../kit/shown-url.ts";
 
 export interface SourceContext {
   readonly paths: Paths;
@@ -171,11 +172,4 @@ export function warnClearText(found: FoundSource, notes: string[]): Source {
   redactPlain(parseDocument(found.text, { nowMs: 0 }).raw, { mark: note });
   if (secrets.length > 0) notes.push(`${found.origin} came over plain http and holds secrets: ${secrets.join(", ")}`);
   return found;
-}
-
-/** Without user, password and query, where secrets are put. */
-export function shownUrl(value: string): string {
-  if (!/^https?:/.test(value) || !URL.canParse(value)) return value;
-  const url = new URL(value);
-  return `${url.protocol}//${url.host}${url.pathname}`;
 }

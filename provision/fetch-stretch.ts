@@ -3,7 +3,7 @@ import type { Stretch } from "../bundle/fill.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import type { Host, HttpRequest } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
-import { shownUrl } from "./secrets.ts";
+import { shownUrl } from "../kit/shown-url.ts";
 
 /** A server that sends nothing for so long is given up. */
 export const SILENCE_MS = 60_000;

@@ -10,10 +10,11 @@ import { callK0s } from "../k0s/call.ts";
 import { appError, fail } from "../kit/app-error.ts";
 import { err, ok } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
+import { shownUrl } from "../kit/shown-url.ts";
 import { parseDuration } from "../config/duration.ts";
 import { judgeClock } from "./clock.ts";
 import { parseLinks, parseMemory, parseNameservers, parseRoutes } from "./facts.ts";
-import { backoffMs, judgeFileError, judgeHttpError, judgeStatus, judgeText, shownUrl } from "./secrets.ts";
+import { backoffMs, judgeFileError, judgeHttpError, judgeStatus, judgeText } from "./secrets.ts";
 import { outboundOf, readOutbound } from "./outbound/read.ts";
 
 /** The wait for whatever comes: long enough for a slow console, short enough for a person. */

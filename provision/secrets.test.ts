@@ -4,7 +4,7 @@ import { err, ok } from "../kit/result.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { resolveSecrets } from "./gather.ts";
-import { backoffMs, isBehindOverlay, judgeHttpError, judgeStatus, judgeText, shownUrl } from "./secrets.ts";
+import { backoffMs, isBehindOverlay, judgeHttpError, judgeStatus, judgeText } from "./secrets.ts";
 
 describe("judging an attempt", () => {
   test("what time can mend is waited out, the rest is not", () => {
@@ -26,10 +26,6 @@ describe("judging an attempt", () => {
 
   test("2 s doubling to 32 s", () => {
     expect([0, 1, 2, 3, 4, 5, 50].map(backoffMs)).toEqual([2000, 4000, 8000, 16_000, 32_000, 32_000, 32_000]);
-  });
-
-  test("an error shows no password and no query of an URL", () => {
-    expect(shownUrl("https://user:pw@vault.example/a?token=x#y")).toBe("https://vault.example/a");
   });
 
   test("only an address inside a tunnel is behind the overlay", () => {

@@ -50,12 +50,6 @@ export function judgeHttpError(error: AppError, where: string, isClockSynced: bo
   };
 }
 
-/** An URL without what may be secret in it: user, password, query, fragment. */
-export function shownUrl(url: string): string {
-  const parsed = URL.parse(url);
-  return parsed === null ? "the given URL" : `${parsed.protocol}//${parsed.host}${parsed.pathname}`;
-}
-
 /** A name, with what it leads to. */
 export interface ResolvedName {
   readonly name: string;
