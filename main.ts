@@ -5,7 +5,7 @@
 import { basename } from "node:path";
 import { runProcess } from "./host/process.ts";
 import type { Command, CommandIo } from "./kit/command.ts";
-import { BRIEF_JIT_POLICY } from "./kit/jit.ts";
+import { PATIENT_JIT_POLICY } from "./kit/jit.ts";
 import { version } from "./kit/version.ts";
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
@@ -34,8 +34,8 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
 /** Names that the binary may have been given; every other name means `corium`. */
 const ownNames: readonly string[] = ["cctl"];
 
-/** Commands that a person waits for. */
-const brief: readonly string[] = ["cctl", "diff", "explain", "render", "schema", "validate"];
+/** Commands that a person waits for, and the daemon, whose memory belongs to pods. */
+const patient: readonly string[] = ["cctl", "diff", "explain", "render", "schema", "serve", "validate"];
 
 const printVersion: Command = async (argv, io) => {
   const isJson = argv.join(" ") === "--output json" || argv.join(" ") === "--output=json";
@@ -81,7 +81,7 @@ async function main(given: readonly string[], io: CommandIo): Promise<number> {
     io.err(`corium: no command '${command}'${near === undefined ? "" : `; did you mean ${near}?`}\n${usage()}`);
     return 2;
   }
-  if (brief.includes(command)) Bun.unsafe.setJITPolicy(BRIEF_JIT_POLICY);
+  if (patient.includes(command)) Bun.unsafe.setJITPolicy(PATIENT_JIT_POLICY);
   return (await load())(rest, io);
 }
 

@@ -127,6 +127,19 @@ describe("pages", () => {
     expect(pages).toEqual([["line 5", "line 15"], ["line 25"], []]);
   });
 
+  test("many last lines were more than were asked for, when the journal grew while they were read", async () => {
+    const long = numbered(100).map((line) => line.padEnd(48_000, " x"));
+    const journal = fakeJournal();
+    journal.write(...written(long));
+    const growing: typeof journal.journalctl = (...asked) => {
+      if (!asked[0].argv.includes("--reverse")) journal.write({ message: "later" });
+      return journal.journalctl(...asked);
+    };
+    const { call } = await fakeApi({ programs: { journalctl: growing } });
+    const { text } = await call("GET", "/v1/logs?lines=99");
+    expect(text.match(/line \d+|later/g)?.join()).toBe(numbered(100).slice(1).join());
+  });
+
   test("lines of more than 4 KiB were shown empty", async () => {
     const long = numbered(200).map((line) => line.padEnd(48_000, " x"));
     const { said, journal } = await node(...written(long));

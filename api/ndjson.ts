@@ -1,4 +1,5 @@
 import type { StreamMark } from "../contract/wire.ts";
+import type { Found } from "../kit/found.ts";
 import { isTrue } from "./paging.ts";
 import type { Answer } from "./reply.ts";
 import type { QueryParameter, RouteContext } from "./route.ts";
@@ -19,14 +20,6 @@ function ndjson(batches: AsyncGenerator<readonly unknown[]>): ReadableStream<Uin
     },
     { highWaterMark: 0 },
   );
-}
-
-/** What one look has found, which may be nothing, and the place up to which it has looked. */
-export interface Found<T> {
-  readonly lines: readonly T[];
-  readonly after?: string | undefined;
-  /** With these, all that was asked for is there. */
-  readonly isLast?: boolean;
 }
 
 const HEARTBEAT_MS = 5_000;

@@ -1,14 +1,15 @@
 /** What `corium serve` is told by its arguments, and what it refuses to be told by its environment. */
+import { HEAP_ENVIRONMENT } from "../host/heap.ts";
 import { nodePaths, type Paths } from "../kit/paths.ts";
 import { API_PORT } from "../contract/wire.ts";
 
 /** Each of them changes what TLS, the runtime or the loader do, behind the back of all that is checked here. */
 const FORBIDDEN_ENVIRONMENT = /^(NODE_TLS_REJECT_UNAUTHORIZED|NODE_OPTIONS|NODE_EXTRA_CA_CERTS|SSLKEYLOGFILE|BUN_.*)$/;
-/** Changes only whether the program is compiled or interpreted; images for tests set it (iso/build/test-files.ts). */
-const HARMLESS = "BUN_JSC_useBaselineJIT";
+/** The first changes only whether the program is compiled or interpreted; images for tests set it (iso/build/test-files.ts). */
+const HARMLESS = ["BUN_JSC_useBaselineJIT", ...Object.keys(HEAP_ENVIRONMENT)];
 
 export const forbiddenIn = (environment: Readonly<Record<string, string | undefined>>): readonly string[] =>
-  Object.keys(environment).filter((name) => name !== HARMLESS && FORBIDDEN_ENVIRONMENT.test(name));
+  Object.keys(environment).filter((name) => !HARMLESS.includes(name) && FORBIDDEN_ENVIRONMENT.test(name));
 
 export interface ServeOptions {
   readonly paths: Paths;

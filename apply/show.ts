@@ -10,6 +10,8 @@ const MOST_ALIASES = 100_000;
 
 /** The values of a Kubernetes Secret are secrets, whatever their keys are called. */
 function maskManifest(text: string, key: string): string {
+  // Only an escape can spell that kind in another way.
+  if (!/Secret|\\/.test(text)) return text;
   const documents = parseAllDocuments(text, { uniqueKeys: false });
   const secrets = documents.filter((document) => document.get("kind") === "Secret");
   if (secrets.length === 0) return text;

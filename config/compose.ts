@@ -5,9 +5,9 @@ import type { Document as YamlDocument } from "yaml";
 /** Values in values; nobody writes so many by hand, and recursion ends somewhere. */
 export const MAX_DEPTH = 100;
 
-export interface Composed {
+export interface Composed<T> {
   readonly kind: "composed";
-  readonly documents: readonly YamlDocument.Parsed[];
+  readonly documents: readonly T[];
   /** Offset of the first `%` line. */
   readonly directiveAt?: number;
 }
@@ -18,24 +18,36 @@ export interface NotComposed {
   readonly offset: number;
 }
 
-/** Duplicate keys are left to the caller: the library compares each key with all the others of its map. */
-export function composeYaml(text: string, lines: LineCounter): Composed | NotComposed {
+const OPTIONS = { version: "1.2", schema: "core", strict: true, uniqueKeys: false, prettyErrors: false } as const;
+
+/**
+ * Of each document only what `keep` makes of it stays in memory; its tokens and nodes take fifty times its text. Duplicate keys
+ * are left to the caller: the library compares each key with all the others of its map.
+ */
+export function composeYaml<T>(
+  text: string,
+  lines: LineCounter,
+  keep: (document: YamlDocument.Parsed) => T,
+): Composed<T> | NotComposed {
   const parser = new Parser(lines.addNewLine);
+  const composer = new Composer(OPTIONS);
   lines.addNewLine(0);
-  const tokens: CST.Token[] = [];
+  const documents: T[] = [];
   const nesting: Nesting = { brackets: 0, marks: 0, isText: false };
-  let openAt: number | undefined;
-  for (const lexeme of new Lexer().lex(text)) {
-    if (lexeme === CST.FLOW_END) openAt ??= parser.offset;
-    if (countNesting(nesting, lexeme) > MAX_DEPTH) return { kind: "too-deep", offset: parser.offset };
-    for (const token of parser.next(lexeme)) tokens.push(token);
+  let [openAt, directiveAt]: (number | undefined)[] = [];
+  function take(token: CST.Token): void {
+    if (token.type === "directive") directiveAt ??= token.offset;
+    for (const document of composer.next(token)) documents.push(keep(document));
   }
-  for (const token of parser.end()) tokens.push(token);
-  const directive = tokens.find(({ type }) => type === "directive");
-  const options = { version: "1.2", schema: "core", strict: true, uniqueKeys: false, prettyErrors: false } as const;
   try {
-    const documents = [...new Composer(options).compose(tokens, true, text.length)];
-    return { kind: "composed", documents, ...(directive === undefined ? {} : { directiveAt: directive.offset }) };
+    for (const lexeme of new Lexer().lex(text)) {
+      if (lexeme === CST.FLOW_END) openAt ??= parser.offset;
+      if (countNesting(nesting, lexeme) > MAX_DEPTH) return { kind: "too-deep", offset: parser.offset };
+      for (const token of parser.next(lexeme)) take(token);
+    }
+    for (const token of parser.end()) take(token);
+    for (const document of composer.end(true, text.length)) documents.push(keep(document));
+    return { kind: "composed", documents, ...(directiveAt === undefined ? {} : { directiveAt }) };
   } catch (error) {
     // What goes deeper line by line is found by the stack alone.
     if (!(error instanceof RangeError)) throw error;

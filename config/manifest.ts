@@ -1,5 +1,5 @@
 /** A file of Kubernetes manifests, read as `corium validate` accepts it and as the gate compares it. */
-import { LineCounter } from "yaml";
+import { type Document as YamlDocument, LineCounter } from "yaml";
 import { composeYaml, inspectNodes } from "./compose.ts";
 
 const MAX_ALIASED = 1000;
@@ -13,27 +13,34 @@ export type Manifest =
 
 export function readManifest(content: string): Manifest {
   const lines = new LineCounter();
-  const composed = composeYaml(content, lines);
+  const composed = composeYaml(content, lines, (document) => readObject(document, lines));
   if (composed.kind !== "composed") {
     return composed.kind === "too-deep" ? { kind: "too-deep" } : broken(lines, composed.offset);
   }
-  const objects: unknown[] = [];
-  const starts: number[] = [];
-  for (const document of composed.documents) {
-    const [error] = document.errors;
-    if (error !== undefined) return broken(lines, error.pos[0]);
-    const { isTooDeep, duplicateAt } = inspectNodes(document);
-    if (isTooDeep) return { kind: "too-deep" };
-    if (duplicateAt !== undefined) return broken(lines, duplicateAt);
-    try {
-      objects.push((document.toJS({ maxAliasCount: MAX_ALIASED }) as unknown) ?? null);
-      starts.push(lineAt(lines, document.contents?.range?.[0] ?? document.range[0]));
-    } catch {
-      // An alias of nothing, or of too much.
-      return broken(lines, document.range[0]);
+  const read = composed.documents.filter((each) => each.kind === "objects");
+  return (
+    composed.documents.find(({ kind }) => kind !== "objects") ?? {
+      kind: "objects",
+      objects: read.flatMap(({ objects }) => objects),
+      lines: read.flatMap((each) => each.lines),
     }
+  );
+}
+
+function readObject(document: YamlDocument.Parsed, lines: LineCounter): Manifest {
+  const [error] = document.errors;
+  if (error !== undefined) return broken(lines, error.pos[0]);
+  const { isTooDeep, duplicateAt } = inspectNodes(document);
+  if (isTooDeep) return { kind: "too-deep" };
+  if (duplicateAt !== undefined) return broken(lines, duplicateAt);
+  try {
+    const object = (document.toJS({ maxAliasCount: MAX_ALIASED }) as unknown) ?? null;
+    const line = lineAt(lines, document.contents?.range?.[0] ?? document.range[0]);
+    return { kind: "objects", objects: [object], lines: [line] };
+  } catch {
+    // An alias of nothing, or of too much.
+    return broken(lines, document.range[0]);
   }
-  return { kind: "objects", objects, lines: starts };
 }
 
 const broken = (lines: LineCounter, offset: number): Manifest => ({

@@ -38,7 +38,7 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
   let kubeconfig: unknown;
   try {
     const plain = nodeZlib().gunzipSync(Buffer.from(base64, "base64"), { maxOutputLength: 1024 * 1024 });
-    const composed = composeYaml(plain.toString("utf8"), new LineCounter());
+    const composed = composeYaml(plain.toString("utf8"), new LineCounter(), (document) => document);
     const [document, ...others] = composed.kind === "composed" ? composed.documents : [];
     if (document === undefined || others.length > 0 || document.errors.length > 0) return { why: NO_KUBECONFIG };
     kubeconfig = document.toJS({ maxAliasCount: 0 });

@@ -110,7 +110,7 @@ function decodeText(
   decoder: Decoder,
   positionOf: (offset: number) => Position,
 ): Pick<Decoded, "problems" | "root"> {
-  const composed = composeYaml(text, decoder.lines);
+  const composed = composeYaml(text, decoder.lines, (document) => document);
   if (composed.kind !== "composed") {
     const isDeep = composed.kind === "too-deep";
     throw new Refusal(isDeep ? decodeSays.tooDeep() : decodeSays.syntax("OPEN_BRACKET"), composed.offset);

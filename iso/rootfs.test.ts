@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXIT_DISABLED, WATCHDOG_MS } from "../api/serve.main.ts";
+import { HEAP_ENVIRONMENT } from "../host/heap.ts";
 import { ADMIN_KUBECONFIG } from "../k0s/paths.ts";
 import { nodePaths } from "../kit/paths.ts";
 import { GRANT_TIMER, GRANT_UNIT } from "../supervisor/watches/turn-watch.ts";
@@ -162,6 +163,14 @@ describe("the API", () => {
     expect(valuesOf(apid, "Type")).toEqual(["notify"]);
     expect(Number(valuesOf(apid, "WatchdogSec")[0])).toBeGreaterThan(0);
     expect(valuesOf(apid, "Restart")).toEqual(["always"]);
+  });
+
+  test("its heap is sized as the benchmark's, by names that the runtime knows", () => {
+    const given = valuesOf(apid, "Environment").filter((each) => each.startsWith("BUN_"));
+    expect(given).toEqual(Object.entries(HEAP_ENVIRONMENT).map(([name, value]) => `${name}=${value}`));
+    const env = { ...HEAP_ENVIRONMENT, BUN_JSC_dumpOptions: "2" };
+    const options = Bun.spawnSync([process.execPath, "-e", "0"], { env }).stderr.toString();
+    for (const each of given) expect(options).toContain(each.replace("BUN_JSC_", " "));
   });
 
   test("one that feeds its watchdog is not killed by it when a few meals come late", () => {

@@ -1,5 +1,5 @@
 /**
- * How many times as often as usual Bun runs a function before it compiles it, in a command that is over within moments. With the
- * usual 1, half of the processor time of `validate` goes into machine code that is ready when nobody needs it any more.
+ * How many times as often as usual Bun runs a function before it compiles it. With the usual 1, half of the processor time of
+ * `validate`, and a fifth of the daemon's own memory, go into machine code for what has run once.
  */
-export const BRIEF_JIT_POLICY = 30;
+export const PATIENT_JIT_POLICY = 30;

@@ -3,14 +3,14 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { BuildError, cached, keyOf, run } from "../iso/build/run.ts";
 import { compile } from "../iso/compile.ts";
-import { BRIEF_JIT_POLICY } from "../kit/jit.ts";
+import { PATIENT_JIT_POLICY } from "../kit/jit.ts";
 import { withoutSignature } from "./mach-o.ts";
 import { type Build, ENTRY, type Platform, PLATFORMS, REPOSITORY } from "./model.ts";
 
 export function singleFile(platform: Platform, { version, out }: Build): string {
   const path = join(out, `cctl-${platform}`);
   compile(ENTRY, path, version, [
-    `--compile-jit-policy=${BRIEF_JIT_POLICY}`,
+    `--compile-jit-policy=${PATIENT_JIT_POLICY}`,
     `--target=bun-${platform}`,
     `--compile-executable-path=${runtimeFor(platform)}`,
   ]);

@@ -45,7 +45,7 @@ export function openDatabase(path: string): Database {
 }
 
 /**
- * Reads a number that is another one after each write, of this connection or of any process; of another process from the next event on.
+ * Reads a number that is another one after each write, of this connection at once, of any other from the next event on.
  * NaN inside a transaction, which may yet be taken back.
  */
 export function revisionOf(database: Database): () => number {

@@ -1,7 +1,8 @@
 import type { StreamMark } from "../../contract/wire.ts";
+import type { Found } from "../../kit/found.ts";
 import { type Result, ok } from "../../kit/result.ts";
 import type { AuditRecord, EventRecord } from "../../state/model.ts";
-import { type Found, HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
+import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
 import { isTrue, invalidQuery, readCount } from "../paging.ts";
 import type { Answer } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";

@@ -1,5 +1,6 @@
 import { foldLine, isAtLeast, LEVELS, levelNamed } from "../../k0s/fold-line.ts";
 import type { AppError } from "../../kit/app-error.ts";
+import type { Found } from "../../kit/found.ts";
 import { includesRole } from "../../kit/operator-role.ts";
 import { type Result, err, ok } from "../../kit/result.ts";
 import { SSH_UNIT, UPLOAD_UNIT } from "../../provision/parts/set-services.ts";
@@ -9,10 +10,10 @@ import type { Mask } from "../../supervisor/logs/mask.ts";
 import { secretMasker } from "../../supervisor/logs/node-secrets.ts";
 import { type JournalLine, KERNEL } from "../../supervisor/logs/parse.ts";
 import { compilePattern, MAX_PATTERN } from "../../supervisor/logs/pattern.ts";
-import { type Finds, type Search, searchJournal } from "../../supervisor/logs/search.ts";
+import { type Search, searchJournal } from "../../supervisor/logs/search.ts";
 import type { Query } from "../asked.ts";
 import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
-import { isTrue, invalidQuery, readCount } from "../paging.ts";
+import { invalidQuery, isTrue, readCount } from "../paging.ts";
 import { problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -89,7 +90,7 @@ async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
   const first = await pages.next();
   if (first.value?.ok === false) return unreadable(first.value.error);
   const endMs = isFollowing ? services.host.clock.monotonicMs() + FOLLOW_MAX_MS : Infinity;
-  async function* found(): AsyncGenerator<Finds> {
+  async function* found(): AsyncGenerator<Found<JournalLine>> {
     for (let page = first; page.done !== true; page = await pages.next()) {
       // What has no marks learns in no other way that lines are missing.
       if (!page.value.ok) throw new Error(page.value.error.message);

@@ -1,12 +1,13 @@
 import { TAKEN_BACK, type Word } from "../../apply/hold.ts";
 import { withConfirmation } from "../../apply/waiting.ts";
+import type { Found } from "../../kit/found.ts";
 import { isOver } from "../../state/model.ts";
 import type { Operation } from "../../state/model.ts";
 import { LIST_LIMIT } from "../../state/operations.ts";
 import { nameOf } from "../../state/requester.ts";
 import { giveConsent } from "../../supervisor/node/own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../contract/wire.ts";
-import { type Found, HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
+import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
 import { isTrue, readCount } from "../paging.ts";
 import { json, problem, type Problem, refusalOf, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";

@@ -6,7 +6,7 @@ import { isSameLine, type JournalSource, type JournalStep, journalArgv } from ".
 import { type JournalLine, parseJournal } from "./parse.ts";
 
 export const PAGE_LINES = 1_000;
-const PAGE_BYTES = 8 * 1024 * 1024;
+const PAGE_BYTES = 2 * 1024 * 1024;
 const PAGE_MS = 20_000;
 
 export interface JournalPage {

@@ -1,5 +1,6 @@
 /** The lines that somebody asked for: the last N that match, or all from a place on, and then those that come. */
 import type { AppError } from "../../kit/app-error.ts";
+import type { Found } from "../../kit/found.ts";
 import type { Host } from "../../kit/ports.ts";
 import { type Result, ok } from "../../kit/result.ts";
 import { type JournalSource, type JournalStep, placeAt } from "./argv.ts";
@@ -24,29 +25,22 @@ export interface Searching {
   readonly signal: AbortSignal;
 }
 
-/** What one page gave, oldest first. */
-export interface Finds {
-  readonly lines: readonly JournalLine[];
-  readonly after?: string | undefined;
-  readonly isLast?: boolean;
-}
-
 const POLL_MS = 1_000;
 /** Matching lets other requests in after this long. */
 const TURN_MS = 10;
 /** A page ends early after this long, so that heartbeats go on under the slowest pattern. */
 const MATCHING_MS = 3_000;
 /** The last lines are found newest first, and wait for their turn; beyond this they are read a second time. */
-const HELD_CHARACTERS = 4 * 1024 * 1024;
+const HELD_CHARACTERS = 256 * 1024;
 
-type Pages<End = void> = AsyncGenerator<Result<Finds, AppError>, End>;
+type Pages<End = void> = AsyncGenerator<Result<Found<JournalLine>, AppError>, End>;
 
 /** Says something after each page, also one without a match. An error is the last that it says. */
 export async function* searchJournal(searching: Searching, search: Search): Pages {
   const { start } = search;
   if ("after" in start) return yield* newer(searching, search, start.after);
-  const after = yield* last(searching, search, start);
-  if (after !== undefined) yield* newer(searching, { ...search, limit: undefined }, after);
+  const rest = yield* last(searching, search, start);
+  if (rest !== undefined) yield* newer(searching, { ...search, limit: rest.limit }, rest.after);
 }
 
 async function* newer(searching: Searching, search: Search, from: string): Pages {
@@ -66,12 +60,12 @@ async function* newer(searching: Searching, search: Search, from: string): Pages
   }
 }
 
-/** Returns the place from which it goes on, unless all is said. */
+/** Returns from where it goes on and how far, unless all is said. */
 async function* last(
   searching: Searching,
   search: Search,
   { last: wanted, sinceMs = 0 }: Extract<Search["start"], { last: number }>,
-): Pages<string | undefined> {
+): Pages<{ readonly after: string; readonly limit?: number } | undefined> {
   const isRecent = ({ at }: JournalLine): boolean => Date.parse(at) >= sinceMs;
   const held: JournalLine[] = [];
   let [left, characters] = [wanted, 0];
@@ -92,12 +86,13 @@ async function* last(
     if (searching.signal.aborted) return undefined;
   }
   if (characters > HELD_CHARACTERS && oldest?.cursor !== undefined) {
-    yield ok({ lines: [oldest], after: oldest.cursor });
-    return oldest.cursor;
+    const [after, limit] = [oldest.cursor, search.isFollowing === true ? Infinity : wanted - left - 1];
+    yield ok({ lines: [oldest], after, isLast: limit === 0 });
+    return limit === 0 ? undefined : { after, limit };
   }
   const after = newest ?? placeAt(sinceMs);
   yield ok({ lines: held.toReversed(), after, isLast: search.isFollowing !== true });
-  return search.isFollowing === true ? after : undefined;
+  return search.isFollowing === true ? { after } : undefined;
 }
 
 async function matchingPage({ host, mask, signal }: Searching, { source, matches }: Search, step: JournalStep) {

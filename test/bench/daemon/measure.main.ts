@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { LIMITS } from "../../../api/listener.ts";
 import { API_PORT, type NodeAnswer } from "../../../contract/wire.ts";
 import { HARDWARE_REST_MS } from "../../../host/hardware.ts";
+import { HEAP_ENVIRONMENT } from "../../../host/heap.ts";
 import { nodePaths } from "../../../kit/paths.ts";
 import type { KeyPair } from "../../../pki/model.ts";
 import { median } from "../model.ts";
@@ -28,7 +29,10 @@ const folder = process.argv[2] ?? "";
 const { readonly: reader, admin } = await layNode(folder);
 const paths = nodePaths();
 const hello = await startServer([join(folder, "hello"), `${paths.apiDir}/server.pem`, `${HELLO_PORT}`], {});
-const corium = await startServer([join(folder, "corium"), "serve", "--address", "127.0.0.1"], { TMPDIR: paths.tmpDir });
+const corium = await startServer([join(folder, "corium"), "serve", "--address", "127.0.0.1"], {
+  TMPDIR: paths.tmpDir,
+  ...HEAP_ENVIRONMENT,
+});
 
 const bare: Target = { port: HELLO_PORT, path: "/", as: reader };
 const routes = ["/v1/health", "/v1/node", "/v1/config"].map((path): Target => ({ port: API_PORT, path, as: reader }));
