@@ -64,3 +64,14 @@ test("a program that not even KILL ends, because it waits for a dead disk, does 
   expect(result).toMatchObject({ exitCode: null, signal: null, timedOut: true });
   process.kill(Number(result.stdout), "SIGKILL");
 }, 30_000);
+
+test("what a program had written stayed in memory for seconds after nobody needed it", async () => {
+  const heldBytes = (): number => {
+    Bun.gc(true);
+    return process.memoryUsage().external;
+  };
+  const [before, runs, bytes] = [heldBytes(), 8, 4_000_000];
+  for (let run = 0; run < runs; run++) await exec({ argv: ["head", "-c", String(bytes), "/dev/zero"] });
+  await new Promise(setImmediate);
+  expect(heldBytes() - before).toBeLessThan(runs * bytes);
+});

@@ -86,9 +86,10 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
     child.stdout?.on("data", stdout.add);
     child.stderr?.on("data", stderr.add);
 
-    let closed = false;
+    let pipesTimer: ReturnType<typeof setTimeout> | undefined;
     child.on("close", (exitCode, signal) => {
-      closed = true;
+      // It would hold all that the program has written.
+      clearTimeout(pipesTimer);
       clearTimeout(timer);
       // After a timeout the KILL still goes to the group: a grandchild may have ignored TERM and closed its pipes.
       if (timedOut) kill(child.pid, "SIGKILL");
@@ -97,8 +98,7 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
     });
     // A daemon that the program left behind may hold the pipes open; the program's end is what was asked about.
     child.on("exit", (exitCode, signal) => {
-      setTimeout(() => {
-        if (closed) return;
+      pipesTimer = setTimeout(() => {
         clearTimeout(timer);
         clearTimeout(killTimer);
         if (timedOut) kill(child.pid, "SIGKILL");

@@ -35,6 +35,8 @@ export function openDatabase(path: string): Database {
     retryBusy(() => database.pragma("journal_mode = WAL"));
     // FULL: a transaction that returned is on disk.
     database.pragma("synchronous = FULL");
+    // In KiB; the addon would keep 16 MiB of what the kernel keeps anyway.
+    database.pragma("cache_size = -1024");
     database.pragma("foreign_keys = ON");
     database.pragma("trusted_schema = OFF");
     return database;
