@@ -1,7 +1,7 @@
 /** An operation that destroys begins only for the plan that a dry run has shown. */
 import type { Begun } from "../state/runner.ts";
+import type { Answer } from "./outgoing.ts";
 import { json, problem, type Problem } from "./problem.ts";
-import type { Answer } from "./reply.ts";
 
 export function beginAgreed<Plan extends { readonly confirmation: string; readonly status: string }>(
   answer: Plan,

@@ -1,8 +1,8 @@
 /** Conditional requests: RFC 9110, section 13. */
 import { sha256Of } from "../kit/sha256.ts";
 import type { Asked } from "./asked.ts";
+import type { Answer, Outgoing } from "./outgoing.ts";
 import { json } from "./problem.ts";
-import type { Answer, Outgoing } from "./reply.ts";
 
 /** For a body that has no version of its own. */
 export function jsonWithEtag<Body>(body: Body): Answer<200, Body> {

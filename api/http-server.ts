@@ -9,8 +9,8 @@ import { err, ok } from "../kit/result.ts";
 import { type Asked, askedOf } from "./asked.ts";
 import type { Caller } from "./caller.ts";
 import { deadline } from "./deadline.ts";
+import type { Outgoing } from "./outgoing.ts";
 import { type Problem, problem } from "./problem.ts";
-import type { Outgoing } from "./reply.ts";
 import { send } from "./send.ts";
 
 export type BodyProblem = "too-large" | "timeout" | "broken";

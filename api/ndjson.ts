@@ -1,7 +1,7 @@
 import type { StreamMark } from "../contract/wire.ts";
 import type { Found } from "../kit/found.ts";
+import type { Answer } from "./outgoing.ts";
 import { isTrue } from "./paging.ts";
-import type { Answer } from "./reply.ts";
 import type { QueryParameter, RouteContext } from "./route.ts";
 
 /** Newline-delimited JSON, one line per value; pulled as fast as the client reads. */

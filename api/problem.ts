@@ -1,6 +1,6 @@
 import { type AppError, withoutStop } from "../kit/app-error.ts";
 import type { ErrorBody } from "../contract/wire.ts";
-import type { Answer, Outgoing } from "./reply.ts";
+import type { Answer, Outgoing } from "./outgoing.ts";
 
 export type FailureStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 414 | 415 | 429 | 431 | 500 | 503;
 

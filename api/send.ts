@@ -3,8 +3,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { version } from "../kit/version.ts";
 import { deadline } from "./deadline.ts";
+import type { Outgoing } from "./outgoing.ts";
 import { inPieces } from "./problem.ts";
-import type { Outgoing } from "./reply.ts";
 
 export interface Sending {
   /** The connection ends with this answer. */

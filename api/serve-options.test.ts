@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { HEAP_ENVIRONMENT } from "../host/heap.ts";
+import { HEAP_ENVIRONMENT } from "../kit/heap-environment.ts";
 import { forbiddenIn } from "./serve-options.ts";
 
 test("of Bun's variables only those that choose its interpreter and size its heap are taken", () => {

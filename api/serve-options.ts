@@ -1,5 +1,5 @@
 /** What `corium serve` is told by its arguments, and what it refuses to be told by its environment. */
-import { HEAP_ENVIRONMENT } from "../host/heap.ts";
+import { HEAP_ENVIRONMENT } from "../kit/heap-environment.ts";
 import { nodePaths, type Paths } from "../kit/paths.ts";
 import { API_PORT } from "../contract/wire.ts";
 

@@ -21,7 +21,7 @@ export interface NotComposed {
 const OPTIONS = { version: "1.2", schema: "core", strict: true, uniqueKeys: false, prettyErrors: false } as const;
 
 /**
- * Of each document only what `keep` makes of it stays in memory; its tokens and nodes take fifty times its text. Duplicate keys
+ * A document stays in memory only as what `keep` makes of it; its tokens and nodes take fifty times its text. Duplicate keys
  * are left to the caller: the library compares each key with all the others of its map.
  */
 export function composeYaml<T>(

@@ -88,7 +88,7 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
 
     let pipesTimer: ReturnType<typeof setTimeout> | undefined;
     child.on("close", (exitCode, signal) => {
-      // It would hold all that the program has written.
+      // The timer would hold all that the program has written.
       clearTimeout(pipesTimer);
       clearTimeout(timer);
       // After a timeout the KILL still goes to the group: a grandchild may have ignored TERM and closed its pipes.

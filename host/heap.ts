@@ -1,17 +1,9 @@
 /**
  * The runtime collects garbage by how much memory the machine has, and on a server that is late: hundreds of MiB would lie in
- * a daemon whose memory belongs to pods. So it is told to collect sooner, and at once after what is large.
+ * a daemon whose memory belongs to pods. So it is told to collect sooner (`HEAP_ENVIRONMENT`),
+ * and at once after what is large.
  */
 import type { Exec } from "../kit/ports.ts";
-
-/**
- * In the daemon's unit, as the runtime takes it from nowhere else: garbage is collected when the heap has grown by 60 %, also on
- * a machine of 16 GiB and more, where it would treble. With 50 % each collection is a full one, and a request costs half as much again.
- */
-export const HEAP_ENVIRONMENT: Readonly<Record<string, string>> = {
-  BUN_JSC_smallHeapGrowthFactor: "1.6",
-  BUN_JSC_heapGrowthFunctionThresholdInMB: "99999999",
-};
 
 /** Reading YAML takes a hundred times its size, reading the journal ten times. */
 const LARGE_CHARACTERS = 256 * 1024;

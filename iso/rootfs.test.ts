@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXIT_DISABLED, WATCHDOG_MS } from "../api/serve.main.ts";
-import { HEAP_ENVIRONMENT } from "../host/heap.ts";
+import { HEAP_ENVIRONMENT } from "../kit/heap-environment.ts";
 import { ADMIN_KUBECONFIG } from "../k0s/paths.ts";
 import { nodePaths } from "../kit/paths.ts";
 import { GRANT_TIMER, GRANT_UNIT } from "../supervisor/watches/turn-watch.ts";

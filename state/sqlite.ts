@@ -52,7 +52,7 @@ export function openDatabase(path: string): Database {
  */
 export function revisionOf(database: Database): () => number {
   const dataVersion = database.prepare<[], number>("PRAGMA data_version").pluck();
-  // It takes a lock of the file.
+  // The question takes a lock of the file.
   const ofOthers = forNow(() => Number(dataVersion.get()));
   const ofOurs = database.prepare<[], number>("SELECT total_changes()").pluck();
   return () => (database.inTransaction ? Number.NaN : ofOthers() + Number(ofOurs.get()));

@@ -1,7 +1,7 @@
 import { inTheWay, type OperationKind } from "../../state/model.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
+import type { Answer } from "../outgoing.ts";
 import { json, problem, type Problem } from "../problem.ts";
-import type { Answer } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 /** The answer leaves first. */

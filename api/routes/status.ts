@@ -1,8 +1,8 @@
 import type { DisksAnswer, NodeAnswer } from "../../contract/wire.ts";
 import { last } from "../../kit/last.ts";
+import type { Answer } from "../outgoing.ts";
 import { isTrue } from "../paging.ts";
 import { json, problem, sentence } from "../problem.ts";
-import type { Answer } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 /** The consoles of all terminals share a look: each one asks k0s, mdadm, wg and systemd. */

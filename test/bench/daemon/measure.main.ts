@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { LIMITS } from "../../../api/listener.ts";
 import { API_PORT, type NodeAnswer } from "../../../contract/wire.ts";
 import { HARDWARE_REST_MS } from "../../../host/hardware.ts";
-import { HEAP_ENVIRONMENT } from "../../../host/heap.ts";
+import { HEAP_ENVIRONMENT } from "../../../kit/heap-environment.ts";
 import { nodePaths } from "../../../kit/paths.ts";
 import type { KeyPair } from "../../../pki/model.ts";
 import { median } from "../model.ts";
