@@ -65,3 +65,8 @@ test("the lines of other units, and what systemd says of k0s, keep their text an
 test("any text of a part comes out as it went in", () => {
   fc.assert(fc.property(fc.string(), (text) => fold(wrapped("p", `> ${text} <`)).text === `> ${text} <`));
 });
+
+test("a number of 64 bits in a line of etcd was shown rounded", () => {
+  const line = String.raw`{"level":"warn","msg":"said \"id\":1234567890123456789, and waits","id":9007199254740993123}`;
+  expect(fold(wrapped("etcd", line)).text).toBe('said "id":1234567890123456789, and waits id=9007199254740993123');
+});

@@ -111,8 +111,11 @@ function logrusFields(text: string): Fields | undefined {
   return fields.has("level") ? fields : undefined;
 }
 
+/** etcd's ids have 64 bits, and would be rounded. */
+const withLongNumbersQuoted = (json: string): string => json.replace(/(?<=[^\\]":)-?\d{16,}(?=[,}])/g, '"$&"');
+
 function jsonFields(text: string): Fields | undefined {
-  const value = text.startsWith("{") ? parseJson(text) : undefined;
+  const value = text.startsWith("{") ? parseJson(withLongNumbersQuoted(text)) : undefined;
   if (typeof value !== "object" || value === null || !("level" in value && "msg" in value)) return undefined;
   return new Map(
     Object.entries(value).map(([name, inner]) => [name, typeof inner === "string" ? inner : JSON.stringify(inner)]),
