@@ -144,7 +144,7 @@ test("what keeps it from starting is said with the cure, and no browser is no re
   expect(await said("--port", "0x50")).toEqual([2, expect.stringContaining("wanted a number from 1 to 65535")]);
   expect(await said("--port", new URL(ui.origin).port)).toEqual([1, expect.stringContaining("is in use")]);
   expect(await said("n3")).toEqual([1, expect.stringContaining("n3")]);
-  expect(await said("--dir", join(site.home, "empty"))).toEqual([1, expect.stringContaining("cctl enroll ADDR")]);
+  expect(await said("--dir", join(site.home, "empty"))).toEqual([2, expect.stringContaining("cctl enroll ADDR")]);
   const own = await site.ui([], { PATH: join(site.home, "empty") });
   await until("it says so", async () => own.said().includes("has started no browser"));
   expect((await fetch(own.origin)).status).toBe(200);

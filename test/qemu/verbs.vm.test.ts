@@ -1,10 +1,11 @@
 // budget: 2400 s
-/** One node whose first document cuts it off, and then the verbs that change its peers, key, names and add-ons in service. */
+/** One node whose first document cuts it off, and then the verbs that change its peers, key, names, add-ons and owners in service. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { publicKeyOf } from "../../wireguard/key.ts";
 import { HELLO_ADDON } from "./harness/documents.ts";
 import { testImage } from "./harness/image.ts";
 import { openOneNode } from "./harness/one-node.ts";
+import { KEY, SSH_ANSWERS } from "./site/host.ts";
 import { documentWith, expectPeers, HUB, lay, newKey, peerAt, SLOW_MS } from "./site/hub.ts";
 
 setDefaultTimeout(1_200_000);
@@ -13,6 +14,7 @@ const node = await openOneNode(await testImage(), { name: "verbs" });
 afterAll(() => node.close());
 
 const [OLD, NEW] = [peerAt(2), peerAt(3)];
+const NOT_AUTHORISED = 4;
 const NEW_HUB_KEY = newKey();
 const WRONG_GATEWAY = 'links: [{ match: "52:54:00:12:34:56", addresses: [10.0.2.15/24], gateway: 10.0.2.99 }]\n';
 
@@ -62,4 +64,29 @@ test("an add-on is removed and leaves the document, in the apply that gives the 
   expect(await run("wg show wg0 public-key")).toBe(publicKeyOf(NEW_HUB_KEY) ?? "");
   await run(`${lay("told", OLD, NEW_HUB_KEY)}\n${ping("told")}`);
   expect(await node.operator.must(["diff", "node1", "--output", "json"], SLOW_MS)).toContain("in-sync");
+});
+
+test("an SSH key is added and revoked", async () => {
+  await change("access", "ssh", "add", "node1", "--file", node.file("ann.pub", `${KEY} ann@example.net\r\n`));
+  await run(SSH_ANSWERS);
+  expect(await node.operator.must(["access", "ssh", "list"], SLOW_MS)).toContain("ann@example.net");
+  await change("access", "ssh", "revoke", "--key", "ann@example.net");
+  await run("! systemctl is-active corium-ssh");
+});
+
+test("a colleague is shut out, also of the stream that he reads, and then the node gets another CA", async () => {
+  const { operator } = node;
+  const statusFor = async (store: string): Promise<number> =>
+    (await operator.cctl(["status", "node1", "--dir", store], SLOW_MS)).exitCode;
+  await operator.must(["pki", "issue", "--role", "readonly", "--name", "bob", "--to", "bob"]);
+  const following = operator.cctl(["events", "node1", "--follow", "--dir", "bob"], SLOW_MS);
+  expect(await statusFor("bob")).toBe(0);
+  await change("pki", "revoke", "bob");
+  expect(await following).toMatchObject({ stdout: expect.stringContaining("claimed"), exitCode: NOT_AUTHORISED });
+  expect(await statusFor("bob")).toBe(NOT_AUTHORISED);
+
+  await operator.must(["pki", "init", "--dir", "new"]);
+  await change("ca", "rotate", "--to", "new");
+  await run("systemctl restart corium-apid");
+  expect([await statusFor("new"), await statusFor("store")]).toEqual([0, NOT_AUTHORISED]);
 });

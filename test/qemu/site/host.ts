@@ -7,11 +7,11 @@ const SLOW_MS = 300_000;
 const LOOK =
   "journalctl -b -n 60 --no-pager -u corium-apid -u corium-ssh -u corium-log-upload -u collector -u 'modprobe@*'";
 /** Nobody has its private half. */
-const KEY = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"B".repeat(43)}`;
+export const KEY = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"B".repeat(43)}`;
 /** As QEMU's network has them. */
 const [OPERATOR, NODE] = ["10.0.2.2", "10.0.2.15"];
 const K0S_ARGUMENTS = "tr '\\0' ' ' </proc/$(systemctl show --value -p MainPID k0scontroller)/cmdline";
-const SSH_ANSWERS = "timeout 30 bash -c 'head -c 8 </dev/tcp/127.0.0.1/22' | grep SSH-2.0";
+export const SSH_ANSWERS = "timeout 30 bash -c 'head -c 8 </dev/tcp/127.0.0.1/22' | grep SSH-2.0";
 
 type Blocks = Readonly<Record<string, object>>;
 
