@@ -12,7 +12,7 @@ import { type Handle, unexpected, type Wire } from "./http-server.ts";
 import type { Outgoing } from "./outgoing.ts";
 import { Problem, problem, sentence } from "./problem.ts";
 import type { Route, SenderRoute } from "./route.ts";
-import { ENROLL_PATH, enroll } from "./routes/enroll.ts";
+import { CLAIMED, ENROLL_PATH, enroll } from "./routes/enroll.ts";
 import { ALL_ROUTES } from "./routes/all.ts";
 import { greeting } from "./routes/former.ts";
 import { isOpenOnOtherBoard } from "./routes/moved.ts";
@@ -100,7 +100,7 @@ function refuseCaller(caller: Caller, services: ApiServices, { method, path }: A
       return problem(503, sentence(caller.error), { reason: caller.error.code });
     case "refused":
       // Enrolling a claimed node is told apart, so that nobody looks for a mistake in his code.
-      if (path === ENROLL_PATH) return problem(409, "this node is claimed already", { reason: "claimed" });
+      if (path === ENROLL_PATH) return CLAIMED;
       return problem(401, sentence(caller.error), { reason: caller.error.code });
     case "no-role":
       return problem(

@@ -21,7 +21,7 @@ function judge({ code, rawPacket }: ParserError, headBytes: number): readonly [s
     return ["408 Request Timeout", { error: "the request did not arrive in time; send it again" }];
   }
   if (code !== "HPE_HEADER_OVERFLOW") {
-    return ["400 Bad Request", { error: "this request line or a header can't be read", reason: "not-http" }];
+    return ["400 Bad Request", { error: "this request line, a header or a chunk can't be read", reason: "not-http" }];
   }
   const bound = `a request line and its headers may have ${headBytes} bytes together`;
   return isOfTarget(rawPacket?.toString("latin1"))

@@ -39,6 +39,7 @@ const handle: Handle = async (request, wire) => {
     const cancel = (): void => void (cancelled += 1);
     return { status: 200, headers: {}, body: new ReadableStream({ pull, cancel }, { highWaterMark: 0 }) };
   }
+  if (pathname === "/quiet") return { status: 200, headers: {}, body: new ReadableStream() };
   if (pathname === "/wait") {
     waiting += 1;
     await new Promise<void>((resolve) => wire.signal().addEventListener("abort", () => resolve()));
@@ -140,6 +141,32 @@ describe("who is there", () => {
     patient.end(get("/wait"));
     await readAll(patient);
     while (waiting > 0) await Bun.sleep(10);
+  });
+});
+
+describe("odd requests", () => {
+  const statusesOf = async (sent: string, enough?: RegExp): Promise<readonly string[]> => {
+    const socket = await client(alice);
+    socket.write(sent);
+    const text = await readAll(socket, enough);
+    socket.destroy();
+    return text.match(/(?<=^HTTP\/1\.1 )\d+/gm) ?? [];
+  };
+  const POST = "POST /x HTTP/1.1\r\nhost: n\r\n";
+
+  test("a request was carried out, and answered with the refusal of what came behind it", async () => {
+    expect(await statusesOf(`${POST}content-length: 2\r\n\r\n{}garbage\r\n\r\n`)).toEqual(["200", "400"]);
+    const badChunk = `${POST}transfer-encoding: chunked\r\n\r\nzz\r\n`;
+    expect(await statusesOf(badChunk)).toEqual(["400"]);
+    expect(await statusesOf(get("/a") + badChunk)).toEqual(["200", "400"]);
+  });
+
+  test("a stream that had nothing to say sent no head", async () => {
+    expect(await statusesOf(get("/quiet"), /\r\n\r\n/)).toEqual(["200"]);
+  });
+
+  test.each(["connection: upgrade\r\nupgrade: h2c", "expect: more"])("a wish was not passed over: %j", async (wish) => {
+    expect(await statusesOf(`GET /a HTTP/1.1\r\nhost: n\r\n${wish}\r\n\r\n`, /\}\n/)).toEqual(["200"]);
   });
 });
 

@@ -7,14 +7,13 @@
  */
 import { chmodSync, readFileSync, rmSync, statSync } from "node:fs";
 import { createServer } from "node:http";
-import type { Server, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { networkInterfaces } from "node:os";
 import { createServer as createTlsServer } from "node:tls";
 import type { TLSSocket } from "node:tls";
 
 import { last } from "../kit/last.ts";
-import { type ParserError, refuseHead } from "./bad-head.ts";
+import { answerOddRequests } from "./odd-requests.ts";
 import type { Credentials, Door } from "./caller.ts";
 import type { Connections } from "./connections.ts";
 import { countConnections } from "./connections.ts";
@@ -166,7 +165,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       },
     });
   });
-  answerBadRequests(web, limits);
+  answerOddRequests(web, limits.headBytes);
   // Like `allowHalfOpen` below: the end of the client's half is seen to there.
   Object.assign(web, { httpAllowHalfOpen: true });
 
@@ -298,7 +297,7 @@ export function listenOnSocket(options: SocketOptions): Promise<Listener> {
     void exchange(incoming, outgoing, { address: "", connection, recheck, limits, handle: options.handle });
   });
   web.on("connection", (socket) => void numbers.set(socket, connections.open()));
-  answerBadRequests(web, limits);
+  answerOddRequests(web, limits.headBytes);
   // Left over by a process that was killed; two daemons are kept apart by systemd.
   rmSync(options.path, { force: true });
   return new Promise((resolve, reject) => {
@@ -322,18 +321,5 @@ export function listenOnSocket(options: SocketOptions): Promise<Listener> {
           }),
       });
     });
-  });
-}
-
-/** What the parser refuses gets a refusal and an end, never a crash. */
-function answerBadRequests(web: Server, { headBytes }: Limits): void {
-  web.on("clientError", (error: Error & ParserError, socket: Socket) => {
-    if (socket.writable) socket.end(refuseHead(error, headBytes));
-    else socket.destroy();
-  });
-  web.on("upgrade", (_incoming, socket: Socket) => socket.destroy());
-  web.on("checkContinue", (incoming, outgoing: ServerResponse) => {
-    outgoing.writeContinue();
-    web.emit("request", incoming, outgoing);
   });
 }

@@ -29,7 +29,6 @@ export async function send(
   if (mustClose) headers["connection"] = "close";
   const body = mustClose && incoming.method === "PUT" ? lingering(answer, incoming) : answer.body;
   if (incoming.method === "HEAD") {
-    if (answer.status !== 304) headers["content-length"] ??= "0";
     outgoing.writeHead(answer.status, headers).end();
     if (typeof body !== "string") await body.cancel();
   } else if (typeof body === "string" && body.length <= AT_ONCE) {
@@ -59,6 +58,8 @@ async function stream(
   gone: AbortSignal,
   slowReaderMs: number,
 ): Promise<void> {
+  // A stream may have nothing to say for long.
+  outgoing.flushHeaders();
   const reader = body.getReader();
   const stop = (): void => void reader.cancel().catch(() => {});
   gone.addEventListener("abort", stop, { once: true });

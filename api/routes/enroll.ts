@@ -28,6 +28,12 @@ import type { ApiServices } from "../services.ts";
 
 export const ENROLL_PATH = "/v1/enroll";
 
+export const CLAIMED = problem(
+  409,
+  "this node is claimed already; if that was you and the answer was lost, `cctl trust ADDR` makes it known again",
+  { reason: "claimed" },
+);
+
 const codeSchema = z.object({ code: z.string().optional() });
 
 export const enrollSchema = z.strictObject({
@@ -75,7 +81,7 @@ export async function enroll(services: ApiServices, asked: Asked, wire: Wire): P
 }
 
 function refuseTaken(state: ApiServices["state"]): Problem | undefined {
-  if (state.claim.get() !== undefined) return problem(409, "this node is claimed already", { reason: "claimed" });
+  if (state.claim.get() !== undefined) return CLAIMED;
   // Invariant 2: what is in a cluster can't be claimed over the network, unless somebody at its console said so.
   if (!isMember(state) || isReKeyed(state)) return undefined;
   return problem(409, "this node is in service and can't be claimed any more; use its console, or reset it", {
@@ -192,7 +198,7 @@ async function claim(services: ApiServices, enrolment: Enrolment, body: Body, wi
     });
     return claimed;
   });
-  if (!recorded.ok) return problem(409, "this node is claimed already", { reason: "claimed" });
+  if (!recorded.ok) return CLAIMED;
   audit(services, requester, 200, isInsecure ? "claimed-insecurely" : "claimed");
   // The claim stands whatever comes of these: the code is no use any more, and bootstrap looks again at each boot.
   await enrolment.close();
