@@ -10,6 +10,8 @@ test.each([
   ["/\\elsewhere/a", "//elsewhere/a"],
   ["https://elsewhere/v1/%68ealth", "/v1/health"],
   ["/v1/a%2Fb%2561%20%zz", "/v1/a%2Fb%2561%20%zz"],
+  ["/v1/openapi%2Ejson", "/v1/openapi.json"],
+  ["/v1/x/%2e%2E/health", "/v1/health"],
   ["http://[", undefined],
 ])("the path of %s is %s", (target, path) => {
   expect(askedOf("GET", target, [])?.path).toBe(path);

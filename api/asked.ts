@@ -28,6 +28,6 @@ export function askedOf(method: string, target: string, headers: readonly string
   return url === null ? undefined : { method, path: withPlainLetters(url.pathname), query: url.searchParams, header };
 }
 
-/** RFC 3986, section 6.2.2.2: `%61` is `a`. */
+/** RFC 3986, section 6.2.2.2: `%61` is `a`. A segment of dots is gone by then, also an encoded one. */
 const withPlainLetters = (path: string): string =>
-  path.replaceAll(/%[2-7][\da-f]/gi, (code) => /[\w-]/.exec(decodeURIComponent(code))?.[0] ?? code);
+  path.replaceAll(/%[2-7][\da-f]/gi, (code) => /[\w.~-]/.exec(decodeURIComponent(code))?.[0] ?? code);
