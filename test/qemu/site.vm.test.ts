@@ -35,7 +35,7 @@ test("the first boot has them", async () => {
   for (const each of kept) await each.expectIn(node);
 });
 
-test.skipIf(kept.length === 0)("they are there after a power cut, and are taken out again", async () => {
+async function cutAndTakeOut(): Promise<void> {
   await node.shell.must("journalctl --sync", 60_000);
   await node.cut();
   await node.switchOn();
@@ -49,6 +49,8 @@ test.skipIf(kept.length === 0)("they are there after a power cut, and are taken 
   if ((await node.operations()).some(({ endedAtMs }) => endedAtMs === undefined))
     await node.operator.must(["confirm", "node1"], 300_000);
   expect(await node.operator.must(["diff", "node1", "--output", "json"], 300_000)).toContain("in-sync");
-});
+}
+
+if (kept.length > 0) test("they are there after a power cut, and are taken out again", cutAndTakeOut);
 
 for (const [name, carryOut] of due.flatMap(({ CASES }) => Object.entries(CASES))) test(name, () => carryOut(node));
