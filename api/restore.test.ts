@@ -40,6 +40,23 @@ const THREE: Partial<BackupFacts> = {
   ],
 };
 
+const MANIFESTS = "/var/lib/k0s/manifests";
+/** Files that k0s 1.35 writes itself; 1.36 has no `helm` and no `etcd-member`. */
+const OWN_MANIFESTS = [
+  "coredns/coredns.yaml",
+  "etcd-member/etcd-crd-etcd.k0sproject.io_etcdmembers.yaml",
+  "helm/0_helm_extension_hello.yaml",
+  "konnectivity/konnectivity-agent.yaml",
+  "kubeproxy/kube-proxy.yaml",
+  "kuberouter/kube-router.yaml",
+  "metricserver/metric_server.yaml",
+];
+const WITH_STACKS = k0sArchive({
+  "kine-state-backup.db": "as in the backup",
+  "pki/ca.key": "its key",
+  ...Object.fromEntries([...OWN_MANIFESTS, "site/cm.yaml"].map((name) => [`manifests/${name}`, "the backup's"])),
+});
+
 /** In service where it has a document. */
 async function machine(document?: string, more: Partial<RestorePorts> = {}) {
   const of = world(document);
@@ -77,6 +94,15 @@ describe("a node in service", () => {
     expect(host.calls.filter((call) => call.includes("k0s restore"))).toEqual([
       "exec /usr/bin/k0s restore - --config-out /run/corium/restore/k0s/k0s.yaml",
     ]);
+  });
+
+  test("keeps the stacks that k0s wrote here, and takes the missing ones from the backup", async () => {
+    const { host, api, ended } = await machine(SINGLE);
+    host.put(`${MANIFESTS}/coredns/coredns.yaml`, "the node's");
+    await askToRestore(api, await openedBackup({}, { k0s: WITH_STACKS }));
+    expect((await ended()).phase).toBe("succeeded");
+    expect(host.paths(MANIFESTS).toSorted()).toEqual(OWN_MANIFESTS.map((name) => `${MANIFESTS}/${name}`));
+    expect(host.text(`${MANIFESTS}/coredns/coredns.yaml`)).toBe("the node's");
   });
 
   test("a dry run says what is lost, and that the document is another", async () => {
@@ -206,6 +232,15 @@ describe("a machine that waits for a document", () => {
     ).toEqual(["as in the backup", "hunter2", "given since"]);
     expect(host.paths().filter((path) => host.text(path) === "the former machine's")).toEqual([]);
     expect([state.claim.get()?.fingerprint, host.paths("/run/corium/restore")]).toEqual(["SHA256:own", []]);
+  });
+
+  test("k0s never starts with an empty stack of its own, or with one that an earlier installation left", async () => {
+    const { host, api, firstBoot } = await machine();
+    host.put(`${MANIFESTS}/helm/0_helm_extension_left.yaml`, "left on a data disk");
+    host.put(`${MANIFESTS}/left/a.yaml`, "left on a data disk");
+    await askToRestore(api, await openedBackup({}, { document: SINGLE, k0s: WITH_STACKS }));
+    expect(await firstBoot()).toBe(0);
+    expect(host.paths(MANIFESTS).toSorted()).toEqual(OWN_MANIFESTS.map((name) => `${MANIFESTS}/${name}`));
   });
 
   test("the backup's api.allowFrom locked out whoever restored it from another network", async () => {

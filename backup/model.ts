@@ -35,6 +35,10 @@ export const manifestSchema = z.object({
   controllers: z.array(z.object({ name: z.string(), address: optionalText, isSelf: z.boolean() })),
   /** The names of the cluster's Nodes; absent where Kubernetes did not answer. */
   nodes: z.array(z.string()).exactOptional(),
+  /** The names of the add-ons in the cluster, which a restore compares with its document. Absent like `nodes`. */
+  addons: z.array(z.string()).exactOptional(),
+  /** The Nodes and workloads that were down already, and that a restore does not wait for. Absent like `nodes`. */
+  notRunning: z.array(z.string()).exactOptional(),
   /** The SHA-256 of every other member of the archive, by its name there. */
   digests: z.record(z.string(), z.string()),
 });

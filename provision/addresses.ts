@@ -55,6 +55,16 @@ function vrrpAddress(document: Document, facts: Network, vip: string | undefined
 export const ownAddressOn = (link: Link, vip: string): string | undefined =>
   pick(globalAddresses(link, familyOf(vip)), vip)?.address;
 
+/** Returns the address on the default route's interface or, without such a route, the first global address. */
+export function routedAddress({ links, routes }: Network): string | undefined {
+  const route = defaultRoute(routes);
+  const candidates = links.filter(({ name }) => route === undefined || name === route.device);
+  return pick(
+    candidates.flatMap((link) => globalAddresses(link, route?.family)),
+    undefined,
+  )?.address;
+}
+
 function multiHomedAddress(document: Document, facts: Network, vip: string | undefined): string | undefined {
   const nics = siteLinks(document, facts).filter((link) => globalAddresses(link).length > 0);
   const fixed = (document.links ?? [])

@@ -129,7 +129,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
         ...secretsStep("secrets:overlay", behindOverlay, " through the overlay"),
         ...(isLate ? ask : []),
       ],
-      "k0s-service": aroundK0s(k0s, rendered.hostname, restored),
+      "k0s-service": aroundK0s(k0s, document, rendered.hostname, restored),
       timers: [step],
     };
     return own[part.name] ?? (step.files.length === 0 ? [] : [step]);

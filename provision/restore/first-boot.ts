@@ -1,4 +1,5 @@
 /** A first boot that goes on from a backup: two more steps, around those that start k0s. */
+import { K0S_STACKS } from "../../config/names.ts";
 import { K0S_CONFIG, shownK0s } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
@@ -9,6 +10,7 @@ import { dateRestore, readRestored, recordRestored } from "../../state/restored.
 import { archiveFor } from "./archive.ts";
 import { forgetFormer, refuseAnswering, whoAnswers } from "./former.ts";
 import type { RestoreStep } from "./plan.ts";
+import { keepEntries, removeStacksExcept } from "./stacks.ts";
 import { commit, discard, setAside, type Swap, unpack, workFolder } from "./swap.ts";
 
 /** Where the API leaves k0s's part of the backup for bootstrap. It is in RAM, since the keys in it are readable. */
@@ -35,7 +37,7 @@ export function restoreExecutors(restoring: Restoring, warn: (message: string) =
     "restore:unpack": {
       argv: () => [shownK0s("restore", "-")],
       check: async () => ok(readRestored(state.meta)?.firstBoot?.isUnpacked === true ? "done" : "todo"),
-      run: async ({ restored }) => {
+      run: async ({ restored, stacks }) => {
         // Once more: those behind an overlay can be asked only now.
         const alone = refuseAnswering(await whoAnswers(host, restored));
         if (!alone.ok) return alone;
@@ -43,9 +45,13 @@ export function restoreExecutors(restoring: Restoring, warn: (message: string) =
         if (!given.ok) return given;
         const config = await host.files.read(K0S_CONFIG);
         if (!config.ok) return config;
-        const archive = await archiveFor(given.value, config.value);
+        const archive = await archiveFor(given.value, config.value, keepEntries(K0S_STACKS));
         if (!archive.ok) return archive;
-        const unpacked = await inTurn([() => setAside(restoring), () => unpack(restoring, archive.value)]);
+        const unpacked = await inTurn([
+          () => setAside(restoring),
+          () => removeStacksExcept(host.files, stacks),
+          () => unpack(restoring, archive.value),
+        ]);
         if (!unpacked.ok) return unpacked;
         recordRestored(state.meta, { ...restored, firstBoot: { ...restored.firstBoot, isUnpacked: true } });
         return ok(undefined);

@@ -10,6 +10,8 @@ import type { Restored } from "../../state/restored.ts";
 export interface UnpackStep extends StepBase {
   readonly kind: "restore:unpack";
   readonly restored: Restored;
+  /** The names of the document's manifest stacks. */
+  readonly stacks: readonly string[];
 }
 
 export interface TidyStep extends StepBase {
@@ -27,9 +29,15 @@ export const UNPACK = { id: "restore:unpack", title: "put the backup's datastore
 export const TIDY = { id: "restore:tidy", title: "delete what the former controllers left in the cluster" } as const;
 
 /** `k0s`: the steps that install and start it. */
-export function aroundK0s<S>(k0s: readonly S[], hostname: string, restored?: Restored): readonly (S | RestoreStep)[] {
+export function aroundK0s<S>(
+  k0s: readonly S[],
+  document: Document,
+  hostname: string,
+  restored?: Restored,
+): readonly (S | RestoreStep)[] {
   if (restored === undefined) return k0s;
-  return [{ kind: UNPACK.id, ...UNPACK, restored }, ...k0s, { kind: TIDY.id, ...TIDY, restored, hostname }];
+  const stacks = document.manifests.map(({ name }) => name);
+  return [{ kind: UNPACK.id, ...UNPACK, restored, stacks }, ...k0s, { kind: TIDY.id, ...TIDY, restored, hostname }];
 }
 
 /** Then a reset leaves k0s's data where it is, unless it wipes the disks. */

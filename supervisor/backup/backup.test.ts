@@ -11,6 +11,7 @@ import { beginRun } from "../../state/runner.ts";
 import { backupNode, CLEAR, DAY_MS, type FakeBackups } from "../../test/support/fake-backups.ts";
 import { S3_KEY, type S3Server, startS3 } from "../../test/support/s3-server.ts";
 import { operatorKey } from "../../test/support/sample-backup.ts";
+import { recordBaseline } from "../../test/support/in-service.ts";
 import { documentReader } from "../node/known-document.ts";
 import { makeBackup } from "./make.ts";
 import { ASKED_FOLDER } from "./model.ts";
@@ -71,6 +72,25 @@ describe("a scheduled backup", () => {
     expect(readable).toEqual(["/var/lib/corium/etc/corium/secrets/registry"]);
     expect(node.host.paths(FOLDER).map((path) => node.host.node(path)?.mode)).toEqual([0o600]);
     expect(node.ports.state.operations.list()).toMatchObject([{ kind: "backup", phase: "succeeded" }]);
+  });
+
+  test("of a single node that recorded no address has the address of its default route", async () => {
+    const node = nodeWith();
+    recordBaseline(node.ports.state, node.ports.state.baseline.get()?.document.text ?? "", { addresses: {} });
+    const link = (ifname: string, local: string) => ({
+      ifname,
+      link_type: "ether",
+      addr_info: [{ family: "inet", local, prefixlen: 24, scope: "global" }],
+    });
+    node.host.programs.set("ip", ({ argv }) =>
+      JSON.stringify(
+        argv.includes("addr")
+          ? [link("kube-bridge", "10.244.0.1"), link("eth0", "192.0.2.31")]
+          : [{ dst: "default", dev: "eth0", gateway: "192.0.2.1" }],
+      ),
+    );
+    await nextRun(node);
+    expect((await opened(node)).manifest.controllers).toEqual([{ name: "n1", address: "192.0.2.31", isSelf: true }]);
   });
 
   test("of etcd names its members", async () => {

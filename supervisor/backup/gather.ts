@@ -10,9 +10,12 @@ import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Files } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { isTemporaryName } from "../../kit/temporary.ts";
+import { routedAddress } from "../../provision/addresses.ts";
+import { readNetwork } from "../../provision/gather.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { Baseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
+import { readClusterFacts } from "../restore/cluster-facts.ts";
 import type { BackupPorts } from "./model.ts";
 
 /** What is known before k0s is asked. */
@@ -62,6 +65,7 @@ async function gatherInFolder(ports: BackupPorts, { baseline, ...known }: Maker)
       addresses,
       controllers: controllers.value,
       ...(nodes.ok ? { nodes: nodes.value.map(({ name }) => name) } : {}),
+      ...(await readClusterFacts(host)),
     },
     content: { k0s: archive, database: database.value, document: baseline.document.text, files },
   });
@@ -84,8 +88,12 @@ async function readControllers(
   { hostname, addresses }: Baseline,
   datastore: BackupFacts["datastore"],
 ): Promise<Result<BackupFacts["controllers"], AppError>> {
-  const { apiAddress: address } = addresses;
-  if (datastore === "sqlite") return ok([{ name: hostname, ...(address && { address }), isSelf: true }]);
+  if (datastore === "sqlite") {
+    // A node with one network interface records no address, because k0s chooses it.
+    const network = addresses.apiAddress === undefined ? await readNetwork(host) : undefined;
+    const address = network?.ok === true ? routedAddress(network.value) : addresses.apiAddress;
+    return ok([{ name: hostname, ...(address && { address }), isSelf: true }]);
+  }
   const members = await readMembers(host);
   if (!members.ok) return members;
   const own = ownMember(members.value, { hostname, ...addresses });

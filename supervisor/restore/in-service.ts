@@ -11,6 +11,7 @@ import { archiveFor } from "../../provision/restore/archive.ts";
 import { forgetFormer } from "../../provision/restore/former.ts";
 import { inTurn } from "../../provision/restore/in-turn.ts";
 import { REPLACED, TIDY, UNPACK } from "../../provision/restore/plan.ts";
+import { keepEntries, listEmptyStacks } from "../../provision/restore/stacks.ts";
 import {
   commit,
   discard,
@@ -54,8 +55,10 @@ export function beginRestore(node: Node & { readonly version: string }, planned:
 
 async function carryOut(node: Node, run: Run, { backup, restored, hostname }: Planned): Promise<void> {
   const { host, state } = node;
+  const stacks = await listEmptyStacks(host.files);
+  if (!stacks.ok) return run.fail(`${formatError(stacks.error)}\nnothing was changed`);
   const config = await host.files.read(K0S_CONFIG);
-  const archive = config.ok ? await archiveFor(backup.k0s, config.value) : config;
+  const archive = config.ok ? await archiveFor(backup.k0s, config.value, keepEntries(stacks.value)) : config;
   if (!archive.ok) return run.fail(`${formatError(archive.error)}\nnothing was changed`);
   const tidy = async (): Promise<Result<void, AppError>> => {
     for (const message of await forgetFormer(host, restored, hostname)) {

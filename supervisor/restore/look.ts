@@ -2,6 +2,7 @@
 import { isIP } from "node:net";
 import { unpackBackup, clusterIdOf } from "../../backup/archive.ts";
 import type { Backup, Manifest } from "../../backup/model.ts";
+import { K0S_STACKS } from "../../config/names.ts";
 import { secretFields } from "../../config/secrets.ts";
 import { withoutJoin } from "../../config/without-join.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
@@ -20,6 +21,7 @@ import { readNetwork } from "../../provision/gather.ts";
 import { unpackedBytes } from "../../provision/restore/archive.ts";
 import { whoAnswers } from "../../provision/restore/former.ts";
 import { lintRestore } from "../../provision/restore/plan.ts";
+import { keepEntries } from "../../provision/restore/stacks.ts";
 import { handoverInImage } from "../../state/image.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { Baseline } from "../../state/model.ts";
@@ -165,7 +167,7 @@ async function refuseNoRoom(
   { k0s }: Backup,
   isInService: boolean,
 ): Promise<Result<void, AppError>> {
-  const size = await unpackedBytes(k0s);
+  const size = await unpackedBytes(k0s, keepEntries(K0S_STACKS));
   if (!size.ok) return size;
   const needs = isInService
     ? { [paths.runDir]: size.value, [K0S_DATA]: 2 * size.value }
