@@ -6,19 +6,22 @@ import { Secret } from "../../kit/secret.ts";
 import { KUBELET_KUBECONFIG } from "../paths.ts";
 import {
   type Membership,
+  type NodeReport,
   parseKubeletConfig,
   type Pem,
   pemPart,
-  type Readiness,
   readInternalIps,
+  readLeaseExpiryMs,
   readMembership,
-  readPodPage,
-  readReadiness,
+  readNodeReport,
 } from "./parse.ts";
+import { type NodePod, readPodPage } from "./pods.ts";
 
 const MEMBERSHIP_TIMEOUT_MS = 10_000;
 /** Somebody waits for the answer. */
 const READINESS_TIMEOUT_MS = 4_000;
+/** The default duration of a kubelet's Lease. A status that is younger needs no second request. */
+const RECENT_STATUS_MS = 40_000;
 /** A hundred pods of a usual size are more than a mebibyte. */
 const POD_PAGE_BYTES = 16 * 1024 * 1024;
 /** Pods that have ended are listed too, and Kubernetes keeps 12,500 of them. */
@@ -34,26 +37,36 @@ export async function askMembership(host: Host, node: string): Promise<Membershi
   return answer.error.code === "tls" ? "foreign" : undefined;
 }
 
-/** Undefined: there is no kubelet here that has joined. */
-export async function askReadiness(host: Host, node: string): Promise<Readiness | undefined> {
+/** Returns whether the Node is ready now, in the boot `bootId`; undefined if no kubelet here has joined. */
+export async function askReadiness(host: Host, node: string, bootId: string): Promise<NodeReport | undefined> {
   const answer = await askAsKubelet(host, nodePath(node), READINESS_TIMEOUT_MS);
   if (answer === undefined) return undefined;
   if (!answer.ok) return { why: answer.error.message };
-  return readReadiness(answer.value.status, new TextDecoder().decode(answer.value.body));
+  const report = readNodeReport(answer.value.status, new TextDecoder().decode(answer.value.body), bootId);
+  if (report.postedAtMs === undefined || host.clock.nowMs() - report.postedAtMs < RECENT_STATUS_MS) return report;
+  // An unchanged status is posted only every five minutes, and nobody marks it as stale while no controller manager leads.
+  const path = `/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/${node}`;
+  const lease = await askAsKubelet(host, path, READINESS_TIMEOUT_MS);
+  const expiryMs = lease?.ok === true ? readLeaseExpiryMs(new TextDecoder().decode(lease.value.body)) : undefined;
+  if (expiryMs === undefined || expiryMs >= host.clock.nowMs()) return report;
+  return {
+    isReady: false,
+    why: `the kubelet stopped reporting: its Lease expired at ${new Date(expiryMs).toISOString()}`,
+  };
 }
 
-/** What of its pods has not started yet, in words; a kubelet may ask for its own. Undefined where that can't be had. */
-export async function askWaitingPods(host: Host, node: string): Promise<readonly string[] | undefined> {
+/** Lists the node's pods, which its kubelet may do; undefined if that fails. */
+export async function askPods(host: Host, node: string): Promise<readonly NodePod[] | undefined> {
   const first = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node}`)}&limit=100`;
   const request = { timeoutMs: READINESS_TIMEOUT_MS, maxBytes: POD_PAGE_BYTES };
-  const waiting: string[] = [];
+  const pods: NodePod[] = [];
   for (let pages = 0, path = first; pages < POD_PAGES; pages += 1) {
     const answer = await askAs(host, KUBELET_KUBECONFIG, path, request);
     if (answer?.ok !== true) break;
     const page = readPodPage(answer.value.status, new TextDecoder().decode(answer.value.body));
     if (page === undefined) break;
-    waiting.push(...page.waiting);
-    if (page.next === "") return waiting;
+    pods.push(...page.pods);
+    if (page.next === "") return pods;
     path = `${first}&continue=${encodeURIComponent(page.next)}`;
   }
   return undefined;

@@ -12,12 +12,18 @@ export type Pem = { readonly text: string } | { readonly path: string };
 
 /** Whether Kubernetes counts on this node. */
 export interface Readiness {
-  /** The condition `Ready` of its Node; absent where it could not be had. */
+  /** Its Node is `Ready` by a report from this boot; absent where the Node could not be read. */
   readonly isReady?: boolean;
   /** Why not, or what hindered the question. */
   readonly why?: string;
   /** The cluster has no Node of this name. */
   readonly isAbsent?: true;
+}
+
+/** A Node's status, with what tells how current it is. */
+export interface NodeReport extends Readiness {
+  /** When the kubelet last posted the status, by this node's clock. Absent unless that was in this boot. */
+  readonly postedAtMs?: number;
 }
 
 export interface KubeletConfig {
@@ -64,25 +70,49 @@ const nodeObject = z.looseObject({
   kind: z.literal("Node"),
   status: z
     .looseObject({
+      nodeInfo: z.looseObject({ bootID: z.string().optional() }).optional(),
       conditions: z
-        .array(z.looseObject({ type: z.string(), status: z.string(), message: z.string().default("") }))
+        .array(
+          z.looseObject({
+            type: z.string(),
+            status: z.string(),
+            message: z.string().default(""),
+            lastHeartbeatTime: z.string().nullish(),
+          }),
+        )
         .default([]),
     })
     .optional(),
 });
 
-/** `GET /api/v1/nodes/NAME`. A kubelet that fell silent has the condition `Unknown`, which is not ready. */
-export function readReadiness(status: number, text: string): Readiness {
+/**
+ * Parses `GET /api/v1/nodes/NAME`. After a reboot a Node stays `Ready` for more than a minute without any kubelet, so a status
+ * with another boot ID does not count. A kubelet that fell silent has the condition `Unknown`, which is not ready.
+ */
+export function readNodeReport(status: number, text: string, bootId: string): NodeReport {
   if (status === 404) {
     return { isReady: false, why: "the cluster has no Node of this name", isAbsent: true };
   }
   if (status !== 200) return { why: `the API server answered with status ${status}` };
   const parsed = nodeObject.safeParse(parseJson(text));
   if (!parsed.success) return { why: "the API server answered with something that is no Node" };
+  if ((parsed.data.status?.nodeInfo?.bootID ?? bootId) !== bootId) {
+    return { isReady: false, why: "the kubelet has not reported since this boot" };
+  }
   const ready = parsed.data.status?.conditions.find(({ type }) => type === "Ready");
-  if (ready?.status === "True") return { isReady: true };
+  const posted = ready?.status === "Unknown" ? undefined : ready?.lastHeartbeatTime;
+  const current = posted ? { postedAtMs: Date.parse(posted) } : {};
+  if (ready?.status === "True") return { isReady: true, ...current };
   const said = ready?.message.trim() ?? "";
-  return { isReady: false, why: said === "" ? "the kubelet has not said why" : said };
+  return { isReady: false, why: said === "" ? "the kubelet has not said why" : said, ...current };
+}
+
+const leaseObject = z.looseObject({ spec: z.looseObject({ renewTime: z.string(), leaseDurationSeconds: z.number() }) });
+
+/** Parses the kubelet's Lease, and returns when it expires by this node's clock; undefined for any other response. */
+export function readLeaseExpiryMs(text: string): number | undefined {
+  const spec = leaseObject.safeParse(parseJson(text)).data?.spec;
+  return spec && Date.parse(spec.renewTime) + spec.leaseDurationSeconds * 1000;
 }
 
 const nodeAddresses = z.looseObject({
@@ -93,48 +123,3 @@ export const readInternalIps = (text: string): readonly string[] =>
   (nodeAddresses.safeParse(parseJson(text)).data?.status.addresses ?? []).flatMap(({ type, address }) =>
     type === "InternalIP" ? address : [],
   );
-
-const containerStatus = z.looseObject({
-  image: z.string().default(""),
-  state: z.looseObject({ waiting: z.looseObject({ reason: z.string().default("") }).optional() }).default({}),
-});
-
-const podList = z.looseObject({
-  metadata: z.looseObject({ continue: z.string().optional() }).optional(),
-  items: z.array(
-    z.looseObject({
-      metadata: z.looseObject({ name: z.string() }),
-      status: z
-        .looseObject({
-          initContainerStatuses: z.array(containerStatus).default([]),
-          containerStatuses: z.array(containerStatus).default([]),
-        })
-        .optional(),
-    }),
-  ),
-});
-
-/** Waits of a container that is on its way: most often its image is being pulled. */
-const ON_THE_WAY = new Set(["ContainerCreating", "PodInitializing"]);
-
-export interface PodPage {
-  /** Those that have a container which has not started, with the first of them. */
-  readonly waiting: readonly string[];
-  /** What asks for the next page; empty on the last. */
-  readonly next: string;
-}
-
-/** One page of `GET /api/v1/pods`; undefined: the answer is none. */
-export function readPodPage(status: number, text: string): PodPage | undefined {
-  const parsed = status === 200 ? podList.safeParse(parseJson(text)) : undefined;
-  if (parsed?.success !== true) return undefined;
-  const pods = parsed.data.items.flatMap(({ metadata, status: pod }) => {
-    const containers = [...(pod?.initContainerStatuses ?? []), ...(pod?.containerStatuses ?? [])];
-    const waiting = containers.find(({ state }) => state.waiting !== undefined);
-    if (waiting === undefined) return [];
-    const reason = waiting.state.waiting?.reason ?? "";
-    const what = ON_THE_WAY.has(reason) || reason === "" ? "is being started" : `has ${reason}`;
-    return [`${metadata.name} ${what}${waiting.image === "" ? "" : ` (image ${waiting.image})`}`];
-  });
-  return { waiting: pods, next: parsed.data.metadata?.continue ?? "" };
-}

@@ -3,8 +3,9 @@
  * come is remembered for good.
  */
 import type { Role } from "../../config/document.ts";
-import { askReadiness, askWaitingPods } from "../../k0s/membership/ask.ts";
+import { askPods, askReadiness } from "../../k0s/membership/ask.ts";
 import type { Readiness } from "../../k0s/membership/parse.ts";
+import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { State } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
@@ -47,10 +48,10 @@ const PODS_SHOWN = 3;
 /** Whether Kubernetes calls it ready; how far it has come is noted. */
 export async function readReadiness(
   host: Host,
-  state: Pick<State, "meta">,
+  state: Pick<State, "meta" | "bootId">,
   node: string,
 ): Promise<Readiness | undefined> {
-  const found = await askReadiness(host, node);
+  const found = await askReadiness(host, node, state.bootId);
   if (isThere(found)) noteSeen(state, found?.isReady === true ? "ready" : "registered");
   return found;
 }
@@ -60,7 +61,7 @@ const isThere = (found: Readiness | undefined): boolean => found?.isReady !== un
 /** What Kubernetes says of this node; undefined where it has no kubelet, or an old one that has not joined. */
 export async function readNode(
   host: Host,
-  state: Pick<State, "meta" | "baseline">,
+  state: Pick<State, "meta" | "baseline" | "bootId">,
   role: Role | undefined,
 ): Promise<NodeReadiness | undefined> {
   const node = kubeletOf(state, role);
@@ -69,8 +70,8 @@ export async function readNode(
   const seen = seenOf(state);
   // One that was there and is gone was deleted, also before it was ever ready.
   if (seen === "ready" || (seen === "registered" && found?.isAbsent === true)) return found;
-  const pods = isThere(found) ? await askWaitingPods(host, node.name) : undefined;
-  return { isReady: false, isStarting: true, why: [whatFor(found), ...(pods ?? []).slice(0, PODS_SHOWN)].join("; ") };
+  const pods = describeWaitingPods((isThere(found) ? await askPods(host, node.name) : undefined) ?? []);
+  return { isReady: false, isStarting: true, why: [whatFor(found), ...pods.slice(0, PODS_SHOWN)].join("; ") };
 }
 
 function whatFor(found: Readiness | undefined): string {

@@ -8,7 +8,7 @@ import { ok, type Result } from "../../kit/result.ts";
 import { tool } from "../../disks/tool.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import { backUpFirst, checkBackup } from "./backup-first.ts";
-import { readCluster, readGround } from "./look.ts";
+import { readGround, recordCluster } from "./look.ts";
 import { type Asking, SETTLE_SECONDS, type Started, type UpgradePorts } from "./model.ts";
 import { convertedBy, planUpgrade } from "./plan.ts";
 import { type Side, type Trial, trialFlag, writeTrial } from "./records.ts";
@@ -116,7 +116,7 @@ async function record(
   const { document } = node;
   const ground = await readGround(ports, document);
   if (!ground.ok) return ground;
-  const before = { ground: ground.value, cluster: await readCluster(ports, document) };
+  const before = { ground: ground.value, cluster: await recordCluster(ports, document) };
   const snapshot = await takeSnapshot(ports, node);
   if (!snapshot.ok) return snapshot;
   const flagged = await host.files.write(trialFlag(paths.stateDir, course.to.slot), "", { mode: 0o600 });

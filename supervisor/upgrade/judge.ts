@@ -1,4 +1,6 @@
 /** The two gates of a trial: a release stays when the node is no worse off with it than it was before. */
+import type { NodePod } from "../../k0s/membership/pods.ts";
+import { findStoppedPods, type RecordedPod } from "./workload.ts";
 
 /** What the node has before k0s starts. */
 export interface Ground {
@@ -17,13 +19,29 @@ export interface Ground {
   readonly problems: readonly string[];
 }
 
-export interface Cluster {
+interface KubernetesHealth {
   /** Why k0s does not answer; absent when it does. */
   readonly silence?: string;
   /** Why the Node is not ready; absent when it is, or where there is no kubelet. */
   readonly notReady?: string;
-  /** Pods of this node with a container that does not run, in words; absent where they could not be listed. */
+  /** The kubelet reports in this boot, even if the Node is not ready. */
+  readonly isKubeletReporting?: true;
+}
+
+/** Kubernetes on this node as it is now. */
+export interface ClusterSnapshot extends KubernetesHealth {
+  /** Absent if they could not be listed. */
+  readonly pods?: readonly NodePod[];
+}
+
+/** Kubernetes on this node before the reboot, as the trial's record stores it. */
+export interface Cluster extends KubernetesHealth {
+  /**
+   * Describes the pods with a waiting container; absent if pods could not be listed. The gate of an older release needs this
+   * in a rollback, and an older release records nothing else about pods.
+   */
   readonly waitingPods?: readonly string[];
+  readonly pods?: readonly RecordedPod[];
 }
 
 export interface Outlook {
@@ -49,13 +67,18 @@ export const groundLacks = (before: Ground, now: Ground): readonly string[] => [
 
 const PODS_SHOWN = 3;
 
-/** Gate B. Pods are counted, not matched: their controllers give them new names. */
-export function clusterLacks(before: Cluster, now: Cluster): readonly string[] {
+/** Gate B: describes what worked before the reboot and does not work in this boot. */
+export function clusterLacks(before: Cluster, now: ClusterSnapshot, bootedAtMs: number): readonly string[] {
   if (before.silence !== undefined) return [];
   if (now.silence !== undefined) return [`k0s does not answer: ${now.silence}`];
-  if (before.notReady === undefined && now.notReady !== undefined) return [`the Node is not ready: ${now.notReady}`];
+  const hasLostKubelet = before.isKubeletReporting === true && now.isKubeletReporting !== true;
+  if (now.notReady !== undefined && (before.notReady === undefined || hasLostKubelet)) {
+    return [`the Node is not ready: ${now.notReady}`];
+  }
   if (before.waitingPods === undefined) return [];
-  if (now.waitingPods === undefined) return ["the pods of this node can't be listed"];
-  const [was, is] = [before.waitingPods.length, now.waitingPods.length];
-  return is > was ? [`${is} pods do not run, before ${was}: ${now.waitingPods.slice(0, PODS_SHOWN).join(", ")}`] : [];
+  if (now.pods === undefined) return ["the pods of this node can't be listed"];
+  const stopped = findStoppedPods(before.pods ?? [], now.pods, bootedAtMs);
+  if (stopped.length === 0) return [];
+  const count = stopped.length === 1 ? "1 pod that ran before does" : `${stopped.length} pods that ran before do`;
+  return [`${count} not run: ${stopped.slice(0, PODS_SHOWN).join(", ")}`];
 }

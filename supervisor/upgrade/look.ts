@@ -3,9 +3,11 @@ import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { API_PORT } from "../../contract/wire.ts";
 import { readMounts } from "../../disks/read-inventory.ts";
-import { askReadiness, askWaitingPods } from "../../k0s/membership/ask.ts";
+import { askPods, askReadiness } from "../../k0s/membership/ask.ts";
+import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import { whatIsMissing } from "../../k0s/service/control.ts";
 import type { AppError } from "../../kit/app-error.ts";
+import type { Clock } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { goneAddresses } from "../../provision/addresses.ts";
 import { defaultRoute, globalAddresses, isNic, type Link } from "../../provision/facts.ts";
@@ -13,10 +15,11 @@ import { readNameservers, readNetwork } from "../../provision/gather.ts";
 import { carriedArguments } from "../../provision/install/plan.ts";
 import { kubeletOf } from "../node/first-start.ts";
 import { readMachine } from "../node/machine.ts";
-import type { Cluster, Ground } from "./judge.ts";
+import type { Cluster, ClusterSnapshot, Ground } from "./judge.ts";
 import type { UpgradePorts } from "./model.ts";
+import { recordPods } from "./workload.ts";
 
-type Looking = Pick<UpgradePorts, "host" | "state" | "boot">;
+export type Looking = Pick<UpgradePorts, "host" | "state" | "boot">;
 
 const ANSWER_MS = 20_000;
 
@@ -60,15 +63,33 @@ export async function readGround(ports: Looking, document: Document): Promise<Re
   });
 }
 
-export async function readCluster({ host, state }: Looking, { role }: Document): Promise<Cluster> {
+export async function readCluster({ host, state }: Looking, { role }: Document): Promise<ClusterSnapshot> {
   const silence = await whatIsMissing(host);
   if (silence !== undefined) return { silence };
   const node = kubeletOf(state, role)?.name;
-  if (node === undefined) return { waitingPods: [] };
-  const readiness = await askReadiness(host, node);
-  const waitingPods = await askWaitingPods(host, node);
+  if (node === undefined) return { pods: [] };
+  const report = await askReadiness(host, node, state.bootId);
+  const pods = await askPods(host, node);
   return {
-    ...(waitingPods === undefined ? {} : { waitingPods }),
-    ...(readiness?.isReady === true ? {} : { notReady: readiness?.why ?? "its kubelet has not joined" }),
+    ...(pods && { pods }),
+    ...(report?.postedAtMs !== undefined && { isKubeletReporting: true }),
+    ...(report?.isReady === true ? {} : { notReady: report?.why ?? "its kubelet has not joined" }),
+  };
+}
+
+/** Returns the time of this boot by the wall clock as it is set now. */
+export const bootTimeMs = (clock: Clock): number => clock.nowMs() - clock.monotonicMs();
+
+/** Reads what gate B expects after the reboot. */
+export async function recordCluster(ports: Looking, document: Document): Promise<Cluster> {
+  const { clock } = ports.host;
+  const { pods, ...health } = await readCluster(ports, document);
+  if (pods === undefined) return health;
+  // Without a kubelet the status of its pods is out of date.
+  const current = health.notReady === undefined || health.isKubeletReporting === true ? pods : [];
+  return {
+    ...health,
+    waitingPods: describeWaitingPods(pods),
+    pods: recordPods(current, clock.nowMs(), bootTimeMs(clock)),
   };
 }

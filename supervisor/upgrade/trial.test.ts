@@ -5,6 +5,7 @@ import { INSTALLATION } from "../../test/support/fake-mirror.ts";
 import type { Health } from "../../test/support/two-slots-node.ts";
 import { DATASTORE, NEW, NEXT_MINOR, OLD, releaseOf, TwoSlots } from "../../test/support/two-slots.ts";
 import { holdPath } from "../operations/cut-apply.ts";
+import { readTrial, writeTrial } from "./records.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);
@@ -56,14 +57,59 @@ describe("the gates", () => {
   test.each<[Partial<Health>, string]>([
     [{ k0sLoops: true }, "k0s ends and is started again and again: no such flag"],
     [{ isReady: false }, "the Node is not ready: no network plugin"],
-    [{ waitingPods: 2 }, "2 pods do not run, before 0: web-0 has CrashLoopBackOff"],
-    [{ waitingPods: 230 }, "230 pods do not run, before 0"],
+    [{ hasKubelet: false, pods: 0 }, "the Node is not ready: the kubelet has not reported since this boot"],
+    [{ hasPodNetwork: false }, "2 pods that ran before do not run: default/web-0 has not started since the boot"],
+    [{ waitingPods: 1 }, "1 pod that ran before does not run: default/web-0 has CrashLoopBackOff"],
     [{ listsPods: false }, "the pods of this node can't be listed"],
   ])("with %j gate B is not passed", async (health, why) => {
     const node = Object.assign(new TwoSlots(QUICK), { ails: onTrial(health) });
     await node.upgrade(NEW);
     expect(versionsOfK0s(node)).toEqual(["1.0.0", "1.1.0", "1.0.0"]);
     expect((await statusOf(node)).failed).toMatchObject([{ version: "1.1.0", reason: expect.stringContaining(why) }]);
+  });
+
+  test("gate B reads every page of the pod list", async () => {
+    const node = new TwoSlots(QUICK);
+    node.ails = (release) => ({ pods: 230, waitingPods: release === OLD ? 0 : 230 });
+    await node.upgrade(NEW);
+    expect(endOf(node)).toContain("230 pods that ran before do not run");
+  });
+
+  test("a CronJob that starts a pod every minute does not fail gate B", async () => {
+    const node = new TwoSlots();
+    node.ails = (release, sinceMs) => ({ startsJob: release !== OLD && sinceMs % 60_000 > 50_000 });
+    await node.upgrade(NEW);
+    expect(node.running).toEqual(NEW);
+  });
+
+  test("a dead kubelet fails gate B on a Node that was not ready before, but reported", async () => {
+    const node = new TwoSlots(QUICK);
+    node.ails = (release) => ({ isReady: false, pods: 0, hasKubelet: release === OLD });
+    await node.upgrade(NEW);
+    expect(endOf(node)).toContain("the kubelet has not reported since this boot");
+  });
+
+  test("a kubelet that was dead before does not count against the release, nor do its pods", async () => {
+    const node = Object.assign(new TwoSlots(QUICK), { ails: () => ({ hasKubelet: false }) });
+    await node.upgrade(NEW);
+    expect(node.running).toEqual(NEW);
+  });
+
+  test.each<[Partial<Health>, string]>([
+    [{ hasKubelet: false }, "the kubelet has not reported since this boot"],
+    [{ hasPodNetwork: false }, "default/web-0 has not started since the boot"],
+    [{ waitingPods: 1 }, "default/web-0 has CrashLoopBackOff"],
+    [{ startsJob: true, pods: 2 }, "succeeded"],
+  ])("from the record of a release that lists only waiting pods, %j ends with: %s", async (health, end) => {
+    const node = Object.assign(new TwoSlots(QUICK), { ails: onTrial(health) });
+    node.onCall = () => {
+      const trial = readTrial(node.state);
+      if (trial === undefined) return;
+      node.onCall = undefined;
+      writeTrial(node.state, { ...trial, before: { ...trial.before, cluster: { waitingPods: [] } } });
+    };
+    await node.upgrade(NEW);
+    expect([node.onCall, endOf(node)]).toEqual([undefined, expect.stringContaining(end)]);
   });
 
   test("pods that could not be listed before an upgrade were taken for running, and their waits blamed on the release", async () => {
@@ -139,6 +185,13 @@ describe("a worker that finds no controller", () => {
     node.ails = () => ({});
     await node.start();
     expect(node.running).toEqual(NEW);
+  });
+
+  test("blames the release if only its dead kubelet keeps the node-local load balancer from running", async () => {
+    const node = new TwoSlots({ ...QUICK, kind: "worker" });
+    node.ails = onTrial({ hasKubelet: false, hasLocalBalancer: true });
+    await node.upgrade(NEW);
+    expect((await statusOf(node)).failed).toHaveLength(1);
   });
 
   test("was held blameless although the release had lost its route", async () => {

@@ -93,12 +93,12 @@ describe("whether this node is ready, which k0s itself does not know", () => {
   ] satisfies readonly (readonly [string, Said, unknown])[])("%s", async (_name, says, is) => {
     const { host, cluster } = machine();
     cluster.says = says;
-    expect(await askReadiness(host, "w1")).toEqual(is);
+    expect(await askReadiness(host, "w1", "boot")).toEqual(is);
   });
 
   test("a node without a kubelet is neither, and nobody is asked", async () => {
     const { host, asked } = machine({ "/var/lib/k0s/kubelet.conf": "half: [" });
-    expect(await askReadiness(host, "w1")).toBeUndefined();
+    expect(await askReadiness(host, "w1", "boot")).toBeUndefined();
     expect(asked).toEqual([]);
   });
 });

@@ -7,7 +7,7 @@ import type { Membership } from "../../k0s/membership/parse.ts";
 import { type kubeletOf, noteSeen, readReadiness, seenOf } from "../node/first-start.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
 
-export interface MembershipWatch extends WatchPorts<"meta"> {
+export interface MembershipWatch extends WatchPorts<"meta" | "bootId"> {
   /** As Kubernetes calls it; absent while it has no kubelet in service. */
   readonly node: () => ReturnType<typeof kubeletOf>;
 }

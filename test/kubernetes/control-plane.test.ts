@@ -7,7 +7,8 @@ import { readCharts } from "../../k0s/charts/ask.ts";
 import { withServer } from "../../k0s/access/server.ts";
 import { withJoinServer } from "../../k0s/access/token.ts";
 import { freeUnfinished, readControlPlane, readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
-import { askMembership, askReadiness, askWaitingPods } from "../../k0s/membership/ask.ts";
+import { askMembership, askPods, askReadiness } from "../../k0s/membership/ask.ts";
+import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import { readNodes } from "../../k0s/nodes/drain.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { formatError } from "../../kit/app-error.ts";
@@ -100,12 +101,12 @@ describe("a node asks as its kubelet", () => {
     expect(await askMembership(host, "w1")).toBe("deleted");
     await cluster.apply(node("w1"));
     expect(await askMembership(host, "w1")).toBe("known");
-    expect(await askReadiness(host, "w1")).toMatchObject({ isReady: false });
+    expect(await askReadiness(host, "w1", "boot-1")).toMatchObject({ isReady: false });
     const conditions = [{ type: "Ready", status: "False", message: "cni plugin not initialized" }];
     await cluster.patchStatus("node", "w1", { conditions });
-    expect(await askReadiness(host, "w1")).toEqual({ isReady: false, why: "cni plugin not initialized" });
+    expect(await askReadiness(host, "w1", "boot-1")).toEqual({ isReady: false, why: "cni plugin not initialized" });
     await cluster.patchStatus("node", "w1", { conditions: [{ type: "Ready", status: "True" }] });
-    expect(await askReadiness(host, "w1")).toEqual({ isReady: true });
+    expect(await askReadiness(host, "w1", "boot-1")).toEqual({ isReady: true });
   });
 
   testNeeding(
@@ -142,8 +143,10 @@ describe("a node asks as its kubelet", () => {
       if (name === "web-1") continue;
       await cluster.patchStatus("pod", name, { phase: "Pending", containerStatuses }, NAMESPACE);
     }
-    expect(await askWaitingPods(host, "w1")).toEqual(["router-1 is being started (image router:2)"]);
-    expect(await askWaitingPods(host, "w2")).toBeUndefined();
+    expect(describeWaitingPods((await askPods(host, "w1")) ?? [])).toEqual([
+      "router-1 is being started (image router:2)",
+    ]);
+    expect(await askPods(host, "w2")).toBeUndefined();
   });
 
   testNeeding(KUBERNETES, "whether there is to be a load balancer on it", async () => {

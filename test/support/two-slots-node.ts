@@ -66,7 +66,17 @@ export const HEALTHY = {
   k0sLoops: false,
   hasController: true,
   isReady: true,
+  /** Without one, the API server keeps the Node and its pods as the previous boot left them. */
+  hasKubelet: true,
+  /** Without one, the kubelet reports the containers of the previous boot as terminated, and starts none. */
+  hasPodNetwork: true,
+  /** How many pods the node has, and how many of them are in CrashLoopBackOff. */
+  pods: 2,
   waitingPods: 0,
+  /** A Job's pod is being started. */
+  startsJob: false,
+  /** k0s on a worker reaches the API server through a pod. */
+  hasLocalBalancer: false,
   listsPods: true,
 };
 
@@ -83,13 +93,14 @@ export function nodePrograms(health: () => Health, k0sVersion: () => string): Re
   const k0s = fakeK0s({ slowness: 0 });
   return {
     k0s: async (request, fake) => {
-      const { takesConfig, k0sLoops, hasController } = health();
+      const { takesConfig, k0sLoops, hasController, hasKubelet, hasLocalBalancer } = health();
+      const isConnected = hasController && (hasKubelet || !hasLocalBalancer);
       if (request.argv[1] === "kubectl") return "ok";
       if (request.argv[1] === "version") return `${k0sVersion()}\n`;
       if (request.argv[1] === "config") return takesConfig ? "" : { exitCode: 1, stderr: "Error: spec.x is gone\n" };
       k0s.exits = Array.from({ length: k0sLoops ? 99 : 0 }, () => ({ afterMs: 2_000, says: "no such flag" }));
       const answer = await k0s.program(request, fake);
-      return typeof answer === "string" ? answer.replace('"Success":true', `"Success":${hasController}`) : answer;
+      return typeof answer === "string" ? answer.replace('"Success":true', `"Success":${isConnected}`) : answer;
     },
     ip: ({ argv }) => {
       const { address, hasRoute } = health();
@@ -101,20 +112,47 @@ export function nodePrograms(health: () => Health, k0sVersion: () => string): Re
   };
 }
 
+export interface Boot {
+  readonly id: string;
+  readonly atMs: number;
+}
+
+function podsOf(health: Health, boot: Boot): readonly object[] {
+  const earlier = new Date(boot.atMs - 3_600_000).toISOString();
+  const stateOf = (at: number): object => {
+    if (!health.hasKubelet) return { running: { startedAt: earlier } };
+    if (!health.hasPodNetwork) return { terminated: { reason: "Unknown", startedAt: earlier } };
+    if (at < health.waitingPods) return { waiting: { reason: "CrashLoopBackOff" } };
+    return { running: { startedAt: new Date(boot.atMs).toISOString() } };
+  };
+  const pod = (name: string, restartPolicy: string, state: object): object => ({
+    metadata: { name, namespace: "default", uid: name },
+    spec: { restartPolicy },
+    status: { startTime: earlier, containerStatuses: [{ state, ready: "running" in state }] },
+  });
+  return [
+    ...Array.from({ length: health.pods }, (_, at) => pod(`web-${at}`, "Always", stateOf(at))),
+    ...(health.startsJob ? [pod("report", "Never", { waiting: { reason: "ContainerCreating" } })] : []),
+  ];
+}
+
 export const nodeHttp =
-  (health: () => Health): Http =>
+  (health: () => Health, boot: () => Boot): Http =>
   async ({ url }) => {
-    const { hasApi, isReady, waitingPods, listsPods } = health();
+    const { hasApi, hasController, hasKubelet, isReady, listsPods } = health();
     if (url.includes("/pods") && !listsPods) return fail("timeout", "no answer");
-    if (url.endsWith("/v1/health") && !hasApi) return fail("refused", "connection refused");
-    const status = { containerStatuses: [{ state: { waiting: { reason: "CrashLoopBackOff" } } }] };
-    const items = Array.from({ length: waitingPods }, (_, at) => ({ metadata: { name: `web-${at}` }, status }));
+    if (!(url.endsWith("/v1/health") ? hasApi : hasController)) return fail("refused", "connection refused");
+    const items = podsOf(health(), boot());
     const from = Number(URL.parse(url)?.searchParams.get("continue"));
     const pods = {
       items: items.slice(from, from + 100),
-      metadata: { continue: from + 100 < waitingPods ? `${from + 100}` : "" },
+      metadata: { continue: from + 100 < items.length ? `${from + 100}` : "" },
     };
-    const conditions = [{ type: "Ready", status: isReady ? "True" : "False", message: "no network plugin" }];
-    const body = url.includes("/pods") ? pods : { kind: "Node", status: { conditions } };
+    const ready = { type: "Ready", status: isReady ? "True" : "False", message: "no network plugin" };
+    const status = {
+      nodeInfo: { bootID: hasKubelet ? boot().id : "an earlier boot" },
+      conditions: [{ ...ready, lastHeartbeatTime: new Date(boot().atMs).toISOString() }],
+    };
+    const body = url.includes("/pods") ? pods : { kind: "Node", status };
     return ok({ status: 200, url, body: Buffer.from(JSON.stringify(body)) });
   };

@@ -20,6 +20,7 @@ import { operationsIn } from "../../state/operations.ts";
 import { openDatabase } from "../../state/sqlite.ts";
 import type { BackupPorts } from "../../supervisor/backup/model.ts";
 import { holdPath, recoverCutApplies } from "../../supervisor/operations/cut-apply.ts";
+import { bootTimeMs } from "../../supervisor/upgrade/look.ts";
 import type { Refusal, Started, UpgradePorts, UpgradeService } from "../../supervisor/upgrade/model.ts";
 import { trialFlag } from "../../supervisor/upgrade/records.ts";
 import { createUpgradeService } from "../../supervisor/upgrade/service.ts";
@@ -112,7 +113,7 @@ export class TwoSlots {
         "corium-apid.service": {},
         "var-lib-k0s.mount": {},
       },
-      http: nodeHttp(health),
+      http: nodeHttp(health, () => ({ id: this.state.bootId, atMs: bootTimeMs(this.host.clock) })),
       onCall: () => this.onCall?.(),
       onWrite: (path, node) => this.disks.written(path, node?.content),
     });

@@ -1,5 +1,5 @@
 /** What a worker does on a node: registers it, writes the CNI's and the kubelet's files, keeps it Ready. */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { callApi, kubeConfigYaml, type KubeConfig } from "./api-client.ts";
@@ -75,7 +75,13 @@ function status(options: WorkloadOptions, name: string): unknown {
       ...nodeIp.split(",").map((address) => ({ type: "InternalIP", address })),
       { type: "Hostname", address: name },
     ],
-    nodeInfo: { kubeletVersion: "v1.36.4+k0s-sim", osImage: BANNER, machineID: machineId(), architecture: "amd64" },
+    nodeInfo: {
+      kubeletVersion: "v1.36.4+k0s-sim",
+      osImage: BANNER,
+      machineID: machineId(),
+      bootID: readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim(),
+      architecture: "amd64",
+    },
     conditions: [
       problem === undefined
         ? {
@@ -89,6 +95,10 @@ function status(options: WorkloadOptions, name: string): unknown {
     ],
   };
 }
+
+/** The real kubelet exits at every start, before it posts a status, if it can't create one of its directories. */
+const canKubeletStart = (dataDir: string): boolean =>
+  statSync(join(dataDir, "kubelet/pod-resources"), { throwIfNoEntry: false })?.isFile() !== true;
 
 function machineId(): string {
   const path = rooted("/etc/machine-id");
@@ -150,6 +160,12 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
         bootstrapped.resolve();
         if (options.hasAgent) agent ??= startAgent(config, { node: name, isController: options.isController });
         if (!existsSync(kubelet)) writeWhole(kubelet, kubeConfigYaml(config, "default-context"), 0o600);
+        // k0s itself runs on and answers while its kubelet does not.
+        if (!canKubeletStart(options.dataDir)) {
+          resolve();
+          await Bun.sleep(HEARTBEAT_MS);
+          continue;
+        }
         if (!isRegistered) isRegistered = await register(config, options, name);
         const reply = await callApi(config, "PATCH", pathOf(NODES, undefined, name), { status: status(options, name) });
         // As a kubelet, which registers when it starts and never again.

@@ -1,0 +1,168 @@
+/** Parses the API server's list of one node's pods. Pure. */
+import { z } from "zod";
+import { parseJson } from "../../kit/json.ts";
+
+/** One run of a container. The times are from the clock of the pod's node. */
+export interface ContainerRun {
+  readonly startedAtMs: number;
+  /** Absent while it runs. */
+  readonly finishedAtMs?: number;
+  /** The container exited by itself, as opposed to being found dead after a reboot. */
+  readonly hasExited: boolean;
+}
+
+export interface NodeContainer {
+  readonly image: string;
+  readonly isRunning: boolean;
+  readonly isReady: boolean;
+  readonly restarts: number;
+  /** Set while the container waits, for example to `CrashLoopBackOff`. */
+  readonly waitingReason?: string;
+  /** The current run and the one before it, as far as they exist. */
+  readonly runs: readonly ContainerRun[];
+}
+
+export interface NodePod {
+  readonly uid: string;
+  readonly namespace: string;
+  readonly name: string;
+  /** `NAMESPACE/KIND/NAME` of what keeps the pod running. A pod and its replacement have the same. */
+  readonly workload: string;
+  /** The pod is meant to finish, as a Job's is. */
+  readonly isBatch: boolean;
+  /** The pod is being deleted, or was evicted. */
+  readonly isLeaving: boolean;
+  /** Set when the phase is `Failed`: the kubelet never starts this pod again. */
+  readonly failure?: string;
+  /** When a kubelet first accepted the pod. A reboot does not change it. */
+  readonly acceptedAtMs?: number;
+  /** Set while the condition `Ready` is not true. */
+  readonly notReadySinceMs?: number;
+  readonly initContainers: readonly NodeContainer[];
+  readonly containers: readonly NodeContainer[];
+}
+
+const time = z.string().nullish();
+const run = z.object({ startedAt: time, finishedAt: time, reason: z.string().optional() });
+const containerState = z
+  .object({
+    waiting: z.object({ reason: z.string().default("") }).optional(),
+    running: run.optional(),
+    terminated: run.optional(),
+  })
+  .default({});
+
+const containerStatus = z.object({
+  image: z.string().default(""),
+  ready: z.boolean().default(false),
+  restartCount: z.number().default(0),
+  state: containerState,
+  lastState: containerState,
+});
+
+const podObject = z.object({
+  metadata: z.object({
+    name: z.string(),
+    namespace: z.string().default(""),
+    uid: z.string().default(""),
+    deletionTimestamp: time,
+    labels: z.object({ "pod-template-hash": z.string().optional() }).optional(),
+    ownerReferences: z
+      .array(z.object({ kind: z.string(), name: z.string(), controller: z.boolean().optional() }))
+      .default([]),
+  }),
+  spec: z.object({ restartPolicy: z.string().optional() }).optional(),
+  status: z
+    .object({
+      phase: z.string().optional(),
+      reason: z.string().optional(),
+      startTime: time,
+      conditions: z.array(z.object({ type: z.string(), status: z.string(), lastTransitionTime: time })).default([]),
+      initContainerStatuses: z.array(containerStatus).default([]),
+      containerStatuses: z.array(containerStatus).default([]),
+    })
+    .prefault({}),
+});
+
+const podList = z.object({
+  metadata: z.object({ continue: z.string().optional() }).optional(),
+  items: z.array(podObject),
+});
+
+export interface PodPage {
+  readonly pods: readonly NodePod[];
+  /** The token for the next page; empty on the last. */
+  readonly next: string;
+}
+
+/** Parses one page of `GET /api/v1/pods`; returns undefined for any other response. */
+export function readPodPage(status: number, text: string): PodPage | undefined {
+  const list = status === 200 ? podList.safeParse(parseJson(text)).data : undefined;
+  return list && { pods: list.items.map(toPod), next: list.metadata?.continue ?? "" };
+}
+
+/** The kubelet's reasons for a pod that it stopped on purpose. */
+const EVICTED = new Set(["Evicted", "Terminated", "NodeShutdown", "Preempting"]);
+
+function toPod({ metadata, spec, status }: z.infer<typeof podObject>): NodePod {
+  const { uid, namespace, name } = metadata;
+  const ready = status.conditions.find(({ type }) => type === "Ready");
+  return {
+    uid,
+    namespace,
+    name,
+    workload: `${namespace}/${ownerOf(metadata)}`,
+    // Kubernetes allows a Job no other policy than Never or OnFailure.
+    isBatch: (spec?.restartPolicy ?? "Always") !== "Always",
+    isLeaving: typeof metadata.deletionTimestamp === "string" || EVICTED.has(status.reason ?? ""),
+    ...(status.phase === "Failed" && { failure: status.reason ?? "Failed" }),
+    ...(status.startTime && { acceptedAtMs: Date.parse(status.startTime) }),
+    ...(ready?.status !== "True" &&
+      ready?.lastTransitionTime && { notReadySinceMs: Date.parse(ready.lastTransitionTime) }),
+    initContainers: status.initContainerStatuses.map(toContainer),
+    containers: status.containerStatuses.map(toContainer),
+  };
+}
+
+function ownerOf({ name, labels, ownerReferences }: z.infer<typeof podObject>["metadata"]): string {
+  const owner = ownerReferences.find(({ controller }) => controller === true);
+  // All static pods are owned by their Node.
+  if (owner === undefined || owner.kind === "Node") return `Pod/${name}`;
+  // A Deployment names each of its ReplicaSets after itself and this hash.
+  const suffix = `-${labels?.["pod-template-hash"] ?? ""}`;
+  return owner.kind === "ReplicaSet" && owner.name.endsWith(suffix)
+    ? `Deployment/${owner.name.slice(0, -suffix.length)}`
+    : `${owner.kind}/${owner.name}`;
+}
+
+function toContainer({ image, ready, restartCount, state, lastState }: z.infer<typeof containerStatus>): NodeContainer {
+  const runs = [state.running, state.terminated, lastState.terminated].flatMap((each): readonly ContainerRun[] => {
+    if (!each?.startedAt) return [];
+    const startedAtMs = Date.parse(each.startedAt);
+    if (!each.finishedAt) return [{ startedAtMs, hasExited: false }];
+    return [{ startedAtMs, finishedAtMs: Date.parse(each.finishedAt), hasExited: each.reason !== "Unknown" }];
+  });
+  return {
+    image,
+    isRunning: state.running !== undefined,
+    isReady: ready,
+    restarts: restartCount,
+    ...(state.waiting && { waitingReason: state.waiting.reason }),
+    runs,
+  };
+}
+
+/** The reasons of a container that is on its way: most often its image is being pulled. */
+const STARTING = new Set(["ContainerCreating", "PodInitializing", ""]);
+
+/** Describes the pod's first waiting container, beginning with the pod's name; undefined if none waits. */
+export function describeWaiting({ name, initContainers, containers }: NodePod): string | undefined {
+  const waiting = [...initContainers, ...containers].find(({ waitingReason }) => waitingReason !== undefined);
+  if (waiting?.waitingReason === undefined) return undefined;
+  const what = STARTING.has(waiting.waitingReason) ? "is being started" : `has ${waiting.waitingReason}`;
+  return `${name} ${what}${waiting.image === "" ? "" : ` (image ${waiting.image})`}`;
+}
+
+/** Describes each pod that has a waiting container. */
+export const describeWaitingPods = (pods: readonly NodePod[]): readonly string[] =>
+  pods.flatMap((pod) => describeWaiting(pod) ?? []);
