@@ -111,3 +111,14 @@ test("processor, memory, disks and sensors are numbers, and the system's filesys
   );
   expect(metricsOf(node)).not.toMatch(/processor|memory|corium_load/);
 });
+
+test.each([
+  ["worker", { nodeReady: true }, ["corium_kubernetes_node_ready 1"]],
+  ["worker", { nodeReady: false }, ["corium_kubernetes_node_ready 0"]],
+  ["single", { nodeMessage: "connection refused" }, ["corium_kubernetes_node_ready 0"]],
+  ["controller", {}, []],
+] as const)("node readiness of a %s with %j is %j", (role, readiness, lines) => {
+  const kubernetes = { version: "v1", service: "k0s.service", active: true, ...readiness };
+  const all = metricsOf({ ...node, role, kubernetes }).split("\n");
+  expect(all.filter((line) => line.startsWith("corium_kubernetes_node_ready"))).toEqual([...lines]);
+});

@@ -2,6 +2,7 @@
 import type { AutomaticAnswer } from "../contract/automatic.ts";
 import type { BackupStanding } from "../contract/backup.ts";
 import type { CareAnswer } from "../contract/care.ts";
+import type { EtcdAnswer } from "../contract/etcd.ts";
 import type { UsageAnswer } from "../contract/usage.ts";
 import type { NodeAnswer } from "../contract/wire.ts";
 
@@ -79,6 +80,12 @@ export function metricsOf(node: NodeAnswer): string {
         ? []
         : [[{ service: kubernetes.service, version: kubernetes.version }, bit(kubernetes.active)]],
     ),
+    ...family(
+      "corium_kubernetes_node_ready",
+      "1 while the Node is Ready and its kubelet reports in this boot; 0 also when that can't be confirmed.",
+      hasKubelet(node) ? [[{}, bit(kubernetes?.nodeReady === true)]] : [],
+    ),
+    ...(node.etcd === undefined ? [] : etcdFamilies(node.etcd)),
     ...family(
       "corium_array_state",
       "1, with the state of the array as label.",
@@ -218,6 +225,22 @@ function usageFamilies({ processor, memory, disks = [], temperatures = [] }: Usa
     ...disk("corium_disk_read_bytes_total", "Since the machine was started.", ({ readBytes }) => readBytes),
     ...disk("corium_disk_written_bytes_total", "Since the machine was started.", ({ writtenBytes }) => writtenBytes),
     ...chip("corium_temperature_celsius", "The warmest reading of a sensor chip.", ({ celsius }) => celsius),
+  ];
+}
+
+const hasKubelet = ({ bootstrapped, role }: NodeAnswer): boolean =>
+  bootstrapped && role !== undefined && role !== "controller";
+
+function etcdFamilies({ members, quorumMargin }: EtcdAnswer): readonly string[] {
+  return [
+    ...family(
+      "corium_etcd_member_up",
+      "1 for a voting member of etcd that responds to this controller.",
+      members.map(({ name, up }) => [{ member: name }, bit(up)]),
+    ),
+    ...family("corium_etcd_quorum_margin", "How many more members may fail; negative when the quorum is lost.", [
+      [{}, quorumMargin],
+    ]),
   ];
 }
 

@@ -206,6 +206,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     otherBoard,
     lost: watches.membership.lost,
     addons: watches.addons.addons,
+    etcd: watches.etcd.health,
     troubles: watches.troubles,
     collectors: nodeCollectors(host, state, {
       hardware: hardwareReader(host.clock),

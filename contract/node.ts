@@ -12,6 +12,7 @@ import type { OverlayReport, PeerReport } from "../wireguard/report.ts";
 import type { AutomaticAnswer } from "./automatic.ts";
 import type { BackupStanding } from "./backup.ts";
 import type { CareAnswer } from "./care.ts";
+import type { EtcdAnswer } from "./etcd.ts";
 import type { UpgradeAnswer } from "./upgrade.ts";
 import type { UsageAnswer } from "./usage.ts";
 
@@ -46,6 +47,8 @@ export interface NodeAnswer {
   /** Absent in what an older node says. */
   readonly usage?: UsageAnswer;
   readonly kubernetes?: K0sStanding;
+  /** Only on a controller with etcd, and only while its own member responds. */
+  readonly etcd?: EtcdAnswer;
   readonly health: {
     readonly verdict: "healthy" | "degraded" | "unhealthy";
     readonly uptimeSeconds: number;

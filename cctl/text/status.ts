@@ -9,6 +9,7 @@ import { standingText } from "./backup.ts";
 import { careRows } from "./care.ts";
 import { usageRows } from "./usage.ts";
 import { countMembers } from "../../raid/report.ts";
+import { describeQuorum } from "../../supervisor/status/etcd-health.ts";
 import { releaseLines } from "../../supervisor/status/upgrade-lines.ts";
 
 const indent = 13;
@@ -62,6 +63,7 @@ export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAm
       kubernetes.standIn === true && paint("STAND-IN for tests, not Kubernetes", "yellow"),
     );
   }
+  add("etcd", node.etcd === undefined ? undefined : printable(describeQuorum(node.etcd)));
   add("endpoint", node.endpoint === undefined ? undefined : printable(node.endpoint));
   const { booted, kernel, name } = node.os;
   add("system", printable(name), `kernel ${printable(kernel)}`, printable(booted.version), slot(booted.slot));

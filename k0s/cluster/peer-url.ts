@@ -18,7 +18,7 @@ export const ETCD_FILES = {
   certificate: `${K0S_DATA}/pki/apiserver-etcd-client.crt`,
   key: `${K0S_DATA}/pki/apiserver-etcd-client.key`,
 } as const;
-const PEER_PORT = 2380;
+export const PEER_PORT = 2380;
 
 /** Numbers of 64 bits come as text. */
 const memberList = z.looseObject({

@@ -4,6 +4,7 @@ import { startAdvice } from "../../raid/start.ts";
 import { describeHold, type OtherBoard, WAYS_ON } from "../node/board-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { countMembers } from "../../raid/report.ts";
+import { QUORUM_CHECK } from "./etcd-health.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
 
@@ -72,7 +73,7 @@ export function judgeHealth(found: Judged): readonly Check[] {
     });
     const said = kubernetes?.nodeMessage;
     if (kubernetes?.nodeReady !== true && said !== undefined) {
-      const what = kubernetes?.nodeReady === false ? "Kubernetes says not ready" : "whether it is ready is not known";
+      const what = kubernetes?.nodeReady === false ? "not ready" : "whether it is ready is not known";
       const isStarting = kubernetes?.nodeStarting === true;
       checks.push({
         name: "node",
@@ -131,7 +132,7 @@ export function verdictOf(checks: readonly Check[]): NodeAnswer["health"]["verdi
   if (failed.length === 0) return "healthy";
   const isLost = failed.some(
     ({ name, message }) =>
-      name === "k0s" || name === "state" || name === "board" || LOST.has(message?.split(",")[0] ?? ""),
+      ["k0s", "state", "board", QUORUM_CHECK].includes(name) || LOST.has(message?.split(",")[0] ?? ""),
   );
   return isLost ? "unhealthy" : "degraded";
 }

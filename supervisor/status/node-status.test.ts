@@ -167,7 +167,7 @@ describe("status", () => {
       return [kubernetes?.nodeReady, kubernetes?.nodeMessage, health.verdict, said];
     };
     const why = "cni plugin not initialized";
-    expect(await as({ isReady: false, why })).toEqual([false, why, "degraded", `Kubernetes says not ready: ${why}`]);
+    expect(await as({ isReady: false, why })).toEqual([false, why, "degraded", `not ready: ${why}`]);
     const unknown = "whether it is ready is not known: no answer";
     expect(await as({ why: "no answer" })).toEqual([undefined, "no answer", "degraded", unknown]);
     expect(await as({ isReady: true })).toEqual([true, undefined, "healthy", undefined]);

@@ -66,6 +66,8 @@ export interface StatusInput {
   readonly lost?: () => Lost;
   /** How it stands with the cluster's add-ons, as it was watched. */
   readonly addons?: () => NodeAnswer["addons"];
+  /** The members of etcd, as they were watched. */
+  readonly etcd?: () => NodeAnswer["etcd"];
   /** What else is wrong in the cluster, as it was watched. */
   readonly troubles?: () => readonly Trouble[];
 }
@@ -165,6 +167,7 @@ export function createStatus(input: StatusInput): Status {
     const addons = input.addons?.() ?? [];
     // An overlay that is down says so itself: no router gives its address back.
     const ofOverlays = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
+    const etcd = input.etcd?.();
     const checks = judgeHealth({
       problems: [...problems(), ...(await halfReset()), ...(await fullDisk(host, paths))],
       otherBoard: input.otherBoard,
@@ -212,6 +215,7 @@ export function createStatus(input: StatusInput): Status {
       ...(hardware === undefined ? {} : { machine: hardware }),
       ...(usage && { usage }),
       ...(kubernetes === undefined ? {} : { kubernetes }),
+      ...(etcd && { etcd }),
       health: { verdict: verdictOf(checks), uptimeSeconds: machine.uptimeSeconds, checks },
       management: {
         ...(claim === undefined ? {} : { claimedBy: claim.fingerprint }),

@@ -14,6 +14,7 @@ import { balancerWatcher } from "./balancer-watch.ts";
 import { certificateWatcher } from "./certificate-watch.ts";
 import { type HandoverWatch, handoverWatcher } from "./cni-handover.ts";
 import { type ConfigWatch, configWatcher } from "./config-watch.ts";
+import { etcdWatcher } from "./etcd-watch.ts";
 import { formerWatcher } from "./former-watch.ts";
 import { halfMembers } from "./half-members.ts";
 import { manifestWatcher } from "./manifest-watch.ts";
@@ -73,6 +74,7 @@ export function daemonWatches(daemon: Daemon) {
     membership: membershipWatcher({ ...ports("membership.json"), node }),
     addons: addonWatcher({ ...ports("addons.json"), isController }),
     halfMembers: halfMembers({ ...ports("half-members.json"), isAsked: mayHavePeers }),
+    etcd: etcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),
     former: formerWatcher({ ...ports("former.json"), paths }),
     peers: peersWatcher({ host, paths, say, document: serving }),
     standDown: standDownWatcher({ host, paths, state, say, document: serving }),
@@ -86,7 +88,7 @@ export function daemonWatches(daemon: Daemon) {
     arrays,
     troubles: () => Object.values(onOwnBoard).flatMap((each) => ("troubles" in each ? each.troubles() : [])),
     /** An operation is over: something may have changed. */
-    wake: (): void => [config, onOwnBoard.addons].forEach((each) => each.wake()),
+    wake: (): void => [config, onOwnBoard.addons, onOwnBoard.etcd].forEach((each) => each.wake()),
     /** Runs those that belong here, until the signal. */
     async watch(
       where: Readonly<Record<"hasState" | "isNode" | "isOwnBoard", boolean>>,

@@ -2,7 +2,9 @@
 /** Joins that are cut, refused or have to wait, as a real k0s was seen to treat them. */
 import { afterEach, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
+import { realHost } from "../../host/real.ts";
 import { freeUnfinished, readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
+import { probePeers } from "../../k0s/cluster/etcd-peers.ts";
 import { joinProblem } from "../../k0s/join-problem.ts";
 import type { ExecRequest } from "../../kit/ports.ts";
 import { testNeeding } from "../runner/needs.ts";
@@ -189,3 +191,24 @@ describe("a token that is refused", () => {
     90_000,
   );
 });
+
+testNeeding(
+  NEEDS,
+  "the peer ports tell which members are up, also without a majority",
+  async () => {
+    const [a, b] = [await controllers.open(1), await controllers.open(2)];
+    await a.start();
+    const other = await b.start(await a.token());
+    const real = realHost();
+    const readText = (path: string) => real.files.readText(a.k0s.host(path));
+    const probe = () => probePeers({ ...real, files: { ...real.files, readText } }, a.address);
+    const members = (isUp: boolean) => [
+      { name: "c1", address: a.address, isUp: true },
+      { name: "c2", address: b.address, isUp },
+    ];
+    expect(await probe()).toEqual({ ok: true, value: members(true) });
+    await other.stop();
+    expect(await probe()).toEqual({ ok: true, value: members(false) });
+  },
+  90_000,
+);

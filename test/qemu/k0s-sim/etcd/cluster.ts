@@ -100,6 +100,10 @@ export async function startCluster(options: {
   const listener = await listenTls({ port: 2380, host: address, pair, ca: ca.cert }, (call) => {
     if (call.client === undefined) return Promise.resolve({ status: 401 });
     if (call.path === "/members" && call.method === "POST") writeMembers(dataDir, JSON.parse(call.body) as Members);
+    if (call.path === "/members" && call.method === "GET") {
+      const json = readMembers(dataDir).map(({ url, ...member }) => Object.assign(member, { peerURLs: [url] }));
+      return Promise.resolve({ status: 200, json });
+    }
     const isDump = call.path === "/dump";
     return Promise.resolve({
       status: 200,

@@ -1,0 +1,82 @@
+/**
+ * Finds out which members of etcd are up, with one request to the peer port of each. No program is started, and unlike the
+ * client port, the peer port responds without a quorum.
+ */
+import { parse } from "yaml";
+import { z } from "zod";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { parseJson } from "../../kit/json.ts";
+import { formatAddress } from "../../kit/node-address.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { Secret } from "../../kit/secret.ts";
+import { valueAt } from "../merge.ts";
+import { K0S_CONFIG, K0S_DATA } from "../paths.ts";
+import { peerAddressOf } from "./members.ts";
+import { PEER_PORT } from "./peer-url.ts";
+
+/** A voting member of etcd. */
+export interface PeerProbe {
+  readonly name: string;
+  readonly address: string;
+  readonly isUp: boolean;
+}
+
+const TIMEOUT_MS = 5_000;
+
+const memberList = z
+  .array(
+    z.object({
+      name: z.string().default(""),
+      peerURLs: z.tuple([z.string()], z.string()),
+      isLearner: z.boolean().default(false),
+    }),
+  )
+  .min(1);
+
+/** Returns the address of this node's member from `k0s.yaml`; undefined if k0s runs no etcd here. */
+export function parseOwnPeerAddress(k0sConfig: string): string | undefined {
+  try {
+    const etcd = valueAt(parse(k0sConfig), ["spec", "storage", "etcd"]);
+    const address = valueAt(etcd, ["peerAddress"]);
+    return typeof address === "string" && !valueAt(etcd, ["externalCluster"]) ? address : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Reads `k0s.yaml`; empty if it is missing. */
+export async function readK0sConfig(host: Host): Promise<string> {
+  const text = await host.files.readText(K0S_CONFIG);
+  return text.ok ? text.value : "";
+}
+
+/** Lists the voting members by name. Fails if the member at `ownAddress`, which has the list, does not respond. */
+export async function probePeers(host: Host, ownAddress: string): Promise<Result<readonly PeerProbe[], AppError>> {
+  const pems: string[] = [];
+  for (const name of ["ca.crt", "peer.crt", "peer.key"]) {
+    const text = await host.files.readText(`${K0S_DATA}/pki/etcd/${name}`);
+    if (!text.ok) return text;
+    pems.push(text.value);
+  }
+  const [trust = "", certificate = "", key = ""] = pems;
+  const identity = { certificate, privateKey: new Secret("etcd's peer key", key) };
+  const list = async (url: string): Promise<Result<z.infer<typeof memberList>, AppError>> => {
+    const request = { trust, isTrustAlone: true, identity, timeoutMs: TIMEOUT_MS, maxBytes: 65_536 } as const;
+    const response = await host.http({ url: `${url}/members`, ...request });
+    if (!response.ok) return response;
+    const members = memberList.safeParse(parseJson(new TextDecoder().decode(response.value.body))).data;
+    return members ? ok(members) : fail("etcd", `its response (status ${response.value.status}) is not a member list`);
+  };
+  const members = await list(`https://${formatAddress({ host: ownAddress, port: PEER_PORT })}`);
+  if (!members.ok) return members;
+  // A member that is still joining has no name or no vote yet.
+  const voters = members.value.filter(({ name, isLearner }) => name !== "" && !isLearner);
+  const probes = voters.map(async ({ name, peerURLs: [url] }) => {
+    const address = peerAddressOf(url);
+    // A lone member that has moved is still listed at its old address.
+    const isSelf = address === ownAddress || members.value.length === 1;
+    return { name, address, isUp: isSelf || (await list(url)).ok };
+  });
+  return ok((await Promise.all(probes)).toSorted((a, b) => (a.name < b.name ? -1 : 1)));
+}

@@ -1,0 +1,130 @@
+import { expect, test } from "bun:test";
+import { metricsOf } from "../../api/metrics.ts";
+import { fail } from "../../kit/app-error.ts";
+import { ok } from "../../kit/result.ts";
+import { memoryState } from "../../state/open.ts";
+import { beginRun } from "../../state/runner.ts";
+import { inService, K0S_YAML, machine, statusOf } from "../../test/support/status-of.ts";
+import { etcdWatcher } from "./etcd-watch.ts";
+
+const member = (number: number) => ({ name: `n${number}`, peerURLs: [`https://192.0.2.${number}:2380`] });
+
+/** The controller n1 of three. */
+function controller(etcd = "{peerAddress: 192.0.2.1}") {
+  const cluster = { members: [1, 2, 3].map((number) => member(number)) as object[], down: [] as number[] };
+  const host = machine({
+    nowMs: Date.UTC(2026, 0, 1),
+    files: {
+      [K0S_YAML]: `spec: {storage: {etcd: ${etcd}}}`,
+      ...Object.fromEntries(["ca.crt", "peer.crt", "peer.key"].map((name) => [`/var/lib/k0s/pki/etcd/${name}`, name])),
+    },
+    http: async ({ url }) =>
+      cluster.down.some((number) => url.includes(`.${number}:`))
+        ? fail("refused", "connection refused")
+        : ok({ status: 200, url, body: Buffer.from(JSON.stringify(cluster.members)) }),
+  });
+  const state = memoryState();
+  inService(state, "role: controller\n");
+  const watch = etcdWatcher({ host, state, hasEtcd: () => true, memoryPath: "/run/corium/etcd.json", say: () => {} });
+  return {
+    cluster,
+    host,
+    state,
+    runFor: async (seconds: number): Promise<void> => {
+      for (let passed = 0; passed < seconds; passed += 10) {
+        await watch.round();
+        await host.clock.sleep(10_000);
+      }
+    },
+    status: () => statusOf(state, { host, etcd: watch.health, troubles: watch.troubles }).node(),
+    events: () => state.events.last().map(({ severity, message }) => `${severity}: ${message}`),
+  };
+}
+
+test("a lost member and the quorum margin show in status, events and metrics until it is back", async () => {
+  const { cluster, runFor, status, events } = controller();
+  await runFor(10);
+  expect(await status()).toMatchObject({ health: { verdict: "healthy" }, etcd: { quorum: 2, quorumMargin: 1 } });
+  cluster.down = [3];
+  await runFor(150);
+  const node = await status();
+  const message =
+    "n3 (192.0.2.3) has not responded since 2026-01-01T00:00:10.000Z; 2 of 3 members up, one more failure loses quorum; start it, or if it is gone for good, replace it (`cctl cluster replace`)";
+  expect(node.health.verdict).toBe("degraded");
+  expect(node.health.checks).toContainEqual({ name: "etcd member n3", ok: false, message });
+  expect(metricsOf(node)).toContain('corium_etcd_member_up{member="n2"} 1\ncorium_etcd_member_up{member="n3"} 0\n');
+  expect(metricsOf(node)).toContain("\ncorium_etcd_quorum_margin 0\n");
+  cluster.down = [];
+  await runFor(10);
+  expect((await status()).health.verdict).toBe("healthy");
+  expect(events()).toEqual([
+    `warning: etcd member ${message}`,
+    "info: etcd member n3 is up again; 3 of 3 members up, 1 more may fail",
+  ]);
+});
+
+test("a controller without a quorum is unhealthy, and does not start out by calling silent members up", async () => {
+  const { cluster, runFor, status, events } = controller();
+  cluster.down = [2, 3];
+  await runFor(10);
+  expect(await status()).not.toHaveProperty("etcd");
+  await runFor(30);
+  expect(await status()).toMatchObject({ health: { verdict: "unhealthy" }, etcd: { quorumMargin: -1 } });
+  expect(events()[0]).toMatch(/^error: .*1 of 3 members up, quorum lost \(needs 2\).*cctl restore/);
+});
+
+test("controllers that restart one after another, and one that is joining, raise no alarm", async () => {
+  const { cluster, runFor, status, events } = controller();
+  cluster.members.push({ ...member(4), isLearner: true }, { peerURLs: member(5).peerURLs });
+  await runFor(10);
+  for (const number of [2, 3, 1, 2]) {
+    cluster.down = [number, 4, 5];
+    await runFor(30);
+    expect((await status()).health.verdict).toBe("healthy");
+  }
+  expect([events(), (await status()).etcd?.members.length]).toEqual([[], 3]);
+});
+
+test("a lost member that is removed no longer counts", async () => {
+  const { cluster, runFor, status, events } = controller();
+  cluster.down = [3];
+  await runFor(40);
+  cluster.members.pop();
+  await runFor(10);
+  expect((await status()).health.verdict).toBe("healthy");
+  expect(events().at(-1)).toBe("info: etcd member n3 was removed; 2 of 2 members up, one more failure loses quorum");
+});
+
+test("this node's own member counts as lost after two minutes, but not while an operation has stopped it", async () => {
+  const { cluster, host, state, runFor, status, events } = controller();
+  await runFor(10);
+  const restore = beginRun({ host, state, version: "1" }, "restore", { kind: "local" });
+  cluster.down = [1];
+  await runFor(600);
+  if (restore.ok) restore.value.succeed();
+  expect(events()).toEqual([]);
+  await runFor(130);
+  expect((await status()).health.verdict).toBe("unhealthy");
+  expect(await status()).not.toHaveProperty("etcd");
+  expect(events()).toEqual([expect.stringContaining("error: etcd on this node does not respond: connection refused")]);
+});
+
+test("a lone member that is still listed at its old address is up", async () => {
+  const { cluster, runFor, status } = controller();
+  Object.assign(cluster, { members: [member(9)], down: [9] });
+  await runFor(60);
+  expect((await status()).etcd?.members).toEqual([{ name: "n9", address: "192.0.2.9", up: true }]);
+});
+
+test("an external etcd is not watched", async () => {
+  const { cluster, runFor, status } = controller("{peerAddress: 192.0.2.1, externalCluster: {endpoints: [a]}}");
+  cluster.down = [1];
+  await runFor(300);
+  expect((await status()).health.verdict).toBe("healthy");
+});
+
+test("the watch starts no program", async () => {
+  const { host, runFor } = controller();
+  await runFor(60);
+  expect(host.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
+});

@@ -1,0 +1,133 @@
+/**
+ * Watches the members of etcd from a controller. The result is only reported: upgrades, applies and replacements make their own
+ * checks, and must go on while a controller restarts.
+ */
+import type { EtcdAnswer } from "../../contract/etcd.ts";
+import { parseOwnPeerAddress, type PeerProbe, probePeers, readK0sConfig } from "../../k0s/cluster/etcd-peers.ts";
+import { last } from "../../kit/last.ts";
+import { describeLostMember, describeQuorum, QUORUM_CHECK } from "../status/etcd-health.ts";
+import type { Trouble } from "../status/health.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+
+export interface EtcdWatch extends WatchPorts<"operations"> {
+  /** Returns whether this is a controller in service that keeps its cluster in etcd. */
+  readonly hasEtcd: () => boolean;
+}
+
+export interface EtcdWatcher extends Watcher {
+  /** Returns undefined while this node's own member does not respond. */
+  readonly health: () => EtcdAnswer | undefined;
+  readonly troubles: () => readonly Trouble[];
+}
+
+interface Memory {
+  /** As last reported. */
+  readonly etcd?: EtcdAnswer;
+  /** Why this node's own member does not respond, once that is reported. */
+  readonly ownFailure?: string;
+}
+
+const POLL_MS = 30_000;
+/** The interval while a member does not respond. */
+const RECHECK_MS = 10_000;
+/** A restart of k0s takes less. */
+const LOST_AFTER_MS = 30_000;
+/** The own member is also down from the boot until k0s has started it. */
+const OWN_LOST_AFTER_MS = 120_000;
+
+export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
+  const { host, state } = watch;
+  const { clock } = host;
+  const memory = remembered<Memory>(watch, {});
+  const ownAddress = last<string | undefined>();
+  /** By peer address: the monotonic time of the first request in a row that failed. */
+  let silentSinceMs = new Map<string, number>();
+  let ownSilentSinceMs: number | undefined;
+
+  function assess(probes: readonly PeerProbe[]): EtcdAnswer {
+    const nowMs = clock.monotonicMs();
+    const silent = probes.filter(({ isUp }) => !isUp);
+    silentSinceMs = new Map(silent.map(({ address }) => [address, silentSinceMs.get(address) ?? nowMs]));
+    const members = probes.map(({ name, address, isUp }) => {
+      const known = memory.value.etcd?.members.find((member) => member.address === address)?.downSince;
+      const silentMs = nowMs - (silentSinceMs.get(address) ?? nowMs);
+      if (isUp || (known === undefined && silentMs < LOST_AFTER_MS)) return { name, address, up: true };
+      return { name, address, up: false, downSince: known ?? new Date(clock.nowMs() - silentMs).toISOString() };
+    });
+    const quorum = Math.floor(members.length / 2) + 1;
+    return { members, quorum, quorumMargin: members.filter(({ up }) => up).length - quorum };
+  }
+
+  function reportChanges(before: EtcdAnswer | undefined, now: EtcdAnswer): void {
+    const [wereDown, areDown] = [downMembers(before), downMembers(now)];
+    for (const member of areDown.filter(({ address }) => !wereDown.some((one) => one.address === address))) {
+      const severity = now.quorumMargin < 0 ? "error" : "warning";
+      tell(watch, { kind: "etcd", severity, message: `etcd member ${describeLostMember(member, now)}` });
+    }
+    for (const { name, address } of wereDown.filter((was) => !areDown.some((one) => one.address === was.address))) {
+      const what = now.members.some((one) => one.address === address) ? "is up again" : "was removed";
+      tell(watch, { kind: "etcd", severity: "info", message: `etcd member ${name} ${what}; ${describeQuorum(now)}` });
+    }
+  }
+
+  function noteOwnFailure(reason: string): void {
+    silentSinceMs.clear();
+    // A restore or an apply stops k0s on purpose, and reports by itself if it does not come back.
+    if (ownSilentSinceMs === undefined || state.operations.running() !== undefined) {
+      ownSilentSinceMs = clock.monotonicMs();
+    }
+    if (memory.value.ownFailure !== undefined || clock.monotonicMs() - ownSilentSinceMs < OWN_LOST_AFTER_MS) return;
+    const ownFailure = `etcd on this node does not respond: ${reason}; see \`cctl logs NODE k0scontroller\``;
+    memory.value = { ...memory.value, ownFailure };
+    tell(watch, { kind: "etcd", severity: "error", message: ownFailure });
+  }
+
+  async function look(): Promise<void> {
+    const config = watch.hasEtcd() ? await readK0sConfig(host) : "";
+    const address = ownAddress(config, () => parseOwnPeerAddress(config));
+    if (address === undefined) {
+      memory.value = {};
+      return;
+    }
+    const probes = await probePeers(host, address);
+    if (!probes.ok) return noteOwnFailure(probes.error.message);
+    ownSilentSinceMs = undefined;
+    if (memory.value.ownFailure !== undefined) {
+      tell(watch, { kind: "etcd", severity: "info", message: "etcd on this node responds again" });
+    }
+    const etcd = assess(probes.value);
+    // After a boot, a member that has never responded must not be shown as up during its grace period.
+    const isUndecided = etcd.members.some(({ up, address: peer }) => up && silentSinceMs.has(peer));
+    if (memory.value.etcd === undefined && isUndecided) {
+      memory.value = {};
+      return;
+    }
+    reportChanges(memory.value.etcd, etcd);
+    memory.value = { etcd };
+  }
+
+  const health = (): EtcdAnswer | undefined => (ownSilentSinceMs === undefined ? memory.value.etcd : undefined);
+
+  function troubles(): readonly Trouble[] {
+    const [etcd, { ownFailure }] = [health(), memory.value];
+    if (ownFailure !== undefined) return [{ name: QUORUM_CHECK, message: ownFailure }];
+    if (etcd === undefined) return [];
+    return [
+      ...(etcd.quorumMargin < 0 ? [{ name: QUORUM_CHECK, message: describeQuorum(etcd) }] : []),
+      ...downMembers(etcd).map((member) => ({
+        name: `etcd member ${member.name}`,
+        message: describeLostMember(member, etcd),
+      })),
+    ];
+  }
+
+  const pollMs = (): number => (silentSinceMs.size > 0 || ownSilentSinceMs !== undefined ? RECHECK_MS : POLL_MS);
+  return {
+    health,
+    troubles,
+    ...watcher(watch, { look, memory, pollMs, isSlow: true, failure: "failed to watch etcd" }),
+  };
+}
+
+const downMembers = (etcd: EtcdAnswer | undefined): EtcdAnswer["members"] =>
+  etcd?.members.filter(({ up }) => !up) ?? [];
