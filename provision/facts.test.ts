@@ -83,3 +83,9 @@ describe("facts", () => {
     ]);
   });
 });
+
+test("a container's host0 counts as a NIC, and any other veth device does not", () => {
+  const veth = (ifname: string) => ({ ifname, linkinfo: { info_kind: "veth" } });
+  const links = parseLinks(JSON.stringify([veth("host0"), veth("veth3f1a"), veth("eth0")]));
+  expect(links.ok && links.value.filter(isNic).map(({ name }) => name)).toEqual(["host0"]);
+});

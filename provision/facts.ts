@@ -106,13 +106,17 @@ const routes = z.array(
   }),
 );
 
+/** The name that systemd gives to a container's interface. It is a veth device, but takes the place of a physical NIC. */
+export const CONTAINER_NIC = "host0";
+
 /** `ip -j -d addr`; entries that `ip` leaves empty (a link that vanished while it listed) are `{}` and are skipped. */
 export function parseLinks(json: string): Result<readonly Link[], AppError> {
   const parsed = parseJson(json, addresses, "ip -j -d addr");
   if (!parsed.ok) return parsed;
   return ok(
     parsed.value.map((link): Link => {
-      const kind = link.linkinfo?.info_kind;
+      const isContainerNic = link.ifname === CONTAINER_NIC && link.linkinfo?.info_kind === "veth";
+      const kind = isContainerNic ? undefined : link.linkinfo?.info_kind;
       return {
         name: link.ifname,
         mac: link.address,

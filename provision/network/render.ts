@@ -5,6 +5,7 @@ import { ROUTE_METRIC } from "../../config/schema/links.ts";
 import { unitOf } from "../../k0s/argv.ts";
 import { UNIT_FOLDER } from "../../k0s/paths.ts";
 import type { RenderedFile } from "../../kit/rendered.ts";
+import { CONTAINER_NIC } from "../facts.ts";
 
 export const NETWORK_FOLDER = "/etc/systemd/network";
 /** networkd takes the first file that matches a link: these come before those of `ip=` (70-) and of DHCP (80-). */
@@ -27,7 +28,11 @@ function file(path: string, sections: readonly Section[]): RenderedFile {
 const pathOf = (id: string, suffix: string): string => `${NETWORK_FOLDER}/${LINK_PREFIX}${id}.${suffix}`;
 
 /** A member of a bond, and a VLAN, answer to another link's MAC address: only a card's own one tells it from them. */
-const matchCard = (id: string): Section => ["Match", isMac(id) ? `PermanentMACAddress=${id}` : `Name=${id}`, "Kind=!*"];
+const matchCard = (id: string): Section => [
+  "Match",
+  isMac(id) ? `PermanentMACAddress=${id}` : `Name=${id}`,
+  ...(id === CONTAINER_NIC ? [] : ["Kind=!*"]),
+];
 
 /**
  * A reload configures only links whose file has changed. So each `Description` repeats what is set elsewhere and needs this
