@@ -13,7 +13,7 @@ import { MIGRATIONS } from "../state/migrations/list.ts";
 import { makeBundle, releaseFiles } from "./build/bundle.ts";
 import { getSigning } from "./build/signing.ts";
 import { makeBase } from "./build/base.ts";
-import { makeRootImage } from "./build/image.ts";
+import { assembleRoot, type ImageOptions, makeRootImage } from "./build/image.ts";
 import { makeBootFiles } from "./build/initrd.ts";
 import { getK0s, k0sVersionOf, standInBanner } from "./build/k0s.ts";
 import { linkBootFiles, makeIso, makePxe } from "./build/media.ts";
@@ -39,6 +39,7 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --add FOLDER                  lay this tree over the root; development images only
   --update-lock                 write iso/packages.lock from what Debian has today (with --k0s sim: of all packages)
   --binary FILE                 use this program instead of compiling main.ts
+  --root-only                   write only the contents of the root image, to the directory root in --out
   --out FOLDER                  default: out
 `;
 
@@ -102,6 +103,7 @@ async function build(): Promise<void> {
       keyring: { type: "string" },
       add: { type: "string" },
       binary: { type: "string" },
+      "root-only": { type: "boolean", default: false },
       out: { type: "string", default: join(repository, "out") },
       help: { type: "boolean", default: false },
     },
@@ -172,7 +174,7 @@ async function build(): Promise<void> {
     renderVersion: RENDER_VERSION,
     stateSchema: MIGRATIONS.length,
   };
-  const image = makeRootImage(rootfs, {
+  const contents: ImageOptions = {
     cache,
     work,
     version,
@@ -184,7 +186,13 @@ async function build(): Promise<void> {
     ...(values.add !== undefined && { added: resolve(values.add) }),
     hasDevShell: values["dev-shell"],
     zstdLevel: isRelease ? 19 : 3,
-  });
+  };
+  if (values["root-only"]) {
+    assembleRoot(rootfs, contents, join(out, "root"));
+    run(["rm", "-rf", work]);
+    return say(join(out, "root"));
+  }
+  const image = makeRootImage(rootfs, contents);
   const media = {
     repository,
     cache,

@@ -69,6 +69,36 @@ function put(root: string, path: string, content: string): void {
   chmodSync(join(root, path), 0o644);
 }
 
+const filesOfRelease = (options: ImageOptions): Readonly<Record<string, string>> => ({
+  "/usr/lib/os-release": osRelease(options),
+  ...options.releaseFiles,
+});
+
+/** Writes the contents of the root image to the directory `root`. Most files are hard links into the cache. */
+export function assembleRoot(rootfs: Rootfs, options: ImageOptions, root: string): void {
+  rmSync(root, { recursive: true, force: true });
+  mkdirSync(dirname(root), { recursive: true });
+  run(["cp", "-al", rootfs.folder, root]);
+  const layOver = (tree: string) =>
+    run(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
+  layOver(options.k0s);
+  copyFileSync(options.binary, join(root, "usr/bin/corium"));
+  chmodSync(join(root, "usr/bin/corium"), 0o755);
+  symlinkSync("corium", join(root, "usr/bin/cctl"));
+  for (const [path, text] of Object.entries(filesOfRelease(options))) put(root, path, text);
+  // systemd never starts with a clock before this file's time.
+  put(root, "usr/lib/clock-epoch", "");
+  if (options.hasDevShell) {
+    for (const [path, text] of Object.entries(TEST_FILES)) put(root, `usr/lib/systemd/${path}`, text);
+    mkdirSync(join(root, "usr/lib/systemd/system/sysinit.target.wants"), { recursive: true });
+    symlinkSync(
+      "../corium-dev-shell.service",
+      join(root, "usr/lib/systemd/system/sysinit.target.wants/corium-dev-shell.service"),
+    );
+  }
+  if (options.added !== undefined) layOver(options.added);
+}
+
 export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage {
   const key = keyOf({
     rootfs: rootfs.key,
@@ -90,32 +120,11 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
     (target) => {
       mkdirSync(target);
       const root = join(options.work, "image-root");
-      rmSync(root, { recursive: true, force: true });
-      mkdirSync(options.work, { recursive: true });
-      run(["cp", "-al", rootfs.folder, root]);
-      const layOver = (tree: string) =>
-        run(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
-      layOver(options.k0s);
-      copyFileSync(options.binary, join(root, "usr/bin/corium"));
-      chmodSync(join(root, "usr/bin/corium"), 0o755);
-      symlinkSync("corium", join(root, "usr/bin/cctl"));
-      const ofRelease = { "/usr/lib/os-release": osRelease(options), ...options.releaseFiles };
-      for (const [path, text] of Object.entries(ofRelease)) put(root, path, text);
-      // systemd never starts with a clock before this file's time.
-      put(root, "usr/lib/clock-epoch", "");
-      if (options.hasDevShell) {
-        for (const [path, text] of Object.entries(TEST_FILES)) put(root, `usr/lib/systemd/${path}`, text);
-        mkdirSync(join(root, "usr/lib/systemd/system/sysinit.target.wants"), { recursive: true });
-        symlinkSync(
-          "../corium-dev-shell.service",
-          join(root, "usr/lib/systemd/system/sysinit.target.wants/corium-dev-shell.service"),
-        );
-      }
-      if (options.added !== undefined) layOver(options.added);
+      assembleRoot(rootfs, options, root);
       const image = join(target, "root.img");
       const last = join(options.work, "sort");
       // Lower priority is written later: what each release changes moves nothing else.
-      const changing = ["/usr/bin/corium", ...Object.keys(ofRelease)];
+      const changing = ["/usr/bin/corium", ...Object.keys(filesOfRelease(options))];
       writeFileSync(last, changing.map((path) => `${path.slice(1)} -32000\n`).join(""));
       run([
         "mksquashfs",
