@@ -6,10 +6,13 @@ import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { freemem } from "node:os";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
-import type { NodeAnswer, OperationsAnswer } from "../../contract/wire.ts";
+import { containersAreRunning, MAX_NODES, startContainers, stopContainers } from "../container/up.ts";
+import { chooseAccel } from "./harness/accel.ts";
+import { CLAIM_LINE } from "./harness/node.ts";
 import { BrokenMachine, onAnotherMachine, type Qemu } from "./harness/qemu.ts";
 import { serveTime, TIME_SERVER_ARGUMENT } from "./harness/time-server.ts";
 import { closingWords } from "./up/closing.ts";
+import { inService } from "./up/in-service.ts";
 import { type ChosenK0s, chooseK0s } from "./up/k0s.ts";
 import { kubeconfig, showNodes } from "./up/kubernetes.ts";
 import {
@@ -73,6 +76,10 @@ async function up(given: string | undefined): Promise<void> {
   }
   stopMachine();
   const k0s = chooseK0s({ given, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, say);
+  if (k0s.program !== undefined && (await chooseAccel()) !== "kvm") {
+    say("without KVM the real k0s is emulated, and needs about 20 minutes to start");
+    say("`./dev up --container` skips the installation and starts it in under a minute");
+  }
   const iso = await buildIso(k0s);
   say("booting it on a virtual machine: one empty system disk, two empty data disks");
   // Until this program ends, which is when the node is in service.
@@ -127,15 +134,20 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<Machine> {
   const { machine, qemu } = started;
   await watching(started, async (lastLine) => {
     const limitMs = 600_000;
-    // The whole line: it appears once the machine has an address, so that a claim can reach it.
-    const line = /claim with: cctl enroll \S+ --code (\S+) --fingerprint (SHA256:[A-Za-z0-9+/]{43})/;
     const what = "an address and the claim code on the serial console";
-    const shown = await waitFor(what, limitMs / 1000, qemu.console.expect(line, limitMs), lastLine);
+    const shown = await waitFor(what, limitMs / 1000, qemu.console.expect(CLAIM_LINE, limitMs), lastLine);
     const [, code = "", fingerprint = ""] = shown;
     say(`read from the console: ${code}, ${fingerprint}`);
     await claim(machine, qemu, code, fingerprint);
+    const poll = {
+      // Each request takes time from the emulated machine's own work.
+      everyMs: 4_000,
+      check: () => {
+        if (qemu.isGone()) throw new Error(`QEMU has ended: ${join(folder, "qemu.log")}`);
+      },
+    };
     const seconds = k0s.program === undefined ? 1200 : 3600;
-    await waitFor("the bootstrap: disks, RAID, WireGuard, k0s", seconds, inService(qemu, seconds), lastLine);
+    await waitFor("the bootstrap: disks, RAID, WireGuard, k0s", seconds, inService("node1", seconds, poll), lastLine);
   });
   say("the node is in service");
   return machine;
@@ -155,36 +167,6 @@ async function claim({ apiPort }: Machine, qemu: Qemu, code: string, fingerprint
   }
 }
 
-/** Why the bootstrap failed, when it did: nothing comes of waiting then. */
-async function failure(): Promise<string | undefined> {
-  const ran = await run([cctl, "operations", "node1", "--output", "json"], "quiet");
-  if (ran.status !== 0) return undefined;
-  const [newest] = (JSON.parse(ran.out) as OperationsAnswer).operations;
-  return newest?.phase === "failed" ? (newest.failureReason ?? "no reason given") : undefined;
-}
-
-async function inService(qemu: Qemu, limitSeconds: number): Promise<void> {
-  const untilMs = performance.now() + limitSeconds * 1000;
-  let shown = "";
-  for (;;) {
-    const ran = await run([cctl, "status", "node1", "--output", "json"], "quiet");
-    if (ran.status === 0) {
-      const node = JSON.parse(ran.out) as NodeAnswer;
-      if (node.bootstrapped && node.phase === "in-service") return;
-      const { operation } = node;
-      const doing = operation?.message ?? operation?.step ?? node.phase;
-      if (doing !== shown) say(doing);
-      shown = doing;
-      const reason = operation === undefined ? await failure() : undefined;
-      if (reason !== undefined) throw new Error(`the bootstrap failed: ${reason}`);
-    }
-    if (qemu.isGone()) throw new Error(`QEMU has ended: ${join(folder, "qemu.log")}`);
-    if (performance.now() > untilMs) throw new Error(`it is not in service after ${limitSeconds} s`);
-    // Each answer costs the machine what it needs for its work.
-    await Bun.sleep(4_000);
-  }
-}
-
 async function printNext(machine: Machine): Promise<void> {
   const { out: status } = await run([cctl, "status", "node1"]);
   const nodes = await showNodes(machine);
@@ -198,48 +180,93 @@ async function printNext(machine: Machine): Promise<void> {
   process.stdout.write(closingWords({ machine, status, nodes, paths }));
 }
 
-const USAGE = "usage: ./dev up [--k0s FILE|sim | --stop]\n";
+const USAGE = `usage: ./dev up [--k0s FILE|sim]
+       ./dev up --container [--nodes N] [--k0s FILE|sim] [--images FILE]
+       ./dev up --stop
+`;
 
-function parse(argv: readonly string[]): {
+function refuseUsage(message: string): never {
+  process.stderr.write(`dev up: ${message}\n${USAGE}`);
+  process.exit(2);
+}
+
+interface Options {
   readonly k0s?: string;
+  readonly images?: string;
+  readonly nodes?: string;
+  readonly container?: boolean;
   readonly stop?: boolean;
   readonly console?: boolean;
-} {
+}
+
+function parse(argv: readonly string[]): Options {
+  const text = { type: "string" } as const;
+  const flag = { type: "boolean" } as const;
+  const options = { k0s: text, images: text, nodes: text, container: flag, stop: flag, console: flag };
   try {
-    const text = { type: "string" } as const;
-    const flag = { type: "boolean" } as const;
-    return parseArgs({ args: [...argv], options: { k0s: text, stop: flag, console: flag } }).values;
+    return parseArgs({ args: [...argv], options }).values;
   } catch (error) {
-    process.stderr.write(`dev up: ${error instanceof Error ? error.message : String(error)}\n${USAGE}`);
-    process.exit(2);
+    return refuseUsage(messageOf(error));
   }
 }
 
-async function main(argv: readonly string[]): Promise<number> {
-  const values = parse(argv);
-  if (values.stop === true) {
-    process.stderr.write(stopMachine() ? "stopped\n" : "nothing runs\n");
-    return 0;
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<number> {
+  if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_NODES)
+    refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_NODES}`);
+  if (containersAreRunning() || runningMachine() !== undefined) {
+    say("nodes are already running; `./dev up --stop` stops them");
+    return 1;
   }
-  if (values.console === true) {
-    const machine = runningMachine();
-    if (machine === undefined) {
-      process.stderr.write("nothing runs: ./dev up\n");
-      return 1;
-    }
-    await attachConsole(machine);
-    return 0;
-  }
+  stopMachine();
+  await stopContainers();
   try {
-    await up(values.k0s);
+    await startContainers(Number(nodes), { k0s, images });
     return 0;
   } catch (error) {
-    say(`failed: ${error instanceof Error ? error.message : String(error)}`);
+    say(`failed: ${messageOf(error)}`);
+    await stopContainers();
+    return 1;
+  }
+}
+
+async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<number> {
+  if (nodes !== undefined || images !== undefined) refuseUsage("--nodes and --images need --container");
+  if (containersAreRunning()) {
+    say("container nodes are already running; `./dev up --stop` stops them");
+    return 1;
+  }
+  await stopContainers();
+  try {
+    await up(k0s);
+    return 0;
+  } catch (error) {
+    say(`failed: ${messageOf(error)}`);
     if (existsSync(join(folder, "console.log"))) say(`its whole console: ${join(folder, "console.log")}`);
     stopMachine();
     rmSync(store, { recursive: true, force: true });
     return 1;
   }
+}
+
+async function main(argv: readonly string[]): Promise<number> {
+  const options = parse(argv);
+  if (options.stop === true) {
+    const wasRunning = [stopMachine(), await stopContainers()].includes(true);
+    process.stderr.write(wasRunning ? "stopped\n" : "nothing runs\n");
+    return 0;
+  }
+  if (options.console === true) {
+    const machine = runningMachine();
+    if (machine === undefined) {
+      process.stderr.write("no virtual machine is running; `./dev up` starts one\n");
+      return 1;
+    }
+    await attachConsole(machine);
+    return 0;
+  }
+  return await (options.container === true ? upInContainers(options) : upInVirtualMachine(options));
 }
 
 process.exit(await main(process.argv.slice(2)));

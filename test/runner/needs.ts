@@ -37,6 +37,8 @@ const special: Readonly<Record<string, () => boolean>> = {
   },
   "Node 22 in out/node": () => existsSync(join(nodeFolder, "node")),
   "/dev/fuse": () => existsSync("/dev/fuse"),
+  /** For container tests. The runner sets this variable to the k0s that it has chosen. */
+  "a real k0s to run pods": () => ![undefined, "", "sim"].includes(process.env["CORIUM_K0S"]),
   /** Contract tests against a real k0s: K0S=/path. */
   "a real k0s": () => process.env["K0S"] !== undefined,
   /** The renewal of a mirrored system, for which no turn has room. */

@@ -12,11 +12,21 @@ export const cctlPath = join(repository, "out/cctl");
 const EXIT_UNREACHABLE = 3;
 const LONGEST_REST_MS = 10_000;
 
+/** The console shows code and fingerprint earlier; this line appears once the machine has an address. */
+export const CLAIM_LINE =
+  /claim with: cctl enroll \S+ --code ([0-9A-Z]{4}-[0-9A-Z]{4}) --fingerprint (SHA256:[A-Za-z0-9+/]{43})/;
+
 export interface Ran {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
 }
+
+/** A virtual machine, whose API is forwarded to this host, or a container node, which is reached at its own address. */
+export type Machine = Pick<Vm, "console"> & (Pick<Vm, "port"> | { readonly address: string });
+
+const apiAddressOf = (machine: Machine): string =>
+  "address" in machine ? machine.address : `127.0.0.1:${machine.port(7443)}`;
 
 /** An operator with a store of their own. */
 export interface Operator {
@@ -29,13 +39,13 @@ export interface Operator {
    * Claims the node with code and fingerprint read from its console, with a document when one is given; afterwards it
    * is known as `name`.
    */
-  enroll(vm: Vm, name: string, timeoutMs: number, document?: string): Promise<void>;
+  enroll(vm: Machine, name: string, timeoutMs: number, document?: string): Promise<void>;
   /** The node rests between two: an emulated machine that is asked without pause does little else. */
   status(name: string): Promise<NodeAnswer | undefined>;
   /** Until the node says it is in service; fails as soon as the bootstrap has failed. */
   waitInService(name: string, timeoutMs: number): Promise<NodeAnswer>;
   /** As Prometheus would read it, with the operator's certificate. */
-  metrics(vm: Vm): Promise<string>;
+  metrics(vm: Pick<Vm, "port">): Promise<string>;
   dispose(): void;
 }
 
@@ -44,7 +54,7 @@ const isReadWhole = ({ health }: NodeAnswer): boolean =>
   health.checks.every(({ message }) => message !== "could not be read");
 
 /** Reading its console costs a machine nothing. Not for long: that console may be of an earlier start. */
-async function whileProvisioning(vm: Vm | undefined): Promise<void> {
+async function whileProvisioning(vm: Machine | undefined): Promise<void> {
   const phase = (): string | undefined =>
     vm?.console
       .text()
@@ -53,11 +63,12 @@ async function whileProvisioning(vm: Vm | undefined): Promise<void> {
   for (let second = 0; second < 45 && phase() === "provisioning"; second += 1) await Bun.sleep(1000);
 }
 
-export async function openOperator(): Promise<Operator> {
-  if (!existsSync(cctlPath)) throw new Error("out/cctl is not there: bun iso/compile.ts");
+/** `command` starts cctl; the default is out/cctl. */
+export async function openOperator({ command }: { readonly command?: readonly string[] } = {}): Promise<Operator> {
+  if (command === undefined && !existsSync(cctlPath)) throw new Error("out/cctl is not there: bun iso/compile.ts");
   const directory = mkdtempSync(join(tmpdir(), "corium-operator-"));
   const cctl: Operator["cctl"] = async (argv, timeoutMs = 60_000, stdin) => {
-    const child = Bun.spawn([cctlPath, ...argv], {
+    const child = Bun.spawn([...(command ?? [cctlPath]), ...argv], {
       cwd: directory,
       env: { PATH: process.env["PATH"] ?? "", HOME: directory, CORIUM_DIR: join(directory, "store"), NO_COLOR: "1" },
       stdin: stdin === undefined ? "ignore" : Buffer.from(stdin),
@@ -73,7 +84,7 @@ export async function openOperator(): Promise<Operator> {
     if (ran.exitCode !== 0) throw new Error(`cctl ${argv.join(" ")}: exit ${ran.exitCode}\n${ran.stdout}${ran.stderr}`);
     return ran.stdout;
   };
-  const enrolled = new Map<string, Vm>();
+  const enrolled = new Map<string, Machine>();
   const restsUntilMs = new Map<string, number>();
   const status: Operator["status"] = async (name) => {
     await Bun.sleep(Math.max(0, (restsUntilMs.get(name) ?? 0) - performance.now()));
@@ -91,11 +102,8 @@ export async function openOperator(): Promise<Operator> {
     enroll: async (vm, name, timeoutMs, document) => {
       const deadline = performance.now() + timeoutMs;
       enrolled.set(name, vm);
-      // Code and fingerprint are shown earlier; this line comes once the machine has an address.
-      const line =
-        /claim with: cctl enroll \S+ --code ([0-9A-Z]{4}-[0-9A-Z]{4}) --fingerprint (SHA256:[A-Za-z0-9+/]{43})/;
-      const [, code = "", fingerprint = ""] = await vm.console.expect(line, timeoutMs);
-      const address = `127.0.0.1:${vm.port(7443)}`;
+      const [, code = "", fingerprint = ""] = await vm.console.expect(CLAIM_LINE, timeoutMs);
+      const address = apiAddressOf(vm);
       const argv = ["enroll", address, "--code", code, "--fingerprint", fingerprint, "--name", name, "--yes"];
       if (document !== undefined) {
         writeFileSync(join(directory, `${name}.yaml`), document);

@@ -1,5 +1,6 @@
 /** One serial port of a VM: everything it printed, waiting for a line, typing into it. */
 import { createConnection, type Socket } from "node:net";
+import type { Duplex, Readable } from "node:stream";
 
 export interface ExpectOptions {
   /** Look at everything printed so far, not only at what came after the last match. */
@@ -55,7 +56,7 @@ export function stripTerminal(input: string): { readonly text: string; readonly 
 }
 
 /** `onEmulatorFlaw` is called once. */
-export function attachSerial(socket: Socket, name: string, onEmulatorFlaw?: () => void): Serial {
+export function attachSerial(socket: Readable | Duplex, name: string, onEmulatorFlaw?: () => void): Serial {
   const decoder = new TextDecoder("utf-8");
   const waiters = new Set<Waiter>();
   let text = "";
@@ -92,6 +93,7 @@ export function attachSerial(socket: Socket, name: string, onEmulatorFlaw?: () =
       cursor = text.length;
     },
     send: (input) => {
+      if (!("write" in socket)) throw new Error(`${name}: this console is read-only`);
       socket.write(input);
     },
     close: () => {

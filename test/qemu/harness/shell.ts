@@ -19,6 +19,17 @@ export interface Shell {
   must(script: string, timeoutMs?: number): Promise<string>;
 }
 
+/** Completes a shell with the `must` that belongs to its `run`. */
+export const withMust = (name: string, shell: Omit<Shell, "must">): Shell => ({
+  ...shell,
+  must: async (script, timeoutMs) => {
+    const result = await shell.run(script, timeoutMs);
+    if (result.exitCode !== 0)
+      throw new Error(`${name}: exit ${result.exitCode} of: ${script}\n${result.stdout}${result.stderr}`);
+    return result.stdout.replace(/\n$/, "");
+  },
+});
+
 /** The tty's buffer is 4096 bytes and nothing holds the sender back: longer scripts go in pieces. */
 const PIECE = 1500;
 
@@ -60,7 +71,7 @@ export function attachShell(serial: Serial, name: string): Shell {
   }
 
   const run: Shell["run"] = (script, timeoutMs = 60_000) => queue(() => runNow(script, timeoutMs));
-  return {
+  return withMust(name, {
     run,
     waitReady: (timeoutMs) =>
       queue(async () => {
@@ -76,11 +87,5 @@ export function attachShell(serial: Serial, name: string): Shell {
           }
         }
       }),
-    must: async (script, timeoutMs) => {
-      const result = await run(script, timeoutMs);
-      if (result.exitCode !== 0)
-        throw new Error(`${name}: exit ${result.exitCode} of: ${script}\n${result.stdout}${result.stderr}`);
-      return result.stdout.replace(/\n$/, "");
-    },
-  };
+  });
 }

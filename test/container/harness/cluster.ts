@@ -1,0 +1,61 @@
+/** The documents of a cluster of container nodes, and how a test founds one. */
+import type { Lab } from "./lab.ts";
+import { addressOf } from "./network.ts";
+import type { ContainerNode } from "./node.ts";
+
+export const VIRTUAL_IP = addressOf(100);
+export const IN_SERVICE_MS = 600_000;
+
+export type Role = "single" | "controller" | "controller+worker" | "worker";
+
+export interface Member {
+  readonly name: string;
+  /** The last part of its address. */
+  readonly number: number;
+  readonly role: Role;
+  /** More top-level fields of its document, as YAML. */
+  readonly fields?: string;
+}
+
+/** The first of `members` founds the cluster. Several controllers share a virtual IP; a lone one is its own endpoint. */
+export function documentOf(member: Member, members: readonly Member[], token?: string): string {
+  const { name, number, role, fields = "" } = member;
+  const controllers = members.filter((each) => each.role !== "worker");
+  const isHighlyAvailable = controllers.length > 1;
+  const endpoint = isHighlyAvailable ? VIRTUAL_IP : addressOf(controllers[0]?.number ?? number);
+  const lines = [
+    `role: ${role}`,
+    role === "single" ? "cluster: { name: demo }" : `cluster: { name: demo, endpoint: ${endpoint} }`,
+    `node: { name: ${name} }`,
+    "api: { enabled: true }",
+  ];
+  if (isHighlyAvailable && role !== "worker")
+    lines.push(`ha: { enabled: true, virtualIP: ${VIRTUAL_IP}/24, authPass: s3gm3nt1 }`);
+  if (token !== undefined) lines.push(`join: { token: "${token.trim()}" }`);
+  return `${lines.join("\n")}\n${fields}`;
+}
+
+export const joinTokenArguments = (founder: string, { role }: Member): readonly string[] => [
+  "join-token",
+  founder,
+  "--role",
+  role === "worker" ? "worker" : "controller",
+  "--expiry",
+  "1h",
+];
+
+/** Boots the members and returns them, in the same order, once all are in service. */
+export async function foundCluster(lab: Lab, members: readonly Member[]): Promise<readonly ContainerNode[]> {
+  const founder = Promise.withResolvers<string>();
+  return await Promise.all(
+    members.map(async (member, index) => {
+      const node = await lab.boot(member.name, member.number);
+      const token =
+        index === 0 ? undefined : await lab.operator.must(joinTokenArguments(await founder.promise, member));
+      await lab.enroll(node, documentOf(member, members, token));
+      await lab.operator.waitInService(member.name, IN_SERVICE_MS);
+      if (index === 0) founder.resolve(member.name);
+      return node;
+    }),
+  );
+}

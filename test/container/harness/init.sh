@@ -1,0 +1,91 @@
+#!/bin/sh
+# The first process of a container node. It does what the kernel and the initramfs do on a machine, and then starts systemd.
+# /run/container holds this file, the initramfs's boot script, the list of kept files and the node's settings.
+set -e
+PATH=/usr/sbin:/usr/bin
+# shellcheck disable=SC1091 # sets address, mac, gateway, dns and installation
+. /run/container/settings
+
+# replace_file PATH TEXT: shows the node another value without changing the host's.
+replace_file() {
+  [ -e "$1" ] || return 0
+  file=$(mktemp /run/replaced.XXXXXX)
+  printf '%s\n' "$2" >"$file"
+  chmod 0644 "$file"
+  mount --bind "$file" "$1"
+}
+
+hide_host_hardware() {
+  for directory in /sys/block /sys/class/block /sys/dev/block /sys/class/dmi /sys/class/tpm /sys/class/watchdog /sys/firmware; do
+    [ ! -d "$directory" ] || mount -t tmpfs -o ro none "$directory"
+  done
+  replace_file /proc/mdstat "Personalities : "
+  replace_file /proc/cmdline "corium.mode=disk corium.slot=A console=console"
+}
+
+# The kubelet refuses to start unless it finds or can set these values, and it opens the kernel log.
+satisfy_kubelet() {
+  replace_file /proc/sys/vm/overcommit_memory 1
+  replace_file /proc/sys/vm/panic_on_oom 0
+  replace_file /proc/sys/kernel/panic 10
+  replace_file /proc/sys/kernel/panic_on_oops 1
+  ln -sf null /dev/kmsg
+}
+
+# On a cgroup v1 host systemd-nspawn mounts the controllers read-only, and systemd has to be told to accept them.
+use_cgroup_v1() {
+  mount -o remount,rw /sys/fs/cgroup
+  for hierarchy in /sys/fs/cgroup/*/; do mount -o remount,bind,rw "$hierarchy"; done
+  # Corium and the simulator refuse a kernel without this file of cgroup v2.
+  (cd /sys/fs/cgroup && echo *) >/sys/fs/cgroup/cgroup.controllers
+  mount -o remount,ro /sys/fs/cgroup
+  replace_file /proc/cgroups "$(awk '$2 != 0' /proc/cgroups)"
+  systemd_arguments="SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 systemd.unified_cgroup_hierarchy=0"
+}
+
+configure_network() {
+  ip link set host0 address "$mac"
+  mkdir -p /run/systemd/network
+  printf '[Match]\nName=host0\n[Network]\nAddress=%s\nGateway=%s\nDNS=%s\nIPv6AcceptRA=no\nLLMNR=no\n' \
+    "$address" "$gateway" "$dns" >/run/systemd/network/70-container.network
+}
+
+# The boot script expects to run without `set -e`, with busybox's tools, and with disks of its own to flush.
+# shellcheck disable=SC1091,SC2034,SC2317 # the boot script reads these variables and calls these functions
+run_boot_script() (
+  set +e
+  . /run/container/boot-script
+  bb='' rootmnt='' kept_list=/run/container/kept mode=disk slot=A
+  # Without dm-verity there is no root hash.
+  roothash=$(printf %064d 0)
+  cp() { command cp --remove-destination "$@"; }
+  sync() { :; }
+  modprobe() { :; }
+  corium_refuse() { echo "corium: $*" >&2 && exit 1; }
+  mkdir -p -m 0755 /run/corium
+  corium_seed_var
+  corium_etc
+  corium_binds
+  corium_boot_facts
+)
+
+systemd_arguments=
+hide_host_hardware
+satisfy_kubelet
+[ -e /sys/fs/cgroup/cgroup.controllers ] || use_cgroup_v1
+configure_network
+run_boot_script
+
+# The node shares the host's clock, and has neither disks to look after nor a watchdog.
+mkdir -p /run/systemd/timesync /run/systemd/system
+touch /run/systemd/timesync/synchronized
+for unit in corium-disk-care.timer corium-softdog.service; do ln -s /dev/null "/run/systemd/system/$unit"; done
+
+if [ -e /run/images.tar ]; then
+  mkdir -p /var/lib/k0s/images
+  ln -sf /run/images.tar /var/lib/k0s/images/preloaded.tar
+fi
+
+mount --make-rshared /
+# shellcheck disable=SC2086 # a list of arguments
+exec /usr/lib/systemd/systemd $systemd_arguments

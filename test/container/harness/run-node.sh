@@ -1,0 +1,95 @@
+#!/bin/sh
+# run-node.sh NODE_DIRECTORY [NSPAWN_OPTION…]: runs one container node until it powers off, and starts it again when it reboots.
+# Runs in the network namespace of the bridge. Killing the process in NODE_DIRECTORY/boot.pid cuts the node's power.
+set -eu
+node=$1
+shift
+
+is_cgroup_v2() { [ -e /sys/fs/cgroup/cgroup.controllers ]; }
+
+# On a systemd host the node's cgroup has to be delegated, or systemd takes its controllers away again.
+if is_cgroup_v2 && [ -d /run/systemd/system ] && [ -z "${CORIUM_IN_SCOPE:-}" ]; then
+  CORIUM_IN_SCOPE=1 exec systemd-run --quiet --scope --collect --property Delegate=yes "$0" "$node" "$@"
+fi
+
+# Prints the directories below which the node gets a cgroup, one for each hierarchy.
+parent_cgroups() {
+  if [ -n "${CORIUM_IN_SCOPE:-}" ]; then
+    echo "/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)"
+  elif is_cgroup_v2; then
+    echo /sys/fs/cgroup
+  else
+    while IFS=: read -r _ controllers path; do
+      controllers=${controllers#name=}
+      hierarchy=/sys/fs/cgroup/${controllers:-unified}
+      [ ! -d "$hierarchy" ] || echo "$hierarchy$path"
+    done </proc/self/cgroup
+  fi
+}
+parents=$(parent_cgroups)
+
+# Removes this node's cgroups, and those left by a launcher that was killed.
+remove_cgroups() {
+  for parent in $parents; do
+    for cgroup in "$parent"/corium-node-*; do
+      owner=${cgroup##*-}
+      if [ "$owner" = $$ ] || [ ! -d "/proc/$owner" ]; then
+        find "$cgroup" -depth -type d -exec rmdir {} + 2>/dev/null || true
+      fi
+    done
+  done
+}
+
+create_cgroups() {
+  cgroups=
+  for parent in $parents; do
+    cgroup=$parent/corium-node-$$
+    mkdir -p "$cgroup"
+    cgroups="$cgroups $cgroup"
+    # With the default weight, a whole node would get no more CPU time than one busy process of the host.
+    [ ! -e "$cgroup/cpu.shares" ] || echo 4096 >"$cgroup/cpu.shares"
+    # A new cgroup v1 cpuset has no CPUs, and so takes no process.
+    if [ -e "$cgroup/cpuset.memory_migrate" ]; then
+      cat "$parent/cpuset.cpus" >"$cgroup/cpuset.cpus"
+      cat "$parent/cpuset.mems" >"$cgroup/cpuset.mems"
+      echo 1 >"$cgroup/cgroup.clone_children"
+    fi
+  done
+}
+
+if is_cgroup_v2; then
+  # A cgroup that passes controllers to its children can't hold processes itself.
+  if [ -n "${CORIUM_IN_SCOPE:-}" ]; then
+    mkdir "$parents/launcher"
+    echo $$ >"$parents/launcher/cgroup.procs"
+  fi
+  sed 's/[^ ][^ ]*/+&/g' "$parents/cgroup.controllers" >"$parents/cgroup.subtree_control"
+fi
+
+# systemd-nspawn exits with this status when the container reboots.
+reboot_status=133
+status=$reboot_status
+while [ "$status" = "$reboot_status" ]; do
+  remove_cgroups
+  create_cgroups
+  # The kernel deletes the previous boot's veth pair some time after its namespace is gone.
+  ip link delete "vb-$(cat "$node/machine")" 2>/dev/null || true
+  # The time namespace starts the node's uptime at zero. The PID namespace ends everything together with this one process.
+  # The private /run keeps systemd-nspawn's own state off the host.
+  uptime=$(cut -d. -f1 /proc/uptime)
+  # shellcheck disable=SC2016 # expanded by the inner shell
+  CGROUPS=$cgroups setpriv --pdeathsig KILL \
+    unshare --mount --pid --mount-proc --kill-child --time --boottime "-$uptime" \
+    sh -ec 'for cgroup in $CGROUPS; do echo 0 >"$cgroup/cgroup.procs"; done
+      mount -t tmpfs -o mode=0755 run /run
+      SYSTEMD_NSPAWN_LOCK=0 exec systemd-nspawn "$@"' sh "$@" </dev/null &
+  echo $! >"$node/boot.pid"
+  status=0
+  wait $! || status=$?
+  rm -f "$node/boot.pid"
+  # The cgroups are empty once the kernel has killed every process of the namespace.
+  for cgroup in $cgroups; do
+    while find "$cgroup" -name cgroup.procs -exec cat {} + 2>/dev/null | grep -q .; do sleep 0.1; done
+  done
+done
+remove_cgroups

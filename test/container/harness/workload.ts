@@ -1,0 +1,34 @@
+/** A small web server as a workload. Only the real k0s runs it, so its tests need `REAL_PODS`. */
+import { until } from "../../support/until.ts";
+import type { ContainerNode } from "./node.ts";
+
+/** An image bundle for the tests has to contain this image. */
+export const WORKLOAD_IMAGE = "docker.io/library/busybox:1.37";
+export const REAL_PODS = "a real k0s to run pods";
+
+const PODS_MS = 300_000;
+
+/** A Deployment and a Service, both called `name`, that answer HTTP on port 80 with that name. */
+export function webServer(name: string, nodeName?: string): string {
+  const labels = { app: name };
+  const command = ["sh", "-c", `echo ${name} >/tmp/index.html && exec httpd -f -p 80 -h /tmp`];
+  const pod = { nodeName, terminationGracePeriodSeconds: 0, containers: [{ name, image: WORKLOAD_IMAGE, command }] };
+  const deployment = { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } };
+  const items = [
+    { apiVersion: "apps/v1", kind: "Deployment", metadata: { name }, spec: deployment },
+    { apiVersion: "v1", kind: "Service", metadata: { name }, spec: { selector: labels, ports: [{ port: 80 }] } },
+  ];
+  return JSON.stringify({ apiVersion: "v1", kind: "List", items });
+}
+
+/** Fetches the web server's page from inside the pod of `from`, through cluster DNS and the Service, until that succeeds. */
+export async function fetchPage(controller: ContainerNode, name: string, from = name): Promise<string> {
+  const url = `http://${name}.default.svc.cluster.local/`;
+  const argv = ["exec", `deployment/${from}`, "--", "wget", "-q", "-T", "3", "-O", "-", url];
+  let lastError: unknown;
+  const attempt = (): Promise<string | undefined> =>
+    controller.kubectl(argv).catch((error: unknown) => void (lastError = error));
+  return await until(`${url} answers`, attempt, { limitMs: PODS_MS, everyMs: 2000 }).catch((error: unknown) => {
+    throw new Error(`${String(error)}\n${String(lastError)}`);
+  });
+}

@@ -1,0 +1,63 @@
+// budget: 900 s
+/** One container node: it is isolated from the host, and keeps what a machine keeps. Each test continues from the previous one. */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { readFileSync, readlinkSync } from "node:fs";
+import { testNeeding } from "../runner/needs.ts";
+import { foundCluster, IN_SERVICE_MS } from "./harness/cluster.ts";
+import { openLab } from "./harness/lab.ts";
+import type { ContainerNode } from "./harness/node.ts";
+import { mustRun } from "./harness/process.ts";
+import { fetchPage, REAL_PODS, webServer } from "./harness/workload.ts";
+
+setDefaultTimeout(IN_SERVICE_MS);
+
+const hostLinks = (): Promise<string> => mustRun(["ls", "/sys/class/net"]);
+const linksBefore = await hostLinks();
+const lab = await openLab();
+afterAll(() => lab.close());
+let node: ContainerNode;
+
+test("a blank node is claimed with the code on its console and comes into service", async () => {
+  [node] = (await foundCluster(lab, [{ name: "solo", number: 11, role: "single" }])) as [ContainerNode];
+  expect(await lab.operator.status("solo")).toMatchObject({ phase: "in-service", role: "single" });
+  expect(await node.shell.must("hostname")).toBe("solo");
+});
+
+test("the node has namespaces of its own, and the host has gained no interface", async () => {
+  for (const kind of ["mnt", "net", "pid", "uts", "ipc", "cgroup", "time"])
+    expect(readlinkSync(`/proc/${node.initPid()}/ns/${kind}`)).not.toBe(readlinkSync(`/proc/self/ns/${kind}`));
+  expect(await hostLinks()).toBe(linksBefore);
+});
+
+test("the node sees none of the host's disks", async () => {
+  expect(await node.shell.must("find /dev -type b; find /sys/block /sys/class/block -mindepth 1")).toBe("");
+});
+
+test("the node's services can't set the clock, load modules or change the host's sysctls", async () => {
+  const status = readFileSync(`/proc/${node.initPid()}/status`, "utf8");
+  const capabilities = BigInt(`0x${/^CapBnd:\s+(\w+)/m.exec(status)?.[1]}`);
+  const [sysModule, sysTime] = [1n << 16n, 1n << 25n];
+  expect(capabilities & (sysModule | sysTime)).toBe(0n);
+  const access =
+    "for file in vm/swappiness net/ipv4/ip_forward; do findmnt -nfo VFS-OPTIONS -d backward -T /proc/sys/$file; done";
+  expect(await node.shell.must(access)).toMatch(/^ro,.*\nrw,/);
+});
+
+testNeeding([REAL_PODS], "a pod answers through cluster DNS and its Service", async () => {
+  await node.kubectl(["apply", "-f", "-"], webServer("web"));
+  expect(await fetchPage(node, "web")).toBe("web\n");
+});
+
+test.each([
+  ["a reboot", () => node.reboot()],
+  ["a power cut", () => node.cut().then(() => node.start())],
+])("%s starts a new boot that keeps the node's identity and drops other changes to /etc", async (_, restart) => {
+  const identity = "cat /etc/machine-id /etc/hostname /etc/k0s/k0s.yaml";
+  const bootId = "cat /proc/sys/kernel/random/boot_id";
+  const before = [await node.shell.must(identity), await node.shell.must(`touch /etc/not-kept; ${bootId}`)];
+  await restart();
+  await lab.operator.waitInService("solo", IN_SERVICE_MS);
+  expect(await node.shell.must(identity)).toBe(before[0] ?? "");
+  expect(await node.shell.must(bootId)).not.toBe(before[1]);
+  expect((await node.shell.run("test -e /etc/not-kept")).exitCode).toBe(1);
+});
