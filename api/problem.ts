@@ -67,7 +67,7 @@ const asText = (body: string, type: string, more: Headers = {}): Omit<Outgoing<s
 });
 
 /** The server gives a reader a limited time for each piece. */
-const PIECE_BYTES = 64 * 1024;
+export const PIECE_BYTES = 64 * 1024;
 
 export function inPieces(bytes: Uint8Array): ReadableStream<Uint8Array> {
   let at = 0;
@@ -76,12 +76,14 @@ export function inPieces(bytes: Uint8Array): ReadableStream<Uint8Array> {
   });
 }
 
+export const fileHeaders = (sizeBytes: number): Headers => ({
+  "content-type": "application/octet-stream",
+  "content-length": String(sizeBytes),
+  "cache-control": "no-store",
+});
+
 export const file = (bytes: Uint8Array): Answer<"bytes", string> => ({
   status: 200,
-  headers: {
-    "content-type": "application/octet-stream",
-    "content-length": String(bytes.length),
-    "cache-control": "no-store",
-  },
+  headers: fileHeaders(bytes.length),
   body: inPieces(bytes),
 });

@@ -3,9 +3,11 @@ import { describe, expect, test } from "bun:test";
 import type { BackupFacts } from "../backup/model.ts";
 import { fail } from "../kit/app-error.ts";
 import { ok } from "../kit/result.ts";
+import { sha256Of } from "../kit/sha256.ts";
 import { IMAGE_LIST } from "../provision/images/render.ts";
 import { PROXY_FILE } from "../provision/outbound/passwords.ts";
 import { TRUST_FILE } from "../provision/outbound/render.ts";
+import { UPLOADING } from "../provision/restore/staged.ts";
 import { isOver } from "../state/model.ts";
 import { readDates } from "../state/restored.ts";
 import { beginRun } from "../state/runner.ts";
@@ -22,6 +24,7 @@ import {
   canRestore,
   databaseImage,
   DATASTORE,
+  K0S_ARCHIVE,
   k0sArchive,
   openedBackup,
   restoreService,
@@ -53,6 +56,7 @@ const OWN_MANIFESTS = [
 ];
 const WITH_STACKS = k0sArchive({
   "kine-state-backup.db": "as in the backup",
+  "pki/ca.crt": CA,
   "pki/ca.key": "its key",
   ...Object.fromEntries([...OWN_MANIFESTS, "site/cm.yaml"].map((name) => [`manifests/${name}`, "the backup's"])),
 });
@@ -74,7 +78,15 @@ async function machine(document?: string, more: Partial<RestorePorts> = {}) {
   const api = await fakeApi({ host, state, restore: restoreService(host, state, { readInventory, ...more }) });
   const ended = () =>
     until("it is over", async () => state.operations.list().find((one, at) => at === 0 && isOver(one.phase)));
-  const snapshot = () => JSON.stringify([host.paths().map((path) => [path, host.text(path)]), state.operations.list()]);
+  // The upload itself stays for half an hour, encrypted.
+  const snapshot = () =>
+    JSON.stringify([
+      host
+        .paths()
+        .filter((path) => path !== UPLOADING)
+        .map((path) => [path, host.text(path)]),
+      state.operations.list(),
+    ]);
   const answerAt = (...doors: readonly string[]) =>
     host.setHttp(async ({ url }) => fail(doors.includes(new URL(url).host) ? "tls" : "refused", "no"));
   return { of, host, state, api, firstBoot, ended, snapshot, answerAt };
@@ -92,7 +104,7 @@ describe("a node in service", () => {
       "/var/lib/k0s/pki/ca.key",
     ]);
     expect(host.calls.filter((call) => call.includes("k0s restore"))).toEqual([
-      "exec /usr/bin/k0s restore - --config-out /run/corium/restore/k0s/k0s.yaml",
+      "exec /usr/bin/k0s restore - --config-out /var/lib/k0s/restore-staging/k0s.yaml",
     ]);
   });
 
@@ -103,6 +115,29 @@ describe("a node in service", () => {
     expect((await ended()).phase).toBe("succeeded");
     expect(host.paths(MANIFESTS).toSorted()).toEqual(OWN_MANIFESTS.map((name) => `${MANIFESTS}/${name}`));
     expect(host.text(`${MANIFESTS}/coredns/coredns.yaml`)).toBe("the node's");
+  });
+
+  test("an upload is unreadable on the disk, and gone after the restore", async () => {
+    const { host, api, ended } = await machine(SINGLE);
+    const backup = await openedBackup();
+    await askToRestore(api, backup, { isDry: true });
+    expect([backup.includes("hunter2"), host.node(UPLOADING)?.content.length]).toEqual([true, backup.length]);
+    expect(host.paths().filter((path) => host.text(path)?.includes("hunter2"))).toEqual([]);
+    await askToRestore(api, backup);
+    expect([(await ended()).phase, host.paths("/var/corium/restore")]).toEqual(["succeeded", []]);
+  });
+
+  test("an upload that the disk damages after the plan is not restored", async () => {
+    const { host, api, ended } = await machine(SINGLE);
+    const backup = await openedBackup();
+    await askToRestore(api, backup, { isDry: true });
+    const staged = Buffer.from(host.node(UPLOADING)?.content ?? []);
+    // The last bytes of gzip are its checksum and length.
+    const at = backup.indexOf(K0S_ARCHIVE) + K0S_ARCHIVE.length - 6;
+    host.put(UPLOADING, staged.with(at, (staged[at] ?? 0) ^ 1));
+    await api.call("POST", "/v1/restore", { json: { sha256: sha256Of(backup) } });
+    expect(await ended()).toMatchObject({ phase: "rolled-back", failureReason: expect.stringContaining("damaged") });
+    expect([host.text(DATASTORE), host.paths("/var/lib/k0s/restore-")]).toEqual(["as it was", []]);
   });
 
   test("a dry run says what is lost, and that the document is another", async () => {
@@ -148,14 +183,18 @@ describe("a node in service", () => {
   });
 
   const cutShort = async () => (await openedBackup()).subarray(0, 3000);
+  const withK0sFiles = (more: Readonly<Record<string, string>>) =>
+    openedBackup({}, { k0s: k0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": CA, ...more }) });
   const withoutData = () => openedBackup({}, { k0s: k0sArchive({ "pki/ca.key": "its key" }) });
   test.each([
     ["backup-newer", "made by a newer release, 9.0.0: this is 1.2.3", () => openedBackup({ release: "9.0.0" })],
     ["backup-newer", "it had k0s v1.37.0+k0s.0", () => openedBackup({ k0sVersion: "v1.37.0+k0s.0" })],
     ["backup-newer", "its database has schema 999", () => openedBackup({ stateSchema: 999 })],
     ["backup-foreign", "is no backup", cutShort],
-    ["backup-changed", "lacks k0s's datastore", withoutData],
-    ["backup-changed", "is no archive", () => openedBackup({}, { k0s: Buffer.from("text") })],
+    ["backup-changed", "holds no datastore", withoutData],
+    ["backup-changed", "is damaged", () => openedBackup({}, { k0s: Buffer.from("text") })],
+    ["backup-changed", "holds no pki/ca.key", () => withK0sFiles({})],
+    ["backup-changed", "a path that leads outside", () => withK0sFiles({ "pki/ca.key": "its key", "pki/../../x": "" })],
     ["other-cluster", "another cluster (shop of n1)", () => openedBackup({ cluster: { name: "shop", id: "0" } })],
     ["restore-unfit", "the backup is of etcd, and this is sqlite", () => openedBackup({ datastore: "etcd" })],
   ])("%s is refused with nothing changed: %s", async (reason, words, backup) => {

@@ -77,6 +77,8 @@ async function stream(
     return;
   } finally {
     gone.removeEventListener("abort", stop);
+    // A client that was gone from the start never fires the event, and the stream may hold a file open.
+    if (gone.aborted) stop();
   }
   outgoing.end();
 }

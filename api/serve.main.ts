@@ -33,6 +33,7 @@ import { seedReader } from "../provision/seed/read.ts";
 import type { State } from "../state/open.ts";
 import { memoryState, openState, openWithoutBaseline } from "../state/open.ts";
 import { closeCutOff, onOperationEnd } from "../state/runner.ts";
+import { removeLeftovers } from "../supervisor/backup/leftovers.ts";
 import { readOtherBoard } from "../supervisor/node/board.ts";
 import { postponeCutApplies, recoverCutApplies } from "../supervisor/operations/cut-apply.ts";
 import { bootstrapControl } from "../supervisor/node/bootstrap-control.ts";
@@ -45,7 +46,7 @@ import { findOwnDocument, readApiMode } from "../supervisor/node/own-document.ts
 import { isReKeyed } from "../supervisor/node/re-key.ts";
 import { isResetting } from "../supervisor/node/reset-files.ts";
 import { createResetService } from "../supervisor/operations/reset-service.ts";
-import { newUpload } from "../supervisor/restore/upload.ts";
+import { newUpload, removeLostUploads } from "../supervisor/restore/upload.ts";
 import { openServerIdentity } from "../supervisor/node/server-identity.ts";
 import { createStatus } from "../supervisor/status/status.ts";
 import type { ConfigStatus } from "../supervisor/status/config-status.ts";
@@ -120,6 +121,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     // The unit is ordered before bootstrap.
     const finished = await finishSecrets(host);
     if (!finished.ok) say(formatError(finished.error));
+    for (const failure of await removeLeftovers({ host, state })) say(formatError(failure));
+    await removeLostUploads(host, paths);
   }
   const ending = new AbortController();
   const over = AbortSignal.any([io.signal, ending.signal]);
@@ -278,7 +281,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
             say,
             readInventory: inventoryOf,
             freeBytes: (path) => host.large.freeBytes(path),
-            upload: newUpload(),
+            upload: newUpload(host),
           },
         }),
   };

@@ -7,9 +7,11 @@ import { hkdfSync } from "node:crypto";
 
 import { Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stanza } from "age-encryption";
 import { type AppError, fail } from "../kit/app-error.ts";
+import { type ByteStream, type SizedStream, StreamError } from "../kit/byte-stream.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
 import { chacha, type Direction, TAG_BYTES } from "./chacha.ts";
+import { ByteReader } from "./stream.ts";
 
 /** What opens a file: the text of an operator's key file, or the key of that one file, which only its maker has. */
 export type Opener = Secret | { readonly fileKey: Uint8Array };
@@ -19,6 +21,8 @@ const LENGTH_STANZA = "corium/length";
 const MAX_HEADER_BYTES = 64 * 1024;
 const NONCE_BYTES = 16;
 const CHUNK_BYTES = 64 * 1024;
+/** WebCrypto works on other threads, and waiting for each chunk by itself would cost more than the cipher. */
+const CHUNKS_PER_BATCH = 8;
 
 /** A key file as `age-keygen` writes it. */
 export async function makeIdentity(): Promise<Secret> {
@@ -40,11 +44,11 @@ export async function recipientsOf(keyFile: Secret): Promise<Result<readonly str
 }
 
 export async function encrypt(
-  plain: Uint8Array,
+  plain: SizedStream,
   recipients: readonly string[],
-): Promise<Result<{ readonly bytes: Uint8Array; readonly opener: Opener }, AppError>> {
-  const chunks = Math.max(1, Math.ceil(plain.length / CHUNK_BYTES));
-  const payloadBytes = plain.length + chunks * TAG_BYTES;
+): Promise<Result<SizedStream & { readonly opener: Opener }, AppError>> {
+  const chunks = Math.max(1, Math.ceil(plain.sizeBytes / CHUNK_BYTES));
+  const payloadBytes = plain.sizeBytes + chunks * TAG_BYTES;
   const encrypter = new Encrypter();
   let fileKey: Uint8Array = new Uint8Array();
   let empty: Uint8Array;
@@ -62,16 +66,51 @@ export async function encrypt(
   }
   // An empty file is its header, the nonce and one tag.
   const head = empty.subarray(0, -TAG_BYTES);
-  const bytes = new Uint8Array(head.length + payloadBytes);
-  bytes.set(head);
-  const nonce = head.subarray(-NONCE_BYTES);
-  await runCipher("encrypt", { fileKey, nonce }, plain, bytes.subarray(head.length));
-  return ok({ bytes, opener: { fileKey } });
+  async function* sealed(): ByteStream {
+    const reader = new ByteReader(plain.chunks);
+    try {
+      yield head;
+      for await (const batch of runCipher("encrypt", { fileKey, nonce: head.subarray(-NONCE_BYTES) }, reader)) {
+        if (typeof batch !== "number") yield batch;
+      }
+    } finally {
+      await reader.close();
+    }
+  }
+  return ok({ sizeBytes: head.length + payloadBytes, chunks: sealed(), opener: { fileKey } });
 }
 
-/** `error.code`: `backup-foreign`, `backup-cut`, `backup-changed`, `backup-key`. Messages go on from the file's name. */
-export async function decrypt(bytes: Uint8Array, opener: Opener): Promise<Result<Uint8Array, AppError>> {
-  const start = Buffer.from(bytes.subarray(0, MAX_HEADER_BYTES)).toString("latin1");
+/**
+ * Yields only authenticated data, but the file is known to be complete only when the stream has ended. The stream fails with
+ * `backup-foreign`, `backup-cut`, `backup-changed` or `backup-key`, and the message goes on from the file's name.
+ */
+export async function* decrypt(file: ByteStream, opener: Opener): ByteStream {
+  const reader = new ByteReader(file);
+  try {
+    const head = await readHead(reader, opener);
+    if (!head.ok) throw new StreamError(head.error);
+    const { statedBytes } = head.value;
+    for await (const batch of runCipher("decrypt", head.value, reader)) {
+      if (typeof batch !== "number") yield batch;
+      else throw new StreamError((await explainBadChunk(reader, batch, statedBytes)).error);
+    }
+  } finally {
+    await reader.close();
+  }
+}
+
+interface PayloadKey {
+  readonly fileKey: Uint8Array;
+  readonly nonce: Uint8Array;
+}
+
+/** Leaves the reader at the payload. `statedBytes` is the length of the whole file according to its header. */
+async function readHead(
+  reader: ByteReader,
+  opener: Opener,
+): Promise<Result<PayloadKey & { readonly statedBytes: number | undefined }, AppError>> {
+  const bytes = await reader.read(MAX_HEADER_BYTES);
+  const start = Buffer.from(bytes).toString("latin1");
   if (!INTRO.startsWith(start.slice(0, INTRO.length))) {
     return fail("backup-foreign", "is no backup: it does not begin as an age file does");
   }
@@ -79,21 +118,23 @@ export async function decrypt(bytes: Uint8Array, opener: Opener): Promise<Result
   if (header === undefined) return /^[\n -~]*$/.test(start) ? cut("in its header") : changed("in its header");
   const fileKey = await unwrap(bytes.subarray(0, header.length), opener);
   if (!fileKey.ok) return fileKey;
-
-  const headBytes = header.length + NONCE_BYTES;
+  reader.unread(bytes.subarray(header.length));
+  const nonce = await reader.read(NONCE_BYTES);
   const stated = new RegExp(`^-> ${LENGTH_STANZA} (\\d+)$`, "m").exec(header)?.[1];
-  const wanted = stated === undefined ? bytes.length : headBytes + Number(stated);
-  if (bytes.length < wanted) return cut(`after ${bytes.length} of its ${wanted} bytes`);
-  if (bytes.length > wanted) return changed(`behind its end, at byte ${wanted}`);
+  const statedBytes = stated === undefined ? undefined : header.length + NONCE_BYTES + Number(stated);
+  return ok({ fileKey: fileKey.value, nonce, statedBytes });
+}
 
-  const payload = bytes.subarray(headBytes);
-  const chunks = Math.max(1, Math.ceil(payload.length / (CHUNK_BYTES + TAG_BYTES)));
-  const plain = new Uint8Array(Math.max(0, payload.length - chunks * TAG_BYTES));
-  const nonce = bytes.subarray(header.length, headBytes);
-  const badAt = await runCipher("decrypt", { fileKey: fileKey.value, nonce }, payload, plain);
-  if (badAt === undefined) return ok(plain);
-  // A backup that somebody encrypted anew with another program does not say how long it is.
-  return changed(`${stated === undefined ? "or cut " : ""}in the 64 KiB from byte ${headBytes + badAt}`);
+/** In a file that was truncated or extended, the chunk at that place fails to authenticate too. */
+async function explainBadChunk(reader: ByteReader, offset: number, statedBytes: number | undefined) {
+  const where = `in the 64 KiB from byte ${offset}`;
+  // A backup that somebody encrypted again with another program does not state its length.
+  if (statedBytes === undefined) return changed(`or cut ${where}`);
+  if (reader.position > statedBytes || (reader.position === statedBytes && !(await reader.isAtEnd()))) {
+    return changed(`behind its end, at byte ${statedBytes}`);
+  }
+  const isShort = reader.position < statedBytes && (await reader.isAtEnd());
+  return isShort ? cut(`after ${reader.position} of its ${statedBytes} bytes`) : changed(where);
 }
 
 const ANOTHER_COPY = { hint: "take another copy of it, or an earlier backup" };
@@ -125,25 +166,28 @@ async function unwrap(header: Uint8Array, opener: Opener): Promise<Result<Uint8A
   }
 }
 
-/** Fills `output` chunk by chunk. The value is the offset in `input` of a chunk that is not authentic. */
-async function runCipher(
+/** Yields the output in batches. A number is the reader's position at a chunk that is not authentic, and ends the stream. */
+async function* runCipher(
   direction: Direction,
-  { fileKey, nonce }: { readonly fileKey: Uint8Array; readonly nonce: Uint8Array },
-  input: Uint8Array,
-  output: Uint8Array,
-): Promise<number | undefined> {
+  { fileKey, nonce }: PayloadKey,
+  reader: ByteReader,
+): AsyncIterable<Uint8Array | number> {
   const cipher = await chacha(direction, hkdfSync("sha256", fileKey, nonce, "payload", 32));
   const step = direction === "encrypt" ? CHUNK_BYTES : CHUNK_BYTES + TAG_BYTES;
-  for (let count = 0, written = 0; count === 0 || count * step < input.length; count += 1) {
-    const chunk = input.subarray(count * step, (count + 1) * step) as Uint8Array<ArrayBuffer>;
-    // Eleven bytes count the chunks, and the twelfth marks the last one.
-    const iv = Buffer.alloc(12);
-    iv.writeUInt32BE(count, 7);
-    iv[11] = (count + 1) * step >= input.length ? 1 : 0;
-    const done = await cipher(iv, chunk);
-    if (done === undefined) return count * step;
-    output.set(done, written);
-    written += done.byteLength;
+  for (let count = 0, isLast = false; !isLast;) {
+    const start = reader.position;
+    const chunks: [Buffer<ArrayBuffer>, Uint8Array<ArrayBuffer>][] = [];
+    for (; chunks.length < CHUNKS_PER_BATCH && !isLast; count += 1) {
+      const chunk = (await reader.read(step)) as Uint8Array<ArrayBuffer>;
+      isLast = await reader.isAtEnd();
+      // Eleven bytes count the chunks, and the twelfth marks the last one.
+      const iv = Buffer.alloc(12);
+      iv.writeUInt32BE(count, 7);
+      iv[11] = isLast ? 1 : 0;
+      chunks.push([iv, chunk]);
+    }
+    const done = await Promise.all(chunks.map(([iv, chunk]) => cipher(iv, chunk)));
+    if (done.every((chunk) => chunk !== undefined)) yield Buffer.concat(done);
+    else return yield start + done.indexOf(undefined) * step;
   }
-  return undefined;
 }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 
@@ -6,10 +7,19 @@ import { Decrypter, Encrypter } from "age-encryption";
 import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
 import { Secret } from "../kit/secret.ts";
-import { operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "../test/support/sample-backup.ts";
+import {
+  k0sArchive,
+  openSample,
+  sealSample,
+  operatorKey,
+  SAMPLE_CONTENT,
+  SAMPLE_FACTS,
+} from "../test/support/sample-backup.ts";
+import { MAX_BACKUP_BYTES } from "./model.ts";
+import { openBackup, payloadOf, sealBackup } from "./archive.ts";
 import { decrypt, encrypt, makeIdentity, type Opener, recipientsOf } from "./age.ts";
-import { openBackup, sealBackup } from "./archive.ts";
 import type { Reader } from "./judge.ts";
+import { collect, rechunk, streamOf } from "./stream.ts";
 import { type Member, packTar, unpackTar } from "./tar.ts";
 
 const [ann, bob, eve] = [await operatorKey(), await operatorKey(), await operatorKey()];
@@ -19,49 +29,77 @@ function must<T>(result: Result<T, AppError>): T {
   return result.value;
 }
 
+async function encrypted(plain: Uint8Array): Promise<Uint8Array> {
+  const file = must(await encrypt({ sizeBytes: plain.length, chunks: streamOf(plain) }, [ann.recipient]));
+  const bytes = await collect(file.chunks);
+  expect(bytes.length).toBe(file.sizeBytes);
+  return bytes;
+}
+
+const decrypted = (bytes: Uint8Array): Promise<Uint8Array> => collect(decrypt(streamOf(bytes), ann.key));
+
+const K0S_FILES = { "kine-state-backup.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" };
 const LONG = `/etc/systemd/system/${"unit".repeat(20)}.d/50-corium.conf`;
 const content = {
   ...SAMPLE_CONTENT,
-  k0s: Buffer.alloc(150_000, "k0s"),
+  k0s: Buffer.from(k0sArchive({ ...K0S_FILES, "kine-state-backup.db": randomBytes(700_000) })),
   files: [...SAMPLE_CONTENT.files, { path: LONG, mode: 0o644, content: Buffer.from("") }],
 };
-const sealed = must(await sealBackup(SAMPLE_FACTS, content, [ann.recipient, bob.recipient]));
+const sealed = must(await sealSample(SAMPLE_FACTS, content, [ann.recipient, bob.recipient]));
 
 async function verdict(bytes: Uint8Array, opener: Opener = ann.key, reader?: Reader): Promise<string> {
-  const opened = await openBackup({ name: "b.age", bytes }, opener, reader);
+  const opened = await openSample({ name: "b.age", bytes }, opener, reader);
   return opened.ok ? "good" : `${opened.error.code}: ${opened.error.message}`;
 }
 
 /** The sealed one, unpacked, edited and encrypted again. */
 async function edited(edit: (members: readonly Member[]) => readonly Member[]): Promise<Uint8Array> {
-  const members = unpackTar(must(await decrypt(sealed.bytes, ann.key))) ?? [];
-  return must(await encrypt(packTar(edit(members), 0), [ann.recipient])).bytes;
+  const members = unpackTar(await decrypted(sealed.bytes)) ?? [];
+  return encrypted(packTar(edit(members), 0));
 }
 
 describe("a sealed backup", () => {
   test("opens whole for each recipient and for its maker, and shows nothing to others", async () => {
     for (const opener of [ann.key, bob.key, sealed.opener]) {
-      const opened = must(await openBackup({ name: "b.age", bytes: sealed.bytes }, opener));
+      const opened = must(await openSample({ name: "b.age", bytes: sealed.bytes }, opener));
       expect(opened).toEqual({ ...content, manifest: sealed.manifest });
     }
     expect(sealed.manifest).toMatchObject({ ...SAMPLE_FACTS, format: 1 });
-    expect(Buffer.from(sealed.bytes).toString("latin1")).not.toMatch(/hunter2|shop|k0sk0s/);
+    expect(Buffer.from(sealed.bytes).toString("latin1")).not.toMatch(/hunter2|shop|its key/);
+  });
+
+  test.each([511, 65_552, 100_003])("opens when it arrives in chunks of %d bytes", async (size) => {
+    const opened = await openBackup({ name: "b.age", chunks: rechunk(streamOf(sealed.bytes), size) }, ann.key);
+    expect(must(opened).k0s).toMatchObject({ sizeBytes: content.k0s.length, unpackedBytes: 700_013 });
+  });
+
+  test("is not made when it would be too large to restore", async () => {
+    const payload = { ...payloadOf(content.k0s), sizeBytes: MAX_BACKUP_BYTES };
+    const large = await sealBackup(SAMPLE_FACTS, { ...content, k0s: payload, database: payloadOf(content.database) }, [
+      ann.recipient,
+    ]);
+    expect(large).toMatchObject({
+      error: { code: "backup-too-large", message: expect.stringContaining("5368709120") },
+    });
   });
 
   test("is not made for nobody, or for a key that is none", async () => {
     for (const recipients of [[], ["age1nonsense"]]) {
-      expect(await sealBackup(SAMPLE_FACTS, content, recipients)).toMatchObject({ error: { code: "backup-key" } });
+      expect(await sealSample(SAMPLE_FACTS, content, recipients)).toMatchObject({ error: { code: "backup-key" } });
     }
   });
 
-  test.each([0, 1, 65_535, 65_536, 65_537, 131_072])("our cipher and the library's agree on %d bytes", async (size) => {
-    const plain = new Uint8Array(size).fill(7);
-    const [encrypter, decrypter] = [new Encrypter(), new Decrypter()];
-    encrypter.addRecipient(ann.recipient);
-    decrypter.addIdentity(ann.key.reveal().split("\n")[1] ?? "");
-    expect(await decrypter.decrypt(must(await encrypt(plain, [ann.recipient])).bytes)).toEqual(plain);
-    expect(must(await decrypt(await encrypter.encrypt(plain), ann.key))).toEqual(plain);
-  });
+  test.each([0, 1, 65_535, 65_536, 65_537, 131_072, 524_288, 524_289])(
+    "our cipher and the library's agree on %d bytes",
+    async (size) => {
+      const plain = new Uint8Array(size).fill(7);
+      const [encrypter, decrypter] = [new Encrypter(), new Decrypter()];
+      encrypter.addRecipient(ann.recipient);
+      decrypter.addIdentity(ann.key.reveal().split("\n")[1] ?? "");
+      expect(await decrypter.decrypt(await encrypted(plain))).toEqual(plain);
+      expect(new Uint8Array(await decrypted(await encrypter.encrypt(plain)))).toEqual(plain);
+    },
+  );
 
   test.skipIf(Bun.which("age") === null)("is opened by the programs age and tar, and its secrets stay private", () => {
     const folder = mkdtempSync(`${tmpdir()}/corium-backup-`);
@@ -79,7 +117,44 @@ describe("a sealed backup", () => {
   });
 });
 
+// Written by the code of release 0.1.0, which sealed in memory. Never write it again.
+describe("a backup of release 0.1.0", () => {
+  const bytes = readFileSync(`${import.meta.dir}/testdata/release-0.1.0.tar.age`);
+  const key = new Secret("key", readFileSync(`${import.meta.dir}/testdata/release-0.1.0.key`, "utf8"));
+
+  test("opens", async () => {
+    const { manifest, k0s, ...rest } = must(await openSample({ name: "b.age", bytes }, key));
+    expect(manifest).toMatchObject({ format: 1, hostname: "n1", datastore: "sqlite" });
+    expect(rest).toEqual({
+      database: Buffer.alloc(70_000, "database"),
+      document: "role: single\n",
+      files: SAMPLE_CONTENT.files,
+    });
+    expect(unpackTar(Bun.gunzipSync(Buffer.from(k0s)))?.[0]?.content.toBase64()).toBe(btoa("the datastore"));
+  });
+
+  test("has the same archive, byte for byte, as one that is sealed from the same content today", async () => {
+    const opened = must(await openSample({ name: "b.age", bytes }, key));
+    const { format: _format, digests: _digests, ...facts } = opened.manifest;
+    const again = must(await sealSample(facts, opened, [ann.recipient]));
+    expect(await decrypted(again.bytes)).toEqual(await collect(decrypt(streamOf(bytes), key)));
+  });
+});
+
 describe("refused by name", () => {
+  test.each([
+    ["is damaged", Buffer.from("text")],
+    ["holds no pki/ca.key", k0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": "the CA" })],
+    ["leads outside", k0sArchive({ "pki/../../x": "", ...K0S_FILES, rest: randomBytes(700_000) })],
+    [
+      "holds etcd, and its manifest says sqlite",
+      k0sArchive({ "etcd-snapshot.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" }),
+    ],
+  ])("an intact file whose k0s archive would not restore: %s", async (why, k0s) => {
+    const odd = must(await sealSample(SAMPLE_FACTS, { ...content, k0s }, [ann.recipient]));
+    expect(await verdict(odd.bytes)).toMatch(new RegExp(`^backup-changed: b.age can't be restored: .*${why}`));
+  });
+
   const { bytes } = sealed;
   const headerBytes = Buffer.from(bytes).indexOf("\n--- ") + 49;
 
@@ -92,7 +167,7 @@ describe("refused by name", () => {
 
   test("changed in one bit, wherever, or lengthened", async () => {
     const stanzasEnd = Buffer.from(bytes).indexOf("-> corium/length");
-    for (let at = 0; at < bytes.length; at += at < headerBytes + 20 ? 3 : 9973) {
+    for (let at = 0; at < bytes.length; at += at < headerBytes + 20 ? 3 : 29_989) {
       const flipped = bytes.with(at, (bytes[at] ?? 0) ^ 1);
       // A file key that does not unwrap looks like somebody else's.
       expect(await verdict(flipped)).toMatch(at < stanzasEnd ? /^backup-(foreign|key|changed)/ : /^backup-changed/);
@@ -109,7 +184,7 @@ describe("refused by name", () => {
 
   test("a path that leads elsewhere", async () => {
     const files = [{ path: "/etc/../../x", mode: 0o600, content: Buffer.from("") }];
-    const odd = must(await sealBackup(SAMPLE_FACTS, { ...content, files }, [ann.recipient]));
+    const odd = must(await sealSample(SAMPLE_FACTS, { ...content, files }, [ann.recipient]));
     expect(await verdict(odd.bytes)).toStartWith("backup-changed");
   });
 

@@ -1,10 +1,17 @@
 /** What a backup holds. Its manifest is a promise: fields are only added, and anything else raises `BACKUP_FORMAT`. */
 import { z } from "zod";
+import type { ByteRange, Payload } from "../kit/byte-stream.ts";
 
 export const BACKUP_FORMAT = 1;
 
-/** A backup is sealed and opened in memory. k0s's part is compressed, so its datastore may be several times this. */
-export const MAX_BACKUP_BYTES = 256 * 1024 * 1024;
+/** The size of the encrypted file. S3 takes no more in one request. */
+export const MAX_BACKUP_BYTES = 5 * 1024 ** 3;
+
+/** The size of k0s's archive when it is unpacked. A ustar header can't state a larger file, and etcd advises against more. */
+export const MAX_UNPACKED_BYTES = 8 * 1024 ** 3 - 1;
+
+/** The total size of the document and the node's own files, which are held in memory. */
+export const MAX_FILES_BYTES = 64 * 1024 ** 2;
 
 const optionalText = z.string().exactOptional();
 
@@ -57,15 +64,24 @@ export interface NodeFile {
 
 export interface BackupContent {
   /** What `k0s backup` wrote and `k0s restore` takes, without image bundles. */
-  readonly k0s: Uint8Array;
+  readonly k0s: Payload;
   /** Corium's database as one file. The operation that made the backup is open in it. */
-  readonly database: Uint8Array;
+  readonly database: Payload;
   /** The baseline's text. */
   readonly document: string;
   /** The secrets and keys: what is kept of `/etc`, and the folders `api`, `luks` and `ssh` of the state. */
   readonly files: readonly NodeFile[];
 }
 
-export interface Backup extends BackupContent {
+/** What validating k0s's archive finds out about it. */
+export interface K0sSummary {
+  readonly datastore: Manifest["datastore"];
+  readonly unpackedBytes: number;
+}
+
+/** A backup that was validated. Its large members are given as ranges of the decrypted archive. */
+export interface Backup extends Pick<BackupContent, "document" | "files"> {
   readonly manifest: Manifest;
+  readonly k0s: ByteRange & K0sSummary;
+  readonly database: ByteRange;
 }

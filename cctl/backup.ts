@@ -3,6 +3,7 @@ import { recipientsOf } from "../backup/age.ts";
 import { openBackup } from "../backup/archive.ts";
 import { MAX_BACKUP_BYTES } from "../backup/model.ts";
 import { parseName } from "../backup/names.ts";
+import { tap } from "../backup/stream.ts";
 import { isRecipient } from "../config/age-key.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer } from "../contract/backup.ts";
 import { formatSize } from "../disks/describe.ts";
@@ -198,22 +199,19 @@ async function save(
   const free = await refuseTaken(context, file);
   if (!free.ok) return free;
   const query = sender === undefined ? "" : `?sender=${encodeURIComponent(sender)}`;
-  const bytes = await client.download(`/v1/backup/${name}${query}`, MAX_BACKUP_BYTES);
-  if (!bytes.ok) {
-    const hint = `\`cctl backup fetch ${client.name} ${name}${sender === undefined ? "" : ` --sender ${sender}`}\` tries again`;
-    return bytes.error.code === "unreachable" ? { ok: false, error: { ...bytes.error, hint } } : bytes;
-  }
-  const written = await context.files.write(file, bytes.value, { mode: 0o600 });
-  return written.ok ? ok(file) : written;
+  const chunks = client.download(`/v1/backup/${name}${query}`, MAX_BACKUP_BYTES);
+  const written = await context.files.write(file, chunks, { mode: 0o600 });
+  if (written.ok) return ok(file);
+  const hint = `\`cctl backup fetch ${client.name} ${name}${sender === undefined ? "" : ` --sender ${sender}`}\` tries again`;
+  return written.error.code === "unreachable" ? { ok: false, error: { ...written.error, hint } } : written;
 }
 
 async function check(context: Context, file: string, key: Secret): Ended {
-  const bytes = await context.files.read(file, { maxBytes: MAX_BACKUP_BYTES });
-  if (!bytes.ok) return bytes;
-  const opened = await openBackup({ name: file, bytes: bytes.value }, key);
+  let sizeBytes = 0;
+  const chunks = tap(context.files.readChunks(file), ({ length }) => (sizeBytes += length));
+  const opened = await openBackup({ name: file, chunks }, key);
   if (!opened.ok) return opened;
   const { manifest } = opened.value;
-  const sizeBytes = bytes.value.length;
   if (context.output !== "text") printValue(context, { file, sizeBytes, manifest });
   else context.io.out(`${printable(file)} (${formatSize(sizeBytes)}) is good\n${manifestText(manifest)}`);
   return ok(exitStatus.done);

@@ -1,6 +1,8 @@
 /** Calls of the API, with the operator's certificate, to a node that is known by its fingerprint. */
 import { X509Certificate } from "node:crypto";
 import { type AppError, appError, fail } from "../kit/app-error.ts";
+import { capped } from "../backup/stream.ts";
+import type { ByteStream } from "../kit/byte-stream.ts";
 import { type Finding, formatFinding } from "../kit/finding.ts";
 import { type Result, err, ok } from "../kit/result.ts";
 import { version } from "../kit/version.ts";
@@ -8,6 +10,7 @@ import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { ErrorBody } from "../contract/wire.ts";
 import { formatAddress } from "../kit/node-address.ts";
 import { type HttpCall, openConnection } from "../client/connection.ts";
+import { streamResponse } from "../client/stream-response.ts";
 import type { Context } from "./context.ts";
 import { jsonPrintable, printable } from "./printable.ts";
 import { catchingUp } from "./revocation/catch-up.ts";
@@ -44,8 +47,8 @@ export interface Client {
   ) => Promise<Result<ApiAnswer, AppError>>;
   /** Bytes, not JSON; a few MiB at a time, since sending does not count as a sign of the node's life. */
   readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiAnswer, AppError>>;
-  /** GET of a file, whole. */
-  readonly download: (path: string, limitBytes: number) => Promise<Result<Uint8Array, AppError>>;
+  /** GET of a file, as a stream. */
+  readonly download: (path: string, limitBytes: number) => ByteStream;
   /** GET of NDJSON, line by line. After `idleTimeoutMs` without one the node counts as unreachable. */
   readonly stream: (
     path: string,
@@ -109,16 +112,12 @@ export async function clientFor(
         body,
         idleTimeoutMs: answerTimeoutMs,
       }),
-    async download(path, limitBytes) {
-      const pieces: Uint8Array[] = [];
-      let size = 0;
-      const onBytes = (piece: Uint8Array): boolean => {
-        pieces.push(piece);
-        return (size += piece.length) <= limitBytes;
-      };
+    download(path, limitBytes) {
       // The node may have to fetch it first.
-      const answer = await call({ method: "GET", path, onBytes, idleTimeoutMs: answerTimeoutMs });
-      return answer.ok ? ok(Buffer.concat(pieces)) : answer;
+      const body = streamResponse((onStream) =>
+        call({ method: "GET", path, onStream, idleTimeoutMs: answerTimeoutMs }),
+      );
+      return capped(body, limitBytes, appError("protocol", `the file that ${label} sends is larger than it may be`));
     },
     stream(path, onLine, idleTimeoutMs = answerTimeoutMs) {
       // A journal is shown as it was written.

@@ -1,10 +1,9 @@
 /** `cctl restore` against a scripted node. */
 import { afterEach, expect, test } from "bun:test";
-import { sealBackup } from "../backup/archive.ts";
 import type { RestoreAnswer } from "../contract/restore.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
-import { operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "../test/support/sample-backup.ts";
+import { sealSample, operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "../test/support/sample-backup.ts";
 import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../test/support/scripted-node.ts";
 
 let node: ScriptedNode | undefined;
@@ -27,7 +26,7 @@ const PLAN: RestoreAnswer = {
 
 async function operator(plan: RestoreAnswer | Scripted = PLAN, phase = "succeeded") {
   const { key, recipient } = await operatorKey();
-  const sealed = await sealBackup(SAMPLE_FACTS, SAMPLE_CONTENT, [recipient]);
+  const sealed = await sealSample(SAMPLE_FACTS, SAMPLE_CONTENT, [recipient]);
   if (!sealed.ok) throw new Error(sealed.error.message);
   const earlier = { id: "op0", kind: "bootstrap", phase: "failed", steps: [] };
   const operation = { id: "op1", kind: "bootstrap", phase, steps: [], failureReason: "kine fails" };

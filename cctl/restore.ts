@@ -1,11 +1,12 @@
 /** `cctl restore`: opens a backup here, says what it costs, asks, and follows until the restored cluster answers. */
+import { createHash } from "node:crypto";
 import { decrypt } from "../backup/age.ts";
-import { tooLarge, unpackBackup } from "../backup/archive.ts";
-import { MAX_BACKUP_BYTES } from "../backup/model.ts";
+import { openBackup, withFileName } from "../backup/archive.ts";
+import { rechunk } from "../backup/stream.ts";
 import type { RestoreAnswer, RestoreBody } from "../contract/restore.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
+import { type ByteStream, streamFailure } from "../kit/byte-stream.ts";
 import { err, ok, type Result } from "../kit/result.ts";
-import { sha256Of } from "../kit/sha256.ts";
 import { refuseAnswering } from "../provision/restore/former.ts";
 import { agree } from "./agree.ts";
 import type { Arguments } from "./arguments.ts";
@@ -42,11 +43,11 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
   if (document?.ok === false) return document;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  const sent = await send(client.value, plain.value);
+  const sent = await send(client.value, file, plain.value);
   if (!sent.ok) return sent;
 
   const body: RestoreBody = {
-    sha256: sha256Of(plain.value),
+    sha256: sent.value,
     ...(document === undefined ? {} : { document: document.value.text }),
   };
   const planned = await client.value.post("/v1/restore?dryRun=true", body);
@@ -77,26 +78,39 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
   return ok(exitStatus.done);
 }
 
-/** The key stays here. Whether the backup is too new is for the node to say. */
-async function open(context: Context, file: string, keyFile?: string): Promise<Result<Uint8Array, AppError>> {
-  const found = await context.files.stat(file);
-  const sizeBytes = found.ok ? (found.value?.sizeBytes ?? 0) : 0;
-  if (sizeBytes > MAX_BACKUP_BYTES) return tooLarge(sizeBytes);
-  const bytes = await context.files.read(file, { maxBytes: MAX_BACKUP_BYTES });
-  if (!bytes.ok) return bytes;
+/**
+ * Checks the file, and returns a stream that decrypts it again. The key stays here. A pipe can be read only once, so only the
+ * node checks what is in it. Whether the backup is too new is for the node to say.
+ */
+async function open(context: Context, file: string, keyFile?: string): Promise<Result<ByteStream, AppError>> {
+  const { files } = context;
+  const found = await files.stat(file);
+  if (!found.ok) return found;
+  if (found.value === null) return fail("ENOENT", `${file} is not there`);
   const key = await readBackupKey(context, keyFile);
   if (!key.ok) return key;
-  const plain = await decrypt(bytes.value, key.value);
-  const judged = plain.ok ? unpackBackup(plain.value) : plain;
-  return judged.ok ? plain : err({ ...judged.error, message: `${file} ${judged.error.message}` });
+  if (found.value.kind !== "other") {
+    const opened = await openBackup({ name: file, chunks: files.readChunks(file) }, key.value);
+    if (!opened.ok) return opened;
+  }
+  return ok(decrypt(files.readChunks(file), key.value));
 }
 
-async function send(client: Client, plain: Uint8Array): Promise<Result<void, AppError>> {
-  for (let offset = 0; offset < plain.length; offset += PIECE_BYTES) {
-    const sent = await client.put(`/v1/restore/backup?offset=${offset}`, plain.subarray(offset, offset + PIECE_BYTES));
-    if (!sent.ok) return sent;
+/** Returns the SHA-256 of what was sent. */
+async function send(client: Client, file: string, plain: ByteStream): Promise<Result<string, AppError>> {
+  const hash = createHash("sha256");
+  let offset = 0;
+  try {
+    for await (const chunk of rechunk(plain, PIECE_BYTES)) {
+      const sent = await client.put(`/v1/restore/backup?offset=${offset}`, chunk);
+      if (!sent.ok) return sent;
+      hash.update(chunk);
+      offset += chunk.length;
+    }
+  } catch (thrown) {
+    return err(withFileName(file, streamFailure(thrown).error));
   }
-  return ok(undefined);
+  return ok(hash.digest("hex"));
 }
 
 /** The operation of the first boot, which another process of the node begins. */

@@ -1,4 +1,6 @@
 /** One file with all that a supporter needs to know of a node. */
+import { collect } from "../backup/stream.ts";
+import { streamFailure } from "../kit/byte-stream.ts";
 import { formatSize } from "../disks/describe.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type Result, ok } from "../kit/result.ts";
@@ -46,7 +48,7 @@ async function support(
   if (!client.ok) return client;
   const show = progress(context);
   show(`${client.value.label} gathers it, for two minutes at most`);
-  const bytes = await client.value.download("/v1/support", MAX_BYTES);
+  const bytes = await collect(client.value.download("/v1/support", MAX_BYTES)).then(ok, streamFailure);
   show(undefined);
   if (!bytes.ok && bytes.error.code === "http-404") {
     return fail("too-old", `${client.value.label} runs an earlier release, which makes no support archive`, {

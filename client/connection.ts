@@ -3,10 +3,11 @@
  * a request is written, and the request then goes over that very socket. Names, dates and chains are not
  * consulted: the fingerprint is the identity of a node (docs/cctl.md).
  */
-import { type IncomingMessage, request } from "node:http";
+import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { isIP } from "node:net";
 import { type TLSSocket, connect } from "node:tls";
 import { type AppError, appError, fail } from "../kit/app-error.ts";
+import { type ByteStream, type SizedStream, StreamError } from "../kit/byte-stream.ts";
 import { type Result, err, ok } from "../kit/result.ts";
 import type { Secret } from "../kit/secret.ts";
 import { fingerprintOfDer } from "../pki/fingerprint.ts";
@@ -27,11 +28,11 @@ export interface HttpCall {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string | Uint8Array;
+  readonly body?: string | Uint8Array | SizedStream;
   /** Each whole line of the body as it arrives; the body is then not collected. */
   readonly onLine?: (line: string) => void;
-  /** Each piece of the body as it arrives, likewise; false: it is too much. */
-  readonly onBytes?: (bytes: Uint8Array) => boolean;
+  /** Is given the body of a success, which is then not collected and arrives no faster than it is read. */
+  readonly onStream?: (body: ByteStream) => void;
   /** Without an answer, or in the middle of one, for this long. */
   readonly idleTimeoutMs: number;
 }
@@ -149,7 +150,7 @@ function runCall(
   };
   socket.on("error", (error) => give(err(describeFailure(error, where))));
   // No host and no agent: the checked socket is the only way out, whatever proxy the environment names.
-  request({
+  const sending = request({
     createConnection: () => socket,
     method: call.method,
     path: call.path,
@@ -159,16 +160,71 @@ function runCall(
     .on("socket", () => socket.on("data", onBytes))
     .on("response", (response) => {
       hasHead = true;
-      readAnswer(response, where, call, give);
+      if (call.onStream === undefined || (response.statusCode ?? 0) >= 300) readAnswer(response, where, call, give);
+      else {
+        response.on("error", () => undefined);
+        call.onStream(bodyOf(response, socket, { where, give, finished: finished.promise }));
+      }
     })
     .on("error", ({ code = "" }: NodeJS.ErrnoException) => {
       // HPE_ is the prefix of the HTTP parser's codes.
       if (code === "HPE_HEADER_OVERFLOW") give(endless);
       else give(code.startsWith("HPE_") ? garbled("is not HTTP") : unanswered);
-    })
-    .end(Buffer.from(call.body ?? ""));
+    });
+  const { body = "" } = call;
+  if (typeof body === "string" || body instanceof Uint8Array) sending.end(Buffer.from(body));
+  else {
+    // A node that refuses the body answers early and stops reading.
+    const isWanted = (): boolean => !hasHead && !socket.destroyed;
+    sendBody(sending, socket, body.chunks, isWanted).catch((thrown: unknown) =>
+      give(thrown instanceof StreamError ? err(thrown.error) : unanswered),
+    );
+  }
   return finished.promise;
 }
+
+async function sendBody(
+  sending: ClientRequest,
+  socket: TLSSocket,
+  body: ByteStream,
+  isWanted: () => boolean,
+): Promise<void> {
+  let onWritten = (): void => undefined;
+  socket.once("close", () => onWritten());
+  for await (const chunk of body) {
+    if (!isWanted()) return;
+    await new Promise<void>((resolve) => sending.write(chunk, (onWritten = () => resolve())));
+  }
+  sending.end();
+}
+
+interface CallEnd {
+  readonly where: string;
+  readonly give: (result: Result<HttpAnswer, AppError>) => void;
+  readonly finished: Promise<Result<HttpAnswer, AppError>>;
+}
+
+/** The call ends when this stream does, or when its reader gives up. */
+async function* bodyOf(response: IncomingMessage, socket: TLSSocket, { where, give, finished }: CallEnd): ByteStream {
+  try {
+    for await (const chunk of response) {
+      // Bun goes on reading a socket that was handed to node:http, and a slow reader would have the body in memory.
+      socket.pause();
+      yield chunk as Buffer;
+      socket.resume();
+    }
+    if (response.complete) give(ok({ status: response.statusCode ?? 0, headers: headersIn(response), body: "" }));
+  } catch {
+    // The failure is reported below, unless the call has already ended for a better reason.
+  } finally {
+    give(lost(where, "its answer broke off"));
+  }
+  const ended = await finished;
+  if (!ended.ok) throw new StreamError(ended.error);
+}
+
+const headersIn = ({ headers }: IncomingMessage): HttpAnswer["headers"] =>
+  new Map(Object.entries(headers).map(([name, value]) => [name, String(value)]));
 
 function readAnswer(
   response: IncomingMessage,
@@ -177,10 +233,9 @@ function readAnswer(
   give: (result: Result<HttpAnswer, AppError>) => void,
 ): void {
   const status = response.statusCode ?? 0;
-  const headers = new Map(Object.entries(response.headers).map(([name, value]) => [name, String(value)]));
+  const headers = headersIn(response);
   // Refusals of a stream are ordinary bodies.
   const onLine = status < 300 ? call.onLine : undefined;
-  const onBytes = status < 300 ? call.onBytes : undefined;
   let text = "";
   let size = 0;
   const refuse = (message: string): void => {
@@ -195,12 +250,8 @@ function readAnswer(
       refuse(`${where} sent a line that is not understood; is it of a much newer version?`);
     }
   };
-  if (onBytes === undefined) response.setEncoding("utf8");
-  response.on("data", (piece: string | Buffer) => {
-    if (typeof piece !== "string") {
-      if (onBytes?.(piece) !== true) refuse(`the file that ${where} sends is larger than it may be`);
-      return;
-    }
+  response.setEncoding("utf8");
+  response.on("data", (piece: string) => {
     text += piece;
     if (onLine === undefined) {
       size += Buffer.byteLength(piece);
@@ -226,13 +277,15 @@ const lost = (where: string, why: string): Result<never, AppError> =>
 
 /** Values may come from flags, and `request` throws at a control character or one beyond Latin-1. */
 function headersOf(call: HttpCall, host: string): Record<string, string> {
+  const { body = "" } = call;
+  const sizeBytes = typeof body === "string" || body instanceof Uint8Array ? Buffer.byteLength(body) : body.sizeBytes;
   const headers = {
     Host: host,
     "User-Agent": "cctl",
     Accept: "application/json, application/x-ndjson",
     Connection: "close",
     ...(call.body === undefined && call.method === "GET" ? {} : { "Content-Type": "application/json" }),
-    ...(call.method === "GET" ? {} : { "Content-Length": String(Buffer.byteLength(call.body ?? "")) }),
+    ...(call.method === "GET" ? {} : { "Content-Length": String(sizeBytes) }),
     ...call.headers,
   };
   const asBytes = (value: string): string => Buffer.from(value.replace(/\p{Cc}/gu, "")).toString("latin1");

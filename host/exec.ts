@@ -1,5 +1,7 @@
 import { spawn } from "node:child_process";
+import type { Writable } from "node:stream";
 
+import type { ByteStream } from "../kit/byte-stream.ts";
 import type { Exec, ExecRequest, ExecResult } from "../kit/ports.ts";
 import { Secret } from "../kit/secret.ts";
 
@@ -110,13 +112,24 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
 
     // EPIPE of a program that does not read its stdin is its own business: the exit status says what came of it.
     child.stdin?.on("error", () => {});
-    child.stdin?.end(stdinBytes(request.stdin));
+    const { stdin = "" } = request;
+    if (stdin instanceof Secret) child.stdin?.end(stdin.reveal());
+    else if (typeof stdin === "string" || stdin instanceof Uint8Array) child.stdin?.end(stdin);
+    else if (child.stdin !== null) void feed(child.stdin, stdin);
   });
 }
 
-function stdinBytes(stdin: ExecRequest["stdin"]): string | Uint8Array {
-  if (stdin instanceof Secret) return stdin.reveal();
-  return stdin ?? "";
+/** Writes no faster than the program reads. Never rejects: the owner of a stream that fails reports that itself. */
+async function feed(input: Writable, source: ByteStream): Promise<void> {
+  try {
+    for await (const chunk of source) {
+      const failure = await new Promise((resolve) => input.write(chunk, resolve));
+      if (failure instanceof Error) break;
+    }
+    input.end();
+  } catch {
+    input.destroy();
+  }
 }
 
 function capture(limit: number): { add: (chunk: Buffer) => void; text: () => string; isCut: () => boolean } {

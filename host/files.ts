@@ -4,6 +4,7 @@ import { basename, dirname, join } from "node:path";
 
 import type { AppError } from "../kit/app-error.ts";
 import { appError } from "../kit/app-error.ts";
+import { type ByteRange, type ByteStream, StreamError } from "../kit/byte-stream.ts";
 import { isKept } from "../kit/paths.ts";
 import type { FileStat, Files, WriteOptions } from "../kit/ports.ts";
 import type { Result } from "../kit/result.ts";
@@ -42,18 +43,34 @@ export function realFiles(options: FilesOptions = {}): Files {
       await change(path);
     });
   };
-  const read = async (path: string, maxBytes?: number): Promise<Uint8Array> => {
+  const refusePipe = async (path: string): Promise<void> => {
     // Opening one waits for whoever writes into it, for ever if nobody does.
     if (options.takesPipes !== true && (await fs.stat(path)).isFIFO()) {
       throw Object.assign(new Error("a pipe"), { code: "EPIPE" });
     }
+  };
+  const read = async (path: string, maxBytes?: number): Promise<Uint8Array> => {
+    await refusePipe(path);
     return readCapped(path, maxBytes);
   };
 
   return {
     read: (path, more) => attempt(path, () => read(path, more?.maxBytes)),
     readText: (path, more) => attempt(path, async () => decoder.decode(await read(path, more?.maxBytes))),
-    write: (path, content, how) => both(path, (at) => writeDurably(at, content, how)),
+    async *readChunks(path, range) {
+      try {
+        await refusePipe(path);
+        yield* readChunks(path, range);
+      } catch (thrown) {
+        throw new StreamError(fileError(path, thrown));
+      }
+    },
+    write(path, content, how) {
+      if (typeof content === "object" && Symbol.asyncIterator in content && keptCopy(path) !== undefined) {
+        throw new Error(`${path} is written twice, and a stream can be read only once`);
+      }
+      return both(path, (at) => writeDurably(at, content, how));
+    },
     remove: (path, more) =>
       both(path, async (at) => {
         try {
@@ -122,9 +139,32 @@ async function readCapped(path: string, maxBytes = Number.POSITIVE_INFINITY): Pr
   }
 }
 
+const CHUNK_BYTES = 256 * 1024;
+
+async function* readChunks(path: string, range?: ByteRange): ByteStream {
+  const handle = await fs.open(path, "r");
+  try {
+    for (let done = 0; done !== range?.sizeBytes;) {
+      const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, (range?.sizeBytes ?? Number.POSITIVE_INFINITY) - done));
+      // A pipe can't be read at a position.
+      const { bytesRead } = await handle.read(
+        buffer,
+        0,
+        buffer.length,
+        range === undefined ? null : range.offset + done,
+      );
+      if (bytesRead === 0) return;
+      done += bytesRead;
+      yield buffer.subarray(0, bytesRead);
+    }
+  } finally {
+    await handle.close();
+  }
+}
+
 let temporaryCount = 0;
 
-async function writeDurably(path: string, content: string | Uint8Array, how: WriteOptions): Promise<void> {
+async function writeDurably(path: string, content: string | Uint8Array | ByteStream, how: WriteOptions): Promise<void> {
   const folder = dirname(path);
   await makeFolders(folder, 0o755);
   temporaryCount += 1;
@@ -133,7 +173,12 @@ async function writeDurably(path: string, content: string | Uint8Array, how: Wri
     // The mode is set again: the umask cuts the one given to open(2). Never wider than asked for, not even for a moment.
     const handle = await fs.open(temporary, "wx", how.mode & 0o600);
     try {
-      await handle.writeFile(content);
+      if (typeof content === "string" || content instanceof Uint8Array) await handle.writeFile(content);
+      else {
+        for await (const chunk of content) {
+          for (let done = 0; done < chunk.length;) done += (await handle.write(chunk, done)).bytesWritten;
+        }
+      }
       await setOwner(temporary, how);
       await fs.chmod(temporary, how.mode);
       await handle.sync();
@@ -304,6 +349,7 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 function fileError(path: string, thrown: unknown): AppError {
+  if (thrown instanceof StreamError) return thrown.error;
   const code = codeOf(thrown) ?? "EUNKNOWN";
   const text = thrown instanceof Error ? thrown.message : String(thrown);
   return appError(code, `${path} ${REASONS[code] ?? `failed: ${text}`}`);

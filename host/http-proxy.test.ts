@@ -1,6 +1,8 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type AddressInfo, connect, createServer } from "node:net";
 import type { Proxy } from "../kit/ports.ts";
+import { payloadOf } from "../backup/archive.ts";
+import { collect } from "../backup/stream.ts";
 import { Secret } from "../kit/secret.ts";
 import { mintServer } from "../test/support/mint-server.ts";
 import { realHttp } from "./http.ts";
@@ -68,8 +70,9 @@ test("so goes a bucket", async () => {
   asked.length = 0;
   const key = { bucket: "b", accessKeyId: "a", secretAccessKey: new Secret("key", "s") };
   const bucket = realBucket({ endpoint: url, ...key, trust: pair.certificate, proxy: proxyWith(PASSWORD) });
-  expect(await bucket.get("k", 100, 20_000)).toEqual({ ok: true, value: new TextEncoder().encode("here") });
-  expect(asked).toEqual([CONNECT]);
+  expect(String(await collect(bucket.get("k", 20_000)))).toBe("here");
+  expect(await bucket.put("k", payloadOf(Buffer.from("there")), 20_000)).toMatchObject({ ok: true });
+  expect(asked).toEqual([CONNECT, CONNECT]);
 });
 
 test.each([

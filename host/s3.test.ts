@@ -1,4 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
+import { payloadOf } from "../backup/archive.ts";
+import { collect } from "../backup/stream.ts";
 import { Secret } from "../kit/secret.ts";
 import { S3_KEY, startS3 } from "../test/support/s3-server.ts";
 import { realBucket } from "./s3.ts";
@@ -15,16 +17,12 @@ const bucketOf = (bucket: string) =>
 
 test("a large object comes back whole", async () => {
   const bytes = Buffer.alloc(12 * 1024 * 1024, "backup");
-  expect(await bucketOf("shop").put("a/big", bytes, 60_000)).toMatchObject({ ok: true });
-  const back = await bucketOf("shop").get("a/big", bytes.length, 60_000);
-  expect(back.ok && bytes.equals(back.value)).toBe(true);
+  expect(await bucketOf("shop").put("a/big", payloadOf(bytes), 60_000)).toMatchObject({ ok: true });
+  expect(bytes.equals(await collect(bucketOf("shop").get("a/big", 60_000)))).toBe(true);
 }, 60_000);
 
-test("an answer without end does not fill the memory", async () => {
-  s3.objects.set("a/swollen", new Uint8Array(1_001));
-  expect(await bucketOf("shop").get("a/swollen", 1_000, 60_000)).toMatchObject({
-    error: { message: expect.stringContaining("larger than 1000 bytes") },
-  });
+test("a missing object fails the stream with the store's reason", async () => {
+  await expect(collect(bucketOf("shop").get("a/none", 60_000))).rejects.toThrow("NoSuchKey");
 });
 
 test("a store's refusal is told by its name, and one that never answers is given up", async () => {

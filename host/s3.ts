@@ -8,6 +8,7 @@ import { rootCertificates } from "node:tls";
 import { z } from "zod";
 
 import { type AppError, fail } from "../kit/app-error.ts";
+import { type Payload, StreamError } from "../kit/byte-stream.ts";
 import type { OpenBucket } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
 import { sha256Of } from "../kit/sha256.ts";
@@ -20,9 +21,7 @@ interface Call {
   readonly method: "GET" | "PUT" | "DELETE";
   readonly key?: string;
   readonly query?: Readonly<Record<string, string>>;
-  readonly body?: Uint8Array;
-  /** The most that the answer may have. */
-  readonly maxBytes?: number;
+  readonly body?: Payload;
 }
 
 const MAX_PAGES = 100;
@@ -63,36 +62,64 @@ export const realBucket: OpenBucket = (where) => {
       return fail("s3", `${where.endpoint}: its list has more than ${MAX_PAGES} pages`);
     },
     put: (key, body, timeoutMs) => change({ method: "PUT", key, body }, timeoutMs),
-    get: (key, maxBytes, timeoutMs) => ask(where, { method: "GET", key, maxBytes }, AbortSignal.timeout(timeoutMs)),
+    async *get(key, timeoutMs) {
+      const response = await send(where, { method: "GET", key }, AbortSignal.timeout(timeoutMs));
+      if (!response.ok) throw new StreamError(response.error);
+      try {
+        yield* response.value.body ?? [];
+      } catch (thrown) {
+        throw new StreamError(fetchError(new URL(where.endpoint), thrown));
+      }
+    },
     remove: (key, timeoutMs) => change({ method: "DELETE", key }, timeoutMs),
   };
 };
 
 /** The value is the body of a success. */
 async function ask(where: Where, call: Call, signal: AbortSignal): Promise<Result<Uint8Array, AppError>> {
+  const response = await send(where, call, signal);
+  return response.ok ? readBody(where, response.value) : response;
+}
+
+async function readBody({ endpoint }: Where, response: Response): Promise<Result<Uint8Array, AppError>> {
+  try {
+    const body = await readCapped(response, { maxBytes: PAGE_BYTES });
+    return body === undefined ? fail("s3", `${endpoint}: its answer is larger than ${PAGE_BYTES} bytes`) : ok(body);
+  } catch (thrown) {
+    return { ok: false, error: fetchError(new URL(endpoint), thrown) };
+  }
+}
+
+/** The value is a successful response whose body is still unread. */
+async function send(where: Where, call: Call, signal: AbortSignal): Promise<Result<Response, AppError>> {
   const { endpoint, trust } = where;
   const url = urlOf(where, call);
   const proxy = where.proxy && proxyFor(new URL(url), where.proxy);
   try {
+    const headers = await signedHeaders(where, call, url);
+    // Without a length the body would be sent in chunked encoding, which S3 refuses.
+    if (call.body !== undefined) headers.set("content-length", String(call.body.sizeBytes));
     const response = await fetch(url, {
       ...(where.proxy && { proxy: proxy ?? false }),
       method: call.method,
-      headers: await signedHeaders(where, call, url),
-      ...(call.body && { body: call.body }),
+      headers,
+      ...(call.body && { body: call.body.read() }),
       redirect: "manual",
       keepalive: false,
       signal,
       tls: { rejectUnauthorized: true, ...(trust && { ca: [...rootCertificates, trust] }) },
     });
-    const { maxBytes = PAGE_BYTES } = call;
-    const body = await readCapped(response, { maxBytes });
-    if (body === undefined) return fail("s3", `${endpoint}: its answer is larger than ${maxBytes} bytes`);
-    if (response.ok) return ok(body);
-    const said = refusalSchema.safeParse(parseXml(body)).data?.Error;
+    if (response.ok) return ok(response);
+    const body = await readBody(where, response);
+    if (!body.ok) return body;
+    const said = refusalSchema.safeParse(parseXml(body.value)).data?.Error;
     const why = said === undefined ? `it answers ${response.status}` : `${said.Code}: ${said.Message}`;
     return fail("s3", `${endpoint}: ${why.slice(0, 200)}`);
   } catch (thrown) {
-    return { ok: false, error: fetchError(new URL(endpoint), thrown, proxy) };
+    return {
+      ok: false,
+      error: thrown instanceof StreamError ? thrown.error : fetchError(new URL(endpoint), thrown, proxy),
+    };
   }
 }
 
@@ -110,7 +137,7 @@ function urlOf({ endpoint, bucket }: Where, { key, query = {} }: Call): string {
 async function signedHeaders(where: Where, { method, body }: Call, url: string): Promise<Headers> {
   const { accessKeyId, region = "us-east-1" } = where;
   // Without this header the signature would not cover the content, which over http anybody could then replace.
-  const headers = { "x-amz-content-sha256": sha256Of(body ?? "") };
+  const headers = { "x-amz-content-sha256": body?.sha256 ?? sha256Of("") };
   const key = { accessKeyId, secretAccessKey: where.secretAccessKey.reveal() };
   return (await new AwsV4Signer({ ...key, service: "s3", region, method, url, headers }).sign()).headers;
 }

@@ -1,57 +1,63 @@
 /**
- * `k0s backup`, which leaves the cluster's keys readable for all and packs every image bundle. So a unit of its own runs it,
- * which sees no bundles, in a folder that is in memory and is mounted only meanwhile.
+ * `k0s backup`, which copies the datastore into its temporary directory and packs every image bundle. So a unit of its own runs
+ * it, which sees no bundles and works in a private directory on the datastore's filesystem.
  */
 import { type AppError, fail } from "../kit/app-error.ts";
 import type { Host } from "../kit/ports.ts";
 import { ok, type Result } from "../kit/result.ts";
-import { failureOf } from "./service/control.ts";
+import { K0S_DATA } from "./paths.ts";
 
-export const BACKUP_FOLDER = "/run/corium/backup";
-export const BACKUP_MOUNT = "run-corium-backup.mount";
 export const BACKUP_UNIT = "corium-k0s-backup.service";
 
-const DATASTORES = { "etcd-snapshot.db": "etcd", "kine-state-backup.db": "sqlite" } as const;
-const NEEDED = ["pki/ca.crt", "pki/ca.key", "k0s.yaml"];
-const LIST_TIMEOUT_MS = 300_000;
+/**
+ * The unit reaches the staging directory through this symbolic link. If its temporary directory had `/var/lib/k0s` in its path,
+ * k0s would archive the datastore under that path, where `k0s restore` does not look for it.
+ */
+export const STAGING_LINK = "/run/corium/backup";
 
-export interface K0sBackup {
-  readonly archive: Uint8Array;
-  readonly datastore: "etcd" | "sqlite";
+/** The unit's standard output, in the staging directory. */
+export const K0S_ARCHIVE_NAME = "k0s.tar.gz";
+
+const DATASTORE_FILES = { etcd: ["etcd/member/snap/db"], sqlite: ["db/state.db", "db/state.db-wal"] } as const;
+
+export type Datastore = keyof typeof DATASTORE_FILES;
+
+/** Returns the staging directory that is on the same filesystem as the datastore. */
+export function stagingDirectory(datastore: Datastore, mountPoints: readonly string[]): string {
+  const own = `${K0S_DATA}/${datastore === "etcd" ? "etcd" : "db"}`;
+  return `${mountPoints.includes(own) ? own : K0S_DATA}/backup-staging`;
 }
 
-/** Erases the folder, and ends a run that a killed program has left behind. */
-export const closeBackupFolder = (host: Host): Promise<Result<void, AppError>> => host.systemd.stop(BACKUP_MOUNT);
+/** Returns the size of the datastore's files, which k0s's copy does not exceed. */
+export async function readDatastoreBytes({ files }: Host, datastore: Datastore): Promise<Result<number, AppError>> {
+  let sizeBytes = 0;
+  for (const name of DATASTORE_FILES[datastore]) {
+    const stat = await files.stat(`${K0S_DATA}/${name}`);
+    if (!stat.ok) return stat;
+    sizeBytes += stat.value?.sizeBytes ?? 0;
+  }
+  return ok(sizeBytes);
+}
 
-/** The folder stays mounted, whatever comes of it. */
-export async function takeK0sBackup(host: Host, maxBytes: number): Promise<Result<K0sBackup, AppError>> {
-  const closed = await closeBackupFolder(host);
-  if (!closed.ok) return closed;
+/** Removes a staging directory, and first stops a run that a killed program has left behind. */
+export async function removeStaging(host: Host, directory: string): Promise<Result<void, AppError>> {
+  const found = await host.files.stat(directory);
+  if (found.ok && found.value === null) return ok(undefined);
+  const stopped = await host.systemd.stop(BACKUP_UNIT);
+  await host.systemd.resetFailed(BACKUP_UNIT);
+  const removed = await host.files.remove(directory, { recursive: true });
+  return stopped.ok ? removed : stopped;
+}
+
+/** Returns the path of k0s's archive. The caller removes the directory, whatever the result. */
+export async function takeK0sBackup(host: Host, directory: string): Promise<Result<string, AppError>> {
+  const made = await host.files.mkdir(directory, { mode: 0o700 });
+  const linked = made.ok ? await host.files.symlink(directory, STAGING_LINK) : made;
+  if (!linked.ok) return linked;
   const ran = await host.systemd.start(BACKUP_UNIT);
-  if (!ran.ok) {
-    // The failure is the operation's to tell, and the unit is not to stay failed beside it.
-    await host.systemd.resetFailed(BACKUP_UNIT);
-    return fail("k0s-backup", `k0s backup failed: ${(await lastError(host)) ?? ran.error.message}`);
-  }
-  const names = await host.files.list(BACKUP_FOLDER);
-  if (!names.ok) return names;
-  const name = names.value.find((each) => /^k0s_backup_.*\.tar\.gz$/.test(each));
-  if (name === undefined) return fail("k0s-backup", "k0s backup wrote no archive");
-  const path = `${BACKUP_FOLDER}/${name}`;
-  const archive = await host.files.read(path, { maxBytes });
-  if (!archive.ok && archive.error.code === "EFBIG") {
-    return fail("backup-too-large", `a backup has at most ${maxBytes} bytes, and k0s's part of this one has more`);
-  }
-  if (!archive.ok) return archive;
-  const listed = await host.exec({ argv: ["tar", "-tzf", path], timeoutMs: LIST_TIMEOUT_MS });
-  if (listed.exitCode !== 0) return fail("k0s-backup", `k0s's archive can't be read: ${failureOf(listed)}`);
-  const members = listed.stdout.split("\n").map((line) => line.replace(/^\.?\//, ""));
-  // k0s leaves any other database out, with a mere warning.
-  const datastore = Object.entries(DATASTORES).find(([member]) => members.includes(member))?.[1];
-  if (datastore === undefined) return fail("k0s-backup", "k0s's archive holds no datastore: neither etcd nor SQLite");
-  const missing = NEEDED.find((member) => !members.includes(member));
-  if (missing !== undefined) return fail("k0s-backup", `k0s's archive holds no ${missing}`);
-  return ok({ archive: archive.value, datastore });
+  await host.files.remove(STAGING_LINK);
+  if (ran.ok) return ok(`${directory}/${K0S_ARCHIVE_NAME}`);
+  return fail("k0s-backup", `k0s backup failed: ${(await lastError(host)) ?? ran.error.message}`);
 }
 
 /** What k0s or systemd said of the last run. */

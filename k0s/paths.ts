@@ -23,3 +23,12 @@ export const unitWant = (unit: K0sUnit): string => `${UNIT_FOLDER}/multi-user.ta
 /** The copy of k0s.yaml that k0s checks. In RAM and gone afterwards: it holds the secrets. */
 export const VALIDATED_FILE = "/run/corium/k0s-validate.yaml";
 export const VALIDATE_ARGS = ["config", "validate", "--config", VALIDATED_FILE] as const;
+
+/** `k0s restore` unpacks its archive here. */
+export const RESTORE_STAGING = `${K0S_DATA}/restore-staging`;
+
+/** `k0s backup` copies the datastore here: into the first, unless the datastore's own directory is a mount point. */
+export const BACKUP_STAGING = [K0S_DATA, `${K0S_DATA}/etcd`, `${K0S_DATA}/db`].map((path) => `${path}/backup-staging`);
+
+/** These hold plaintext while a backup or restore runs. corium-remove-staging.service names them too. */
+export const STAGING_DIRECTORIES = [RESTORE_STAGING, ...BACKUP_STAGING];

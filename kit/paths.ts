@@ -110,6 +110,9 @@ export const UPGRADE_FOLDER = "/var/corium/upgrade";
 /** On the data partition: image bundles that came before the first boot, when the folder of k0s may still get a disk of its own. */
 export const WAITING_IMAGES = "/var/corium/waiting-images";
 
+/** On the data partition: a backup that was uploaded for a restore, encrypted with a key that is held in memory only. */
+export const RESTORE_UPLOADS = "/var/corium/restore";
+
 /** Certificates of the site, PEM: trusted beside the system's for secrets, releases and the bucket of backups. Kept over boots. */
 export const SITE_AUTHORITY = "/etc/corium/site-ca.pem";
 

@@ -3,14 +3,15 @@
  * tests and the dry run have other implementations. Nothing else in the program reaches outside.
  */
 import type { AppError } from "./app-error.ts";
+import type { ByteRange, ByteStream, Payload } from "./byte-stream.ts";
 import type { Result } from "./result.ts";
 import type { Secret } from "./secret.ts";
 
 export interface ExecRequest {
   /** Program and arguments; never a shell line, never a secret. */
   readonly argv: readonly string[];
-  /** The only way a secret reaches a program. */
-  readonly stdin?: string | Uint8Array | Secret;
+  /** The only way a secret reaches a program. If a stream fails, the program's input ends there. */
+  readonly stdin?: string | Uint8Array | Secret | ByteStream;
   /** TERM to the process group after this long, KILL two seconds later. Default 60 000. */
   readonly timeoutMs?: number;
   readonly env?: Readonly<Record<string, string>>;
@@ -59,7 +60,14 @@ export interface WriteOptions {
 export interface Files {
   read(path: string, options?: { readonly maxBytes?: number }): Promise<Result<Uint8Array, AppError>>;
   readText(path: string, options?: { readonly maxBytes?: number }): Promise<Result<string, AppError>>;
-  write(path: string, content: string | Uint8Array, options: WriteOptions): Promise<Result<void, AppError>>;
+  /** Reads a file of any size, or a part of it. The file is opened when the first chunk is requested. */
+  readChunks(path: string, range?: ByteRange): ByteStream;
+  /** If a stream fails, nothing is written and its error is returned. */
+  write(
+    path: string,
+    content: string | Uint8Array | ByteStream,
+    options: WriteOptions,
+  ): Promise<Result<void, AppError>>;
   /** Absent is fine. Folders only with `recursive`. */
   remove(path: string, options?: { readonly recursive?: boolean }): Promise<Result<void, AppError>>;
   rename(from: string, to: string): Promise<Result<void, AppError>>;
@@ -95,8 +103,8 @@ export interface Bucket {
     prefix: string,
     timeoutMs: number,
   ): Promise<Result<readonly { readonly key: string; readonly sizeBytes: number }[], AppError>>;
-  put(key: string, bytes: Uint8Array, timeoutMs: number): Promise<Result<void, AppError>>;
-  get(key: string, maxBytes: number, timeoutMs: number): Promise<Result<Uint8Array, AppError>>;
+  put(key: string, payload: Payload, timeoutMs: number): Promise<Result<void, AppError>>;
+  get(key: string, timeoutMs: number): ByteStream;
   remove(key: string, timeoutMs: number): Promise<Result<void, AppError>>;
 }
 

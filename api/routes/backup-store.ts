@@ -1,15 +1,17 @@
 /** All that another node may do here, if the document names it among `backupStore.senders`. */
 import { STORE_PATH } from "../../contract/backup.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
+import { type AppError, appError, fail } from "../../kit/app-error.ts";
+import { type ByteStream, StreamError } from "../../kit/byte-stream.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { giveBack, hasStore, judgeName, noTransfers, receive, senderPlace } from "../../supervisor/backup/store.ts";
 import type { Transfers, Visit } from "../../supervisor/backup/store.ts";
 import type { Wire } from "../http-server.ts";
 import type { Answer } from "../outgoing.ts";
-import { type FailureStatus, file, json, problem, type Problem, sentence } from "../problem.ts";
+import { type FailureStatus, json, problem, type Problem, sentence } from "../problem.ts";
 import type { SenderContext, SenderRoute } from "../route.ts";
 import { runningDocument } from "../controller.ts";
 import type { ApiServices } from "../services.ts";
+import { streamedFile } from "../streamed-file.ts";
 
 export const SENDER_ROUTES: readonly SenderRoute[] = [
   {
@@ -29,11 +31,11 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     path: `${STORE_PATH}/:name`,
     role: "sender",
     summary: "keep one more of them",
-    bytes: "a backup of at most 256 MiB, with Content-Length",
+    bytes: "a backup of at most 5 GiB, with Content-Length",
     run: visiting(async (visit, name, { header, wire }) => {
       const sizeBytes = Number(header("content-length"));
       if (!(sizeBytes > 0)) return fail("body", "say by Content-Length how large the backup is");
-      const kept = await receive(visit, { name, sizeBytes }, () => readWhole(wire, sizeBytes));
+      const kept = await receive(visit, name, { sizeBytes, chunks: readBackup(wire, sizeBytes) });
       return kept.ok ? ok(json(200, { name, sizeBytes })) : kept;
     }),
   },
@@ -46,7 +48,7 @@ export const SENDER_ROUTES: readonly SenderRoute[] = [
     refuses: { 404: "there is no such backup" },
     run: visiting(async (visit, name, { wire }) => {
       const bytes = await giveBack(visit, name, wire.signal());
-      return bytes.ok ? ok(file(bytes.value)) : bytes;
+      return bytes.ok ? ok(streamedFile(bytes.value)) : bytes;
     }),
   },
   {
@@ -98,14 +100,32 @@ function visiting<A extends Answer<unknown, unknown>>(
   };
 }
 
-async function readWhole(wire: Wire, sizeBytes: number): Promise<Result<Uint8Array, AppError>> {
-  const bytes = new Uint8Array(sizeBytes);
-  let filled = 0;
-  const read = await wire.readBytes(sizeBytes, async (piece) => {
-    bytes.set(piece, filled);
-    filled += piece.length;
-    return true;
-  });
-  if (!read.ok || filled < sizeBytes) return fail("body", "the backup did not arrive whole");
-  return wire.recheck().kind === "sender" ? ok(bytes) : fail("not-a-sender", "this sender was taken out meanwhile");
+/** Yields the request's body no faster than it is consumed, and fails unless all of it came from a sender that is still allowed. */
+async function* readBackup(wire: Wire, sizeBytes: number): ByteStream {
+  let arrival = Promise.withResolvers<Uint8Array | undefined>();
+  let demand = Promise.withResolvers<boolean>();
+  let receivedBytes = 0;
+  const reading = wire
+    .readBytes(sizeBytes, (chunk) => {
+      arrival.resolve(chunk);
+      return demand.promise;
+    })
+    .finally(() => arrival.resolve(undefined));
+  try {
+    for (let chunk = await arrival.promise; chunk !== undefined; chunk = await arrival.promise) {
+      receivedBytes += chunk.length;
+      yield chunk;
+      const waiting = demand;
+      [arrival, demand] = [Promise.withResolvers(), Promise.withResolvers()];
+      waiting.resolve(true);
+    }
+  } finally {
+    demand.resolve(false);
+  }
+  if (!(await reading).ok || receivedBytes < sizeBytes) {
+    throw new StreamError(appError("body", "the backup did not arrive whole"));
+  }
+  if (wire.recheck().kind !== "sender") {
+    throw new StreamError(appError("not-a-sender", "this sender was taken out meanwhile"));
+  }
 }

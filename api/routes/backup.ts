@@ -10,11 +10,12 @@ import { beginBackup } from "../../supervisor/backup/operation.ts";
 import { hasStore } from "../../supervisor/backup/store.ts";
 import { listBackups, readStored } from "../../supervisor/backup/stored.ts";
 import { onController, runningDocument } from "../controller.ts";
-import { file, json, problem, type Problem, sentence } from "../problem.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { SMALL_BODY_BYTES, withBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
+import { streamedFile } from "../streamed-file.ts";
 
 export const recipientsSchema = z
   .array(z.string().refine(isRecipient, "wanted a public key of age, `age1…`"))
@@ -111,6 +112,6 @@ async function send({ services, params, query }: RouteContext): Promise<Reply<"g
   const node = keeping(services);
   if (!node.ok) return node.error;
   const read = await readStored(...node.value, params["name"] ?? "", query.get("sender") ?? undefined);
-  if (read.ok) return file(read.value);
+  if (read.ok) return streamedFile(read.value);
   return problem(read.error.code === "no-backup" ? 404 : 503, sentence(read.error), { reason: read.error.code });
 }

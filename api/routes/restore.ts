@@ -1,4 +1,4 @@
-/** Restoring a backup. cctl opens it with the operator's key and sends what is in it, which the node keeps in memory. */
+/** Restoring a backup. cctl opens it with the operator's key and sends what is in it in chunks. */
 import { z } from "zod";
 
 import type { RestoreAnswer, UploadAnswer } from "../../contract/restore.ts";
@@ -36,7 +36,7 @@ export const RESTORE_ROUTES: readonly Route[] = [
     method: "PUT",
     path: "/v1/restore/backup",
     role: "admin",
-    summary: "a piece of the backup to restore; the node keeps it in memory for half an hour",
+    summary: "a piece of the backup to restore; the node keeps it for half an hour",
     query: [
       {
         name: "offset",
@@ -79,7 +79,7 @@ async function receive({ services, query, wire }: RouteContext): Promise<Reply<"
   const chunks: Uint8Array[] = [];
   const read = await wire.readBytes(PIECE_BYTES, async (chunk) => chunks.push(chunk) > 0);
   if (!read.ok) return bodyRefusal(read.error, PIECE_BYTES);
-  const added = services.restore.upload.add(Number(offset), Buffer.concat(chunks));
+  const added = await services.restore.upload.add(Number(offset), Buffer.concat(chunks));
   return added.ok ? json(200, { receivedBytes: added.value } satisfies UploadAnswer) : refused(added.error);
 }
 
@@ -95,9 +95,9 @@ async function restore({
   if (!dryRun.ok) return dryRun.error;
   const ports = services.restore;
   if (ports === undefined) return live();
-  const plain = ports.upload.whole(body.sha256);
-  if (!plain.ok) return refused(plain.error);
-  const planned = await planRestore(ports, plain.value, body.document);
+  const uploaded = ports.upload.whole(body.sha256);
+  if (!uploaded.ok) return refused(uploaded.error);
+  const planned = await planRestore(ports, uploaded.value, body.document);
   if (!planned.ok) return refused(planned.error);
   const answer = describeRestore(planned.value);
   if (answer.onto === "first-boot") {
@@ -110,7 +110,8 @@ async function restore({
   if (!alone.ok) return refused(alone.error);
   const busy = await refuseBusy(services);
   if (busy !== undefined) return busy;
-  ports.upload.forget();
+  const accepted = await uploaded.value.accept();
+  if (!accepted.ok) return refused(accepted.error);
   note(`the backup of ${answer.backup.hostname} from ${answer.backup.at}`);
   const restoring: RestoreAnswer = { status: "restoring", ...answer };
   if (answer.onto === "first-boot") {

@@ -2,6 +2,7 @@
 import { K0S_STACKS } from "../../config/names.ts";
 import { K0S_CONFIG, shownK0s } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
+import { parseJson } from "../../kit/json.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { inTurn } from "./in-turn.ts";
 import type { Executors } from "../../kit/step.ts";
@@ -11,19 +12,24 @@ import { archiveFor } from "./archive.ts";
 import { forgetFormer, refuseAnswering, whoAnswers } from "./former.ts";
 import type { RestoreStep } from "./plan.ts";
 import { keepEntries, removeStacksExcept } from "./stacks.ts";
+import { ACCEPTED, readStaged, stagedSchema } from "./staged.ts";
 import { commit, discard, setAside, type Swap, unpack, workFolder } from "./swap.ts";
 
-/** Where the API leaves k0s's part of the backup for bootstrap. It is in RAM, since the keys in it are readable. */
-export const givenArchive = (paths: Swap["paths"]): string => `${workFolder(paths)}/k0s.tar.gz`;
+/** Where the API tells bootstrap which part of the staged backup is k0s's. The file is in RAM, since it holds the key. */
+export const givenArchive = (paths: Swap["paths"]): string => `${workFolder(paths)}/k0s.json`;
 
 /** Asked before the first step too: without its backup the machine must neither wipe disks nor found a cluster. */
 export async function refuseLostBackup({ host, paths, state }: Restoring): Promise<Result<void, AppError>> {
   if (readRestored(state.meta)?.firstBoot?.isUnpacked !== false) return ok(undefined);
   const found = await host.files.stat(givenArchive(paths));
   if (!found.ok || found.value !== null) return found.ok ? ok(undefined) : found;
-  return fail("backup-gone", "the machine was restarted before the backup was restored, which it kept in memory only", {
-    hint: "`cctl restore` it again; to found a new cluster instead, `cctl reset` it first",
-  });
+  return fail(
+    "backup-gone",
+    "the machine was restarted before the backup was restored, and kept its key in memory only",
+    {
+      hint: "`cctl restore` it again; to found a new cluster instead, `cctl reset` it first",
+    },
+  );
 }
 
 export interface Restoring extends Swap {
@@ -41,16 +47,16 @@ export function restoreExecutors(restoring: Restoring, warn: (message: string) =
         // Once more: those behind an overlay can be asked only now.
         const alone = refuseAnswering(await whoAnswers(host, restored));
         if (!alone.ok) return alone;
-        const given = await host.files.read(givenArchive(paths));
+        const given = await host.files.readText(givenArchive(paths));
         if (!given.ok) return given;
+        const k0s = readStaged(host.files, ACCEPTED, stagedSchema.parse(parseJson(given.value)));
         const config = await host.files.read(K0S_CONFIG);
         if (!config.ok) return config;
-        const archive = await archiveFor(given.value, config.value, keepEntries(K0S_STACKS));
-        if (!archive.ok) return archive;
+        const archive = archiveFor(k0s, config.value, keepEntries(K0S_STACKS));
         const unpacked = await inTurn([
           () => setAside(restoring),
           () => removeStacksExcept(host.files, stacks),
-          () => unpack(restoring, archive.value),
+          () => unpack(restoring, archive),
         ]);
         if (!unpacked.ok) return unpacked;
         recordRestored(state.meta, { ...restored, firstBoot: { ...restored.firstBoot, isUnpacked: true } });
@@ -68,6 +74,7 @@ export function restoreExecutors(restoring: Restoring, warn: (message: string) =
         const tidied = await inTurn([
           () => commit(restoring),
           () => discard(restoring),
+          () => host.files.remove(ACCEPTED),
           () => host.files.remove(workFolder(paths), { recursive: true }),
         ]);
         isTidy = tidied.ok;

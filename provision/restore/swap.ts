@@ -9,9 +9,10 @@
  * While the data in its place may be less than whole a file holds k0s back, at every boot.
  */
 import { callK0s } from "../../k0s/call.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA, RESTORE_STAGING } from "../../k0s/paths.ts";
 import { failureOf, isUp, service } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
+import { type ByteStream, streamFailure } from "../../kit/byte-stream.ts";
 import type { Paths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
@@ -37,7 +38,7 @@ type Done = Promise<Result<void, AppError>>;
 /** k0s's unit has it as a condition (iso/rootfs). */
 export const holdPath = ({ stateDir }: Swap["paths"]): string => `${stateDir}/state/restore-open`;
 
-/** In RAM: k0s unpacks the keys into its temporary folder, and leaves them there when it refuses. */
+/** In RAM: it holds the key of the staged backup for a first boot. */
 export const workFolder = ({ runDir }: Swap["paths"]): string => `${runDir}/restore`;
 
 async function isThere({ files }: Host, path: string): Promise<Result<boolean, AppError>> {
@@ -122,18 +123,29 @@ export async function setAside(swap: Swap): Done {
 }
 
 /** After `setAside`; k0s may be started when it returns. `archive` is what `archiveFor` made. */
-export async function unpack(swap: Swap, archive: Uint8Array): Done {
-  const { host, paths } = swap;
-  const folder = `${workFolder(paths)}/k0s`;
+export async function unpack(swap: Swap, archive: ByteStream): Done {
+  const { host } = swap;
+  // k0s would report an archive that fails only as one that ends too early.
+  let failure: Awaited<Done> | undefined;
+  async function* stdin(): ByteStream {
+    try {
+      yield* archive;
+    } catch (thrown) {
+      failure = streamFailure(thrown);
+    }
+  }
   const restored = await inTurn([
-    () => host.files.mkdir(folder, PRIVATE),
+    () => erase(host, RESTORE_STAGING),
+    () => host.files.mkdir(RESTORE_STAGING, PRIVATE),
     async () => {
-      const args = ["restore", "-", "--config-out", `${folder}/k0s.yaml`];
-      const ran = await callK0s(host, args, { stdin: archive, env: { TMPDIR: folder }, timeoutMs: RESTORE_TIMEOUT_MS });
-      return ran.exitCode === 0 ? ok(undefined) : fail("k0s-restore", `k0s restore: ${failureOf(ran)}`);
+      // k0s unpacks the datastore and the keys into its temporary directory, and leaves them there when it refuses.
+      const env = { TMPDIR: RESTORE_STAGING };
+      const args = ["restore", "-", "--config-out", `${RESTORE_STAGING}/k0s.yaml`];
+      const ran = await callK0s(host, args, { stdin: stdin(), env, timeoutMs: RESTORE_TIMEOUT_MS });
+      return failure ?? (ran.exitCode === 0 ? ok(undefined) : fail("k0s-restore", `k0s restore: ${failureOf(ran)}`));
     },
   ]);
-  const erased = await erase(host, folder);
+  const erased = await erase(host, RESTORE_STAGING);
   return inTurn([() => restored, () => erased, () => sync(host), () => release(swap)]);
 }
 
@@ -150,4 +162,4 @@ export const discard = ({ host }: Swap): Done => erase(host, SPENT);
 
 /** From any point before `commit` to the old data, with k0s stopped and free to start. */
 export const putBack = (swap: Swap): Done =>
-  inTurn([() => hold(swap), () => moveBack(swap), () => erase(swap.host, workFolder(swap.paths)), () => release(swap)]);
+  inTurn([() => hold(swap), () => moveBack(swap), () => erase(swap.host, RESTORE_STAGING), () => release(swap)]);

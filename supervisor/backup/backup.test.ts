@@ -1,18 +1,18 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { openBackup } from "../../backup/archive.ts";
 import { EXAMPLE_RECIPIENT } from "../../config/age-key.ts";
 import { realRandom } from "../../host/random.ts";
-import { BACKUP_FOLDER, BACKUP_UNIT } from "../../k0s/backup.ts";
+import { BACKUP_UNIT } from "../../k0s/backup.ts";
 import { formatError } from "../../kit/app-error.ts";
 import { SITE_AUTHORITY } from "../../kit/paths.ts";
 import { mintServer } from "../../test/support/mint-server.ts";
 import type { KeyPair } from "../../pki/model.ts";
 import { beginRun } from "../../state/runner.ts";
-import { backupNode, CLEAR, DAY_MS, type FakeBackups } from "../../test/support/fake-backups.ts";
+import { archiveOf, backupNode, CLEAR, DAY_MS, type FakeBackups } from "../../test/support/fake-backups.ts";
 import { S3_KEY, type S3Server, startS3 } from "../../test/support/s3-server.ts";
-import { operatorKey } from "../../test/support/sample-backup.ts";
+import { openSample, operatorKey } from "../../test/support/sample-backup.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { documentReader } from "../node/known-document.ts";
+import { removeLeftovers } from "./leftovers.ts";
 import { makeBackup } from "./make.ts";
 import { ASKED_FOLDER } from "./model.ts";
 import { PATIENCE_MS, runScheduled } from "./operation.ts";
@@ -31,7 +31,7 @@ const later = ({ host }: FakeBackups, ms: number): void => host.setNow(host.cloc
 async function nextRun(node: FakeBackups): Promise<string> {
   later(node, DAY_MS);
   const ran = await runScheduled(node.ports, new AbortController().signal);
-  expect(node.host.paths(BACKUP_FOLDER)).toEqual([]);
+  expect(node.host.paths().filter((path) => path.includes("backup-staging"))).toEqual([]);
   return ran.ok ? "good" : formatError(ran.error);
 }
 
@@ -42,7 +42,7 @@ const standing = ({ ports }: FakeBackups) => standingReader(ports)(documentReade
 
 async function opened({ host }: FakeBackups, folder = FOLDER) {
   const [name = ""] = host.paths(folder);
-  const backup = await openBackup({ name, bytes: host.node(name)?.content ?? new Uint8Array() }, ann.key);
+  const backup = await openSample({ name, bytes: host.node(name)?.content ?? new Uint8Array() }, ann.key);
   if (!backup.ok) throw new Error(backup.error.message);
   return backup.value;
 }
@@ -66,7 +66,7 @@ describe("a scheduled backup", () => {
       datastore: "sqlite",
       controllers: [{ name: "n1", address: "192.0.2.11", isSelf: true }],
     });
-    expect([Buffer.from(k0s).toString(), document]).toEqual([node.archive, expect.stringContaining("role: single")]);
+    expect([k0s, document]).toEqual([archiveOf(node), expect.stringContaining("role: single")]);
     expect(files.map(({ path }) => path)).toEqual(["/etc/corium/secrets/registry", "/var/lib/corium/api/server.key"]);
     const readable = node.host.paths().filter((path) => node.host.text(path)?.includes(CLEAR));
     expect(readable).toEqual(["/var/lib/corium/etc/corium/secrets/registry"]);
@@ -95,7 +95,7 @@ describe("a scheduled backup", () => {
 
   test("of etcd names its members", async () => {
     const node = nodeWith(undefined, "controller");
-    node.archive = node.archive.replace("kine-state-backup", "etcd-snapshot");
+    node.members.set("etcd-snapshot.db", CLEAR).delete("kine-state-backup.db");
     await nextRun(node);
     const controllers = [{ name: "n1", address: "n1", isSelf: true }];
     expect((await opened(node)).manifest).toMatchObject({ datastore: "etcd", controllers });
@@ -106,18 +106,52 @@ describe("a scheduled backup", () => {
     ["pki/ca.key", "holds no pki/ca.key"],
   ])("without %s is none, though k0s said nothing", async (member, said) => {
     const node = nodeWith();
-    node.archive = node.archive.replace(`${member}\n`, "");
+    node.members.delete(member);
     expect(await nextRun(node)).toContain(said);
     expect(days(node)).toEqual([]);
   });
 
-  test("is not encrypted at the cost of the pods' memory", async () => {
+  test("fails when its archive has a path that a restore would refuse", async () => {
     const node = nodeWith();
-    node.archive += "x".repeat(1024 * 1024);
-    node.host.put("/proc/meminfo", "MemTotal: 9000000 kB\nMemAvailable:    4096 kB\n");
-    expect(await nextRun(node)).toBe("encrypting it takes 5.0 MiB of memory, and the node has 4 MiB to spare");
-    node.host.put("/proc/meminfo", "MemAvailable:    6144 kB\n");
+    node.members.set("pki/../../etc/passwd", "x");
+    expect([await nextRun(node), days(node)]).toEqual([expect.stringContaining("a path that leads outside"), []]);
+  });
+
+  test("does not begin when staging could fill the datastore's filesystem", async () => {
+    let freeBytes = 2 ** 30 + 1999;
+    const document = `role: single\nbackup: {enabled: true, recipients: [${ann.recipient}]}\n`;
+    const node = backupNode(document, { freeBytes: () => freeBytes });
+    node.host.put("/var/lib/k0s/db/state.db", new Uint8Array(1000));
+    expect(await nextRun(node)).toMatch(/^making the backup takes up to .* in \/var\/lib\/k0s, where/);
+    expect(node.host.calls).not.toContain(`systemd.start ${BACKUP_UNIT}`);
+    freeBytes += 1;
     expect(await nextRun(node)).toBe("good");
+  });
+
+  test.each(["/var/lib/k0s", "/var/lib/k0s/db"])(
+    "stages plaintext only on the datastore's disk at %s",
+    async (point) => {
+      const document = `role: single\n${DISK.replace("/srv/data", point)}backup: {enabled: true, recipients: [${ann.recipient}]}\n`;
+      const seen = new Set<string>();
+      const node: FakeBackups = backupNode(document, {
+        onCall: () => node.host.paths().forEach((path) => node.host.text(path)?.includes(CLEAR) && seen.add(path)),
+      });
+      expect(await nextRun(node)).toBe("good");
+      expect([...seen].slice(1)).toEqual(["k0s.tar.gz", "corium.db"].map((name) => `${point}/backup-staging/${name}`));
+    },
+  );
+
+  test("has its staged files left alone while it runs, and removed after it was killed", async () => {
+    const { host, ports } = nodeWith();
+    const path = "/var/lib/k0s/backup-staging/k0s.tar.gz";
+    host.put(path, CLEAR);
+    beginRun(ports, "backup", { kind: "document" });
+    await removeLeftovers(ports);
+    expect(host.text(path)).toBe(CLEAR);
+    const { operations } = ports.state;
+    const abandoned = () => [operations.running() ?? []].flat();
+    await removeLeftovers({ host, state: { ...ports.state, operations: { ...operations, abandoned } } });
+    expect([host.text(path), host.calls.includes(`systemd.stop ${BACKUP_UNIT}`)]).toEqual([undefined, true]);
   });
 
   test("waits for another operation, and fails when that never ends", async () => {
@@ -209,7 +243,9 @@ describe("a folder is not written to", () => {
     if (freeBytes === undefined) node.free.delete(point);
     else node.free.set(point, freeBytes);
     expect(await nextRun(node)).toContain(said);
-    expect(node.host.calls.filter((call) => /^files\.(write|mkdir|remove)/.test(call))).toEqual([]);
+    expect(
+      node.host.calls.filter((call) => /^files\.(write|mkdir|remove)/.test(call) && call.includes(` ${folder}`)),
+    ).toEqual([]);
   });
 });
 

@@ -1,12 +1,15 @@
 /** What goes into a backup, and what the node says of itself in it. */
+import { createHash } from "node:crypto";
+import { inspectK0sArchive } from "../../backup/k0s-archive.ts";
 import type { BackupContent, BackupFacts, NodeFile } from "../../backup/model.ts";
-import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
-import { BACKUP_FOLDER, closeBackupFolder, takeK0sBackup } from "../../k0s/backup.ts";
+import { drain, tap } from "../../backup/stream.ts";
+import { takeK0sBackup } from "../../k0s/backup.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
 import { ownMember, peerAddressOf } from "../../k0s/cluster/members.ts";
 import { readNodes } from "../../k0s/nodes/drain.ts";
 import { readVersion } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
+import { type ByteStream, type Payload, streamFailure } from "../../kit/byte-stream.ts";
 import type { Files } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { isTemporaryName } from "../../kit/temporary.ts";
@@ -26,19 +29,15 @@ type Gathered = Result<{ readonly facts: BackupFacts; readonly content: BackupCo
 const KEY_FOLDERS = ["api", "luks", "ssh"];
 const MAX_FILE_BYTES = 16 * 1024 * 1024;
 
-export async function gather(ports: BackupPorts, maker: Maker): Promise<Gathered> {
-  const gathered = await gatherInFolder(ports, maker);
-  const closed = await closeBackupFolder(ports.host);
-  if (closed.ok || !gathered.ok) return gathered;
-  return fail("backup-folder", `${BACKUP_FOLDER} holds the cluster's keys and stays mounted`, { cause: closed.error });
-}
-
-async function gatherInFolder(ports: BackupPorts, { baseline, ...known }: Maker): Promise<Gathered> {
+/** The large members of the result are files in `staging`. */
+export async function gather(ports: BackupPorts, { baseline, ...known }: Maker, staging: string): Promise<Gathered> {
   const { host, paths, version } = ports;
-  const k0s = await takeK0sBackup(host, MAX_BACKUP_BYTES);
-  if (!k0s.ok) return k0s;
-  const { archive, datastore } = k0s.value;
-  const database = await snapshot(ports);
+  const path = await takeK0sBackup(host, staging);
+  if (!path.ok) return path;
+  const k0s = await measure(host.files, path.value, inspectK0sArchive);
+  if (!k0s.ok) return k0s.error.code === "backup-changed" ? fail("k0s-backup", k0s.error.message) : k0s;
+  const [archive, { datastore }] = k0s.value;
+  const database = await snapshot(ports, `${staging}/corium.db`);
   if (!database.ok) return database;
   const files: NodeFile[] = [];
   const trees = KEY_FOLDERS.map((name) => `${paths.stateDir}/${name}`).map((path) => [path, path] as const);
@@ -71,15 +70,31 @@ async function gatherInFolder(ports: BackupPorts, { baseline, ...known }: Maker)
   });
 }
 
-async function snapshot({ host, state }: BackupPorts): Promise<Result<Uint8Array, AppError>> {
-  const path = `${BACKUP_FOLDER}/corium.db`;
+/** Hashes a file while `consume` reads it. */
+async function measure<T>(
+  files: Files,
+  path: string,
+  consume: (chunks: ByteStream) => Promise<Result<T, AppError>>,
+): Promise<Result<readonly [Payload, T], AppError>> {
+  const hash = createHash("sha256");
+  let sizeBytes = 0;
+  const consumed = await consume(
+    tap(files.readChunks(path), (chunk) => (hash.update(chunk), (sizeBytes += chunk.length))),
+  );
+  if (!consumed.ok) return consumed;
+  const read = (): ByteStream => files.readChunks(path, { offset: 0, sizeBytes });
+  return ok([{ sizeBytes, sha256: hash.digest("hex"), read }, consumed.value]);
+}
+
+async function snapshot({ host, state }: BackupPorts, path: string): Promise<Result<Payload, AppError>> {
   try {
     state.snapshotTo(path);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
     return fail("state", `the database can't be copied: ${thrown.message}`);
   }
-  return host.files.read(path, { maxBytes: MAX_BACKUP_BYTES });
+  const measured = await measure(host.files, path, (chunks) => drain(chunks).then(ok, streamFailure));
+  return measured.ok ? ok(measured.value[0]) : measured;
 }
 
 /** A restore names them as what has to be switched off first, so there is no backup without them. */

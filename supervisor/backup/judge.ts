@@ -1,9 +1,9 @@
-/** Whether a backup has room: in memory, and in a folder. */
+/** Whether a backup has room in a folder. */
 import { formatSize } from "../../disks/describe.ts";
 import type { MountedFilesystem } from "../../disks/mounts.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA, STAGING_DIRECTORIES } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
-import { STATE_FOLDERS, UPGRADE_FOLDER } from "../../kit/paths.ts";
+import { RESTORE_UPLOADS, STATE_FOLDERS, UPGRADE_FOLDER } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
 
 export interface FolderFacts {
@@ -34,6 +34,8 @@ export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppEr
   const taken = [
     ...STATE_FOLDERS.map((name) => `${stateDir}/${name}`),
     UPGRADE_FOLDER,
+    RESTORE_UPLOADS,
+    ...STAGING_DIRECTORIES,
     ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
   ].find((own) => isWithin(folder, own));
   if (taken !== undefined) return fail("backup-folder", `${taken} has another use`, { hint: ELSEWHERE });
@@ -66,20 +68,23 @@ export function judgeRoom(
   });
 }
 
-/** Sealing and reading back hold so many more copies of it at their peak. */
-const COPIES = 5;
-
-export const judgeMemory = (meminfo: string, sizeBytes: number): Result<void, AppError> =>
-  judgeSpare(meminfo, COPIES * sizeBytes, "encrypting it takes");
-
-/** Backups of other nodes that come or go now. Each is there in pieces and as a whole. */
-export const judgeTransfers = (meminfo: string, sizesBytes: readonly number[]): Result<void, AppError> =>
-  judgeSpare(meminfo, 2 * sizesBytes.reduce((sum, size) => sum + size, 0), "the backups on their way take");
-
-/** The daemon is the last process that the kernel ends for want of memory: pods would go first. */
-function judgeSpare(meminfo: string, wantedBytes: number, what: string): Result<void, AppError> {
-  const availableBytes = Number(/^MemAvailable: +(\d+) kB$/m.exec(meminfo)?.[1] ?? Number.POSITIVE_INFINITY) * 1024;
-  if (availableBytes >= wantedBytes) return ok(undefined);
-  const [wanted, available] = [wantedBytes, availableBytes].map(formatSize);
-  return fail("backup-memory", `${what} ${wanted} of memory, and the node has ${available} to spare`);
+/**
+ * Staging holds a copy of the datastore and its archive, and later the archive and the encrypted backup. The archive may be as
+ * large as the datastore. The running datastore shares that filesystem, so staging must never fill it.
+ */
+export function judgeStaging(
+  directory: string,
+  datastoreBytes: number,
+  filesystem: { readonly sizeBytes: number; readonly freeBytes: number },
+): Result<void, AppError> {
+  const reserve = Math.floor(Math.min(filesystem.sizeBytes / 10, GIB));
+  if (filesystem.freeBytes - 2 * datastoreBytes >= reserve) return ok(undefined);
+  const [wanted, free, kept] = [2 * datastoreBytes, filesystem.freeBytes, reserve].map(formatSize);
+  return fail(
+    "backup-room",
+    `making the backup takes up to ${wanted} in ${directory}, where ${free} are free and ${kept} must stay free`,
+    {
+      hint: "free some space on that filesystem",
+    },
+  );
 }

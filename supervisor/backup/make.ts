@@ -1,14 +1,27 @@
 /** One backup: gathered, sealed, and in each place written, read back and judged. Only then do older ones go. */
-import { clusterIdOf, openBackup, sealBackup, type Sealed } from "../../backup/archive.ts";
+import { createHash } from "node:crypto";
+import type { Opener } from "../../backup/age.ts";
+import { clusterIdOf, openBackup, sealBackup } from "../../backup/archive.ts";
+import type { BackupContent, BackupFacts } from "../../backup/model.ts";
 import { backupName, expired } from "../../backup/names.ts";
+import { tap } from "../../backup/stream.ts";
 import { usableRecipients } from "../../config/age-key.ts";
+import { mountPointsOf } from "../../config/mount-points.ts";
+import {
+  type Datastore,
+  K0S_ARCHIVE_NAME,
+  readDatastoreBytes,
+  removeStaging,
+  stagingDirectory,
+} from "../../k0s/backup.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { type AppError, appError, fail, inOneLine } from "../../kit/app-error.ts";
+import type { Payload } from "../../kit/byte-stream.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import type { Run } from "../../state/runner.ts";
 import { documentReader } from "../node/known-document.ts";
 import { gather, type Maker } from "./gather.ts";
-import { judgeMemory } from "./judge.ts";
+import { judgeStaging } from "./judge.ts";
 import { ASKED_FOLDER, ASKED_KEEP, type BackupOrder, type BackupPorts, NO_RECIPIENTS, type Place } from "./model.ts";
 import { askedPlace, scheduledPlaces } from "./places.ts";
 import { recordFailed, recordGood } from "./records.ts";
@@ -18,6 +31,9 @@ export interface BackupPlan {
   readonly maker: Maker;
   readonly recipients: readonly string[];
   readonly places: readonly Place[];
+  readonly datastore: Datastore;
+  /** The directory that holds plaintext while the backup is made. */
+  readonly staging: string;
   readonly keep: number;
   readonly isScheduled: boolean;
 }
@@ -65,11 +81,14 @@ export async function planBackup(ports: BackupPorts, order: BackupOrder): Promis
   const authority = await host.files.readText(`${K0S_DATA}/pki/ca.crt`, { maxBytes: 64 * 1024 });
   if (!authority.ok) return authority;
   const cluster = { name: document.cluster.name, id: clusterIdOf(authority.value) };
+  const datastore = document.storage.type;
   const at = new Date(host.clock.nowMs()).toISOString();
   return ok({
     name: backupName(baseline.hostname, cluster.id, at),
     maker: { at, role, cluster, baseline },
     recipients,
+    datastore,
+    staging: stagingDirectory(datastore, mountPointsOf(document)),
     places: isScheduled ? scheduledPlaces(ports, document) : [askedPlace(ports, document)],
     keep: backup !== undefined && (isScheduled || backup.path === ASKED_FOLDER) ? backup.keep : ASKED_KEEP,
     isScheduled,
@@ -81,11 +100,65 @@ export async function carryOutBackup(
   run: Pick<Run, "step">,
   plan: BackupPlan,
 ): Promise<Result<MadeBackup, AppError>> {
-  const made = await sealAndStore(ports, run, plan);
+  const made = await makeAndCleanUp(ports, run, plan);
   if (!plan.isScheduled) return made;
   if (made.ok) recordGood(ports.state, { name: plan.name, at: plan.maker.at, sizeBytes: made.value.sizeBytes });
   else recordFailed(ports.state, ports.host.clock.nowMs(), inOneLine(made.error));
   return made;
+}
+
+async function makeAndCleanUp(
+  ports: BackupPorts,
+  run: Pick<Run, "step">,
+  plan: BackupPlan,
+): Promise<Result<MadeBackup, AppError>> {
+  const made = await sealAndStore(ports, run, plan).catch(async (thrown: unknown) => {
+    await removeStaging(ports.host, plan.staging);
+    throw thrown;
+  });
+  const removed = await removeStaging(ports.host, plan.staging);
+  if (removed.ok || !made.ok) return made;
+  return fail("backup-folder", `failed to remove ${plan.staging}, which holds the cluster's keys`, {
+    cause: removed.error,
+  });
+}
+
+/** Removes what an interrupted backup left, and checks the free space. */
+async function prepareStaging(
+  { host }: BackupPorts,
+  { staging, datastore }: BackupPlan,
+): Promise<Result<void, AppError>> {
+  const removed = await removeStaging(host, staging);
+  const datastoreBytes = removed.ok ? await readDatastoreBytes(host, datastore) : removed;
+  if (!datastoreBytes.ok) return datastoreBytes;
+  const parent = staging.slice(0, staging.lastIndexOf("/"));
+  const [size, free] = [await host.large.sizeBytes(parent), await host.large.freeBytes(parent)];
+  if (!size.ok) return size;
+  if (!free.ok) return free;
+  return judgeStaging(parent, datastoreBytes.value, { sizeBytes: size.value, freeBytes: free.value });
+}
+
+type SealedFile = Payload & { readonly opener: Opener };
+
+/** Encrypts once, into a file from which every place is served. k0s's archive is removed to free its space. */
+async function sealToFile(
+  { host: { files } }: BackupPorts,
+  { staging, recipients }: BackupPlan,
+  { facts, content }: { readonly facts: BackupFacts; readonly content: BackupContent },
+): Promise<Result<SealedFile, AppError>> {
+  const sealed = await sealBackup(facts, content, recipients);
+  if (!sealed.ok) return sealed;
+  const { sizeBytes, chunks, opener } = sealed.value;
+  const [path, hash] = [`${staging}/backup.tar.age`, createHash("sha256")];
+  const written = await files.write(
+    path,
+    tap(chunks, (chunk) => hash.update(chunk)),
+    { mode: 0o600 },
+  );
+  const removed = written.ok ? await files.remove(`${staging}/${K0S_ARCHIVE_NAME}`) : written;
+  return removed.ok
+    ? ok({ sizeBytes, opener, sha256: hash.digest("hex"), read: () => files.readChunks(path) })
+    : removed;
 }
 
 async function sealAndStore(
@@ -93,14 +166,12 @@ async function sealAndStore(
   run: Pick<Run, "step">,
   plan: BackupPlan,
 ): Promise<Result<MadeBackup, AppError>> {
-  const gathered = await run.step(GATHER, () => gather(ports, plan.maker));
-  if (!gathered.ok) return gathered;
-  const { facts, content } = gathered.value;
-  const sealed = await run.step(SEAL, async () => {
-    const meminfo = await ports.host.files.readText("/proc/meminfo");
-    const fits = judgeMemory(meminfo.ok ? meminfo.value : "", content.k0s.length + content.database.length);
-    return fits.ok ? sealBackup(facts, content, plan.recipients) : fits;
+  const gathered = await run.step(GATHER, async () => {
+    const prepared = await prepareStaging(ports, plan);
+    return prepared.ok ? gather(ports, plan.maker, plan.staging) : prepared;
   });
+  if (!gathered.ok) return gathered;
+  const sealed = await run.step(SEAL, () => sealToFile(ports, plan, gathered.value));
   if (!sealed.ok) return sealed;
   // A place that fails keeps no other from getting it.
   const failures: AppError[] = [];
@@ -110,16 +181,21 @@ async function sealAndStore(
   }
   const [first, ...more] = failures;
   if (first !== undefined) return err({ ...first, details: more.map(inOneLine) });
-  return ok({ name: plan.name, sizeBytes: sealed.value.bytes.length, places: plan.places.map(({ name }) => name) });
+  return ok({ name: plan.name, sizeBytes: sealed.value.sizeBytes, places: plan.places.map(({ name }) => name) });
 }
 
-async function store(place: Place, { name, keep }: BackupPlan, sealed: Sealed): Promise<Result<void, AppError>> {
-  const put = await place.put(name, sealed.bytes);
+/** The codes that say that the file is bad. Any other says that it could not be read. */
+const VERDICTS = ["backup-foreign", "backup-cut", "backup-changed", "backup-key", "backup-too-large"];
+
+async function store(place: Place, { name, keep }: BackupPlan, sealed: SealedFile): Promise<Result<void, AppError>> {
+  const put = await place.put(name, sealed);
   if (!put.ok) return put;
-  const back = await place.get(name);
-  if (!back.ok) return fail("backup-unread", "it was written, and can't be read back", { cause: back.error });
-  const judged = await openBackup({ name: "what was read back", bytes: back.value }, sealed.opener);
+  const chunks = place.get(name, sealed.sizeBytes);
+  const judged = await openBackup({ name: "what was read back", chunks }, sealed.opener);
   if (!judged.ok) {
+    if (!VERDICTS.includes(judged.error.code)) {
+      return fail("backup-unread", "it was written, and can't be read back", { cause: judged.error });
+    }
     // A bad one would take the place of a good one among those that are kept.
     await place.remove(name);
     return fail(judged.error.code, judged.error.message);

@@ -1,5 +1,6 @@
 /** What making a backup works with. */
 import type { AppError } from "../../kit/app-error.ts";
+import type { ByteStream, Payload } from "../../kit/byte-stream.ts";
 import type { Paths } from "../../kit/paths.ts";
 import type { Host, OpenBucket } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
@@ -29,7 +30,10 @@ export const ASKED_KEEP = 3;
 
 /** For places on the network. */
 export const ASK_TIMEOUT_MS = 30_000;
-export const TRANSFER_TIMEOUT_MS = 20 * 60_000;
+
+/** Allows 20 minutes for each 256 MiB or part of it, which a link of 2 Mbit/s manages. */
+export const transferTimeoutMs = (sizeBytes: number): number =>
+  Math.max(1, Math.ceil(sizeBytes / 2 ** 28)) * 20 * 60_000;
 
 /** Where backups are kept. */
 export interface Place {
@@ -40,8 +44,9 @@ export interface Place {
   /** What may be a backup. */
   list(): Promise<Result<readonly { readonly name: string; readonly sizeBytes: number }[], AppError>>;
   /** Whole or not at all. */
-  put(name: string, bytes: Uint8Array): Promise<Result<void, AppError>>;
-  get(name: string): Promise<Result<Uint8Array, AppError>>;
+  put(name: string, backup: Payload): Promise<Result<void, AppError>>;
+  /** `sizeBytes` is the expected size, from which the time limit follows. */
+  get(name: string, sizeBytes: number): ByteStream;
   remove(name: string): Promise<Result<void, AppError>>;
 }
 

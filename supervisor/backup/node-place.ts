@@ -1,7 +1,7 @@
 /** Another node as a place for backups. Each of the two shows the certificate of its API, and knows the other's fingerprint. */
 import { z } from "zod";
-import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
 import { type HttpCall, openConnection } from "../../client/connection.ts";
+import { streamResponse } from "../../client/stream-response.ts";
 import type { Document } from "../../config/document.ts";
 import { STORE_PATH } from "../../contract/backup.ts";
 import { API_PORT } from "../../contract/wire.ts";
@@ -11,7 +11,7 @@ import { parseAddress } from "../../kit/node-address.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { Secret } from "../../kit/secret.ts";
 import { readServerIdentity } from "../node/server-identity.ts";
-import { ASK_TIMEOUT_MS, type BackupPorts, type Place, TRANSFER_TIMEOUT_MS } from "./model.ts";
+import { ASK_TIMEOUT_MS, type BackupPorts, type Place, transferTimeoutMs } from "./model.ts";
 
 type Receiver = NonNullable<NonNullable<Document["backup"]>["receiver"]>;
 type Call = Omit<HttpCall, "idleTimeoutMs">;
@@ -34,21 +34,15 @@ export function nodePlace(ports: BackupPorts, receiver: Receiver): Place {
       const listed = listSchema.safeParse(parseJson(answer.value)).data;
       return listed === undefined ? fail("protocol", "its answer is no list of backups") : ok(listed.backups);
     },
-    put(name, body) {
+    put(name, { sizeBytes, read }) {
       const headers = { "Content-Type": "application/octet-stream" };
-      return change({ method: "PUT", path: `${STORE_PATH}/${name}`, headers, body }, TRANSFER_TIMEOUT_MS);
+      const body = { sizeBytes, chunks: read() };
+      return change({ method: "PUT", path: `${STORE_PATH}/${name}`, headers, body }, transferTimeoutMs(sizeBytes));
     },
-    async get(name) {
-      const pieces: Uint8Array[] = [];
-      let size = 0;
-      const onBytes = (piece: Uint8Array): boolean => {
-        pieces.push(piece);
-        return (size += piece.length) <= MAX_BACKUP_BYTES;
-      };
-      const call = { method: "GET", path: `${STORE_PATH}/${name}`, onBytes } as const;
-      const answer = await ask(ports, receiver, call, TRANSFER_TIMEOUT_MS);
-      return answer.ok ? ok(Buffer.concat(pieces)) : answer;
-    },
+    get: (name, sizeBytes) =>
+      streamResponse((onStream) =>
+        ask(ports, receiver, { method: "GET", path: `${STORE_PATH}/${name}`, onStream }, transferTimeoutMs(sizeBytes)),
+      ),
     remove: (name) => change({ method: "DELETE", path: `${STORE_PATH}/${name}` }, ASK_TIMEOUT_MS),
   };
 }
@@ -89,7 +83,9 @@ async function ask(
     return fail("not-a-sender", "it keeps no backups for this node", { hint });
   }
   const said = refusalSchema.safeParse(parseJson(body)).data?.error.slice(0, 500) ?? "no reason given";
-  return fail("backup-node", `it answers ${status}: ${said}`);
+  // The receiver's own words name its limit. No backup is made that a receiver of this release would find too large.
+  const hint = "the receiver runs an older release with a lower limit; upgrade it";
+  return fail("backup-node", `it answers ${status}: ${said}`, status === 413 ? { hint } : {});
 }
 
 /** The connection's own hints are for somebody who sits at cctl. */

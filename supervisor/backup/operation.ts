@@ -5,6 +5,7 @@ import { type AppError, fail, inOneLine } from "../../kit/app-error.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { Requester } from "../../state/model.ts";
 import { type Begun, beginRun, busyWith, cutOff, runOf } from "../../state/runner.ts";
+import { removeLeftovers } from "./leftovers.ts";
 import { type BackupPlan, carryOutBackup, planBackup, stepsOf } from "./make.ts";
 import type { BackupPorts } from "./model.ts";
 import { recordFailed } from "./records.ts";
@@ -37,6 +38,8 @@ export async function runScheduled(ports: BackupPorts, signal: AbortSignal): Pro
   for (const { id } of cutOff(state).filter(({ kind }) => kind === "backup")) {
     runOf(ports, id).fail("the machine or the program stopped in the middle");
   }
+  // The wait below may take an hour. If this fails, the backup tries again and reports it.
+  await removeLeftovers(ports);
   const isReady = async () => state.operations.running() === undefined && (await whatIsMissing(host)) === undefined;
   const untilMs = host.clock.monotonicMs() + PATIENCE_MS;
   for (;;) {

@@ -1,17 +1,17 @@
 /** The places where backups are kept: folders of the node, a bucket, and another node. */
-import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
 import { parseName } from "../../backup/names.ts";
 import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { inlineSecrets } from "../../config/secrets.ts";
 import { findMounts } from "../../disks/read-inventory.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
+import { type SizedStream, StreamError } from "../../kit/byte-stream.ts";
 import type { Bucket } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { temporaryWriter } from "../../kit/temporary.ts";
 import { resolveSecrets } from "../../provision/gather.ts";
 import { judgeFolder, judgeRoom } from "./judge.ts";
-import { ASK_TIMEOUT_MS, ASKED_FOLDER, type BackupPorts, type Place, TRANSFER_TIMEOUT_MS } from "./model.ts";
+import { ASK_TIMEOUT_MS, ASKED_FOLDER, type BackupPorts, type Place, transferTimeoutMs } from "./model.ts";
 import { nodePlace } from "./node-place.ts";
 import { outboundOf } from "../../provision/outbound/read.ts";
 
@@ -49,8 +49,7 @@ export async function namesIn(
 
 /** `sender`: the other node that it is kept for. */
 export function folderPlace(ports: BackupPorts, document: Document, folder: string, sender?: string): Place {
-  const { host } = ports;
-  const { files } = host;
+  const { files } = ports.host;
   const names = () => namesIn(ports, document, folder);
   return {
     name: folder,
@@ -66,23 +65,39 @@ export function folderPlace(ports: BackupPorts, document: Document, folder: stri
       }
       return ok(found);
     },
-    async put(name, bytes) {
-      const listed = await names();
-      if (!listed.ok) return listed;
-      // Only one backup is written here at a time, so each of these is what a power cut left.
-      for (const half of listed.value.filter(isHalfWritten)) await files.remove(`${folder}/${half}`);
-      const facts = await factsOf(ports, document, folder);
-      const room = judgeRoom({ ...facts, isForOther: sender !== undefined }, bytes.length);
-      if (!room.ok) return room;
-      const path = `${folder}/${name}`;
-      const written = await files.write(path, bytes, { mode: 0o600 });
-      // Drops it from the cache: it is to be read back from the disk.
-      if (written.ok) await host.exec({ argv: ["dd", `if=${path}`, "iflag=nocache", "count=0"] });
-      return written;
-    },
-    get: (name) => files.read(`${folder}/${name}`, { maxBytes: MAX_BACKUP_BYTES }),
+    put: (name, { sizeBytes, read }) => writeToFolder(ports, document, { folder, name }, { sizeBytes, chunks: read() }),
+    get: (name) => files.readChunks(`${folder}/${name}`),
     remove: (name) => files.remove(`${folder}/${name}`),
   };
+}
+
+export interface FolderTarget {
+  readonly folder: string;
+  readonly name: string;
+  /** Present for another node's backup: the space that other senders' uploads in progress may still take. */
+  readonly reservedBytes?: number;
+}
+
+/** Reads the stream only if the backup fits, and writes all of it or nothing. */
+export async function writeToFolder(
+  ports: BackupPorts,
+  document: Document,
+  { folder, name, reservedBytes }: FolderTarget,
+  { sizeBytes, chunks }: SizedStream,
+): Promise<Result<void, AppError>> {
+  const { files, exec } = ports.host;
+  const listed = await namesIn(ports, document, folder);
+  if (!listed.ok) return listed;
+  // Only one backup is written here at a time, so each of these is what a power cut left.
+  for (const half of listed.value.filter(isHalfWritten)) await files.remove(`${folder}/${half}`);
+  const facts = await factsOf(ports, document, folder);
+  const room = judgeRoom({ ...facts, isForOther: reservedBytes !== undefined }, sizeBytes + (reservedBytes ?? 0));
+  if (!room.ok) return room;
+  const path = `${folder}/${name}`;
+  const written = await files.write(path, chunks, { mode: 0o600 });
+  // Drops it from the cache: it is to be read back from the disk.
+  if (written.ok) await exec({ argv: ["dd", `if=${path}`, "iflag=nocache", "count=0"] });
+  return written;
 }
 
 const isHalfWritten = (name: string): boolean =>
@@ -114,8 +129,12 @@ function bucketPlace({ host, openBucket }: BackupPorts, document: Document, s3: 
       if (!listed.ok) return listed;
       return ok(listed.value.map(({ key, sizeBytes }) => ({ name: key.slice(prefix.length), sizeBytes })));
     },
-    put: (name, bytes) => use((bucket) => bucket.put(prefix + name, bytes, TRANSFER_TIMEOUT_MS)),
-    get: (name) => use((bucket) => bucket.get(prefix + name, MAX_BACKUP_BYTES, TRANSFER_TIMEOUT_MS)),
+    put: (name, backup) => use((bucket) => bucket.put(prefix + name, backup, transferTimeoutMs(backup.sizeBytes))),
+    async *get(name, sizeBytes) {
+      const bucket = await (opened ??= open());
+      if (!bucket.ok) throw new StreamError(bucket.error);
+      yield* bucket.value.get(prefix + name, transferTimeoutMs(sizeBytes));
+    },
     remove: (name) => use((bucket) => bucket.remove(prefix + name, ASK_TIMEOUT_MS)),
   };
 }

@@ -4,10 +4,11 @@ import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
 import { parseName } from "../../backup/names.ts";
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
+import type { SizedStream } from "../../kit/byte-stream.ts";
 import { ok, type Result } from "../../kit/result.ts";
-import { judgeTransfers } from "./judge.ts";
+import { startReading } from "./download.ts";
 import type { BackupPorts, Place } from "./model.ts";
-import { folderPlace, namesIn } from "./places.ts";
+import { folderPlace, namesIn, writeToFolder } from "./places.ts";
 
 export type StoreDocument = Document & Required<Pick<Document, "backupStore">>;
 
@@ -36,15 +37,10 @@ export function judgeName(name: string): Result<void, AppError> {
   return fail("backup-name", `wanted a name corium-HOST-CLUSTER-TIME.tar.age of at most ${MAX_NAME_LENGTH} characters`);
 }
 
-/** What the daemon's senders share. */
-export interface Transfers {
-  /** A backup is in memory while it comes or goes: its size, by sender. */
-  readonly held: Map<string, number>;
-  /** One is written at a time, so that each finds the room that the one before has left. */
-  writing: Promise<unknown>;
-}
+/** The senders that have a transfer in progress, each with the disk space that it will take. */
+export type Transfers = Map<string, number>;
 
-export const noTransfers = (): Transfers => ({ held: new Map(), writing: Promise.resolve() });
+export const noTransfers = (): Transfers => new Map();
 
 /** One request's way to a sender's folder. */
 export interface Visit {
@@ -54,30 +50,21 @@ export interface Visit {
   readonly transfers: Transfers;
 }
 
-/** The value lets go of it. */
-async function holdMemory(
-  { ports, sender, transfers: { held } }: Visit,
-  sizeBytes: number,
-): Promise<Result<() => void, AppError>> {
-  if (sizeBytes > MAX_BACKUP_BYTES) return tooLarge(sizeBytes);
-  const meminfo = await ports.host.files.readText("/proc/meminfo");
-  if (held.has(sender)) return fail("busy", "another backup of this sender is on its way; wait for it");
-  const fits = judgeTransfers(meminfo.ok ? meminfo.value : "", [...held.values(), sizeBytes]);
-  if (!fits.ok) return fits;
-  held.set(sender, sizeBytes);
-  return ok(() => void held.delete(sender));
+/** The value ends the transfer. */
+function beginTransfer({ sender, transfers }: Visit, reservedBytes: number): Result<() => void, AppError> {
+  if (transfers.has(sender)) return fail("busy", "another backup of this sender is on its way; wait for it");
+  transfers.set(sender, reservedBytes);
+  return ok(() => void transfers.delete(sender));
 }
 
-/** `read` is called only for one that is welcome, and nothing is written before it has given all of it. */
-export async function receive(
-  visit: Visit,
-  { name, sizeBytes }: { readonly name: string; readonly sizeBytes: number },
-  read: () => Promise<Result<Uint8Array, AppError>>,
-): Promise<Result<void, AppError>> {
+/** The stream is read only if the backup is accepted. */
+export async function receive(visit: Visit, name: string, backup: SizedStream): Promise<Result<void, AppError>> {
   const { ports, document, sender, transfers } = visit;
+  if (backup.sizeBytes > MAX_BACKUP_BYTES) return tooLarge(backup.sizeBytes);
   const place = senderPlace(ports, document, sender);
-  const release = await holdMemory(visit, sizeBytes);
-  if (!release.ok) return release;
+  const reservedBytes = [...transfers.values()].reduce((sum, size) => sum + size, 0);
+  const end = beginTransfer(visit, backup.sizeBytes);
+  if (!end.ok) return end;
   try {
     const listed = await place.list();
     if (!listed.ok) return listed;
@@ -86,29 +73,25 @@ export async function receive(
       const hint = `set backupStore.maxPerSender of the receiver above ${length}, and above the sender's backup.keep`;
       return fail("backup-count", `it has ${length} backups of ${sender}, and takes no more`, { hint });
     }
-    const bytes = await read();
-    if (!bytes.ok) return bytes;
-    const written = transfers.writing.then(() => place.put(name, bytes.value));
-    transfers.writing = written.catch(() => undefined);
-    return await written;
+    return await writeToFolder(ports, document, { folder: place.name, name, reservedBytes }, backup);
   } finally {
-    release.value();
+    end.value();
   }
 }
 
-/** `over`: the answer is sent, or the sender is gone. Until then the backup is in memory. */
-export async function giveBack(visit: Visit, name: string, over: AbortSignal): Promise<Result<Uint8Array, AppError>> {
+/** `over` is aborted when the response is sent or the sender is gone. */
+export async function giveBack(visit: Visit, name: string, over: AbortSignal): Promise<Result<SizedStream, AppError>> {
   const place = senderPlace(visit.ports, visit.document, visit.sender);
   const listed = await place.list();
   if (!listed.ok) return listed;
   const found = listed.value.find((each) => each.name === name);
   if (found === undefined) return fail("no-backup", "there is no backup of that name");
-  const release = await holdMemory(visit, found.sizeBytes);
-  if (!release.ok) return release;
+  const end = beginTransfer(visit, 0);
+  if (!end.ok) return end;
   try {
-    return await place.get(name);
+    return await startReading(place, found);
   } finally {
-    if (over.aborted) release.value();
-    else over.addEventListener("abort", release.value);
+    if (over.aborted) end.value();
+    else over.addEventListener("abort", end.value);
   }
 }

@@ -1,12 +1,12 @@
 /** The backups that the node's places hold. */
-import { tooLarge } from "../../backup/archive.ts";
-import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
 import { parseName } from "../../backup/names.ts";
 import type { Document } from "../../config/document.ts";
 import { isLabel } from "../../config/names.ts";
 import type { BackupsAnswer, StoredBackup } from "../../contract/backup.ts";
 import { type AppError, fail, inOneLine } from "../../kit/app-error.ts";
+import type { SizedStream } from "../../kit/byte-stream.ts";
 import type { Result } from "../../kit/result.ts";
+import { startReading } from "./download.ts";
 import type { BackupPorts, Place } from "./model.ts";
 import { askedPlace, scheduledPlaces } from "./places.ts";
 import { hasStore, senderPlace, senderPlaces } from "./store.ts";
@@ -46,14 +46,14 @@ export async function readStored(
   document: Document,
   name: string,
   sender?: string,
-): Promise<Result<Uint8Array, AppError>> {
+): Promise<Result<SizedStream, AppError>> {
   const details: string[] = [];
   for (const place of placesOf(ports, document, sender)) {
     const { backups, problems } = await lookAt(place);
     details.push(...problems);
     const found = backups.find((each) => each.name === name);
     if (found === undefined) continue;
-    const read = found.sizeBytes > MAX_BACKUP_BYTES ? tooLarge(found.sizeBytes) : await place.get(name);
+    const read = await startReading(place, found);
     if (read.ok) return read;
     details.push(`${place.name}: ${inOneLine(read.error)}`);
   }

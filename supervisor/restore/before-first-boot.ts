@@ -25,7 +25,7 @@ export function stageRestore(ports: RestorePorts, planned: PlannedRestore): Prom
   const secrets = files.filter(({ path }) => isGiven(path) && path !== paths.config);
   return inTurn([
     () => host.files.mkdir(workFolder(paths), { mode: 0o700 }),
-    () => host.files.write(givenArchive(paths), k0s, PRIVATE),
+    () => host.files.write(givenArchive(paths), JSON.stringify(k0s), PRIVATE),
     ...secrets.map((file) => () => give(ports, file)),
     ...(keys.length === 0 ? [] : [() => host.files.mkdir(keyFolder.path, keyFolder)]),
     ...keys.map(

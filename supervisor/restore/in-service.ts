@@ -11,6 +11,7 @@ import { archiveFor } from "../../provision/restore/archive.ts";
 import { forgetFormer } from "../../provision/restore/former.ts";
 import { inTurn } from "../../provision/restore/in-turn.ts";
 import { REPLACED, TIDY, UNPACK } from "../../provision/restore/plan.ts";
+import { ACCEPTED, readStaged, type Staged } from "../../provision/restore/staged.ts";
 import { keepEntries, listEmptyStacks } from "../../provision/restore/stacks.ts";
 import {
   commit,
@@ -45,7 +46,7 @@ interface Node extends Swap {
   readonly state: State;
 }
 
-type Planned = Pick<PlannedRestore, "restored" | "hostname"> & { readonly backup: { readonly k0s: Uint8Array } };
+type Planned = Pick<PlannedRestore, "restored" | "hostname"> & { readonly backup: { readonly k0s: Staged } };
 
 export function beginRestore(node: Node & { readonly version: string }, planned: Planned, requester: Requester): Begun {
   const begun = beginRun(node, "restore", requester, Object.values(STEPS));
@@ -55,11 +56,17 @@ export function beginRestore(node: Node & { readonly version: string }, planned:
 
 async function carryOut(node: Node, run: Run, { backup, restored, hostname }: Planned): Promise<void> {
   const { host, state } = node;
+  // If this fails, the daemon's next start removes the file.
+  const removeStaged = () => host.files.remove(ACCEPTED);
+  const giveUp = async (error: AppError): Promise<void> => {
+    await removeStaged();
+    run.fail(`${formatError(error)}\nnothing was changed`);
+  };
   const stacks = await listEmptyStacks(host.files);
-  if (!stacks.ok) return run.fail(`${formatError(stacks.error)}\nnothing was changed`);
+  if (!stacks.ok) return giveUp(stacks.error);
   const config = await host.files.read(K0S_CONFIG);
-  const archive = config.ok ? await archiveFor(backup.k0s, config.value, keepEntries(stacks.value)) : config;
-  if (!archive.ok) return run.fail(`${formatError(archive.error)}\nnothing was changed`);
+  if (!config.ok) return giveUp(config.error);
+  const archive = archiveFor(readStaged(host.files, ACCEPTED, backup.k0s), config.value, keepEntries(stacks.value));
   const tidy = async (): Promise<Result<void, AppError>> => {
     for (const message of await forgetFormer(host, restored, hostname)) {
       tell(node, { kind: "restore", severity: "warning", message });
@@ -69,13 +76,14 @@ async function carryOut(node: Node, run: Run, { backup, restored, hostname }: Pl
   };
   const done = await inTurn([
     () => run.step(STEPS.aside, () => inTurn([() => setAside(node), () => setHoldAside(node)])),
-    () => run.step(STEPS.unpack, () => unpack(node, archive.value)),
+    () => run.step(STEPS.unpack, () => unpack(node, archive)),
     () =>
       run.step(STEPS.start, () =>
         inTurn([() => start(host), () => waitUntilReady({ host, report: run.report }, { unit: UNIT })]),
       ),
     () => run.step(STEPS.tidy, tidy),
   ]);
+  await removeStaged();
   if (done.ok) return finish(node, run);
   run.report("putting the old data back");
   await takeBack(node, run, done.error);

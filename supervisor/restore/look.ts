@@ -1,8 +1,8 @@
 /** Whether this node can take a backup, and what would become of it. Changes nothing. */
 import { isIP } from "node:net";
-import { unpackBackup, clusterIdOf } from "../../backup/archive.ts";
+import { clusterIdOf, withFileName } from "../../backup/archive.ts";
 import type { Backup, Manifest } from "../../backup/model.ts";
-import { K0S_STACKS } from "../../config/names.ts";
+import { collect } from "../../backup/stream.ts";
 import { secretFields } from "../../config/secrets.ts";
 import { withoutJoin } from "../../config/without-join.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
@@ -12,16 +12,15 @@ import { K0S_DATA } from "../../k0s/paths.ts";
 import { readVersion } from "../../k0s/service/control.ts";
 import type { RecordedAddresses } from "../../kit/addresses.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
+import { streamFailure } from "../../kit/byte-stream.ts";
 import { type Finding, formatFinding, hasErrors } from "../../kit/finding.ts";
 import type { Host } from "../../kit/ports.ts";
 import { err, ok, type Result } from "../../kit/result.ts";
 import { sha256Of } from "../../kit/sha256.ts";
 import { isSameAddress } from "../../provision/addresses.ts";
 import { readNetwork } from "../../provision/gather.ts";
-import { unpackedBytes } from "../../provision/restore/archive.ts";
 import { whoAnswers } from "../../provision/restore/former.ts";
-import { lintRestore } from "../../provision/restore/plan.ts";
-import { keepEntries } from "../../provision/restore/stacks.ts";
+import { isOnDataDisk, lintRestore } from "../../provision/restore/plan.ts";
 import { handoverInImage } from "../../state/image.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { Baseline } from "../../state/model.ts";
@@ -31,22 +30,23 @@ import { documentReader } from "../node/known-document.ts";
 import { readMachine } from "../node/machine.ts";
 import { refuseUnmounted } from "./in-service.ts";
 import type { PlannedRestore, RestorePorts } from "./model.ts";
+import type { Uploaded } from "./upload.ts";
 
 type Former = Restored["former"];
 type Looked = Promise<Result<Omit<PlannedRestore, "backup" | "answering">, AppError>>;
 
-/** `plain`: the archive that the operator's key opened. `given`: a document instead of the backup's. */
+/** `uploaded`: the archive that the operator's key opened. `given`: a document instead of the backup's. */
 export async function planRestore(
   ports: RestorePorts,
-  plain: Uint8Array,
+  uploaded: Uploaded,
   given: string | undefined,
 ): Promise<Result<PlannedRestore, AppError>> {
   const { host, state, version } = ports;
   const k0sVersion = await readVersion(host);
   if (!k0sVersion.ok) return k0sVersion;
   const reader = { release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 };
-  const opened = unpackBackup(plain, reader);
-  if (!opened.ok) return err({ ...opened.error, message: `the backup ${opened.error.message}` });
+  const opened = await uploaded.unpack(reader);
+  if (!opened.ok) return err(withFileName("the backup", opened.error));
   const backup = opened.value;
   const baseline = state.baseline.get();
   if (baseline !== undefined && given !== undefined) {
@@ -55,12 +55,15 @@ export async function planRestore(
     });
   }
   const looked = await (baseline === undefined
-    ? lookBeforeFirstBoot(ports, backup, given ?? backup.document)
+    ? lookBeforeFirstBoot(ports, backup, uploaded, given ?? backup.document)
     : lookInService(ports, backup, baseline));
   if (!looked.ok) return looked;
-  const room = await refuseNoRoom(ports, backup, baseline !== undefined);
+  // Before a first boot, a data disk for k0s is not mounted yet.
+  const isMeasurable = baseline !== undefined || !isOnDataDisk(looked.value.document);
+  const room = isMeasurable ? await refuseNoRoom(ports, backup) : ok(undefined);
   if (!room.ok) return room;
-  return ok({ ...looked.value, backup, answering: await whoAnswers(host, looked.value.restored) });
+  const k0s = { key: uploaded.key, offset: backup.k0s.offset, sizeBytes: backup.k0s.sizeBytes };
+  return ok({ ...looked.value, backup: { ...backup, k0s }, answering: await whoAnswers(host, looked.value.restored) });
 }
 
 async function lookInService(ports: RestorePorts, { manifest }: Backup, baseline: Baseline): Looked {
@@ -97,12 +100,18 @@ async function lookInService(ports: RestorePorts, { manifest }: Backup, baseline
   });
 }
 
-async function lookBeforeFirstBoot(ports: RestorePorts, { manifest, database }: Backup, given: string): Looked {
+async function lookBeforeFirstBoot(
+  ports: RestorePorts,
+  { manifest, database }: Backup,
+  uploaded: Uploaded,
+  given: string,
+): Looked {
   const text = withoutJoin(given);
   const hint = "give it another document with --config";
   const { document, findings } = ports.parse(text, ports.host.clock.nowMs());
   if (document === undefined || hasErrors(findings)) return refusedBy(findings, hint);
-  const handedOver = handoverInImage(database);
+  const image = await collect(uploaded.read(database)).then(ok, streamFailure);
+  const handedOver = image.ok ? handoverInImage(image.value) : image;
   if (!handedOver.ok) return handedOver;
   const firstBoot = { isUnpacked: false, ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }) };
   const restored = { ...recordOf(manifest), former: [], firstBoot };
@@ -161,23 +170,12 @@ const refusedBy = (findings: readonly Finding[], hint: string): Result<never, Ap
     hint,
   });
 
-/** k0s unpacks into RAM, and builds etcd's folder from a copy. Before a first boot its disk may not be there yet. */
-async function refuseNoRoom(
-  { paths, freeBytes }: RestorePorts,
-  { k0s }: Backup,
-  isInService: boolean,
-): Promise<Result<void, AppError>> {
-  const size = await unpackedBytes(k0s, keepEntries(K0S_STACKS));
-  if (!size.ok) return size;
-  const needs = isInService
-    ? { [paths.runDir]: size.value, [K0S_DATA]: 2 * size.value }
-    : { [paths.runDir]: size.value + k0s.length };
+/** k0s unpacks the datastore beside its data, and builds the new data from that copy. */
+async function refuseNoRoom({ freeBytes }: RestorePorts, { k0s }: Backup): Promise<Result<void, AppError>> {
+  const free = await freeBytes(K0S_DATA);
+  if (!free.ok) return free;
+  const neededBytes = 2 * k0s.unpackedBytes;
+  if (free.value >= neededBytes) return ok(undefined);
   const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
-  for (const [path, needed] of Object.entries(needs)) {
-    const free = await freeBytes(path);
-    if (!free.ok) return free;
-    if (free.value < needed)
-      return fail("no-room", `it takes ${mib(needed)} in ${path}, which has ${mib(free.value)} free`);
-  }
-  return ok(undefined);
+  return fail("no-room", `it takes ${mib(neededBytes)} in ${K0S_DATA}, which has ${mib(free.value)} free`);
 }

@@ -7,6 +7,7 @@ import type { Finding } from "../../kit/finding.ts";
 import type { Paths } from "../../kit/paths.ts";
 import type { Host, LargeFiles } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
+import type { Staged } from "../../provision/restore/staged.ts";
 import type { State } from "../../state/open.ts";
 import type { Restored } from "../../state/restored.ts";
 import type { Upload } from "./upload.ts";
@@ -32,7 +33,8 @@ export interface RestoreService extends RestorePorts {
 
 /** Nothing is left to decide. */
 export interface PlannedRestore {
-  readonly backup: Backup;
+  /** `k0s` is its archive in the staged upload. */
+  readonly backup: Omit<Backup, "k0s" | "database"> & { readonly k0s: Staged };
   readonly restored: Restored;
   /** What the node is called, and the document that it runs, afterwards. */
   readonly hostname: string;

@@ -1,8 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { openBackup } from "../../backup/archive.ts";
 import { judgeRelease } from "../../backup/judge.ts";
 import { fitBackups } from "../../test/support/fake-backups.ts";
-import { operatorKey } from "../../test/support/sample-backup.ts";
+import { openSample, operatorKey } from "../../test/support/sample-backup.ts";
 import { ASKING, NEW, NEXT_MINOR, OLD, TwoSlots } from "../../test/support/two-slots.ts";
 import { ASKED_FOLDER } from "../backup/model.ts";
 
@@ -27,7 +26,7 @@ test("the backup before another minor version is named in status, and the old re
   expect([node.running, node.last()?.steps[0]]).toMatchObject([NEXT_MINOR, { id: "upgrade:backup", state: "done" }]);
   const [path = ""] = node.host.paths(ASKED_FOLDER);
   expect(await node.service().status()).toMatchObject({ value: { backup: { path, version: "1.0.0" } } });
-  const opened = await openBackup({ name: path, bytes: node.host.node(path)?.content ?? Buffer.of() }, ann.key);
+  const opened = await openSample({ name: path, bytes: node.host.node(path)?.content ?? Buffer.of() }, ann.key);
   if (!opened.ok) throw new Error(opened.error.message);
   expect(opened.value.manifest).toMatchObject({ release: OLD.version, k0sVersion: OLD.k0sVersion });
   expect(judgeRelease(opened.value.manifest, { release: OLD.version, k0sVersion: OLD.k0sVersion }).ok).toBe(true);

@@ -5,12 +5,12 @@
  */
 import { Database } from "bun:sqlite";
 import { expect } from "bun:test";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { clusterIdOf, openBackup } from "../../backup/archive.ts";
+import { clusterIdOf } from "../../backup/archive.ts";
 import { realExec } from "../../host/exec.ts";
 import { realBucket } from "../../host/s3.ts";
-import { BACKUP_FOLDER, BACKUP_MOUNT, BACKUP_UNIT } from "../../k0s/backup.ts";
+import { BACKUP_UNIT } from "../../k0s/backup.ts";
 import { fail } from "../../kit/app-error.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
@@ -20,7 +20,7 @@ import { readRecord } from "../../supervisor/backup/records.ts";
 import { standingReader } from "../../supervisor/backup/standing.ts";
 import { documentReader } from "../../supervisor/node/known-document.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { operatorKey } from "../support/sample-backup.ts";
+import { openSample, operatorKey } from "../support/sample-backup.ts";
 import { openNode } from "./node.ts";
 import { openProgram, type Program } from "./program.ts";
 
@@ -44,22 +44,20 @@ function withUnits(host: Host, k0s: Program): Host {
   return {
     ...host,
     exec: (request) => {
-      const [program, ...rest] = request.argv;
-      if (program === "tar") return exec({ argv: ["tar", "-tzf", k0s.host(rest[1] ?? "")] });
+      const [program] = request.argv;
       if (program === "systemd-analyze") return exec(request);
+      if (program === "ip") return exec({ argv: ["echo", "[]"] });
       return program === "findmnt" || program === "dd" ? exec({ argv: ["echo", DISKS] }) : host.exec(request);
     },
     systemd: {
       ...host.systemd,
       async start() {
-        mkdirSync(k0s.host(BACKUP_FOLDER));
-        const { exitCode, stderr } = await k0s.run(args, { env });
+        const outputPath = k0s.host(/^StandardOutput=truncate:(.*)$/m.exec(UNIT)?.[1] ?? "");
+        const { exitCode, stderr } = await k0s.run(args, { env, outputPath });
         return exitCode === 0 ? ok(undefined) : fail("systemd", stderr);
       },
-      async stop(unit) {
-        if (unit === BACKUP_MOUNT) rmSync(k0s.host(BACKUP_FOLDER), { recursive: true, force: true });
-        return ok(undefined);
-      },
+      stop: async () => ok(undefined),
+      resetFailed: async () => ok(undefined),
     },
   };
 }
@@ -94,7 +92,7 @@ for (const [role, datastore] of [
         expect(standing?.due).toEndWith("T18:00:00Z");
 
         const name = k0s.host(`/var/b/${readRecord(node.state).good?.name}`);
-        const opened = await openBackup({ name, bytes: readFileSync(name) }, key);
+        const opened = await openSample({ name, bytes: readFileSync(name) }, key);
         if (!opened.ok) throw new Error(opened.error.message);
         const id = clusterIdOf(readFileSync(k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8"));
         expect(opened.value.manifest).toMatchObject({ role, datastore, cluster: { id }, controllers: [{}] });

@@ -21,7 +21,7 @@ import { wireguardExecutors } from "../../wireguard/run-steps.ts";
 import { type FakeApi, fakeApi } from "../support/fake-api.ts";
 import { restoreService } from "../support/restoring.ts";
 import type { Controller } from "./controllers.ts";
-import { filesBelow, run, unitOf } from "./node.ts";
+import { filesBelow, largeFilesBelow, run, unitOf } from "./node.ts";
 
 export interface Machine extends Controller {
   readonly host: Host;
@@ -72,7 +72,7 @@ export async function openMachine(controller: Controller): Promise<Machine> {
     const stdout = argv[0] === "ip" ? JSON.stringify(argv.includes("addr") ? [card] : []) : "";
     return { argv, stdout, stderr: "", exitCode: 0, signal: null, timedOut: false, truncated: false, durationMs: 0 };
   };
-  const host: Host = { ...realHost(), exec, files: filesBelow(k0s), systemd };
+  const host: Host = { ...realHost(), exec, files: filesBelow(k0s), large: largeFilesBelow(k0s), systemd };
   const state = memoryState();
   const restore = restoreService(host, state);
   const boot = { mode: "disk" } as const;

@@ -9,6 +9,8 @@ import { serveApply } from "../../apply/service/serve.ts";
 import { parseDocument } from "../../config/load.ts";
 import { realClock } from "../../host/clock.ts";
 import { realFiles } from "../../host/files.ts";
+import { collect } from "../../backup/stream.ts";
+import { realLargeFiles } from "../../host/large-files.ts";
 import { realHost } from "../../host/real.ts";
 import type { ExecResult, Files, Host, Systemd } from "../../kit/ports.ts";
 import { ok } from "../../kit/result.ts";
@@ -47,7 +49,7 @@ export async function openNode(k0s: Program, document: string, flags: readonly s
   const real = realHost();
   const exec: Host["exec"] = (request) =>
     request.argv[0] === "journalctl" ? journal(unit.systemd) : run(k0s, request);
-  const host: Host = { ...real, files: filesBelow(k0s), systemd: unit.systemd, exec };
+  const host: Host = { ...real, files: filesBelow(k0s), large: largeFilesBelow(k0s), systemd: unit.systemd, exec };
   const dependencies: ApplyDependencies = {
     host,
     paths: { stateDir: "/var/lib/corium", config: "/etc/corium/config.yaml" },
@@ -85,6 +87,7 @@ export async function run(
   const { exitCode, stdout, stderr } = await k0s.run(argv.slice(1), {
     timeoutMs,
     ...(typeof stdin === "string" || stdin instanceof Uint8Array ? { stdin } : {}),
+    ...(typeof stdin === "object" && Symbol.asyncIterator in stdin ? { stdin: await collect(stdin) } : {}),
     ...(env === undefined ? {} : { env }),
   });
   const durationMs = performance.now() - beganMs;
@@ -104,11 +107,20 @@ async function journal(systemd: Pick<Systemd, "journalTail">): Promise<ExecResul
   return { argv: ["journalctl"], stdout: entries.join(""), stderr: "", ...ended };
 }
 
+export const largeFilesBelow = (k0s: Program): Host["large"] => ({
+  readAt: (path, offset, length) => realLargeFiles.readAt(k0s.host(path), offset, length),
+  writeAt: (path, offset, bytes) => realLargeFiles.writeAt(k0s.host(path), offset, bytes),
+  resize: (path, sizeBytes) => realLargeFiles.resize(k0s.host(path), sizeBytes),
+  freeBytes: (path) => realLargeFiles.freeBytes(k0s.host(path)),
+  sizeBytes: (path) => realLargeFiles.sizeBytes(k0s.host(path)),
+});
+
 export function filesBelow(k0s: Program): Files {
   const real = realFiles();
   const at = (path: string): string => k0s.host(path);
   return {
     read: (path, more) => real.read(at(path), more),
+    readChunks: (path, range) => real.readChunks(at(path), range),
     readText: (path, more) => real.readText(at(path), more),
     write: (path, content, how) => {
       mkdirSync(dirname(at(path)), { recursive: true });
@@ -121,7 +133,7 @@ export function filesBelow(k0s: Program): Files {
     stat: (path, more) => real.stat(at(path), more),
     realpath: (path) => real.realpath(at(path)),
     readlink: (path) => real.readlink(at(path)),
-    symlink: (target, path) => real.symlink(target, at(path)),
+    symlink: (target, path) => real.symlink(target.startsWith("/") ? at(target) : target, at(path)),
     keep: async () => ok(undefined),
   };
 }

@@ -15,6 +15,8 @@ export interface Ran {
 }
 
 export interface RunOptions {
+  /** A file of this machine that gets the standard output too, byte for byte. */
+  readonly outputPath?: string;
   readonly stdin?: string | Uint8Array;
   readonly env?: Readonly<Record<string, string>>;
   readonly timeoutMs?: number;
@@ -124,8 +126,9 @@ export async function openProgram(): Promise<Program> {
         // k0s may take no notice of anything less.
         killSignal: "SIGKILL",
       });
-      const [stdout, stderr, exitCode] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
-      return { exitCode, stdout, stderr };
+      const [stdout, stderr, exitCode] = await Promise.all([child.stdout.bytes(), child.stderr.text(), child.exited]);
+      if (options.outputPath !== undefined) writeFileSync(options.outputPath, stdout);
+      return { exitCode, stdout: Buffer.from(stdout).toString(), stderr };
     },
     start: (argv, options = {}) => {
       const log = join(directory, `log-${running.length}`);

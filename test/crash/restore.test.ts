@@ -12,7 +12,7 @@ import { fakeHost } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
 import { paths } from "../support/first-boot.ts";
 import { recordBaseline } from "../support/in-service.ts";
-import { CA, canRestore, DATASTORE, K0S_ARCHIVE } from "../support/restoring.ts";
+import { CA, canRestore, DATASTORE, stageArchive } from "../support/restoring.ts";
 import { type Subject, survey } from "./crash-points.ts";
 
 const UNIT = "k0scontroller.service";
@@ -25,7 +25,6 @@ const OLD = {
 const BEFORE = Object.values(OLD).join();
 const AFTER = ["as in the backup", CA, "its key"].join();
 const planned = {
-  backup: { k0s: K0S_ARCHIVE },
   hostname: "n1",
   restored: { datastore: "sqlite", controllers: ["n0"], former: [] },
 } as const;
@@ -65,7 +64,7 @@ function subject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold")
         if (host.unitTable.get(UNIT)?.activeState !== "active") violations.push("k0s was left stopped");
         if (isDone) return undefined;
       }
-      const begun = beginRestore(node, planned, { kind: "local" });
+      const begun = beginRestore(node, { ...planned, backup: { k0s: stageArchive(host) } }, { kind: "local" });
       if (begun.kind === "busy") return begun.message;
       await begun.ended;
       return last()?.failureReason;

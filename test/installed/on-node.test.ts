@@ -103,7 +103,7 @@ test("the page is served from the bundle, and its calls reach the node", async (
 test("a backup comes home encrypted, and opens unless a bit of it was changed", async () => {
   const backups = fitBackups(node.machine, node.state);
   Object.assign(node.services, { backups: backups.ports });
-  backups.archive += "x".repeat(300_000);
+  backups.members.set("kine-state-backup.db", "x".repeat(300_000));
   await type("cctl backup n1 --file b.age --yes");
   expect(readFileSync(join(machine.home, "b.age"), "latin1")).not.toContain(CLEAR);
   expect(await type("cctl backup check b.age")).toMatch(/is good\n.* by n1 /);

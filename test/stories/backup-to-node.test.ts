@@ -1,6 +1,9 @@
 /** A controller sends its backups to a worker of another cluster: two listeners, APIs and databases, and TLS between them. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { connect } from "node:tls";
+import { localCaller } from "../../api/caller.ts";
+import { listenOnTls } from "../../api/listener.ts";
+import { problem } from "../../api/problem.ts";
 import { ROUTES } from "../../api/routes/all.ts";
 import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
 import { type HttpCall, openConnection } from "../../client/connection.ts";
@@ -138,7 +141,7 @@ test("the newest are kept there unreadable, and come home when the sender is dea
   for (const { fingerprint, address } of [n1, vault]) expect(shown).toContain(`${fingerprint}  ${address}`);
   await admit();
   await sendTo(vault);
-  n1.archive += "more than one piece of the wire".repeat(100_000);
+  n1.members.set("kine-state-backup.db", "more than one piece of the wire".repeat(100_000));
   const names: string[] = [];
   for (let day = 0; day < 3; day += 1) names.push((await runNextDay()).out.split(" ")[0] ?? "");
   const kept = names.slice(1).map((name) => `${KEPT}/from-shop/${name}`);
@@ -164,7 +167,7 @@ test("the newest are kept there unreadable, and come home when the sender is dea
 
 test("each wrong fingerprint is told with its cure, and the folder gets the backup all the same", async () => {
   // So large that the refusal comes while it is still being sent.
-  n1.archive += "x".repeat(12 * 1024 * 1024);
+  n1.members.set("kine-state-backup.db", "x".repeat(12 * 1024 * 1024));
   await sendTo({ ...vault, fingerprint: n1.fingerprint });
   const other = (await runNextDay()).err;
   expect(other).toContain("shows another fingerprint; nothing was sent to it");
@@ -186,6 +189,31 @@ test("a receiver that gives back something else does not count as having it", as
     expect((await cctl("backup", "list", "n1")).out).toContain("its answer is no list of backups");
   } finally {
     await liar.close();
+  }
+});
+
+test("an older receiver's limit is reported, though it refuses while the backup is still being sent", async () => {
+  n1.members.set("kine-state-backup.db", "x".repeat(12 * 1024 * 1024));
+  // The words of release 0.1.0.
+  const error = "a backup has at most 268435456 bytes, and this one has 314572800";
+  const keys = await mint();
+  const older = await listenOnTls({
+    ...keys,
+    port: 0,
+    address: "127.0.0.1",
+    door: () => localCaller("local"),
+    handle: () => problem(413, error, { reason: "backup-too-large" }),
+  });
+  try {
+    await sendTo({ address: `127.0.0.1:${older.port}`, fingerprint: fingerprintOfPem(keys.certificate) ?? "" });
+    const ran = await runNextDay();
+    expect([ran.status, ran.err]).toEqual([
+      1,
+      expect.stringMatching(new RegExp(`${error}.*older release.*upgrade it`)),
+    ]);
+    expect(n1.machine.paths("/var/lib/corium/backups")).toHaveLength(1);
+  } finally {
+    await older.close();
   }
 });
 
@@ -221,16 +249,17 @@ test("a sender has its own backups and nothing else, and nobody else has its rou
   expect(await ask(bob, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([200, "sealed"]);
 });
 
-test("size, count, room and memory have their limits", async () => {
+test("size, count and room have their limits", async () => {
   await admit({ maxPerSender: 2 });
   expect(await begin(eve, MAX_BACKUP_BYTES + 1).status).toBe("413");
   expect(await put(eve, nameOf(1), "")).toEqual([400, "body"]);
   for (const day of [1, 2, 2]) expect((await put(eve, nameOf(day)))[0]).toBe(200);
   expect(await put(eve, nameOf(3))).toEqual([409, "backup-count"]);
 
-  vault.machine.put("/proc/meminfo", "MemAvailable:   3 kB\n");
+  // An upload in progress has its space reserved.
+  vault.free.set("/var", Math.floor(1024 ** 3 / 5) + 1500);
   const slow = await beginWelcome(eve, 1000);
-  expect(await put(bob, nameOf(1), "x".repeat(1000))).toEqual([503, "backup-memory"]);
+  expect(await put(bob, nameOf(1), "x".repeat(1000))).toEqual([503, "backup-room"]);
   slow.socket.destroy();
   vault.free.set("/var", Math.floor(1024 ** 3 / 10) + 5);
   expect(await put(bob, nameOf(1))).toEqual([503, "backup-room"]);

@@ -50,7 +50,7 @@ async function apply(block: string): Promise<Ran> {
 test("the first backup makes a key, comes home encrypted, and opens for a colleague too", async () => {
   const bob = await operatorKey();
   // Every byte there is, and more than one piece of the wire.
-  backups.archive += Buffer.from(Array.from({ length: 300_000 }, (_, at) => at % 256)).toString("latin1");
+  backups.members.set("kine-state-backup.db", Buffer.from(Array.from({ length: 300_000 }, (_, at) => at % 256)));
   const made = await cctl("backup", "n1", "--file", "/b.age", "--recipient", bob.recipient);
   expect(made).toMatchObject({ status: 0, err: expect.stringContaining("KEEP A COPY OF IT") });
   expect(made.out).toMatch(/^\/b\.age \(.*\) is good\n {2}made .* by n1 \(single\)\n {2}cluster +shop /);

@@ -1,6 +1,8 @@
-/** What a backup needs of a fake machine: k0s's unit and its folder in memory, tar, disks with room, systemd's calendar. */
+/** What a backup needs of a fake machine: k0s's unit, disks with room, systemd's calendar. */
+import { gzipSync } from "node:zlib";
+import { packTar } from "../../backup/tar.ts";
 import { realBucket } from "../../host/s3.ts";
-import { BACKUP_FOLDER, BACKUP_MOUNT, BACKUP_UNIT } from "../../k0s/backup.ts";
+import { BACKUP_UNIT, K0S_ARCHIVE_NAME, STAGING_LINK } from "../../k0s/backup.ts";
 import { fail } from "../../kit/app-error.ts";
 import { nodePaths } from "../../kit/paths.ts";
 import { ok } from "../../kit/result.ts";
@@ -20,8 +22,8 @@ export interface FakeBackups {
   readonly ports: BackupPorts;
   /** Free bytes by mount point; each filesystem has 1 GiB. */
   readonly free: Map<string, number>;
-  /** What k0s's archive is: the names of its members, one a line, and then anything. */
-  archive: string;
+  /** The files in k0s's archive, by name. */
+  readonly members: Map<string, string | Uint8Array>;
   /** What k0s says instead. */
   refusal: string | undefined;
 }
@@ -37,6 +39,16 @@ const UNIT: FakeUnit = {
   journal: [],
 };
 
+/** The archive is not compressed, so a test can search for `CLEAR` in it and choose its size. */
+export const archiveOf = ({ members }: FakeBackups): Uint8Array =>
+  gzipSync(
+    packTar(
+      [...members].map(([name, content]) => ({ name, mode: 0o600, content: Buffer.from(content) })),
+      0,
+    ),
+    { level: 0 },
+  );
+
 export function fitBackups(host: FakeHost, state: State): FakeBackups {
   const snapshotTo = (path: string): void => host.put(path, `database ${CLEAR}`);
   const fake: FakeBackups = {
@@ -48,28 +60,29 @@ export function fitBackups(host: FakeHost, state: State): FakeBackups {
       ["/var/lib/corium", GIB],
       ["/srv/data", GIB],
     ]),
-    archive: `kine-state-backup.db\nk0s.yaml\npki/ca.crt\npki/ca.key\n${CLEAR}\n`,
+    members: new Map(["kine-state-backup.db", "k0s.yaml", "pki/ca.crt", "pki/ca.key"].map((name) => [name, CLEAR])),
     refusal: undefined,
   };
   host.put("/var/lib/k0s/pki/ca.crt", "the cluster's authority\n");
+  let activeState = UNIT.activeState;
   const unit: FakeUnit = {
     ...UNIT,
+    // A oneshot unit is inactive again once it has run.
+    get activeState() {
+      return activeState;
+    },
+    set activeState(next) {
+      activeState = next === "active" ? "inactive" : next;
+    },
     onStart() {
       unit.journal.push(`Starting ${BACKUP_UNIT}...`);
-      if (fake.refusal === undefined) host.put(`${BACKUP_FOLDER}/k0s_backup_1.tar.gz`, fake.archive);
+      const output = `${host.node(STAGING_LINK)?.target}/${K0S_ARCHIVE_NAME}`;
+      if (fake.refusal === undefined) host.put(output, archiveOf(fake));
       else unit.journal.push(`Error: ${fake.refusal}`);
       return fake.refusal === undefined ? ok(undefined) : fail("systemd", "systemctl start failed");
     },
   };
   host.unitTable.set(BACKUP_UNIT, unit);
-  host.unitTable.set(BACKUP_MOUNT, {
-    ...UNIT,
-    onStop() {
-      if (unit.activeState === "active") unit.activeState = "inactive";
-      for (const path of host.paths(BACKUP_FOLDER)) host.drop(path);
-    },
-  });
-  host.programs.set("tar", ({ argv }) => host.text(argv[2] ?? "") ?? { exitCode: 2 });
   host.programs.set("findmnt", () =>
     JSON.stringify({ filesystems: [...fake.free].map(([target, avail]) => ({ target, size: GIB, avail })) }),
   );

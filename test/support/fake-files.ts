@@ -4,6 +4,8 @@
  */
 import type { AppError } from "../../kit/app-error.ts";
 import { appError } from "../../kit/app-error.ts";
+import { collect } from "../../backup/stream.ts";
+import { StreamError, streamFailure } from "../../kit/byte-stream.ts";
 import { isKept } from "../../kit/paths.ts";
 import type { Files, FileStat, WriteOptions } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
@@ -32,6 +34,9 @@ export interface FakeFiles {
   readonly sync: () => void;
   readonly boot: () => void;
 }
+
+/** Not a multiple of any block size, so that readers meet chunk boundaries everywhere. */
+const CHUNK_BYTES = 50_001;
 
 const VOLATILE = ["/etc/", "/run/", "/tmp/"];
 
@@ -118,14 +123,23 @@ export function fakeFiles({ call, image: given, keptEtc, nowMs, onWrite }: FakeF
         const bytes = read(path, more?.maxBytes);
         return bytes.ok ? ok(decoder.decode(bytes.value)) : bytes;
       }),
-    write: (path, content, how) =>
-      called(`files.write ${path}`, () => {
+    async *readChunks(path, range) {
+      const bytes = await called(`files.readChunks ${path}`, () => read(path));
+      if (!bytes.ok) throw new StreamError(bytes.error);
+      const part = bytes.value.subarray(range?.offset, range && range.offset + range.sizeBytes);
+      for (let at = 0; at < part.length; at += CHUNK_BYTES) yield part.subarray(at, at + CHUNK_BYTES);
+    },
+    async write(path, content, how) {
+      const whole = typeof content === "string" ? encoder.encode(content) : content;
+      const bytes = whole instanceof Uint8Array ? ok(whole) : await collect(whole).then(ok, streamFailure);
+      if (!bytes.ok) return bytes;
+      return called(`files.write ${path}`, () => {
         if (statOf(path)?.kind === "directory") return err(appError("EISDIR", `${path} is a folder`));
         if (how.isNew === true && statOf(path) !== null) return err(appError("EEXIST", `${path} is there already`));
-        const bytes = typeof content === "string" ? encoder.encode(content) : content;
-        setBoth(path, fileNode(bytes, how.mode, ownerOf(how)));
+        setBoth(path, fileNode(bytes.value, how.mode, ownerOf(how)));
         return ok(undefined);
-      }),
+      });
+    },
     remove: (path, more) =>
       called(`files.remove ${path}`, () => {
         if (more?.recursive === true) removeTree(normal(path));

@@ -7,6 +7,7 @@
  *     fake.dieAt(7, "before");     // the 7th call of any port throws MachineDied; so does each one after it
  *     fake.boot();                 // power comes back: what was not durable is gone
  */
+import { collect } from "../../backup/stream.ts";
 import { appError } from "../../kit/app-error.ts";
 import type { ExecRequest, ExecResult, Http } from "../../kit/ports.ts";
 import { err } from "../../kit/result.ts";
@@ -52,7 +53,9 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
     ...(options.newUnits === undefined ? {} : { newUnits: options.newUnits }),
   });
 
-  async function exec(request: ExecRequest): Promise<ExecResult> {
+  async function exec(given: ExecRequest): Promise<ExecResult> {
+    const isStreamed = typeof given.stdin === "object" && Symbol.asyncIterator in given.stdin;
+    const request = isStreamed ? { ...given, stdin: await collect(given.stdin) } : given;
     const base: ExecResult = {
       argv: request.argv,
       exitCode: 0,
@@ -73,7 +76,13 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
       if (program === undefined) return { ...base, exitCode: null, failure: "not-found" };
       const { stdin } = request;
       const stdinText =
-        stdin instanceof Secret ? stdin.reveal() : stdin instanceof Uint8Array ? decoder.decode(stdin) : (stdin ?? "");
+        stdin instanceof Secret
+          ? stdin.reveal()
+          : stdin instanceof Uint8Array
+            ? decoder.decode(stdin)
+            : typeof stdin === "string"
+              ? stdin
+              : "";
       const answer = await program({ ...request, stdinText }, fake);
       return typeof answer === "string" ? { ...base, stdout: answer } : { ...base, ...answer };
     };

@@ -1,14 +1,16 @@
 /** A machine in memory with the API that restores it, and backups whose datastore is a line of text. */
-import { gunzipSync, gzipSync } from "node:zlib";
+import { gunzipSync } from "node:zlib";
 import { decrypt } from "../../backup/age.ts";
-import { clusterIdOf, sealBackup } from "../../backup/archive.ts";
-import type { BackupContent, BackupFacts } from "../../backup/model.ts";
-import { packTar, unpackTar } from "../../backup/tar.ts";
+import { clusterIdOf } from "../../backup/archive.ts";
+import type { BackupFacts } from "../../backup/model.ts";
+import { collect, streamOf } from "../../backup/stream.ts";
+import { unpackTar } from "../../backup/tar.ts";
 import { parseDocument } from "../../config/load.ts";
 import type { RestoreAnswer, RestoreBody } from "../../contract/restore.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok } from "../../kit/result.ts";
 import { sha256Of } from "../../kit/sha256.ts";
+import { ACCEPTED, cipherAt, type Staged } from "../../provision/restore/staged.ts";
 import { migrate } from "../../state/migrate.ts";
 import { type State, stateIn } from "../../state/open.ts";
 import { openDatabase } from "../../state/sqlite.ts";
@@ -17,26 +19,37 @@ import { newUpload } from "../../supervisor/restore/upload.ts";
 import type { FakeAnswer, FakeApi } from "./fake-api.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 import { paths } from "./first-boot.ts";
-import { operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "./sample-backup.ts";
+import {
+  k0sArchive,
+  operatorKey,
+  SAMPLE_CONTENT,
+  SAMPLE_FACTS,
+  type SampleContent,
+  sealSample,
+} from "./sample-backup.ts";
 
 export const CA = "the cluster's CA\n";
 export const DATASTORE = "/var/lib/k0s/db/state.db";
 
-export const k0sArchive = (files: Readonly<Record<string, string>>): Uint8Array =>
-  gzipSync(
-    packTar(
-      Object.entries(files).map(([name, text]) => ({ name, mode: 0o600, content: Buffer.from(text) })),
-      0,
-    ),
-  );
+export { k0sArchive };
 
-export const K0S_ARCHIVE = k0sArchive({
-  "kine-state-backup.db": "as in the backup",
-  "pki/ca.crt": CA,
-  "pki/ca.key": "its key",
-  "manifests/site/old.yaml": "of another document",
-  "k0s.yaml": "of another machine",
-});
+const archiveOf = (datastore: string): Uint8Array =>
+  k0sArchive({
+    [datastore]: "as in the backup",
+    "pki/ca.crt": CA,
+    "pki/ca.key": "its key",
+    "manifests/site/old.yaml": "of another document",
+    "k0s.yaml": "of another machine",
+  });
+
+export const K0S_ARCHIVE = archiveOf("kine-state-backup.db");
+
+/** Puts k0s's archive where an accepted upload is. */
+export function stageArchive(host: FakeHost, archive: Uint8Array = K0S_ARCHIVE): Staged {
+  const key = "5".repeat(64);
+  host.put(ACCEPTED, cipherAt(key, 0).update(archive));
+  return { key, offset: 0, sizeBytes: archive.length };
+}
 
 export function databaseImage(fill: (state: State) => void = () => undefined): Uint8Array {
   const database = openDatabase(":memory:");
@@ -46,16 +59,24 @@ export function databaseImage(fill: (state: State) => void = () => undefined): U
 }
 
 /** What cctl sends of a backup. */
-export async function openedBackup(facts: Partial<BackupFacts> = {}, content: Partial<BackupContent> = {}) {
+export async function openedBackup(facts: Partial<BackupFacts> = {}, content: Partial<SampleContent> = {}) {
   const { key, recipient } = await operatorKey();
-  const sealed = await sealBackup(
+  const k0s = facts.datastore === "etcd" ? archiveOf("etcd-snapshot.db") : K0S_ARCHIVE;
+  const sealed = await sealSample(
     { ...SAMPLE_FACTS, cluster: { name: "shop", id: clusterIdOf(CA) }, ...facts },
-    { ...SAMPLE_CONTENT, k0s: K0S_ARCHIVE, database: databaseImage(), ...content },
+    { ...SAMPLE_CONTENT, k0s, database: databaseImage(), ...content },
     [recipient],
   );
-  const plain = sealed.ok ? await decrypt(sealed.value.bytes, key) : sealed;
-  if (!plain.ok) throw new Error(plain.error.message);
-  return plain.value;
+  if (!sealed.ok) throw new Error(sealed.error.message);
+  return collect(decrypt(streamOf(sealed.value.bytes), key));
+}
+
+function unpackGzipped(archive: Uint8Array): ReturnType<typeof unpackTar> {
+  try {
+    return unpackTar(gunzipSync(archive));
+  } catch {
+    return undefined;
+  }
 }
 
 /** Teaches the machine's k0s to restore. As k0s does, it syncs nothing, and an old log beside SQLite is the end of it. */
@@ -66,7 +87,9 @@ export function canRestore(host: FakeHost): void {
     if (command === "kubectl" && verb === "delete") return "";
     if (command !== "restore" || k0s === undefined) return k0s?.(request, fake) ?? "";
     if (fake.unitTable.get("k0scontroller.service")?.activeState === "active") return { exitCode: 1 };
-    const members = unpackTar(gunzipSync(request.stdin as Uint8Array)) ?? [];
+    const members = unpackGzipped(request.stdin as Uint8Array);
+    if (members === undefined)
+      return { exitCode: 1, stderr: "Error: failed to unpack backup archive `-`: unexpected EOF" };
     const temporary = `${request.env?.["TMPDIR"] ?? "/tmp"}/k0s-backup1`;
     for (const { name, content } of members) fake.put(`${temporary}/${name}`, content);
     for (const { name, content } of members.slice(0, fake.isTearing ? 1 : undefined)) {
@@ -91,7 +114,7 @@ export const restoreService = (host: Host, state: State, more: Partial<RestorePo
   parse: (text, nowMs) => parseDocument(text, { nowMs }),
   readInventory: async () => ok({ disks: [], arrays: [], unknown: [] }),
   freeBytes: async () => ok(2 ** 30),
-  upload: newUpload(),
+  upload: newUpload(host),
   say: (line) => {
     throw new Error(line);
   },

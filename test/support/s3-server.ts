@@ -69,7 +69,10 @@ export function startS3(keys?: KeyPair): S3Server {
       if (bucket !== BUCKET) return refusal(404, "NoSuchBucket");
       if (key === "") return list(searchParams);
       if (request.method === "PUT") {
+        if (!request.headers.has("content-length")) return refusal(411, "MissingContentLength");
         const bytes = await request.bytes();
+        if (request.headers.get("x-amz-content-sha256") !== sha256Of(bytes))
+          return refusal(400, "XAmzContentSHA256Mismatch");
         objects.set(key, s3.fault === "spoils" ? bytes.with(-1, (bytes.at(-1) ?? 0) ^ 1) : bytes);
         return new Response();
       }

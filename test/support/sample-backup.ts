@@ -1,7 +1,26 @@
 /** A backup that no node made, for tests of what opens and restores one. */
-import { makeIdentity, recipientsOf } from "../../backup/age.ts";
-import type { BackupContent, BackupFacts } from "../../backup/model.ts";
+import { gzipSync } from "node:zlib";
+import { decrypt, makeIdentity, type Opener, recipientsOf } from "../../backup/age.ts";
+import { openBackup, payloadOf, sealBackup } from "../../backup/archive.ts";
+import type { Reader } from "../../backup/judge.ts";
+import type { BackupContent, BackupFacts, Manifest } from "../../backup/model.ts";
+import { collect, streamOf } from "../../backup/stream.ts";
+import { packTar } from "../../backup/tar.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { ByteRange } from "../../kit/byte-stream.ts";
+import { ok, type Result } from "../../kit/result.ts";
 import type { Secret } from "../../kit/secret.ts";
+
+/** The content of a backup that is small enough for memory. */
+export type SampleContent = Omit<BackupContent, "k0s" | "database"> & Readonly<Record<"k0s" | "database", Uint8Array>>;
+
+export const k0sArchive = (files: Readonly<Record<string, string | Uint8Array>>): Uint8Array =>
+  gzipSync(
+    packTar(
+      Object.entries(files).map(([name, content]) => ({ name, mode: 0o600, content: Buffer.from(content) })),
+      0,
+    ),
+  );
 
 export const SAMPLE_FACTS: BackupFacts = {
   release: "0.1.0-dev",
@@ -18,12 +37,32 @@ export const SAMPLE_FACTS: BackupFacts = {
   nodes: ["n1"],
 };
 
-export const SAMPLE_CONTENT: BackupContent = {
-  k0s: Buffer.from("not k0s's archive"),
+export const SAMPLE_CONTENT: SampleContent = {
+  k0s: k0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" }),
   database: Buffer.from("not a database"),
   document: "role: single\n",
   files: [{ path: "/etc/corium/secrets/registry", mode: 0o600, content: Buffer.from("hunter2") }],
 };
+
+/** `sealBackup`, in memory. */
+export async function sealSample(facts: BackupFacts, content: SampleContent, recipients: readonly string[]) {
+  const payloads = { k0s: payloadOf(content.k0s), database: payloadOf(content.database) };
+  const sealed = await sealBackup(facts, { ...content, ...payloads }, recipients);
+  return sealed.ok ? ok({ ...sealed.value, bytes: await collect(sealed.value.chunks) }) : sealed;
+}
+
+/** `openBackup`, in memory. */
+export async function openSample(
+  { name, bytes }: { readonly name: string; readonly bytes: Uint8Array },
+  opener: Opener,
+  reader?: Reader,
+): Promise<Result<SampleContent & { readonly manifest: Manifest }, AppError>> {
+  const opened = await openBackup({ name, chunks: streamOf(bytes) }, opener, reader);
+  if (!opened.ok) return opened;
+  const plain = await collect(decrypt(streamOf(bytes), opener));
+  const part = ({ offset, sizeBytes }: ByteRange): Uint8Array => plain.subarray(offset, offset + sizeBytes);
+  return ok({ ...opened.value, k0s: part(opened.value.k0s), database: part(opened.value.database) });
+}
 
 export async function operatorKey(): Promise<{ readonly key: Secret; readonly recipient: string }> {
   const key = await makeIdentity();

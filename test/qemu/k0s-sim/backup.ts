@@ -11,7 +11,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { join, resolve } from "node:path";
+import { join, relative, resolve } from "node:path";
 import { loadConfig, parseConfig, type ClusterConfig } from "./config.ts";
 import { textAt } from "./config-values.ts";
 import { memberName, peerUrl, writeMembers } from "./etcd/members.ts";
@@ -62,8 +62,13 @@ export async function backupCommand(argv: readonly string[]): Promise<void> {
   }
   const name = `k0s_backup_${timeStamp()}.tar.gz`;
   const present = FOLDERS.filter((each) => existsSync(join(rooted(dataDir), each)));
+  // k0s names a file relative to its data directory if that is anywhere in the file's path, and else by its last component.
+  const isInData = folder.includes(rooted(dataDir));
+  const ownArgs = isInData
+    ? ["-C", rooted(dataDir), ...own.map((each) => relative(rooted(dataDir), join(folder, each)))]
+    : ["-C", folder, ...own];
   const packed = Bun.spawnSync(
-    ["tar", "-czf", target === "-" ? "-" : join(folder, name), "-C", folder, ...own, "-C", rooted(dataDir), ...present],
+    ["tar", "-czhf", target === "-" ? "-" : join(folder, name), ...ownArgs, "-C", rooted(dataDir), ...present],
     { stdout: "inherit" },
   );
   if (packed.success && target !== "-") {

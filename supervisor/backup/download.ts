@@ -1,0 +1,34 @@
+/** A stored backup as the body of a response. */
+import { tooLarge } from "../../backup/archive.ts";
+import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
+import { ByteReader } from "../../backup/stream.ts";
+import { type AppError, appError } from "../../kit/app-error.ts";
+import { type SizedStream, StreamError, streamFailure } from "../../kit/byte-stream.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import type { Place } from "./model.ts";
+
+/**
+ * Waits for the first chunk, because a failure after the response has begun can only be reported by closing the connection.
+ * The stream fails if its length is not the listed one.
+ */
+export async function startReading(
+  place: Place,
+  { name, sizeBytes }: { readonly name: string; readonly sizeBytes: number },
+): Promise<Result<SizedStream, AppError>> {
+  if (sizeBytes > MAX_BACKUP_BYTES) return tooLarge(sizeBytes);
+  const reader = new ByteReader(place.get(name, sizeBytes));
+  const started = await reader.isAtEnd().then(ok, streamFailure);
+  if (!started.ok) return started;
+  // A generator would not close the reader if it were cancelled before its first chunk.
+  const iterator: AsyncIterator<Uint8Array> = {
+    async next() {
+      const value = await reader.take(Number.POSITIVE_INFINITY);
+      const done = value.length === 0;
+      if (done ? reader.position === sizeBytes : reader.position <= sizeBytes) return { done, value };
+      await reader.close();
+      throw new StreamError(appError("backup-unread", `${name} does not have the ${sizeBytes} bytes that are listed`));
+    },
+    return: async () => ({ done: true, value: await reader.close() }),
+  };
+  return ok({ sizeBytes, chunks: { [Symbol.asyncIterator]: () => iterator } });
+}
