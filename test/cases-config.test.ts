@@ -1,8 +1,8 @@
-/** All of config.jsonl beside the repository. */
+/** Every case of testdata/cases/config.jsonl. */
 import { expect, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
 import { formatFinding } from "../kit/finding.ts";
-import { isPending, noLongerPending, readCases, strangers } from "./support/shared-cases.ts";
+import { readCases } from "./support/cases.ts";
 
 interface Case {
   readonly name: string;
@@ -41,16 +41,4 @@ function judge(given: Case): readonly string[] {
   return wrong;
 }
 
-if (cases === undefined) test.skip("config cases [needs ../shared]", () => {});
-else {
-  test("config cases: all hold but the pending ones, which do not", () => {
-    const judged = cases.map((given) => ({ name: given.name, wrong: judge(given) }));
-    const held = judged.filter(({ wrong }) => wrong.length === 0);
-    process.stderr.write(`config cases: ${held.length} of ${cases.length} hold\n`);
-    const failed = judged.filter(({ name }) => !isPending("config", name));
-    expect(failed.flatMap(({ name, wrong }) => wrong.map((what) => `${name}: ${what}`))).toEqual([]);
-    const mended = held.filter(({ name }) => isPending("config", name));
-    expect(mended.map(({ name }) => noLongerPending("config", name))).toEqual([]);
-    expect(strangers("config", cases)).toEqual([]);
-  });
-}
+for (const one of cases) test(`config: ${one.name}`, () => expect(judge(one)).toEqual([]));

@@ -1,11 +1,11 @@
-/** All of render.jsonl beside the repository, through the same functions as `corium render`. */
+/** Every case of testdata/cases/render.jsonl, through the same functions as `corium render`. */
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
 import { addressesToRecord } from "../k0s/addresses.ts";
 import { clusterConfigViolations } from "../k0s/schema.ts";
 import { renderNode } from "../provision/render.ts";
-import { readCases } from "./support/shared-cases.ts";
+import { readCases } from "./support/cases.ts";
 
 interface RenderCase {
   readonly name: string;
@@ -34,32 +34,23 @@ function normal(value: unknown, key?: string): unknown {
   return Object.fromEntries(entries.filter(([, item]) => !isEmpty(item)));
 }
 
-if (cases === undefined) test.skip("render cases [needs ../shared]", () => {});
-else {
-  const passed: string[] = [];
-  for (const one of cases) {
-    test(`render: ${one.name}`, () => {
-      const { document, findings } = parseDocument(one.document, { nowMs: NOW });
-      expect(findings.filter(({ severity }) => severity === "error")).toEqual([]);
-      if (document === undefined) throw new Error("no document");
-      const { hostname } = one;
-      const addresses = addressesToRecord(document, one.address ?? undefined);
-      const rendered = renderNode({ document, hostname, machineId: "0123", addresses });
-      const text = rendered.files.find(({ path }) => path === "/etc/k0s/k0s.yaml")?.content;
-      if (one.k0sYaml === null) expect(text).toBeUndefined();
-      else {
-        const [old, now] = [parse(text ?? "", { version: "1.1" }), parse(text ?? "", { version: "1.2" })] as unknown[];
-        expect(old).toEqual(now);
-        expect(normal(now)).toEqual(normal(one.k0sYaml));
-        const filled = parse((text ?? "").replace(/<secret:[^>]+>/g, "xxxxxxxx")) as unknown;
-        expect(clusterConfigViolations(filled)).toEqual([]);
-      }
-      expect(rendered.argv.map((argv) => argv.slice(argv.indexOf("install")))).toEqual([[...one.argv]]);
-      passed.push(one.name);
-    });
-  }
-  test("render cases: the count", () => {
-    process.stderr.write(`render cases: ${passed.length} of ${cases.length} pass\n`);
-    expect(passed.length).toBe(cases.length);
+for (const one of cases) {
+  test(`render: ${one.name}`, () => {
+    const { document, findings } = parseDocument(one.document, { nowMs: NOW });
+    expect(findings.filter(({ severity }) => severity === "error")).toEqual([]);
+    if (document === undefined) throw new Error("no document");
+    const { hostname } = one;
+    const addresses = addressesToRecord(document, one.address ?? undefined);
+    const rendered = renderNode({ document, hostname, machineId: "0123", addresses });
+    const text = rendered.files.find(({ path }) => path === "/etc/k0s/k0s.yaml")?.content;
+    if (one.k0sYaml === null) expect(text).toBeUndefined();
+    else {
+      const [old, now] = [parse(text ?? "", { version: "1.1" }), parse(text ?? "", { version: "1.2" })] as unknown[];
+      expect(old).toEqual(now);
+      expect(normal(now)).toEqual(normal(one.k0sYaml));
+      const filled = parse((text ?? "").replace(/<secret:[^>]+>/g, "xxxxxxxx")) as unknown;
+      expect(clusterConfigViolations(filled)).toEqual([]);
+    }
+    expect(rendered.argv.map((argv) => argv.slice(argv.indexOf("install")))).toEqual([[...one.argv]]);
   });
 }

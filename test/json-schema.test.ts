@@ -7,14 +7,14 @@ import { documentJsonSchema } from "../config/json-schema.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { growDocument } from "./fuzz/grammar.ts";
 import { readExamples } from "./support/examples.ts";
-import { isPending, readCases } from "./support/shared-cases.ts";
+import { readCases } from "./support/cases.ts";
 
 interface Case {
   readonly name: string;
   readonly document: string;
   readonly valid: boolean;
 }
-const cases = (readCases<Case>("config") ?? []).filter(({ name }) => !isPending("config", name));
+const cases = readCases<Case>("config");
 const schema = documentJsonSchema();
 /** Strict: a keyword that JSON Schema does not have, or one that does nothing where it stands, is an error. */
 const ajv = new Ajv2020({ strict: true, allErrors: true, allowUnionTypes: true });
@@ -127,7 +127,7 @@ describe("the JSON Schema", () => {
     }
   }, 120_000);
 
-  test.skipIf(cases.length === 0)("refuses none of the valid cases [needs ../shared]", () => {
+  test("refuses none of the valid cases", () => {
     const refused = cases
       .filter(({ valid }) => valid)
       .flatMap(({ name, document }) => errorsOf(parse(document)).map((error) => `${name}: ${error}`));

@@ -20,21 +20,17 @@ afterAll(async () => {
   expect(await corium.stop()).toBe(0);
 });
 
-const cases = readDiffCases();
-if (cases === undefined) test.skip("diff cases through the API [needs ../shared]", () => {});
-else {
-  for (const one of cases) {
-    test(`diff through the API: ${one.name}`, async () => {
-      recordBaseline(corium.state, one.baseline, { atMs: Date.now(), ...k0sOf(one) });
-      const { document } = parseDocument(one.proposal, { nowMs: Date.now() });
-      // Where there may be other controllers a node alone takes no cluster content.
-      const coordinated = document !== undefined && mayBeSeveral(document);
-      const body = { document: one.proposal, ...(coordinated ? { coordinated } : {}) };
-      const before = corium.state.baseline.get();
-      expect(verdictOf(await corium.post("/v1/config?dryRun=true", body))).toEqual(wantedOf(one));
-      expect([corium.state.baseline.get(), corium.state.operations.list()]).toEqual([before, []]);
-    });
-  }
+for (const one of readDiffCases()) {
+  test(`diff through the API: ${one.name}`, async () => {
+    recordBaseline(corium.state, one.baseline, { atMs: Date.now(), ...k0sOf(one) });
+    const { document } = parseDocument(one.proposal, { nowMs: Date.now() });
+    // Where there may be other controllers a node alone takes no cluster content.
+    const coordinated = document !== undefined && mayBeSeveral(document);
+    const body = { document: one.proposal, ...(coordinated ? { coordinated } : {}) };
+    const before = corium.state.baseline.get();
+    expect(verdictOf(await corium.post("/v1/config?dryRun=true", body))).toEqual(wantedOf(one));
+    expect([corium.state.baseline.get(), corium.state.operations.list()]).toEqual([before, []]);
+  });
 }
 
 test("fifty apply at once: one wins, the others are told that they came too late, and the audit holds all fifty", async () => {

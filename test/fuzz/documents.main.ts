@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { parseDocument } from "../../config/load.ts";
 import { secretFields } from "../../config/secrets.ts";
 import { mutate } from "./mutations.ts";
-import { readCases } from "../support/shared-cases.ts";
+import { readCases } from "../support/cases.ts";
 import { checkAll, NOW_MS } from "./properties.ts";
 import { pick, type Draw } from "./secrets.ts";
 import { slippedDocument, type FuzzDocument } from "./slips.ts";
@@ -26,7 +26,7 @@ function readBases(): readonly Base[] {
   const examples = readdirSync(folder)
     .filter((name) => name.endsWith(".yaml"))
     .map((name) => readFileSync(join(folder, name), "utf8"));
-  const cases = (readCases<{ readonly name: string; readonly document: string }>("config") ?? []).map(
+  const cases = readCases<{ readonly name: string; readonly document: string }>("config").map(
     ({ document }) => document,
   );
   return [...examples, ...examples, ...cases].map((text) => {

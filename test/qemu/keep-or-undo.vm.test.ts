@@ -153,20 +153,18 @@ sed -i 's/enabled: false/enabled: true/' /var/lib/corium/etc/k0s/k0s.yaml; sync`
 });
 
 const cases = readDiffCases();
-if (cases === undefined) test.skip("the gate's cases through the API of a machine [needs ../shared]", () => {});
-else
-  test("the gate's cases through the API of a machine: each as offline, and nothing is changed by asking", async () => {
-    const before = await standing();
-    // Their charts were never there, which a cluster that answers would prove, so that they might leave.
-    await run("systemctl stop k0scontroller");
-    const answers = await askGate(node.shell, cases);
-    await run("systemctl start k0scontroller");
-    await untilK0sAnswers();
-    expect(answers.map((answer, at) => [cases[at]?.name, verdictOf(answer)])).toEqual(
-      cases.map((one) => [one.name, wantedOf(one)]),
-    );
-    expect(await standing()).toEqual(before);
-  }, 2_000_000);
+test("the gate's cases through the API of a machine: each as offline, and nothing is changed by asking", async () => {
+  const before = await standing();
+  // Their charts were never there, which a cluster that answers would prove, so that they might leave.
+  await run("systemctl stop k0scontroller");
+  const answers = await askGate(node.shell, cases);
+  await run("systemctl start k0scontroller");
+  await untilK0sAnswers();
+  expect(answers.map((answer, at) => [cases[at]?.name, verdictOf(answer)])).toEqual(
+    cases.map((one) => [one.name, wantedOf(one)]),
+  );
+  expect(await standing()).toEqual(before);
+}, 2_000_000);
 
 describe("a change that is to be confirmed", () => {
   test("is taken back when nobody does, in time, k0s restarted with the old files", async () => {

@@ -22,7 +22,6 @@ const PATH = `${kubernetesPath}:/usr/sbin:/sbin`;
 /** Words with a meaning of their own; any other need is a program. */
 const special: Readonly<Record<string, () => boolean>> = {
   root: () => process.getuid?.() === 0,
-  "../shared": () => existsSync(join(repository, "../shared")),
   systemd: () => existsSync("/run/systemd/system"),
   "loop devices": () =>
     process.getuid?.() === 0 &&

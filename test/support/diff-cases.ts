@@ -4,7 +4,7 @@
  */
 import { parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, ErrorBody } from "../../contract/wire.ts";
-import { isPending, readCases } from "./shared-cases.ts";
+import { readCases } from "./cases.ts";
 
 export interface DiffCase {
   readonly name: string;
@@ -17,9 +17,7 @@ export interface DiffCase {
   readonly exit: number;
 }
 
-/** Those that hold; undefined on a machine that has them not. */
-export const readDiffCases = (): readonly DiffCase[] | undefined =>
-  readCases<DiffCase>("diff")?.filter(({ name }) => !isPending("diff", name));
+export const readDiffCases = (): readonly DiffCase[] => readCases<DiffCase>("diff");
 
 export type Verdict = Pick<DiffCase, "result" | "removed" | "restarts"> & { readonly fields: readonly string[] };
 
