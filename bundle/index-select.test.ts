@@ -2,10 +2,11 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { gt, gte } from "semver";
 import { listed } from "../test/support/releases.ts";
+import { testSeed } from "../test/support/seed.ts";
 import type { Listed } from "./index-model.ts";
 import { selectRelease } from "./index-select.ts";
 
-const SEEDED = { seed: 20, numRuns: 300 };
+const SEEDED = { seed: testSeed(20), numRuns: 300 };
 
 const version = fc.tuple(fc.nat(3), fc.nat(11), fc.constantFrom("", "", "-rc.1")).map(([a, b, c]) => `1.${a}.${b}${c}`);
 const release = fc

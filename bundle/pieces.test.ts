@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { ok } from "../kit/result.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { largeFilesOn } from "../test/support/fake-large-files.ts";
+import { testSeed } from "../test/support/seed.ts";
 import { planFill } from "./fill.ts";
 import { cutPieces, LONGEST_PIECE_BYTES, type Piece, piecesSchema, sizeOfPieces } from "./pieces.ts";
 import { readPieces } from "./read-pieces.ts";
@@ -11,7 +12,7 @@ import { readPieces } from "./read-pieces.ts";
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);
 
-const SEEDED = { seed: 601, numRuns: 25 };
+const SEEDED = { seed: testSeed(601), numRuns: 25 };
 const NOISE = createHash("shake128", { outputLength: 9_000_000 }).update("noise").digest();
 const piecesOf = (bytes: Uint8Array): readonly Piece[] => cutPieces(bytes, true);
 const upTo = (max: number) => fc.noBias(fc.nat(max));

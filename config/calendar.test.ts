@@ -1,5 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
+import { testSeed } from "../test/support/seed.ts";
 import { calendarProblem, isCalendarExpression } from "./calendar.ts";
 import { cronToCalendar, isCron } from "./cron.ts";
 
@@ -97,7 +98,7 @@ describe("OnCalendar", () => {
   test.skipIf(analyze === null)(
     "systemd-analyze agrees about 2,000 made-up expressions [needs systemd-analyze]",
     () => {
-      const seed = Number(process.env["CORIUM_FUZZ_SEED"] ?? Math.floor(Math.random() * 2 ** 31));
+      const seed = testSeed();
       const made = fc.sample(expression, { numRuns: 2000, seed });
       const refused = systemdRefuses(made);
       const differing = made.filter((text) => isCalendarExpression(text) === refused.has(text));

@@ -1,5 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
+import { testSeed } from "../test/support/seed.ts";
 import { escapePath, escapeUnit } from "./unit-escape.ts";
 import { renderUnit } from "./unit-file.ts";
 
@@ -25,7 +26,7 @@ describe("escapePath", () => {
     const segment = fc
       .string({ minLength: 1, maxLength: 12 })
       .filter((text) => !/[/\0]/.test(text) && text !== "." && text !== "..");
-    const paths = fc.sample(fc.array(segment, { minLength: 1, maxLength: 4 }), { numRuns: 200, seed: 7 });
+    const paths = fc.sample(fc.array(segment, { minLength: 1, maxLength: 4 }), { numRuns: 200, seed: testSeed(7) });
     const texts = paths.map((parts) => `/${parts.join("/")}`);
     const real = (args: readonly string[]): string[] => {
       const result = Bun.spawnSync([tool, ...args]);

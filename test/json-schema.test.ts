@@ -5,6 +5,7 @@ import { parse } from "yaml";
 import { explainAll } from "../config/explain.ts";
 import { documentJsonSchema } from "../config/json-schema.ts";
 import { documentSchema } from "../config/schema/root.ts";
+import { testSeed } from "./support/seed.ts";
 import { growDocument } from "./fuzz/grammar.ts";
 import { readExamples } from "./support/examples.ts";
 import { readCases } from "./support/cases.ts";
@@ -119,7 +120,7 @@ describe("the JSON Schema", () => {
   });
 
   test("refuses nothing that is valid: 1,000 documents out of the grammar", () => {
-    let state = 11;
+    let state = testSeed(11);
     const draw = (max: number): number => (state = (state * 48_271) % 2_147_483_647) % (max + 1);
     for (let count = 0; count < 1000; count++) {
       const { tree } = growDocument(draw);

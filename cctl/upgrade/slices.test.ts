@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { testSeed } from "../../test/support/seed.ts";
 import { GAP_BYTES, SLICE_BYTES, slicesOf } from "./slices.ts";
 
 test("close neighbours go in one request, and a long stretch in several", () => {
@@ -27,5 +28,5 @@ test("every missing byte is sent once, in no request that is too large", () => {
       expect(shares.reduce((sum, share) => sum + share, 0)).toBe(length);
     }
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property, { seed: testSeed(1) });
 });

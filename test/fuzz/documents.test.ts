@@ -1,7 +1,7 @@
 /**
  * Random documents, whole ones and broken ones, through everything that reads a document. budget: 600 s
  *
- * CORIUM_FUZZ_RUNS and CORIUM_FUZZ_SEED set how many and which; the run is in a process of its own, since nothing else
+ * CORIUM_FUZZ_RUNS and CORIUM_SEED set how many and which; the run is in a process of its own, since nothing else
  * ends a document that never does.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { schemaFields } from "../../config/schema/walk.ts";
 import { documentSchema } from "../../config/schema/root.ts";
 import { parseDocument } from "../../config/load.ts";
+import { testSeed } from "../support/seed.ts";
 import { growDocument } from "./grammar.ts";
 import { NOW_MS } from "./properties.ts";
 import { leakIn, type Draw } from "./secrets.ts";
@@ -21,7 +22,7 @@ setDefaultTimeout(120_000);
 /** The same documents each time, so that a change fails for what it changed; other seeds are for long runs. */
 const SEED_OF_CI = 1_142_617_716;
 const RUNS = Number(process.env["CORIUM_FUZZ_RUNS"] ?? 20_000);
-const SEED = Number(process.env["CORIUM_FUZZ_SEED"] ?? SEED_OF_CI);
+const SEED = testSeed(SEED_OF_CI);
 /** Without a sign of life. A slow document is judged by the run itself, by its time on the processor. */
 const HANG_MS = 60_000;
 
@@ -90,7 +91,7 @@ test(`${RUNS} documents: no crash, no hang, no secret shown; what is valid rende
   const said = await child.stderr.text();
   await child.exited;
   clearInterval(watch);
-  const about = `CORIUM_FUZZ_SEED=${SEED} CORIUM_FUZZ_RUNS=${RUNS}`;
+  const about = `CORIUM_SEED=${SEED} CORIUM_FUZZ_RUNS=${RUNS}`;
   if (isHung) throw new Error(`${about}: it hangs over ${lastDocument(folder)}`);
   if (child.exitCode !== 0) throw new Error(`${about}: ${said}\nlast document: ${lastDocument(folder)}`);
   const total = JSON.parse(readFileSync(join(folder, "total"), "utf8")) as Record<string, number>;

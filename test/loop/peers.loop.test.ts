@@ -4,7 +4,6 @@
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,6 +16,7 @@ import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
 import { keyFolder, netdevPath, privateKeyPath } from "../../wireguard/render.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
 import { gateService, removeServices } from "../support/gate-service.ts";
+import { seededBytes } from "../support/seed.ts";
 
 setDefaultTimeout(300_000);
 
@@ -24,7 +24,7 @@ const needs = ["network namespaces", "wireguard-go", "wg", "ping"];
 const isPossible = needs.every((need) => isMet(need));
 const folder = mkdtempSync(join(tmpdir(), "peers-"));
 const env = { PATH: `${process.env["PATH"] ?? ""}:/usr/sbin:/sbin` };
-const newKey = (): string => privateKeyFrom(randomBytes(32));
+const newKey = (): string => privateKeyFrom(seededBytes(32));
 
 /** `name`: both its namespace and its interface. */
 function site(number: number) {

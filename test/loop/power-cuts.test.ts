@@ -11,6 +11,7 @@ import { standingOf } from "../../provision/install/standing.ts";
 import { checkInstallCut, finishedDisk } from "../qemu/harness/cut-install.ts";
 import { chooseCuts, isTableWrite, ReplayedImage } from "../qemu/harness/replayed-image.ts";
 import { readWriteLog, type WriteLog } from "../qemu/harness/write-log.ts";
+import { testSeed } from "../support/seed.ts";
 import {
   boot,
   detachAll,
@@ -29,7 +30,7 @@ const reason =
   whyNoLoop("mkfs.ext4", "mkfs.vfat", "sfdisk", "partx", "cmp", "mount", "mcopy", "debugfs", "e2fsck") ?? whyNoLog();
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
-const SEED = 20261130;
+const SEED = testSeed(20261130);
 const sizeBytes = SIZE_MIB * MIB;
 const directory = mkdtempSync(join(tmpdir(), "corium-cuts-"));
 beforeAll(makeMedium);

@@ -4,15 +4,15 @@
  * its peers are network namespaces inside it. Each test goes on with what the one before left.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { randomBytes } from "node:crypto";
 import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
+import { seededBytes } from "../support/seed.ts";
 import { testImage } from "./harness/image.ts";
 import { openOneNode } from "./harness/one-node.ts";
 
 setDefaultTimeout(1_200_000);
 const SLOW_MS = 300_000;
 
-const newKey = (): string => privateKeyFrom(randomBytes(32));
+const newKey = (): string => privateKeyFrom(seededBytes(32));
 const publicOf = (key: string): string => publicKeyOf(key) ?? "";
 const [ownKey, steadyKey, guestKey, presharedKey] = [newKey(), newKey(), newKey(), newKey()];
 const STEADY = { publicKey: publicOf(steadyKey), endpoint: "127.0.0.1:51822", allowedIPs: ["10.9.0.2/32"] };

@@ -1,10 +1,10 @@
 // budget: 2400 s
-/** Ten cuts of one installation, each booted from the medium again; a turn boots one of them. */
+/** Ten cuts of one installation, each booted from the medium again. */
 import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { TURNS } from "../runner/turns.ts";
+import { testSeed } from "../support/seed.ts";
 import { bootInstallCut } from "./harness/boot-cut.ts";
 import { finishedDisk } from "./harness/cut-install.ts";
 import { testImage } from "./harness/image.ts";
@@ -12,7 +12,8 @@ import { installationLog } from "./harness/installed.ts";
 import { chooseCuts, isTableWrite, ReplayedImage } from "./harness/replayed-image.ts";
 import { readWriteLog } from "./harness/write-log.ts";
 
-const SEED = 20261130;
+const SEED = testSeed(20261130);
+const CUTS = 10;
 
 const image = await testImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-cut-boots-"));
@@ -27,12 +28,10 @@ const finished = finishedDisk(whole.view(0, sizeBytes));
 
 // One in three of the cuts beside the table, where they are worst; the others anywhere.
 const beside = chooseCuts(log, { count: 0, seed: SEED, isCritical: isTableWrite(sizeBytes) });
-const anywhere = chooseCuts(log, { count: TURNS, seed: SEED + 1 });
-const cuts = [...beside.filter((_, index) => index % 3 === 1).slice(0, 4), ...anywhere].slice(0, TURNS);
-const turn = Number(process.env["CORIUM_TURN"] ?? "");
-const chosen = turn === 0 ? cuts : cuts.slice(turn - 1, turn);
+const anywhere = chooseCuts(log, { count: CUTS, seed: SEED + 1 });
+const cuts = [...beside.filter((_, index) => index % 3 === 1).slice(0, 4), ...anywhere].slice(0, CUTS);
 
-test.each(chosen.map((cut) => [cut.at, cut] as const))(
+test.each(cuts.map((cut) => [cut.at, cut] as const))(
   `cut after entry %i of ${log.entries.length}: installed without a second consent, as what it was begun as`,
   (_, cut) => bootInstallCut({ image, log, cut, sizeBytes, finished, directory }),
   1_000_000,

@@ -1,10 +1,9 @@
 // budget: 10800 s
-/** A node in service grows while its power is cut. A turn has one subject and one cut; by name the file runs all. */
+/** A node in service grows while its power is cut. */
 import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { shareOfRound } from "../runner/commit-turn.ts";
 import { growUnderCuts } from "./harness/cut-growth.ts";
 import { createRaw } from "./harness/disk.ts";
 import { testImage } from "./harness/image.ts";
@@ -21,7 +20,7 @@ const SUBJECTS = [
   { title: "a node gains a data disk", growth: disk.GROWTH, serials: disk.SERIALS },
 ];
 
-for (const { title, growth, serials } of shareOfRound(SUBJECTS))
+for (const { title, growth, serials } of SUBJECTS)
   test(`${title}: no packet is lost, and after each cut it is as before or as after`, async () => {
     const disks = serials.map((serial) => ({ serial, path: createRaw(join(directory, serial), 128) }));
     const node = await openOneNode(image, { name: `gain-${growth.name}`, disks });

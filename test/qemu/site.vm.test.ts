@@ -1,10 +1,6 @@
 // budget: 3000 s
-/**
- * The fields of a site change on one node in service, with the real kernel, networkd and systemd. A turn has room for one
- * subject, another in each ten commits; by name the file runs all.
- */
+/** The fields of a site change on one node in service, with the real kernel, networkd and systemd. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { shareOfRound } from "../runner/commit-turn.ts";
 import { testImage } from "./harness/image.ts";
 import { type OneNode, openOneNode } from "./harness/one-node.ts";
 import * as grow from "./site/grow.ts";
@@ -24,8 +20,8 @@ interface Subject {
 const BARE = "role: single\nnode: { name: node1 }\napi: { enabled: true }\n";
 const K0S_JOURNAL = "journalctl -b -n 40 --no-pager -u k0scontroller; ls -lR /var/lib/k0s/pki";
 /** Storage that was added stays, so it comes last. */
-const due = shareOfRound<Subject>([links, outbound, host, images, move, grow]);
-const kept = due.flatMap((subject) => subject.KEPT ?? []);
+const SUBJECTS: readonly Subject[] = [links, outbound, host, images, move, grow];
+const kept = SUBJECTS.flatMap((subject) => subject.KEPT ?? []);
 
 const node = await openOneNode(await testImage(), { name: "site", ...links.MACHINE, ...grow.MACHINE });
 afterAll(() => node.close());
@@ -35,7 +31,7 @@ test("the first boot has them", async () => {
   for (const each of kept) await each.expectIn(node);
 });
 
-async function cutAndTakeOut(): Promise<void> {
+test("they are there after a power cut, and are taken out again", async () => {
   await node.shell.must("journalctl --sync", 60_000);
   await node.cut();
   await node.switchOn();
@@ -49,8 +45,6 @@ async function cutAndTakeOut(): Promise<void> {
   if ((await node.operations()).some(({ endedAtMs }) => endedAtMs === undefined))
     await node.operator.must(["confirm", "node1"], 300_000);
   expect(await node.operator.must(["diff", "node1", "--output", "json"], 300_000)).toContain("in-sync");
-}
+});
 
-if (kept.length > 0) test("they are there after a power cut, and are taken out again", cutAndTakeOut);
-
-for (const [name, carryOut] of due.flatMap(({ CASES }) => Object.entries(CASES))) test(name, () => carryOut(node));
+for (const [name, carryOut] of SUBJECTS.flatMap(({ CASES }) => Object.entries(CASES))) test(name, () => carryOut(node));

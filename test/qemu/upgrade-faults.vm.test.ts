@@ -1,15 +1,15 @@
 // budget: 5400 s
 /**
  * Releases that are broken, each in its way, a power cut, and the node that comes back from them by itself. All of them render otherwise and
- * add to the database. Each takes two boots, so a turn has one of them, another in each ten commits; by name the file runs all.
+ * add to the database. Each takes two boots.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { shareOfRound } from "../runner/commit-turn.ts";
 import { publish } from "../../iso/publish.ts";
 import { until } from "../support/until.ts";
+import { testSeed } from "../support/seed.ts";
 import { createTestCa, startServer } from "./harness/http.ts";
 import { bootCuts, chooseBoots } from "./harness/boot-upgrade-cut.ts";
 import { ENDS, judgeCuts } from "./harness/cut-upgrade.ts";
@@ -155,7 +155,7 @@ async function byTheTimer(): Promise<void> {
 const BOOTS = process.env["CORIUM_UPGRADE_BOOTS"] ?? "one";
 
 async function cutAnywhere(): Promise<void> {
-  const seed = 20261225 + Number(process.env["CORIUM_ROUND"] ?? 0);
+  const seed = testSeed(20261225);
   const upgrade = await loggedUpgrade(process.env["CORIUM_UPGRADE_LOG"] ?? join(directory, "logged"));
   const log = readWriteLog(upgrade.log);
   const moments = chooseMoments(upgrade, log, seed);
@@ -189,12 +189,9 @@ const APART = [
   ],
 ] as const;
 
-const due = new Set(shareOfRound([...CASES, ...APART]));
-const [cases, apart] = [CASES.filter((each) => due.has(each)), APART.filter((each) => due.has(each))];
-
-describe.skipIf(cases.length === 0)("one node", () => {
+describe("one node", () => {
   beforeAll(bringIntoService, SLOW_MS);
   afterAll(node.close);
-  for (const [name, carryOut] of cases) test(name, carryOut, 2 * SLOW_MS);
+  for (const [name, carryOut] of CASES) test(name, carryOut, 2 * SLOW_MS);
 });
-for (const [name, carryOut] of apart) test(name, carryOut, (BOOTS === "one" ? 2 : 30) * SLOW_MS);
+for (const [name, carryOut] of APART) test(name, carryOut, (BOOTS === "one" ? 2 : 30) * SLOW_MS);

@@ -9,6 +9,7 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseDocument } from "../../config/load.ts";
+import { testSeed } from "../support/seed.ts";
 import { bootInstallCut } from "./harness/boot-cut.ts";
 import { loggedFirstBoot } from "./harness/logged-first-boot.ts";
 import { checkInstallCut, environmentOf, finishedDisk, isForGrub } from "./harness/cut-install.ts";
@@ -19,7 +20,7 @@ import { installationLog } from "./harness/installed.ts";
 import { chooseCuts, isTableWrite, ReplayedImage } from "./harness/replayed-image.ts";
 import { readWriteLog } from "./harness/write-log.ts";
 
-const SEED = 20261130;
+const SEED = testSeed(20261130);
 const CUTS = 300;
 
 const image = await testImage();

@@ -1,58 +1,102 @@
-/** The command line of test/run.ts → the files that it runs. */
+/** Parses the command line of test/run.ts and selects the files to run. */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
-import { type Turn, turnOfCommit } from "./commit-turn.ts";
-import { findTestFiles, type TestFile } from "./files.ts";
-import { commitsUntil, TURNS } from "./turns.ts";
+import { givenSeed, MAX_SEED } from "../support/seed.ts";
+import { CLASSES, findTestFiles, isInFixedSet, type TestFile } from "./files.ts";
 
-export const USAGE = `usage: ./dev test [--only fast|loop|vm]… [--all | --turn 1-${TURNS}] [--jobs N] [--list] [PART-OF-A-PATH]…`;
+export const USAGE = `usage: ./dev test [OPTION…] [PART-OF-A-PATH]…
+
+Runs the fixed set, or the files that have PART-OF-A-PATH in their path.
+
+  --all           run every file that has not yet passed with its current inputs
+  --fresh         with --all: ignore the results of earlier runs
+  --only CLASS    run only the files of a class: ${CLASSES.join(", ")}
+  --name TEXT     run only the cases that have TEXT in their name
+  --through TEXT  also run the cases before them, for files whose cases build on each other
+  --seed N        replace every fixed seed
+  --k0s FILE|sim  use this k0s, or the simulator, in container tests (or set CORIUM_K0S)
+  --images FILE   give container nodes this image bundle (or set CORIUM_K0S_IMAGES)
+  --jobs N        run N files at once; the default is the number of CPUs
+  --list          print the selected files and run nothing`;
+
+export interface CaseFilter {
+  readonly text: string;
+  readonly includesEarlier: boolean;
+}
 
 export interface Choice {
   readonly files: readonly TestFile[];
-  /** With those that wait for another turn. */
-  readonly asked: readonly TestFile[];
-  /** Undefined when all that was asked for runs. */
-  readonly turn: Turn | undefined;
-  readonly jobs: number;
+  readonly isAll: boolean;
+  readonly isFresh: boolean;
   readonly isList: boolean;
+  readonly jobs: number;
+  readonly cases: CaseFilter | undefined;
+  readonly seed: number | undefined;
+  readonly k0s: string | undefined;
+  readonly images: string | undefined;
 }
 
-function count(flag: string, text: string, most: number): number {
-  if (/^[1-9]\d*$/.test(text) && Number(text) <= most) return Number(text);
-  throw new Error(`${flag} takes a number from 1 to ${most}, not "${text}"`);
+function parseCount(flag: string, text: string, max: number): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text);
+  throw new Error(`${flag} takes a number from 1 to ${max}, not "${text}"`);
 }
 
-/** Throws what is wrong with the command line. */
+function parseFilter(name: string | undefined, through: string | undefined): CaseFilter | undefined {
+  if (name !== undefined && through !== undefined) throw new Error("pass either --name or --through, not both");
+  const text = name ?? through;
+  if (text === "") throw new Error("the name of a case must not be empty");
+  return text === undefined ? undefined : { text, includesEarlier: through !== undefined };
+}
+
+/** Throws an error that says what is wrong with the command line. */
 export function choose(repository: string, argv: readonly string[]): Choice {
+  if (argv.some((word) => /^--turn(=|$)/.test(word)))
+    throw new Error(
+      "--turn was removed: ./dev test now runs the same files on every commit. " +
+        "Use --all for the other virtual machines, or name a file: ./dev test qemu/luks",
+    );
+  const text = { type: "string" } as const;
+  const flag = { type: "boolean", default: false } as const;
   const { values, positionals } = parseArgs({
     args: argv.map((word) => (word === "--nightly" ? "--all" : word)),
     allowPositionals: true,
     options: {
       only: { type: "string", multiple: true, default: [] },
-      jobs: { type: "string" },
-      turn: { type: "string" },
-      list: { type: "boolean", default: false },
-      all: { type: "boolean", default: false },
+      jobs: text,
+      name: text,
+      through: text,
+      seed: text,
+      k0s: text,
+      images: text,
+      list: flag,
+      all: flag,
+      fresh: flag,
     },
   });
   const only = values.only.flatMap((word) => word.split(","));
-  const unknown = only.find((word) => !["fast", "loop", "vm"].includes(word));
-  if (unknown !== undefined) throw new Error(`--only takes fast, loop or vm, not "${unknown}"`);
-  if (values.all && values.turn !== undefined) throw new Error("--all runs every turn: leave it or --turn out");
+  const unknown = only.find((word) => !CLASSES.some((kind) => kind === word));
+  if (unknown !== undefined) throw new Error(`--only takes one of ${CLASSES.join(", ")}, not "${unknown}"`);
+  if (values.fresh && !values.all) throw new Error("--fresh needs --all; other runs never reuse a result");
+  const cases = parseFilter(values.name, values.through);
+  if (cases !== undefined && values.all) throw new Error("--all runs whole files; leave it out to select cases");
+  if (cases !== undefined && positionals.length === 0)
+    throw new Error('name the file of the case too: ./dev test main-job --name "power cut"');
+
   const found = findTestFiles(repository).filter(({ kind }) => only.length === 0 || only.includes(kind));
   const missing = positionals.find((part) => !found.some(({ path }) => path.includes(part)));
   if (missing !== undefined) throw new Error(`no test file has "${missing}" in its path; --list --all shows them`);
-  const asked = found.filter(({ path }) => positionals.length === 0 || positionals.some((part) => path.includes(part)));
-
-  let turn: Turn | undefined;
-  if (values.turn !== undefined) turn = { number: count("--turn", values.turn, TURNS), reason: "by --turn" };
-  else if (!values.all && positionals.length === 0 && asked.some(({ kind }) => kind === "vm"))
-    turn = turnOfCommit(repository);
   return {
-    files: asked.filter(({ path }) => turn === undefined || commitsUntil(path, turn.number) === 0),
-    asked,
-    turn,
-    jobs: values.jobs === undefined ? availableParallelism() : count("--jobs", values.jobs, 1024),
+    files:
+      positionals.length > 0
+        ? found.filter(({ path }) => positionals.some((part) => path.includes(part)))
+        : found.filter((file) => values.all || isInFixedSet(file)),
+    isAll: values.all,
+    isFresh: values.fresh,
     isList: values.list,
+    jobs: values.jobs === undefined ? availableParallelism() : parseCount("--jobs", values.jobs, 1024),
+    cases,
+    seed: values.seed === undefined ? givenSeed() : parseCount("--seed", values.seed, MAX_SEED),
+    k0s: values.k0s,
+    images: values.images,
   };
 }

@@ -2,21 +2,31 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-export type TestClass = "fast" | "loop" | "vm";
+export const CLASSES = ["fast", "loop", "container", "vm"] as const;
+export type TestClass = (typeof CLASSES)[number];
+
+/** The only file with a virtual machine in the fixed set. It builds its own image. */
+export const MAIN_JOB = "test/qemu/main-job.vm.test.ts";
 
 export interface TestFile {
   /** Relative to the repository. */
   readonly path: string;
   readonly kind: TestClass;
   readonly budgetSeconds: number;
-  /** Boots the image, so it must be built before; the harness tests itself on a small guest. */
+  /** Starts from the shared test image and its installed disk. The harness tests itself on a small guest instead. */
   readonly needsImage: boolean;
+  /** A cluster of virtual machines needs the whole host, because starved members lose their elections. */
+  readonly isVmCluster: boolean;
 }
 
-const DEFAULT_BUDGET: Readonly<Record<TestClass, number>> = { fast: 240, loop: 300, vm: 300 };
+/** The fixed set is what `./dev test` runs on every commit. */
+export const isInFixedSet = ({ kind, path }: TestFile): boolean => kind !== "vm" || path === MAIN_JOB;
+
+const DEFAULT_BUDGET: Readonly<Record<TestClass, number>> = { fast: 240, loop: 300, container: 900, vm: 300 };
 
 export function classOf(path: string): TestClass {
   if (path.endsWith(".vm.test.ts")) return "vm";
+  if (path.endsWith(".container.test.ts")) return "container";
   return path.endsWith(".loop.test.ts") ? "loop" : "fast";
 }
 
@@ -26,8 +36,6 @@ export function budgetOf(text: string, kind: TestClass): number {
   const declared = /budget: (\d+) s/.exec(head)?.[1];
   return declared === undefined ? DEFAULT_BUDGET[kind] : Number(declared);
 }
-
-const ORDER: readonly TestClass[] = ["fast", "loop", "vm"];
 
 /** The repository's files whose names end so. out/ is never entered: a build beside the tests removes folders there. */
 export function findSources(repository: string, ending: string, folder = ""): readonly string[] {
@@ -46,8 +54,9 @@ export function findTestFiles(repository: string): readonly TestFile[] {
   const files = paths.map((path): TestFile => {
     const kind = classOf(path);
     const text = readFileSync(join(repository, path), "utf8");
-    const needsImage = kind === "vm" && !path.startsWith("test/qemu/harness/");
-    return { path, kind, budgetSeconds: budgetOf(text, kind), needsImage };
+    const needsImage = kind === "vm" && path !== MAIN_JOB && !path.startsWith("test/qemu/harness/");
+    const isVmCluster = kind === "vm" && (path.startsWith("test/qemu/cluster/") || text.includes("harness/cluster.ts"));
+    return { path, kind, budgetSeconds: budgetOf(text, kind), needsImage, isVmCluster };
   });
-  return files.toSorted((a, b) => ORDER.indexOf(a.kind) - ORDER.indexOf(b.kind));
+  return files.toSorted((a, b) => CLASSES.indexOf(a.kind) - CLASSES.indexOf(b.kind));
 }

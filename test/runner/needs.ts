@@ -40,7 +40,7 @@ const special: Readonly<Record<string, () => boolean>> = {
   "a real k0s to run pods": () => ![undefined, "", "sim"].includes(process.env["CORIUM_K0S"]),
   /** Contract tests against a real k0s: K0S=/path. */
   "a real k0s": () => process.env["K0S"] !== undefined,
-  /** The renewal of a mirrored system, for which no turn has room. */
+  /** The renewal of a mirrored system, which is too slow to run by default. */
   CORIUM_VM_MIRRORED: () => process.env["CORIUM_VM_MIRRORED"] !== undefined,
   "the stand-in": () => process.env["K0S"] === undefined,
 };

@@ -15,7 +15,12 @@ const unescape = (text: string): string =>
     code === undefined ? (entities[name ?? ""] ?? whole) : String.fromCodePoint(Number(code)),
   );
 
-export function parseReport(xml: string): FileReport {
+/** Returns the names of all cases in the order of the file, without the names of their groups. */
+export const caseNames = (xml: string): readonly string[] =>
+  [...xml.matchAll(/<testcase name="([^"]*)"/g)].map(([, name = ""]) => unescape(name));
+
+/** Bun reports the cases that a name filter leaves out as skipped; `isSelected` tells them from real skips. */
+export function parseReport(xml: string, isSelected: (name: string) => boolean = () => true): FileReport {
   let passed = 0;
   const failed: string[] = [];
   const skipped: string[] = [];
@@ -26,8 +31,8 @@ export function parseReport(xml: string): FileReport {
     const name = group === "" ? attribute("name") : `${group} > ${attribute("name")}`;
     const body = match[2] ?? "";
     if (body.includes("<failure") || body.includes("<error")) failed.push(name);
-    else if (body.includes("<skipped")) skipped.push(name);
-    else passed += 1;
+    else if (!body.includes("<skipped")) passed += 1;
+    else if (isSelected(attribute("name"))) skipped.push(name);
   }
   return { passed, failed, skipped };
 }
@@ -38,6 +43,8 @@ export interface Ending {
   readonly exitCode: number | null;
   readonly isOverBudget: boolean;
   readonly budgetSeconds: number;
+  /** The name filter, when only some cases were run. */
+  readonly pattern?: RegExp;
 }
 
 export interface Verdict {
@@ -52,7 +59,8 @@ export interface Verdict {
 
 /** A file fails too when it left no report, ran nothing, went on too long, or skipped what could have run. */
 export function judge(ending: Ending, isMet: (need: string) => boolean): Verdict {
-  const report = ending.xml === undefined ? undefined : parseReport(ending.xml);
+  const { xml, pattern } = ending;
+  const report = xml === undefined ? undefined : parseReport(xml, (name) => pattern?.test(name) ?? true);
   const problems = (report?.failed ?? []).map((name) => `failed: ${name}`);
   const reasons: string[] = [];
   for (const name of report?.skipped ?? []) {
@@ -64,7 +72,8 @@ export function judge(ending: Ending, isMet: (need: string) => boolean): Verdict
   const testFailures = problems.length;
   if (ending.isOverBudget) problems.push(`over its budget of ${ending.budgetSeconds} s`);
   else if (report === undefined) problems.push(`ended with ${ending.exitCode ?? "a signal"} and without a report`);
-  else if (report.passed + report.failed.length + report.skipped.length === 0) problems.push("holds no test");
+  else if (report.passed + report.failed.length + report.skipped.length === 0 && pattern === undefined)
+    problems.push("holds no test");
   else if (ending.exitCode !== 0 && report.failed.length === 0)
     problems.push(`every test passed, yet it ended with ${ending.exitCode ?? "a signal"}`);
   const failed = testFailures + (problems.length > testFailures ? 1 : 0);

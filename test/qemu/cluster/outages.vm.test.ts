@@ -1,10 +1,9 @@
 // budget: 10800 s
 /**
  * Three controllers hold one address together, and keep it and their objects when the third joins, when one goes,
- * when they get another password, when they are upgraded, and when all are lost. A turn has room for one of these, another in each ten commits; by name the file runs all.
+ * when they get another password, when they are upgraded, and when all are lost.
  */
 import { describe, expect, test } from "bun:test";
-import { shareOfRound } from "../../runner/commit-turn.ts";
 import { addressesOf } from "../harness/cluster.ts";
 import { holdersGo } from "./failover.ts";
 import { CONTROLLERS, LONG_MS, members, operator, testFounding, VIP, wire } from "./fleet.ts";
@@ -12,12 +11,8 @@ import { passwordRotates, thirdOneJoins } from "./grow.ts";
 import { backUp, formerOnesStandDown, joinAnew, restoreOntoSpare } from "./restore.ts";
 import { allAreUpgraded, firstOneFails } from "./upgrade.ts";
 
-/** Part of the founding, where it is due. */
-const GROWTH = {};
-
 /** Each is a row of tests. */
 const OUTAGES: readonly Readonly<Record<string, () => Promise<void>>>[] = [
-  GROWTH,
   { "the VRRP password is rotated while a client uses the address": passwordRotates },
   {
     "links of the holder are cut, and two holders switched off: another takes the address, and it does not flap":
@@ -32,11 +27,9 @@ const OUTAGES: readonly Readonly<Record<string, () => Promise<void>>>[] = [
   },
 ];
 
-const due = shareOfRound(OUTAGES);
-
 describe("a cluster", () => {
-  testFounding({ hasWorker: false, controllers: due.includes(GROWTH) ? [11, 12] : CONTROLLERS });
-  if (due.includes(GROWTH)) test("a third controller joins while its power is cut", thirdOneJoins, 2 * LONG_MS);
+  testFounding({ hasWorker: false, controllers: [11, 12] });
+  test("a third controller joins while its power is cut", thirdOneJoins, 2 * LONG_MS);
 
   test(
     "the virtual address is on exactly one node, which says so, and answers for it on the wire",
@@ -67,5 +60,5 @@ describe("a cluster", () => {
   // Before any upgrade: the spare machine would refuse the backup of a newer release.
   test("cctl makes a backup of it", backUp, LONG_MS);
 
-  for (const [name, carryOut] of due.flatMap((each) => Object.entries(each))) test(name, carryOut, 2 * LONG_MS);
+  for (const [name, carryOut] of OUTAGES.flatMap((each) => Object.entries(each))) test(name, carryOut, 2 * LONG_MS);
 });

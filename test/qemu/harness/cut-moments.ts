@@ -1,7 +1,8 @@
-/** When the power goes while a cluster grows. Each cut costs a boot, so a turn has one of them, another in each round. */
+/** When the power goes while a cluster grows. */
+import { testSeed } from "../../support/seed.ts";
 import { seeded } from "./write-log.ts";
 
-const SEED = 20261226;
+const SEED = testSeed();
 const MOMENTS = 10;
 
 export interface Moment {
@@ -14,11 +15,8 @@ export interface Moment {
 
 export function cutMoments(): readonly Moment[] {
   const random = seeded(SEED);
-  const all = Array.from({ length: MOMENTS }, (_, number) => {
+  return Array.from({ length: MOMENTS }, (_, number) => {
     const chance = random();
     return { number, chance, share: (number + chance) / MOMENTS };
   });
-  const round = process.env["CORIUM_ROUND"] ?? "";
-  // Not by the remainder: its file is picked by that, and would never have some of them.
-  return round === "" ? all : all.slice(Math.floor(seeded(Number(round))() * MOMENTS)).slice(0, 1);
 }

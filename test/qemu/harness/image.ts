@@ -23,8 +23,9 @@ const described = (directory: string): TestImage => {
 };
 
 /** Builds it; the stages are cached by what goes into them. The runner builds once and says where: CORIUM_VM_IMAGE. */
-export async function buildTestImage(document?: string): Promise<TestImage> {
-  const key = document === undefined ? "plain" : createHash("sha256").update(document).digest("hex").slice(0, 12);
+export async function buildTestImage(document?: string, kernelArguments?: string): Promise<TestImage> {
+  const baked = `${document ?? ""}${kernelArguments ?? ""}`;
+  const key = baked === "" ? "plain" : createHash("sha256").update(baked).digest("hex").slice(0, 12);
   const directory = join(images, key);
   mkdirSync(directory, { recursive: true });
   const argv = [process.execPath, "iso/build.ts", "--k0s", "sim", "--dev-shell", "--out", directory];
@@ -32,6 +33,7 @@ export async function buildTestImage(document?: string): Promise<TestImage> {
     writeFileSync(join(directory, "config.yaml"), document);
     argv.push("--config", join(directory, "config.yaml"));
   }
+  if (kernelArguments !== undefined) argv.push("--args", kernelArguments);
   const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: "pipe", stderr: "pipe" });
   const [out, err, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
   if (code !== 0) throw new Error(`the image of the tests was not built: exit ${code}\n${out}${err}`);
@@ -85,7 +87,7 @@ export function liveBoot(
   let initrd = join(image.pxe, "initrd");
   if (more.document !== undefined) {
     const key = createHash("sha256").update(more.document).digest("hex").slice(0, 12);
-    const copy = join(image.pxe, `../initrd-${key}`);
+    const copy = join(dirname(image.pxe), `initrd-${key}`);
     // Another test file may be booting from that copy: it is replaced as a whole.
     const draft = `${copy}.${process.pid}`;
     copyFileSync(initrd, draft);

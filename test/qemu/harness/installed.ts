@@ -67,7 +67,7 @@ const imageOf = (folder: string, serial: string): string =>
 
 /** Whoever comes first makes it; it appears whole or not at all. */
 async function installedFolder(image: TestImage, kind: Kind): Promise<string> {
-  const images = join(dirname(image.iso), "..");
+  const images = dirname(dirname(image.iso));
   const key = await identityOf(image, kind);
   const directory = join(images, `${kind.name}-${key}`);
   if (existsSync(directory)) return directory;

@@ -8,6 +8,7 @@ import { bareDocumentSchema } from "../../../config/json-schema.ts";
 import { buildTime } from "../../../iso/build.ts";
 import { developmentSigner, type Signer } from "../../../iso/build/signing.ts";
 import { MIGRATIONS } from "../../../state/migrations/list.ts";
+import { seededBytes } from "../../support/seed.ts";
 import { runTool } from "./disk.ts";
 
 const repository = join(import.meta.dir, "../../..");
@@ -92,7 +93,7 @@ export async function hollowBundle(
 ): Promise<string> {
   const content = `${path}.content`;
   mkdirSync(content);
-  writeFileSync(join(content, "root.img"), crypto.getRandomValues(new Uint8Array(32_768)));
+  writeFileSync(join(content, "root.img"), seededBytes(32_768));
   writeFileSync(
     join(content, "manifest.raucm"),
     `[update]\ncompatible=${release.compatible}\nbuild=${encodeManifest({ release, documentSchema })}\n` +

@@ -1,7 +1,7 @@
 /** A node with something to lose in an upgrade: its cluster on an array, an object in it, an overlay and sysctls. */
-import { randomBytes } from "node:crypto";
 import type { UpgradeAnswer } from "../../../contract/upgrade.ts";
 import { privateKeyFrom, publicKeyOf } from "../../../wireguard/key.ts";
+import { seededBytes } from "../../support/seed.ts";
 import { MIRRORED_NODE } from "./documents.ts";
 import { testImage } from "./image.ts";
 import { contentOfFiles } from "./inside.ts";
@@ -15,7 +15,7 @@ export const SLOW_MS = 1_200_000;
 export const SYSCTLS = "/etc/sysctl.d/90-corium.conf";
 export const DATA_DISKS = ["data-a", "data-b"].map((serial) => ({ serial, sizeMiB: 512 }));
 
-const newKey = (): string => privateKeyFrom(randomBytes(32));
+const newKey = (): string => privateKeyFrom(seededBytes(32));
 const DOCUMENT = `${MIRRORED_NODE.replace("name: node1", "name: node1, sysctls: { vm.swappiness: 7 }")}wireguard:
   - name: wg0
     address: 10.9.0.1/24

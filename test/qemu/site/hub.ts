@@ -1,12 +1,12 @@
 /** A hub whose peers are network namespaces on its own machine, each with a WireGuard interface of the kernel. */
 import { expect } from "bun:test";
-import { randomBytes } from "node:crypto";
 import { privateKeyFrom, publicKeyOf } from "../../../wireguard/key.ts";
 import type { OneNode } from "../harness/one-node.ts";
+import { seededBytes } from "../../support/seed.ts";
 
 export const SLOW_MS = 300_000;
 export const HUB = "10.9.0.1";
-export const newKey = (): string => privateKeyFrom(randomBytes(32));
+export const newKey = (): string => privateKeyFrom(seededBytes(32));
 const HUB_KEY = newKey();
 
 export const peerAt = (last: number) => ({ key: newKey(), address: `10.9.0.${last}` });

@@ -1,0 +1,108 @@
+/**
+ * Finds the files that a test's result depends on, by reading the sources. Every rule errs towards too many inputs: an
+ * extra one costs a rerun, while a missing one keeps a result that no longer holds.
+ */
+import { createHash } from "node:crypto";
+import { lstatSync, readFileSync, readlinkSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { findSources, type TestFile } from "./files.ts";
+
+export interface Inputs {
+  readonly paths: readonly string[];
+  /** A hash of the names, modes and contents of the inputs. */
+  readonly hash: string;
+  /** Checks whether an input was modified or removed since the repository was scanned. */
+  readonly haveChanged: () => boolean;
+}
+
+const ALWAYS = ["bun.lock", "bunfig.toml", "package.json", "tsconfig.json", "dev", "test/runner/preload.ts"];
+const SIMULATOR = "test/qemu/k0s-sim/";
+/** These name the root of the repository only to reach tools in out/. */
+const READS_NO_SOURCES = ["test/runner/needs.ts"];
+const TOUCHES_FILES = /\bimport\.meta\.(?!main)|"node:(fs|child_process)|\bBun\.(file|spawn|build|Glob|\$)/;
+
+const isCode = (path: string): boolean => /\.tsx?$/.test(path);
+const isTestCode = (path: string): boolean => path.startsWith("test/") || path.endsWith(".test.ts");
+const isInImage = (path: string): boolean =>
+  path.startsWith(SIMULATOR) || !(isTestCode(path) || /^docs\/|^README\.md$|(^|\/)testdata\//.test(path));
+
+/** Returns the strings that could be paths. Of a template, only the directory before the first variable is known. */
+function pathsIn(text: string): readonly string[] {
+  const whole = text.match(/(?<=["'`]|\}\/)[\w.@-][\w./@-]*(?=["'`])/g) ?? [];
+  const directories = text.match(/(?<=`|\}\/)[\w.@-][\w./@-]*\/(?=[\w.@-]*\$\{)/g) ?? [];
+  return [...new Set([...whole, ...directories])];
+}
+
+interface Source {
+  readonly stamp: string;
+  readonly hash: string;
+  /** The files that this one imports or names. */
+  readonly uses: readonly string[];
+  /** A source that names the root of the repository or a build result may reach anything. */
+  readonly usesRoot: boolean;
+}
+
+function stampOf(path: string): string {
+  const stat = lstatSync(path, { throwIfNoEntry: false });
+  return `${stat?.ctimeMs} ${stat?.size}`;
+}
+
+/** Reads the repository once, and returns a function that gives the inputs of a test file. */
+export function scanInputs(repository: string): (file: Pick<TestFile, "path" | "kind">) => Inputs {
+  const all = findSources(repository, "");
+  const below = new Map<string, string[]>();
+  for (const path of all)
+    for (let at = path; at !== "."; at = dirname(at)) {
+      if (!below.has(at)) below.set(at, []);
+      below.get(at)?.push(path);
+    }
+
+  function readSource(path: string): Source {
+    const full = join(repository, path);
+    const stamp = stampOf(full);
+    const stat = lstatSync(full);
+    const content = stat.isFile() ? readFileSync(full) : Buffer.from(stat.isSymbolicLink() ? readlinkSync(full) : "");
+    const hash = createHash("sha256").update(`${path}\0${stat.mode}\0`).update(content).digest("hex");
+    const text = isCode(path) ? content.toString() : "";
+    const named = pathsIn(text);
+    const resolve = (from: string, name: string): string => join(from, name).replace(/\/$/, "");
+    const directory = dirname(path);
+    if (!TOUCHES_FILES.test(text) || READS_NO_SOURCES.includes(path)) {
+      const imported = named.filter((name) => /^\.\.?\/.*\.\w+$/.test(name));
+      return {
+        stamp,
+        hash,
+        uses: imported.flatMap((name) => below.get(resolve(directory, name)) ?? []),
+        usesRoot: false,
+      };
+    }
+    const isLocated = /\bimport\.meta\.(?!main)/.test(text);
+    const targets = named.flatMap((name) => [resolve(directory, name), resolve(".", name)]);
+    const uses = targets.flatMap((target) => below.get(target) ?? []).filter((each) => !each.endsWith(".test.ts"));
+    // The name of a data file may be computed, so all data near the source counts.
+    const nearby = isLocated ? (below.get(directory) ?? []).filter((each) => !isCode(each)) : [];
+    const namesRoot = isLocated && named.some((name) => name.startsWith("..") && resolve(directory, name) === ".");
+    const usesRoot = namesRoot || targets.some((target) => target.startsWith("out/"));
+    return { stamp, hash, uses: [...new Set([...uses, ...nearby])], usesRoot };
+  }
+
+  const sources = new Map(all.map((path) => [path, readSource(path)]));
+  return ({ path, kind }) => {
+    const bootsImage = kind === "vm" || kind === "container";
+    const reached = new Set([path, ...ALWAYS, ...(bootsImage ? all.filter(isInImage) : [])]);
+    for (const each of reached) {
+      // A test in the simulator's directory is part of the image's cache key, but nothing runs it there.
+      if (each === path || !each.endsWith(".test.ts"))
+        for (const used of sources.get(each)?.uses ?? []) reached.add(used);
+    }
+    const usesAll = !bootsImage && [...reached].some((each) => sources.get(each)?.usesRoot === true);
+    const paths = usesAll ? all : all.filter((each) => reached.has(each));
+    return {
+      paths,
+      hash: createHash("sha256")
+        .update(paths.map((each) => sources.get(each)?.hash).join(""))
+        .digest("hex"),
+      haveChanged: () => paths.some((each) => stampOf(join(repository, each)) !== sources.get(each)?.stamp),
+    };
+  };
+}

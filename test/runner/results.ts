@@ -1,0 +1,73 @@
+/** Keeps the last result of each test file in out/test, so that `./dev test --all` can resume and show its table. */
+import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { needsIn } from "./needs.ts";
+
+const resultSchema = z.object({
+  /** As `describeCommit` returns it. */
+  commit: z.string(),
+  /** Identifies the inputs and settings of the run. It is empty when the result must not be reused. */
+  fingerprint: z.string(),
+  seconds: z.number(),
+  passed: z.number(),
+  failed: z.number(),
+  /** The names of the skipped cases, with their needs. */
+  skips: z.array(z.string()).readonly(),
+});
+export type FileResult = z.infer<typeof resultSchema>;
+
+export const DIRTY = "+dirty";
+
+/** Returns the path, without an ending, of a test file's log, report and result. */
+export const outputBase = (repository: string, path: string): string =>
+  join(repository, "out/test", path.replaceAll("/", "_"));
+
+/** A result that is missing or damaged counts as not run. */
+export function readResult(repository: string, path: string): FileResult | undefined {
+  try {
+    return resultSchema.parse(JSON.parse(readFileSync(`${outputBase(repository, path)}.json`, "utf8")));
+  } catch {
+    return undefined;
+  }
+}
+
+export function writeResult(repository: string, path: string, result: FileResult): void {
+  const target = `${outputBase(repository, path)}.json`;
+  writeFileSync(`${target}.${process.pid}`, `${JSON.stringify(result)}\n`);
+  renameSync(`${target}.${process.pid}`, target);
+}
+
+/** A pass holds while its inputs are the same and its skipped cases still cannot run. */
+export const isStillValid = (result: FileResult, fingerprint: string, isMet: (need: string) => boolean): boolean =>
+  result.failed === 0 &&
+  result.fingerprint === fingerprint &&
+  result.skips.every((name) => needsIn(name)?.every(isMet) === false);
+
+/** Returns the short hash of HEAD, marked when the tree has uncommitted changes or untracked files. */
+export function describeCommit(repository: string): string {
+  if (Bun.which("git") === null) return "unknown";
+  const git = (...argv: string[]) => Bun.spawnSync(["git", ...argv], { cwd: repository });
+  const [head, status] = [git("rev-parse", "--short", "HEAD"), git("status", "--porcelain", "-unormal")];
+  if (!head.success || !status.success) return "unknown";
+  return `${head.stdout.toString().trim()}${status.stdout.length > 0 ? DIRTY : ""}`;
+}
+
+/** Formats one row for each of `paths`. */
+export function formatTable(paths: readonly string[], results: ReadonlyMap<string, FileResult>): readonly string[] {
+  const row = (result: string, commit: string, counts: readonly (number | string)[], path: string): string =>
+    `${result.padEnd(8)} ${commit.padEnd(16)} ${counts.map((count) => String(count).padStart(7)).join(" ")}  ${path}`;
+  const rows = paths.map((path) => {
+    const result = results.get(path);
+    if (result === undefined) return row("not run", "-", ["-", "-", "-", "-"], path);
+    const { commit, passed, failed, skips, seconds } = result;
+    const word = failed > 0 ? "FAILED" : passed > 0 ? "passed" : "skipped";
+    return row(word, commit, [passed, failed, skips.length, Math.round(seconds)], path);
+  });
+  const isDirty = [...results.values()].some(({ commit }) => commit.endsWith(DIRTY));
+  return [
+    row("RESULT", "COMMIT", ["PASSED", "FAILED", "SKIPPED", "SECONDS"], "FILE"),
+    ...rows,
+    ...(isDirty ? [`${DIRTY}: the file ran on that commit plus uncommitted changes`] : []),
+  ];
+}

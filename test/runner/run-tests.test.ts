@@ -1,0 +1,137 @@
+import { expect, test } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import fc from "fast-check";
+import { DEFAULT_SEED, givenSeed } from "../support/seed.ts";
+import { until } from "../support/until.ts";
+import { choose } from "./choose.ts";
+import { createFixture } from "./fixture.ts";
+import { testNeeding } from "./needs.ts";
+import { type RunContext, runTests } from "./run-tests.ts";
+
+/** Returns a test file whose cases write their names into a log when they run. */
+const fileWith = (cases: Readonly<Record<string, string>>, head = ""): string =>
+  `import { expect, test } from "bun:test";\n${head}\n${Object.entries(cases)
+    .map(([name, body]) => `test("${name}", async () => { await note("${name}"); ${body} });`)
+    .join("\n")}\nconst note = (name) => require("fs").promises.appendFile("out" + "/ran", name + "\\n");`;
+
+async function run(repository: string, argv: readonly string[], more: Partial<RunContext> = {}) {
+  const log = join(repository, "out/ran");
+  rmSync(log, { force: true });
+  const lines: string[] = [];
+  const status = await runTests(choose(repository, ["--jobs", "1", ...argv]), {
+    repository,
+    env: {},
+    print: (line) => void lines.push(line),
+    signal: new AbortController().signal,
+    k0s: undefined,
+    buildContainerImage: () => Promise.resolve({}),
+    buildVmImage: () => Promise.resolve({}),
+    ...more,
+  });
+  const ran = existsSync(log) ? readFileSync(log, "utf8").trimEnd().split("\n") : [];
+  const table = lines.filter((line) => /^(passed|FAILED|not run) /.test(line)).map((line) => line.split(/ {2,}/, 2));
+  return { status, ran, table, text: lines.join("\n"), last: lines.at(-1) };
+}
+
+testNeeding(["git"], "--all reruns the failed and the affected files, and its table gives each commit", async () => {
+  const { repository, write } = createFixture({
+    ".gitignore": "out\n",
+    "value.ts": "export const value = 1;",
+    "a.test.ts": fileWith({ a: "" }),
+    "b.test.ts": fileWith({ b: "expect(value).toBe(2);" }, 'import { value } from "./value.ts";'),
+    "c.test.ts": fileWith({ c: "" }, 'import "./value.ts";'),
+  });
+  const git = (...argv: string[]): string =>
+    execFileSync("git", ["-c", "user.name=t", "-c", "user.email=t@example.net", ...argv], { cwd: repository })
+      .toString()
+      .trim();
+  git("init", "-q");
+  git("add", ".");
+  git("commit", "-q", "--no-gpg-sign", "-m", "first");
+  const commit = git("rev-parse", "--short", "HEAD");
+
+  expect(await run(repository, ["--all"])).toMatchObject({
+    status: 1,
+    table: ["passed", "FAILED", "passed"].map((result) => [result, commit]),
+    last: "2 passed, 1 failed",
+  });
+  expect(await run(repository, ["--all"])).toMatchObject({ status: 1, ran: ["b"] });
+  write("value.ts", "export const value = 2;");
+  expect(await run(repository, ["--all"])).toMatchObject({
+    status: 0,
+    ran: ["b", "c"],
+    table: [commit, `${commit}+dirty`, `${commit}+dirty`].map((at) => ["passed", at]),
+    last: "3 passed, 0 failed",
+  });
+});
+
+test("a result is reused only by --all, without --fresh and with the same seed", async () => {
+  const { repository } = createFixture({ "a.test.ts": fileWith({ a: "" }) });
+  const counts = [];
+  for (const argv of [[], [], ["--all"], ["--all", "--fresh"], ["--all", "--seed", "77"]])
+    counts.push((await run(repository, argv)).ran.length);
+  expect(counts).toEqual([1, 1, 0, 1, 1]);
+});
+
+test("a stopped run is not a success, and the next one continues with the file that was stopped", async () => {
+  const { repository, write } = createFixture({
+    "a.test.ts": fileWith({ a: "" }),
+    "b.test.ts": fileWith({ b: 'if (process.env["HANG"]) await Bun.sleep(50_000);' }),
+    "c.test.ts": fileWith({ c: "" }),
+  });
+  const stop = new AbortController();
+  const running = run(repository, ["--all"], { signal: stop.signal, env: { HANG: "1" } });
+  const log = join(repository, "out/ran");
+  const hasStarted = async () => existsSync(log) && readFileSync(log, "utf8").includes("b");
+  await until("the second file", hasStarted, { limitMs: 50_000, everyMs: 50 });
+  stop.abort();
+  const stopped = await running;
+  expect([stopped.status, stopped.last]).toEqual([130, "1 passed, 1 failed"]);
+  expect(stopped.table.map(([result]) => result)).toEqual(["passed", "not run", "not run"]);
+  expect(await run(repository, ["--all"])).toMatchObject({ status: 0, ran: ["b", "c"], last: "3 passed, 0 failed" });
+  write("out/test/a.test.ts.json", "{");
+  expect((await run(repository, ["--all"])).ran).toEqual(["a"]);
+});
+
+test("a file whose input is edited while it runs is marked dirty and runs again", async () => {
+  const edit = 'require("fs").writeFileSync("value" + ".ts", "");';
+  const { repository } = createFixture({ "value.ts": "", "a.test.ts": fileWith({ a: edit }, 'import "./value.ts";') });
+  expect((await run(repository, ["--all"])).table).toEqual([["passed", "unknown+dirty"]]);
+  expect((await run(repository, ["--all"])).ran).toEqual(["a"]);
+});
+
+test("--name runs a case, --through also the earlier ones, and neither counts as a pass of the file", async () => {
+  const { repository } = createFixture({ "a.test.ts": fileWith({ "one (1)": "", "two [2]": "", three: "" }) });
+  const select = (...argv: string[]) => run(repository, ["a.test", ...argv]);
+  expect(await select("--name", "[2]")).toMatchObject({ ran: ["two [2]"], last: "1 passed, 0 failed" });
+  expect(await select("--through", "two")).toMatchObject({ ran: ["one (1)", "two [2]"], last: "2 passed, 0 failed" });
+  expect(await select("--name", "four")).toMatchObject({ status: 1, text: expect.stringContaining("no case") });
+  expect((await select("--all")).ran).toHaveLength(3);
+});
+
+test("--seed reaches the test, and is printed on its line", async () => {
+  const head = `import { testSeed } from "${join(import.meta.dir, "../support/seed.ts")}";`;
+  const { repository } = createFixture({ "a.test.ts": fileWith({ a: "testSeed(5);" }, head) });
+  expect((await run(repository, ["--seed", "9"])).text).toContain("a.test.ts (1, seed 9)");
+});
+
+test("fast-check uses the fixed seed", () => {
+  expect(fc.check(fc.property(fc.nat(), () => true)).seed).toBe(givenSeed() ?? DEFAULT_SEED);
+});
+
+const CONTAINER = {
+  "test/container/a.container.test.ts": fileWith({ a: "" }, 'test.skip("pods [needs no-such-program]", () => {});'),
+};
+
+test("the closing lines say that the simulator ran and that cases were skipped", async () => {
+  const { text } = await run(createFixture(CONTAINER).repository, [], { k0s: { isReal: false, name: "" } });
+  expect(text).toMatch(/k0s simulator.*\n.*real pods.*1 container case was skipped.*\n1 passed, 0 failed, 1 skipped$/);
+});
+
+test("a failed build of the image fails the run", async () => {
+  const buildContainerImage = () => Promise.reject(new Error("no space left"));
+  const outcome = await run(createFixture(CONTAINER).repository, [], { buildContainerImage });
+  expect(outcome).toMatchObject({ status: 1, ran: [], text: expect.stringContaining("no space left") });
+});

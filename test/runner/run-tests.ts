@@ -1,0 +1,198 @@
+/** Runs the selected files, records their results and prints the closing lines. */
+import { createHash } from "node:crypto";
+import { mkdirSync, renameSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { onAnotherMachine } from "../qemu/harness/qemu.ts";
+import { EMULATOR_FLAW_SAID } from "../qemu/harness/serial.ts";
+import { DEFAULT_SEED, seedsIn } from "../support/seed.ts";
+import type { Choice } from "./choose.ts";
+import type { TestFile } from "./files.ts";
+import { scanInputs } from "./inputs.ts";
+import { isMet } from "./needs.ts";
+import {
+  describeCommit,
+  DIRTY,
+  type FileResult,
+  formatTable,
+  isStillValid,
+  outputBase,
+  readResult,
+  writeResult,
+} from "./results.ts";
+import { type FileRun, runFile } from "./run-file.ts";
+import { runScheduled } from "./schedule.ts";
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface RunContext {
+  readonly repository: string;
+  readonly env: Environment;
+  readonly print: (line: string) => void;
+  readonly signal: AbortSignal;
+  /** The k0s of the container tests. Undefined when none of them is selected. */
+  readonly k0s: { readonly isReal: boolean; readonly name: string } | undefined;
+  /** The builds return the variables that tell test files where the image is. */
+  readonly buildContainerImage: () => Promise<Environment>;
+  readonly buildVmImage: () => Promise<Environment>;
+}
+
+export const EXIT_STOPPED = 130;
+
+/** Hashes the inputs of a file together with the variables that change what it does. */
+function fingerprintOf(file: TestFile, inputsHash: string, env: Environment): string {
+  const settings = Object.entries(env)
+    .filter(([name]) => /^(CORIUM_|K0S$)/.test(name) && (file.kind === "container" || !name.startsWith("CORIUM_K0S")))
+    .toSorted(([a], [b]) => a.localeCompare(b))
+    .map(([name, value = ""]) => {
+      // A variable may name a file, such as k0s, that is replaced under the same name.
+      const stat = value.includes("/") ? statSync(value, { throwIfNoEntry: false }) : undefined;
+      return [name, value, stat?.size, stat?.mtimeMs];
+    });
+  return createHash("sha256")
+    .update(JSON.stringify([inputsHash, settings]))
+    .digest("hex");
+}
+
+function formatRun(file: TestFile, { verdict, output }: FileRun, seconds: number, count: string): readonly string[] {
+  const seeds = seedsIn(output).map((seed) => `, seed ${seed}`);
+  const word = verdict.failed > 0 ? "FAIL" : "ok  ";
+  const details = [...output.split("\n").map((line) => `| ${line}`), ...verdict.problems];
+  return [
+    `${seconds.toFixed(1).padStart(6)}s ${word} ${count.padStart(7)}  ${file.path} (${verdict.passed}${seeds.join("")})`,
+    ...verdict.reasons.map((reason) => `          skipped: ${reason}`),
+    ...(verdict.failed > 0 ? details.map((line) => `        ${line}`) : []),
+  ];
+}
+
+function describeK0s({ isReal, name }: NonNullable<RunContext["k0s"]>, skipped: number): readonly string[] {
+  const cases = `${skipped} container ${skipped === 1 ? "case was" : "cases were"} skipped`;
+  if (isReal) return [`container tests used the real k0s: ${name}${skipped > 0 ? `; ${cases}` : ""}`];
+  return [
+    "container tests used the k0s simulator, which is not Kubernetes",
+    `cases that need real pods did not run (${cases}); pass --k0s FILE [--images FILE] to run them`,
+  ];
+}
+
+/** Returns the exit status. The last line it prints is always `N passed, N failed[, N skipped]`. */
+export async function runTests(choice: Choice, context: RunContext): Promise<number> {
+  const { repository, print, signal } = context;
+  const { files, cases, seed } = choice;
+  const startedMs = performance.now();
+  mkdirSync(join(repository, "out/test"), { recursive: true });
+  const settings = { ...context.env, ...(seed !== undefined && { CORIUM_SEED: String(seed) }) };
+  let env: Environment = settings;
+  const commit = describeCommit(repository);
+  const inputsOf = scanInputs(repository);
+  const seedLine =
+    seed === undefined
+      ? `seed ${DEFAULT_SEED}, except where a file's line shows its own; --seed N replaces them all`
+      : `seed ${seed} for every file; repeat this run with --seed ${seed}`;
+  print(`commit ${commit}, ${seedLine}`);
+
+  const results = new Map<string, FileResult>();
+  for (const file of choice.isAll && !choice.isFresh ? files : []) {
+    const result = readResult(repository, file.path);
+    if (result !== undefined && isStillValid(result, fingerprintOf(file, inputsOf(file).hash, settings), isMet))
+      results.set(file.path, result);
+  }
+  const reused = results.size;
+  if (reused > 0) print(`${reused} files passed earlier with the same inputs and are not run again`);
+
+  async function run(file: TestFile): Promise<void> {
+    if (signal.aborted) return;
+    const beganMs = performance.now();
+    if (file.kind === "vm" || file.kind === "container")
+      print(`     …  ${file.path} (at most ${file.budgetSeconds} s)`);
+    const ran = await onAnotherMachine(() => runFile(file, { repository, env, cases, signal }), {
+      isBroken: ({ verdict, output }) => !signal.aborted && verdict.failed > 0 && output.includes(EMULATOR_FLAW_SAID),
+      again: ({ verdict }) => {
+        print(`        ${file.path}: ${EMULATOR_FLAW_SAID}; running the whole file again, after`);
+        for (const problem of verdict.problems) print(`        ${problem}`);
+        const log = `${outputBase(repository, file.path)}.log`;
+        renameSync(log, `${log}.broken`);
+      },
+    });
+    // A file that was stopped has neither passed nor failed.
+    if (signal.aborted) return;
+    const inputs = inputsOf(file);
+    const wasEdited = inputs.haveChanged();
+    const { passed, failed, reasons } = ran.verdict;
+    const result: FileResult = {
+      commit: wasEdited && !commit.endsWith(DIRTY) ? `${commit}${DIRTY}` : commit,
+      fingerprint: wasEdited ? "" : fingerprintOf(file, inputs.hash, settings),
+      seconds: (performance.now() - beganMs) / 1000,
+      passed,
+      failed,
+      skips: reasons,
+    };
+    results.set(file.path, result);
+    // Passing some cases says nothing about the whole file, but failing one does.
+    if (cases === undefined || failed > 0) writeResult(repository, file.path, result);
+    for (const line of formatRun(file, ran, result.seconds, `${results.size}/${files.length}`)) print(line);
+  }
+
+  const stopped = new Promise<undefined>((resolve) => {
+    signal.addEventListener("abort", () => resolve(undefined));
+  });
+  async function build(what: string, make: () => Promise<Environment>): Promise<boolean> {
+    if (signal.aborted) return false;
+    print(`     …  building ${what}`);
+    try {
+      env = { ...env, ...(await Promise.race([make(), stopped])) };
+      return true;
+    } catch (error) {
+      if (!signal.aborted) print(String(error));
+      return false;
+    }
+  }
+
+  await runScheduled(
+    files.filter(({ path }) => !results.has(path)),
+    {
+      jobs: choice.jobs,
+      isK0sReal: context.k0s?.isReal === true,
+      run,
+      buildContainerImage: () => build("the image of the container tests", context.buildContainerImage),
+      buildVmImage: () => build("the image and the installed disk of the virtual machines", context.buildVmImage),
+    },
+  );
+
+  const minutes = Math.round((performance.now() - startedMs) / 60_000);
+  const earlier = reused > 0 ? `; the totals include ${reused} earlier results` : "";
+  const paths = files.map(({ path }) => path);
+  if (choice.isAll) for (const line of formatTable(paths, results)) print(line);
+  print(`${results.size - reused} of ${files.length} test files ran, in ${minutes} min${earlier}`);
+  print(seedLine);
+  return printTotals(choice, context, results);
+}
+
+function printTotals(
+  choice: Choice,
+  { print, signal, k0s }: RunContext,
+  results: ReadonlyMap<string, FileResult>,
+): number {
+  const { files, cases } = choice;
+  const sum = (count: (result: FileResult) => number, of = files): number =>
+    of.flatMap(({ path }) => results.get(path) ?? []).reduce((total, result) => total + count(result), 0);
+  const countSkips = ({ skips }: FileResult): number => skips.length;
+  const containers = files.filter(({ kind, path }) => kind === "container" && results.has(path));
+  if (k0s !== undefined && containers.length > 0)
+    for (const line of describeK0s(k0s, sum(countSkips, containers))) print(line);
+
+  const [passed, skipped] = [sum((result) => result.passed), sum(countSkips)];
+  let failed = sum((result) => result.failed);
+  for (const [path, result] of results) if (result.failed > 0) print(`failed: ${path}`);
+  // An incomplete run must never end with "0 failed".
+  if (results.size < files.length || files.length === 0) {
+    const resume = choice.isAll ? "; run the same command again to resume" : "";
+    const missing = `${files.length - results.size} test files did not run`;
+    print(files.length === 0 ? "no test file was selected" : signal.aborted ? `stopped: ${missing}${resume}` : missing);
+    failed += 1;
+  } else if (cases !== undefined && passed + failed + skipped === 0) {
+    print(`no case of these files has "${cases.text}" in its name`);
+    failed += 1;
+  }
+  print(`${passed} passed, ${failed} failed${skipped === 0 ? "" : `, ${skipped} skipped`}`);
+  if (signal.aborted) return EXIT_STOPPED;
+  return failed === 0 ? 0 : 1;
+}

@@ -1,0 +1,55 @@
+import { expect, test } from "bun:test";
+import { findTestFiles, isInFixedSet, MAIN_JOB, type TestFile } from "./files.ts";
+import { createFixture } from "./fixture.ts";
+import { runScheduled, type Work } from "./schedule.ts";
+
+const FILES = {
+  ...Object.fromEntries(Array.from({ length: 6 }, (_, at) => [`fast${at}.test.ts`, ""])),
+  "loop.loop.test.ts": "",
+  "test/container/container1.container.test.ts": "",
+  "test/container/container2.container.test.ts": "",
+  [MAIN_JOB]: "",
+  "test/qemu/vm1.vm.test.ts": "",
+  "test/qemu/vm2.vm.test.ts": "",
+  "test/qemu/sites.vm.test.ts": 'import "./harness/cluster.ts";',
+};
+const findFiles = () => findTestFiles(createFixture(FILES).repository);
+
+/** Returns what started, and each combination of kinds that ran at the same time. */
+async function observe(selected: readonly TestFile[], options: Partial<Work> = {}) {
+  const [running, started, together] = [new Set<string>(), [] as string[], new Set<string>()];
+  async function occupy(name: string): Promise<boolean> {
+    started.push(name);
+    running.add(name);
+    if (running.size > 1) together.add([...running].toSorted().join("+").replaceAll(/\d/g, ""));
+    await new Promise(setImmediate);
+    running.delete(name);
+    return true;
+  }
+  await runScheduled(selected, {
+    jobs: 2,
+    isK0sReal: false,
+    run: async ({ path }) => void (await occupy(/(\w+)\./.exec(path)?.[1] ?? "")),
+    buildContainerImage: () => occupy("root"),
+    buildVmImage: () => occupy("disk"),
+    ...options,
+  });
+  return { started, together: [...together].toSorted() };
+}
+
+test("fast files run beside the main job and the containers, while loop files and VM clusters run alone", async () => {
+  const { started, together } = await observe(findFiles());
+  expect(new Set(started).size).toBe(Object.keys(FILES).length + 2);
+  expect(together).toEqual(["container+fast", "fast+fast", "fast+job", "fast+root", "vm+vm"]);
+});
+
+test("container tests on a real k0s run alone", async () => {
+  const { started, together } = await observe(findFiles(), { isK0sReal: true });
+  expect(started).toContain("container2");
+  expect(together).toEqual(["fast+fast", "fast+job", "vm+vm"]);
+});
+
+test("the fixed set builds no installed disk, and one job runs one file at a time", async () => {
+  const { started, together } = await observe(findFiles().filter(isInFixedSet), { jobs: 1 });
+  expect([started.length, started.includes("disk"), together]).toEqual([11, false, []]);
+});

@@ -1,0 +1,50 @@
+/** Decides which test files run side by side, and builds each image just before its first use. */
+import { MAIN_JOB, type TestFile } from "./files.ts";
+
+/** Each of these machines has one CPU. */
+const VMS_AT_ONCE = 2;
+
+export interface Work {
+  readonly jobs: number;
+  /** A real cluster uses every CPU, so its tests get the host to themselves. */
+  readonly isK0sReal: boolean;
+  readonly run: (file: TestFile) => Promise<void>;
+  /** The builds return false when they failed; the files that need the image then do not run. */
+  readonly buildContainerImage: () => Promise<boolean>;
+  readonly buildVmImage: () => Promise<boolean>;
+}
+
+/** No two builds ever run at once, because they would write the same stages of the cache. */
+export async function runScheduled(files: readonly TestFile[], work: Work): Promise<void> {
+  // Long files go first, so that none is left running alone at the end.
+  const sorted = files.toSorted((a, b) => b.budgetSeconds - a.budgetSeconds);
+  const queueOf = (isWanted: (file: TestFile) => boolean): TestFile[] => sorted.filter(isWanted);
+  const drain = async (queue: TestFile[], workers = 1): Promise<void> => {
+    const worker = async (): Promise<void> => {
+      for (let file = queue.shift(); file !== undefined; file = queue.shift()) await work.run(file);
+    };
+    await Promise.all(Array.from({ length: workers }, worker));
+  };
+  const runContainers = async (): Promise<void> => {
+    const queue = queueOf(({ kind }) => kind === "container");
+    if (queue.length > 0 && (await work.buildContainerImage())) await drain(queue);
+  };
+
+  // One worker takes the files that must run one after another, and then helps the others with the fast files.
+  const fast = queueOf(({ kind }) => kind === "fast");
+  const firstWorker = async (): Promise<void> => {
+    await drain(queueOf(({ path }) => path === MAIN_JOB));
+    if (!work.isK0sReal) await runContainers();
+    await drain(fast);
+  };
+  await Promise.all([firstWorker(), drain(fast, work.jobs - 1)]);
+  await drain(queueOf(({ kind }) => kind === "loop"));
+  if (work.isK0sReal) await runContainers();
+
+  const others = queueOf(({ kind, path }) => kind === "vm" && path !== MAIN_JOB);
+  const hasImage = others.some(({ needsImage }) => needsImage) && (await work.buildVmImage());
+  const runnable = others.filter(({ needsImage }) => hasImage || !needsImage);
+  const { together = [], alone = [] } = Object.groupBy(runnable, (file) => (file.isVmCluster ? "alone" : "together"));
+  await drain(together, Math.min(work.jobs, VMS_AT_ONCE));
+  await drain(alone);
+}
