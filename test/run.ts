@@ -1,5 +1,7 @@
 /** The test runner behind `./dev test`; docs/testing.md describes it. */
 import { dirname, join } from "node:path";
+import { buildContainerImage } from "./container/harness/image.ts";
+import { chooseTestK0s, environmentFor, type TestK0s } from "./container/harness/k0s.ts";
 import { buildTestImage } from "./qemu/harness/image.ts";
 import { installedDisk } from "./qemu/harness/installed.ts";
 import { type Choice, choose, USAGE } from "./runner/choose.ts";
@@ -28,8 +30,13 @@ async function main(argv: readonly string[]): Promise<number> {
     return 0;
   }
   let choice: Choice;
+  let k0s: TestK0s | undefined;
   try {
     choice = choose(repository, argv);
+    // A listing downloads nothing, but checks a k0s that was named, so that ./dev reports a wrong one early.
+    const named = choice.k0s ?? (process.env["CORIUM_K0S"] || undefined);
+    if (choice.k0s !== undefined || choice.files.some(({ kind }) => kind === "container"))
+      k0s = chooseTestK0s({ k0s: named ?? (choice.isList ? "sim" : undefined), images: choice.images }, print);
   } catch (error) {
     process.stderr.write(`dev test: ${(error as Error).message}\n\n${USAGE}\n`);
     return 2;
@@ -39,6 +46,8 @@ async function main(argv: readonly string[]): Promise<number> {
       print(`${kind.padEnd(9)} ${String(budgetSeconds).padStart(5)} s  ${path}`);
     return 0;
   }
+  // The runner's own check of skipped cases reads these variables too.
+  if (k0s !== undefined) Object.assign(process.env, environmentFor(k0s));
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => stop.abort());
   return runTests(choice, {
@@ -46,8 +55,9 @@ async function main(argv: readonly string[]): Promise<number> {
     env: { ...process.env },
     print,
     signal: stop.signal,
-    k0s: undefined,
-    buildContainerImage: () => Promise.resolve({}),
+    k0s,
+    buildContainerImage: async () =>
+      k0s === undefined ? {} : { CORIUM_CONTAINER_ROOT: await buildContainerImage(k0s) },
     buildVmImage,
   });
 }
