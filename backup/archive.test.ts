@@ -1,8 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { randomBytes } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-
 import { Decrypter, Encrypter } from "age-encryption";
 import type { AppError } from "../kit/app-error.ts";
 import type { Result } from "../kit/result.ts";
@@ -15,6 +13,7 @@ import {
   SAMPLE_CONTENT,
   SAMPLE_FACTS,
 } from "../test/support/sample-backup.ts";
+import { seededBytes } from "../test/support/seed.ts";
 import { MAX_BACKUP_BYTES } from "./model.ts";
 import { openBackup, payloadOf, sealBackup } from "./archive.ts";
 import { decrypt, encrypt, makeIdentity, type Opener, recipientsOf } from "./age.ts";
@@ -42,7 +41,7 @@ const K0S_FILES = { "kine-state-backup.db": "data", "pki/ca.crt": "the CA", "pki
 const LONG = `/etc/systemd/system/${"unit".repeat(20)}.d/50-corium.conf`;
 const content = {
   ...SAMPLE_CONTENT,
-  k0s: Buffer.from(k0sArchive({ ...K0S_FILES, "kine-state-backup.db": randomBytes(700_000) })),
+  k0s: Buffer.from(k0sArchive({ ...K0S_FILES, "kine-state-backup.db": seededBytes(700_000) })),
   files: [...SAMPLE_CONTENT.files, { path: LONG, mode: 0o644, content: Buffer.from("") }],
 };
 const sealed = must(await sealSample(SAMPLE_FACTS, content, [ann.recipient, bob.recipient]));
@@ -145,7 +144,7 @@ describe("refused by name", () => {
   test.each([
     ["is damaged", Buffer.from("text")],
     ["holds no pki/ca.key", k0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": "the CA" })],
-    ["leads outside", k0sArchive({ "pki/../../x": "", ...K0S_FILES, rest: randomBytes(700_000) })],
+    ["leads outside", k0sArchive({ "pki/../../x": "", ...K0S_FILES, rest: seededBytes(700_000) })],
     [
       "holds etcd, and its manifest says sqlite",
       k0sArchive({ "etcd-snapshot.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" }),
