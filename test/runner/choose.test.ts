@@ -1,0 +1,46 @@
+import { expect, test } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
+import { choose } from "./choose.ts";
+import { findTestFiles, MAIN_JOB } from "./files.ts";
+
+const repository = join(import.meta.dir, "../..");
+const all = findTestFiles(repository).map(({ path }) => path);
+const selected = (...argv: string[]): readonly string[] => choose(repository, argv).files.map(({ path }) => path);
+
+test("the fixed set is every file without a virtual machine, and the main job", () => {
+  expect(selected()).toEqual([...all.filter((path) => !path.endsWith(".vm.test.ts")), MAIN_JOB]);
+});
+
+test("--all selects every file, --only a class, and a part of a path also files outside the fixed set", () => {
+  expect(selected("--all")).toEqual(all);
+  expect(selected("--only", "vm")).toEqual([MAIN_JOB]);
+  expect(selected("--only", "container")).toEqual(all.filter((path) => path.endsWith(".container.test.ts")));
+  expect(selected("qemu/luks")).toEqual(["test/qemu/luks.vm.test.ts"]);
+});
+
+test.each([
+  ["--turn 4", "--turn was removed"],
+  ["--turn=4 --all", "--turn was removed"],
+  ["--jobs x", "--jobs takes a number"],
+  ["--seed 0", "--seed takes a number"],
+  ["--only slow", "--only takes one of"],
+  ["--fresh", "--fresh needs --all"],
+  ["--name x", "name the file"],
+  ["main-job --name x --through y", "not both"],
+  ["main-job --name x --all", "whole files"],
+  ["--al", "--al"],
+  ["no-such-file", "no test file has"],
+])("refuses %s", (line, message) => expect(() => selected(...line.split(" "))).toThrow(message));
+
+test("a wrong command line exits with status 2 and prints the usage", () => {
+  const ran = Bun.spawnSync([process.execPath, "test/run.ts", "--turn", "4"], { cwd: repository });
+  expect([ran.exitCode, ran.stderr.toString()]).toEqual([2, expect.stringMatching(/was removed.*usage: /s)]);
+});
+
+test("a slow reader gets the runner's last line", () => {
+  // The pipe is nearly full before the runner begins, and is not read for a while.
+  const line = '{ head -c 60000 /dev/zero; "$0" test/run.ts --list --all; } | { sleep 3; tail -n 1; }';
+  const last = execFileSync("sh", ["-c", line, process.execPath], { cwd: repository, encoding: "utf8" });
+  expect(last).toEndWith(` ${all.at(-1) ?? ""}\n`);
+});
