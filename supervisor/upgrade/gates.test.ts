@@ -1,0 +1,107 @@
+/**
+ * Gate B on what a real k0s served across reboots of one node. Beside k0s's own pods it has a web server, a CronJob, and three pods
+ * that were broken before: `crashing`, `unready` and `no-image`. `olderRecord` was written by the release before workloads were
+ * recorded.
+ */
+import { describe, expect, test } from "bun:test";
+import type { Document } from "../../config/document.ts";
+import { askReadiness } from "../../k0s/membership/ask.ts";
+import k0sStatus from "../../k0s/testdata/status-controller.json";
+import { ok } from "../../kit/result.ts";
+import { memoryState } from "../../state/open.ts";
+import { beginRun } from "../../state/runner.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { inService } from "../../test/support/status-of.ts";
+import { KUBELET_CONFIG, parse } from "../../test/support/two-slots-node.ts";
+import { passGateB } from "./gates.ts";
+import type { Cluster } from "./judge.ts";
+import { readGround, recordCluster } from "./look.ts";
+import before from "./testdata/before.json";
+import brokenNetwork from "./testdata/broken-network.json";
+import deadKubelet from "./testdata/dead-kubelet.json";
+import goodBoot from "./testdata/good-boot.json";
+
+interface Capture {
+  readonly bootId: string;
+  readonly bootedAt: string;
+  readonly at: string;
+  readonly node: object;
+  readonly lease: object;
+  readonly pods: object;
+}
+
+const document = parse("role: single\n").document as Document;
+
+/** The node at the moment of the capture. */
+async function portsAt(capture: Capture) {
+  const host = fakeHost({
+    nowMs: Date.parse(capture.bootedAt) + 1000,
+    files: { "/var/lib/k0s/kubelet.conf": KUBELET_CONFIG, "/proc/cmdline": "" },
+    programs: {
+      k0s: ({ argv }) => (argv[1] === "status" ? JSON.stringify(k0sStatus) : "ok"),
+      ip: () => "[]",
+    },
+    http: async ({ url }) => {
+      const body = url.includes("/pods") ? capture.pods : url.includes("/leases/") ? capture.lease : capture.node;
+      return ok({ status: 200, url, body: Buffer.from(JSON.stringify(body)) });
+    },
+  });
+  await host.clock.sleep(Date.parse(capture.at) - host.clock.nowMs());
+  const state = { ...memoryState(), bootId: capture.bootId };
+  inService(state);
+  return { host, state, boot: { mode: "disk" } as const };
+}
+
+const record = async (): Promise<Cluster> => recordCluster(await portsAt(before), document);
+
+async function outcomeOf(cluster: Cluster, capture: Capture): Promise<string> {
+  const ports = await portsAt(capture);
+  const host = fakeHost({ nowMs: Date.parse(before.at) });
+  const upgrade = beginRun({ host, state: ports.state, version: "1" }, "upgrade", { kind: "local" });
+  const ground = await readGround(ports, document);
+  if (!upgrade.ok || !ground.ok) throw new Error("failed to set up the trial");
+  const trial = { operation: upgrade.value.id, settleMs: 0, before: { ground: ground.value, cluster } };
+  const passed = await passGateB({ ports, trial, run: upgrade.value }, document, 0);
+  return passed.ok ? "passed" : passed.error.message;
+}
+
+describe.each([
+  ["this release", record],
+  ["an older release", async (): Promise<Cluster> => before.olderRecord],
+])("from the record of %s", (_name, recorded) => {
+  test("a dead kubelet fails although its Node still says Ready", async () => {
+    expect(deadKubelet.node.status.conditions).toMatchObject([{ type: "Ready", status: "True" }]);
+    expect(await outcomeOf(await recorded(), deadKubelet)).toEndWith("the kubelet has not reported since this boot");
+  });
+
+  test("a broken pod network fails", async () => {
+    expect(await outcomeOf(await recorded(), brokenNetwork)).toMatch(
+      /3 pods that ran before do not run: default\/web-\S+ has not started since the boot/,
+    );
+  });
+
+  test("pods whose status is from the previous boot fail", async () => {
+    expect(await outcomeOf(await recorded(), { ...goodBoot, pods: before.pods })).toContain("5 pods that ran before");
+  });
+
+  test("a good boot passes while a Job's pod starts and the broken pods are still broken", async () => {
+    expect(await outcomeOf(await recorded(), goodBoot)).toBe("passed");
+  });
+});
+
+test("the record has what an older release's gate reads in a rollback", async () => {
+  const { isKubeletReporting: _isReporting, pods: _pods, ...olderFields } = await record();
+  // The older record was made seconds before the capture, and the kubelet alternates between these two reasons.
+  const waitingPods = before.olderRecord.waitingPods.map((text) => text.replace("ErrImagePull", "ImagePullBackOff"));
+  expect(olderFields).toEqual({ ...before.olderRecord, waitingPods });
+});
+
+test("a Node is not ready once its kubelet's Lease has expired, whatever its condition says", async () => {
+  const { host, state } = await portsAt(goodBoot);
+  expect(await askReadiness(host, "solo", state.bootId)).toMatchObject({ isReady: true });
+  await host.clock.sleep(45_000);
+  expect(await askReadiness(host, "solo", state.bootId)).toEqual({
+    isReady: false,
+    why: expect.stringContaining("the kubelet stopped reporting"),
+  });
+});
