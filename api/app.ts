@@ -6,6 +6,7 @@ import type { Asked } from "./asked.ts";
 import { checkBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
 import { STORE_PATH } from "../contract/backup.ts";
+import { checkDryRun, readDryRun, refuseDryRunInBody } from "./dry-run.ts";
 import { unlessHeld } from "./etag.ts";
 import { routeFinder } from "./find-route.ts";
 import { type Handle, unexpected, type Wire } from "./http-server.ts";
@@ -34,7 +35,10 @@ export function createApi(services: ApiServices): { readonly handle: Handle } {
     const found = (isGreeting ? undefined : refuseCaller(wire.caller, services, asked)) ?? findRoute(asked);
     if (found instanceof Problem) return found;
     const { route, params } = found;
-    if (route.role === "none") return route.run(services, asked, wire);
+    if (route.role === "none") {
+      const dryRun = checkDryRun(route, asked.query);
+      return dryRun.ok ? route.run(services, asked, wire) : dryRun.error;
+    }
     return route.role === "sender"
       ? runForSender(services, route, asked, wire, params)
       : runRoute(services, route, asked, wire, params);
@@ -126,14 +130,17 @@ function refuseUnfit(services: ApiServices, route: Route | SenderRoute): Problem
 async function runForSender(
   services: ApiServices,
   route: SenderRoute,
-  { header }: Asked,
+  { header, query }: Asked,
   wire: Wire,
   params: Readonly<Record<string, string>>,
 ): Promise<Outgoing> {
   if (wire.caller.kind !== "sender") {
     return problem(403, "this is for nodes that send their backups; operators have /v1/backup", { reason: "role" });
   }
-  return refuseUnfit(services, route) ?? route.run({ services, params, header, wire, sender: wire.caller.name });
+  const dryRun = checkDryRun(route, query);
+  if (!dryRun.ok) return dryRun.error;
+  const refusal = refuseUnfit(services, route) ?? (await refuseDryRunInBody(route, wire));
+  return refusal ?? route.run({ services, params, header, wire, sender: wire.caller.name });
 }
 
 /** Above every real path. Who may only look is refused, but chooses the path, and each refusal takes room on the state disk. */
@@ -160,8 +167,10 @@ async function runRoute(
         reason: "role",
       });
     }
-    const unfit = refuseUnfit(services, route);
-    if (unfit !== undefined) return unfit;
+    const dryRun = checkDryRun(route, query);
+    if (!dryRun.ok) return dryRun.error;
+    const refusal = refuseUnfit(services, route) ?? (await refuseDryRunInBody(route, wire));
+    if (refusal !== undefined) return refusal;
     let body: unknown;
     if (route.body !== undefined) {
       const read = await readJsonBody(asked, wire, route.body.limitBytes);
@@ -174,6 +183,7 @@ async function runRoute(
       services,
       params,
       query,
+      isDryRun: dryRun.value,
       header,
       body,
       requester: caller.requester,
@@ -189,7 +199,8 @@ async function runRoute(
   const response = await answer();
   if (!isChange) return route.hasEtag === true ? unlessHeld(header, response) : response;
   if (services.stateProblem === undefined) {
-    const isDryRun = query.has("dryRun");
+    const requested = readDryRun(query);
+    const isDryRun = requested.ok && requested.value;
     const outcome = response instanceof Problem ? (response.said.reason ?? "refused") : noted;
     try {
       services.state.audit.add({

@@ -6,7 +6,7 @@ import type { OperatorRole } from "../kit/operator-role.ts";
 import type { Requester } from "../state/model.ts";
 import type { Asked, Query } from "./asked.ts";
 import type { Wire } from "./http-server.ts";
-import type { FailureStatus } from "./problem.ts";
+import type { FailureStatus, Problem } from "./problem.ts";
 import type { Reply } from "./reply.ts";
 import type { ApiServices } from "./services.ts";
 
@@ -14,6 +14,8 @@ export interface RouteContext<B = unknown> {
   readonly services: ApiServices;
   readonly params: Readonly<Record<string, string>>;
   readonly query: Query;
+  /** True only on a route that declares the parameter `dryRun`; `run` must then change nothing. */
+  readonly isDryRun: boolean;
   readonly header: Asked["header"];
   readonly body: B;
   readonly requester: Requester;
@@ -42,6 +44,8 @@ export interface RouteFacts<I extends OperationId = OperationId> {
   readonly summary: string;
   /** For the reference; what they may be is checked by `run`. */
   readonly query?: readonly QueryParameter[];
+  /** Replaces the usual refusal of `dryRun=true` on a route that does not declare that parameter. */
+  readonly dryRunRefusal?: Problem;
   /** What a status means here, beside those that every route, and every one with a query or a body, may refuse with. */
   readonly refuses?: Readonly<Partial<Record<FailureStatus, string>>>;
   /** Its answer has an ETag. A GET is then answered 304 by If-None-Match; any other looks at the conditions itself. */

@@ -2,7 +2,6 @@ import { z } from "zod";
 import { beginRemoval, planRemoval } from "../../supervisor/operations/addon-remove.ts";
 import { beginAgreed } from "../agreed-plan.ts";
 import { onController } from "../controller.ts";
-import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
@@ -26,9 +25,7 @@ export const ADDON_ROUTES: readonly Route[] = [
 ];
 
 async function remove(context: RouteContext<z.output<typeof removeSchema>>): Promise<Reply<"removeAddon">> {
-  const { services, params, body, query, requester } = context;
-  const dryRun = readDryRun(query);
-  if (!dryRun.ok) return dryRun.error;
+  const { services, params, body, isDryRun, requester } = context;
   const controller = onController(services);
   if (!controller.ok) return controller.error;
   const planned = await planRemoval(services.host, params["name"] ?? "");
@@ -37,6 +34,6 @@ async function remove(context: RouteContext<z.output<typeof removeSchema>>): Pro
     return problem(code === "no-addon" ? 409 : 503, sentence(planned.error), { reason: code });
   }
   const { answer } = planned.value;
-  if (dryRun.value) return json(200, answer);
+  if (isDryRun) return json(200, answer);
   return beginAgreed(answer, body.confirmation, "removing", () => beginRemoval(services, planned.value, requester));
 }

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import type { AppError } from "../../kit/app-error.ts";
 import type { StoppedArraysAnswer } from "../../contract/wire.ts";
-import { readDryRun } from "../dry-run.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Route } from "../route.ts";
@@ -36,13 +35,10 @@ export const ARRAY_START_ROUTES: readonly Route[] = [
     summary: "start an array that is degraded and was not shut down cleanly, and what waited for it",
     schema: startSchema,
     limitBytes: SMALL_BODY_BYTES,
-    async run({ services, params, body, query, note }) {
-      const dryRun = readDryRun(query);
-      if (!dryRun.ok) return dryRun.error;
-      if (dryRun.value)
-        return problem(400, "the dry run of a start is GET /v1/arrays/stopped; nothing was done", {
-          reason: "invalid-query",
-        });
+    dryRunRefusal: problem(400, "the dry run of a start is GET /v1/arrays/stopped; nothing was done", {
+      reason: "invalid-query",
+    }),
+    async run({ services, params, body, note }) {
       const name = params["name"] ?? "";
       const started = await oneAtATime(services, () => services.arrayStarts.start(name, body.confirmation));
       if (!started.ok) return refused(started.error);

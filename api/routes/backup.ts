@@ -85,14 +85,7 @@ function keeping(services: ApiServices): ReturnType<typeof backedUp> {
   return services.backups !== undefined && hasStore(document) ? ok([services.backups, document]) : backedUp(services);
 }
 
-async function make({
-  services,
-  body,
-  query,
-  requester,
-  note,
-}: RouteContext<BackupBody>): Promise<Reply<"createBackup">> {
-  if (query.has("dryRun")) return problem(400, "a backup has no dry run", { reason: "dry-run" });
+async function make({ services, body, requester, note }: RouteContext<BackupBody>): Promise<Reply<"createBackup">> {
   const node = backedUp(services);
   if (!node.ok) return node.error;
   const [ports] = node.value;

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { readDryRun } from "../dry-run.ts";
 import { json, problem, refusalOf } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -26,9 +25,7 @@ export const BASELINE_ROUTES: readonly Route[] = [
 ];
 
 async function adopt(context: RouteContext<z.output<typeof adoptSchema>>): Promise<Reply<"adoptBaseline">> {
-  const { services, body, requester, query } = context;
-  const dryRun = readDryRun(query);
-  if (!dryRun.ok) return dryRun.error;
+  const { services, body, requester, isDryRun } = context;
   const { state, host, stateProblem } = services;
   if (services.adopt === undefined) {
     if (stateProblem !== undefined) return problem(503, stateProblem.message, { reason: stateProblem.code });
@@ -36,12 +33,11 @@ async function adopt(context: RouteContext<z.output<typeof adoptSchema>>): Promi
       ? problem(409, "this node is not in service: give it a document with `cctl apply`", { reason: "not-in-service" })
       : problem(409, "this node has a record of what it runs; `cctl apply` changes it", { reason: "has-baseline" });
   }
-  const isDryRun = dryRun.value;
   const outcome = await services.adopt({ text: body.document, isDryRun, requester });
   const status = outcome.kind === "refused" ? outcome.status : 200;
   const said = outcome.kind === "refused" ? (outcome.body.reason ?? "refused") : "done";
   // The general audit is off while the state is incomplete; this part of it is there.
-  const route = `POST /v1/baseline${query.has("dryRun") ? "?dryRun" : ""}`;
+  const route = `POST /v1/baseline${isDryRun ? "?dryRun" : ""}`;
   state.audit.add({ atMs: host.clock.nowMs(), requester, route, status, outcome: said });
   return outcome.kind === "refused" ? refusalOf(outcome) : json(200, outcome.answer);
 }

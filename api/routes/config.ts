@@ -24,7 +24,6 @@ import type {
 import { oneAtATime } from "../one-at-a-time.ts";
 import { acceptDocument } from "../accept-document.ts";
 import { auditTogether } from "../audit-together.ts";
-import { readDryRun } from "../dry-run.ts";
 import { isHeld, jsonWithEtag, tagsIn } from "../etag.ts";
 import type { Answer } from "../outgoing.ts";
 import { json, problem, Problem, refusalOf, sentence } from "../problem.ts";
@@ -232,10 +231,7 @@ function getPrevious({ services, requester }: RouteContext): Reply<"getPreviousC
 }
 
 async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConfig">> {
-  const { services, body, requester, query } = context;
-  const dryRun = readDryRun(query);
-  if (!dryRun.ok) return dryRun.error;
-  const isDryRun = dryRun.value;
+  const { services, body, requester, isDryRun } = context;
   const { confirmWithin } = body;
   const confirmWithinMs = confirmWithin === undefined ? undefined : parseConfirmWithin(confirmWithin);
   if (confirmWithin !== undefined && confirmWithinMs === undefined) {

@@ -3,7 +3,6 @@ import { z } from "zod";
 import { hasErrors } from "../../kit/finding.ts";
 import { inTheWay } from "../../state/model.ts";
 import { beginAgreed } from "../agreed-plan.ts";
-import { readDryRun } from "../dry-run.ts";
 import { json, problem, refusalOf, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -50,9 +49,7 @@ export const DISK_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function replace({ services, body, query, requester }: RouteContext<Body>): Promise<Reply<"replaceDisk">> {
-  const dryRun = readDryRun(query);
-  if (!dryRun.ok) return dryRun.error;
+async function replace({ services, body, isDryRun, requester }: RouteContext<Body>): Promise<Reply<"replaceDisk">> {
   const request = { array: body.array, old: body.old, new: body.new, isWipeAllowed: body.wipe === true };
   const planned = await services.disks.plan(request);
   if (!planned.ok)
@@ -70,7 +67,7 @@ async function replace({ services, body, query, requester }: RouteContext<Body>)
     steps: steps.map(({ id, title }) => ({ id, title })),
     warnings: findings,
   };
-  if (dryRun.value) return json(200, answer);
+  if (isDryRun) return json(200, answer);
   const begun = services.disks.begin(request, planned.value, requester);
   if (begun.kind === "busy")
     return problem(409, begun.message, {
@@ -83,11 +80,9 @@ async function replace({ services, body, query, requester }: RouteContext<Body>)
 async function add({
   services,
   body,
-  query,
+  isDryRun,
   requester,
 }: RouteContext<z.output<typeof addSchema>>): Promise<Reply<"addStorage">> {
-  const dryRun = readDryRun(query);
-  if (!dryRun.ok) return dryRun.error;
   const { diskAdditions } = services;
   if (diskAdditions === undefined)
     return problem(409, "storage is added only to a node that runs from its own disk", { reason: "not-a-node" });
@@ -97,6 +92,6 @@ async function add({
   const planned = await diskAdditions.plan({ text: body.document, isOwnLost: body.wipeOwn === true });
   if (planned.kind === "refused") return refusalOf(planned);
   const answer = answerOf(planned);
-  if (dryRun.value) return json(200, answer);
+  if (isDryRun) return json(200, answer);
   return beginAgreed(answer, body.confirmation, "adding", () => diskAdditions.begin(planned, requester));
 }

@@ -3,7 +3,6 @@ import { beginHandover, HANDOVER_STEPS } from "../../apply/handover/hand-over.ts
 import { planHandover } from "../../apply/handover/look.ts";
 import type { HandoverAnswer } from "../../contract/wire.ts";
 import { onController } from "../controller.ts";
-import { readDryRun } from "../dry-run.ts";
 import { json, problem } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -26,9 +25,7 @@ export const HANDOVER_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function handover({ services, query, requester }: RouteContext<Body>): Promise<Reply<"handOver">> {
-  const dryRun = readDryRun(query);
-  if (!dryRun.ok) return dryRun.error;
+async function handover({ services, isDryRun, requester }: RouteContext<Body>): Promise<Reply<"handOver">> {
   const controller = onController(services);
   if (!controller.ok) return controller.error;
   const { host, state, version, config } = services;
@@ -50,7 +47,7 @@ async function handover({ services, query, requester }: RouteContext<Body>): Pro
     steps: HANDOVER_STEPS,
     ...controlPlane,
   };
-  if (dryRun.value) return json(200, answer);
+  if (isDryRun) return json(200, answer);
   const begun = beginHandover(dependencies, planned.plan, requester);
   const { operation } = begun;
   if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation });

@@ -7,7 +7,6 @@ import type { RemoveNodeAnswer } from "../../contract/wire.ts";
 import { findRemains, removeRemains } from "../../k0s/cluster/remove.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import { onController } from "../controller.ts";
-import { readDryRun } from "../dry-run.ts";
 import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
@@ -34,10 +33,8 @@ const refusal = (error: AppError): Problem =>
 async function removeNode({
   services,
   body,
-  query,
+  isDryRun,
 }: RouteContext<{ readonly node: string }>): Promise<Reply<"removeNode">> {
-  const isDryRun = readDryRun(query);
-  if (!isDryRun.ok) return isDryRun.error;
   const own = onController(services);
   if (!own.ok) return own.error;
   const { host, state } = services;
@@ -47,7 +44,7 @@ async function removeNode({
   const found = await findRemains(host, name, mayBeSeveral(own.value.document));
   if (!found.ok) return refusal(found.error);
   const { member, hasNode, others } = found.value;
-  if (!isDryRun.value && (hasNode || member !== undefined)) {
+  if (!isDryRun && (hasNode || member !== undefined)) {
     const removed = await removeRemains(host, found.value);
     if (!removed.ok) return refusal(removed.error);
     const message = `${name} was taken out of the cluster${member === undefined ? "" : ", and out of etcd"}`;

@@ -2,7 +2,6 @@ import { z } from "zod";
 
 import { readMachine } from "../../supervisor/node/machine.ts";
 import type { ResetAnswer } from "../../contract/wire.ts";
-import { readDryRun } from "../dry-run.ts";
 import { json, problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -36,15 +35,12 @@ export const RESET_ROUTES: readonly Route[] = [
 /** Something about the machine, its cluster or the request has to change first. */
 const CONFLICTS = ["last-controller", "quorum", "unreadable", "busy", "other-board", "same-board"];
 
-async function reset({ services, body, query, requester }: RouteContext<Body>): Promise<Reply<"reset">> {
-  const dryRun = readDryRun(query);
-  if (!dryRun.ok) return dryRun.error;
+async function reset({ services, body, isDryRun, requester }: RouteContext<Body>): Promise<Reply<"reset">> {
   const service = services.reset;
   if (service === undefined) return problem(409, "a live system keeps nothing: restart it", { reason: "live" });
-  const isDry = dryRun.value;
   const { hostname } = await readMachine(services.host);
   if (hostname === "") return problem(503, "the host name can't be read; try again", { reason: "hostname" });
-  if (!isDry && body.confirm !== hostname) {
+  if (!isDryRun && body.confirm !== hostname) {
     const given = body.confirm === undefined ? "nothing" : `'${body.confirm}'`;
     return problem(409, `this node is '${hostname}', and the request confirms ${given}; nothing was changed`, {
       reason: "confirm",
@@ -63,7 +59,7 @@ async function reset({ services, body, query, requester }: RouteContext<Body>): 
   const { leave, erase, erased, kept, left, skipped } = planned.value.plan;
   const steps = [...leave, ...erase].map(({ id, title }) => ({ id, title }));
   const answer: ResetAnswer = { status: "planned", hostname, erased, kept, left, skipped, steps };
-  if (isDry) return json(200, answer);
+  if (isDryRun) return json(200, answer);
   const begun = await service.begin(request, planned.value, requester);
   if (begun.ok)
     return json(202, { ...answer, status: "resetting", operation: begun.value.operation } satisfies ResetAnswer);

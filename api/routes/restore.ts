@@ -13,7 +13,6 @@ import { planRestore } from "../../supervisor/restore/look.ts";
 import { describeRestore } from "../../supervisor/restore/plan.ts";
 import { acceptDocument } from "../accept-document.ts";
 import { bodyRefusal } from "../body.ts";
-import { readDryRun } from "../dry-run.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
 import { json, problem, type Problem } from "../problem.ts";
 import { refuseLockOut } from "../reach.ts";
@@ -86,13 +85,11 @@ async function receive({ services, query, wire }: RouteContext): Promise<Reply<"
 async function restore({
   services,
   body,
-  query,
+  isDryRun,
   requester,
   note,
   wire,
 }: RouteContext<Body>): Promise<Reply<"restore">> {
-  const dryRun = readDryRun(query);
-  if (!dryRun.ok) return dryRun.error;
   const ports = services.restore;
   if (ports === undefined) return live();
   const uploaded = ports.upload.whole(body.sha256);
@@ -104,7 +101,7 @@ async function restore({
     const lockOut = refuseLockOut(planned.value.document, wire, "give a document that has it with --config");
     if (lockOut !== undefined) return lockOut;
   }
-  if (dryRun.value) return json(200, { status: "planned", ...answer } satisfies RestoreAnswer);
+  if (isDryRun) return json(200, { status: "planned", ...answer } satisfies RestoreAnswer);
 
   const alone = refuseAnswering(planned.value.answering);
   if (!alone.ok) return refused(alone.error);

@@ -11,7 +11,6 @@ import {
   type UpgradeService,
 } from "../../supervisor/upgrade/model.ts";
 import { readInBatches } from "../body.ts";
-import { readDryRun } from "../dry-run.ts";
 import { isTrue } from "../paging.ts";
 import { json, problem, type Problem, sentence } from "../problem.ts";
 import type { Reply } from "../reply.ts";
@@ -69,12 +68,10 @@ const refused = (error: Refusal): Problem =>
 const withService =
   <B, R>(run: (upgrades: UpgradeService, context: RouteContext<B>, asking: Asking) => Promise<R>) =>
   (context: RouteContext<B>): Problem | Promise<R> => {
-    const { services, query, requester } = context;
-    const isDryRun = readDryRun(query);
-    if (!isDryRun.ok) return isDryRun.error;
+    const { services, isDryRun, requester } = context;
     return services.upgrades === undefined
       ? problem(409, "this system was not booted from an installed disk, and has no slots", { reason: "not-installed" })
-      : run(services.upgrades, context, { requester, isDryRun: isDryRun.value });
+      : run(services.upgrades, context, { requester, isDryRun });
   };
 
 function answer({ note }: RouteContext, started: Started): Reply<"stageUpgrade"> {

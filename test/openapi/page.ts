@@ -1,5 +1,6 @@
 /** The OpenAPI page, made from the table of routes and the types of their answers: what it says is what is enforced. */
 import { z } from "zod";
+import { hasDryRun } from "../../api/dry-run.ts";
 import { LIMITS } from "../../api/listener.ts";
 import { METRICS_TYPE } from "../../api/metrics.ts";
 import { DOCUMENT_BODY_BYTES, type Route, type RouteFacts, type SenderRoute } from "../../api/route.ts";
@@ -48,8 +49,8 @@ const REFUSALS = {
   503: ["Unavailable", "the state database, systemd or k0s does not answer, and may later"],
 } as const;
 
-function usualRefusals({ body, bytes }: Described): readonly (keyof typeof REFUSALS)[] {
-  const ofBody = body !== undefined ? ([408, 413, 415] as const) : bytes !== undefined ? ([408, 413] as const) : [];
+function usualRefusals({ method, body }: Described): readonly (keyof typeof REFUSALS)[] {
+  const ofBody = body !== undefined ? ([408, 413, 415] as const) : method === "GET" ? [] : ([408, 413] as const);
   return [400, 401, 403, 405, 409, 414, 429, 431, 500, 503, ...ofBody];
 }
 
@@ -98,7 +99,7 @@ export function openApi(routes: readonly Described[], { answers, schemas }: Wire
       title: "Corium",
       // A node puts its release here.
       version: "v1",
-      description: `TLS 1.3 on port ${API_PORT} with client certificates of the operator CA, or the root-only socket /run/corium/api.sock. Answers gain fields and values from release to release, and lose none. Times are ISO 8601 in UTC; a field that ends in Ms counts milliseconds.`,
+      description: `TLS 1.3 on port ${API_PORT} with client certificates of the operator CA, or the root-only socket /run/corium/api.sock. Answers gain fields and values from release to release, and lose none. A request with dryRun=true never acts: an operation whose x-corium-dry-run is false refuses it with 400. Times are ISO 8601 in UTC; a field that ends in Ms counts milliseconds.`,
       license: { name: "MIT", identifier: "MIT" },
     },
     servers: [{ url: `https://{node}:${API_PORT}`, variables: { node: { default: "localhost" } } }],
@@ -137,6 +138,7 @@ function operationOf(route: Described, answer: Schema): object {
     summary: route.summary,
     description: answer.description,
     "x-corium-role": route.role,
+    "x-corium-dry-run": route.method === "GET" ? undefined : hasDryRun(route),
     security: route.role === undefined ? [] : route.role === "sender" ? [{ sender: [] }] : undefined,
     parameters: parameters.length === 0 ? undefined : parameters,
     requestBody: bodyOf(route),
