@@ -189,3 +189,26 @@ test("parameters are checked before the 200, and no name becomes an option or a 
   expect(fake.calls.filter((each) => each.includes("journalctl"))).toEqual([]);
   expect((await (await fakeApi()).call("GET", "/v1/logs?unit=k0sworker")).status).toBe(503);
 });
+
+describe("a message of several lines", () => {
+  const sample = Bun.file(`${import.meta.dir}/../k0s/testdata/k0s-journal-multiline.txt`);
+  const ofProgram = (part: string, line: string): string =>
+    `time="1" level=info msg=${JSON.stringify(line)} component=${part} stream=stderr`;
+  const info = (part: string): string => ofProgram(part, "I1226 16:52:31.000000 375 a.go:1] fine");
+
+  test("keeps all its lines under a level filter, also between the lines of other programs", async () => {
+    const error = (await sample.text()).trimEnd().split("\n");
+    const mixed = error.flatMap((line) => [line, info("kubelet"), ofProgram("kubelet", "\tmore of it")]);
+    const { said } = await node(...written([...mixed, info("kube-apiserver"), ofProgram("kube-apiserver", "\tfine")]));
+    expect(await said("level=error")).toEqual(error);
+    expect(await said("level=error&after=@0")).toEqual(error);
+  });
+
+  test("keeps its level when a page begins in the middle of it", async () => {
+    const error = (await sample.text()).trimEnd().split("\n");
+    const { lines, said } = await node(...written(error));
+    expect((await lines("lines=2")).map(({ level }) => level)).toEqual(["error", "error"]);
+    const [first] = await lines("");
+    expect(await said(`level=error&after=${encodeURIComponent(first?.cursor ?? "")}`)).toEqual(error.slice(1));
+  });
+});

@@ -50,7 +50,7 @@ test.each<[string, string, Level, string]>([
   ],
   [`time="1" level=warning msg="cut by the jour`, "k0s", "warning", "cut by the jour"],
   ["level=with words between=them", "k0s", "info", "level=with words between=them"],
-])("%s", (message, part, level, text) => expect(fold(message)).toEqual({ part, level, text }));
+])("%s", (message, part, level, text) => expect(fold(message)).toMatchObject({ part, level, text }));
 
 test("the lines of other units, and what systemd says of k0s, keep their text and their level", () => {
   const message = 'level=error msg="x"';
@@ -60,6 +60,33 @@ test("the lines of other units, and what systemd says of k0s, keep their text an
     text: message,
   });
   expect(foldLine({ unit: "k0sworker.service", message: "Failed.", level: "warning" }).level).toBe("warning");
+});
+
+test.each<[string, Level]>([
+  ["DEBU", "debug"],
+  ["INFO", "info"],
+  ["WARN", "warning"],
+  ["ERRO", "error"],
+  ["FATA", "error"],
+])("kine's coloured %s line has the level %s and loses its colours", (name, level) => {
+  const line = String.raw`time="2026-12-26 16:52:11" level=info msg="\x1b[31m${name}\x1b[0m[2026-12-26T16:52:11.47965609Z] Compact failed \x1b[31merror\x1b[0m=locked " component=kine stream=stderr`;
+  expect(fold(line)).toEqual({ part: "kine", level, text: "Compact failed error=locked" });
+});
+
+test("a field name may contain a space", () => {
+  const line = `time="2026-12-26 16:52:21" level=warning msg="Starting workers" component=autopilot worker count=1`;
+  expect(fold(line)).toEqual({ part: "autopilot", level: "warning", text: "Starting workers worker count=1" });
+});
+
+test("no line of a real k0s keeps a wrapper, a header or a colour", async () => {
+  const lines = (await Bun.file(`${import.meta.dir}/testdata/k0s-journal-varied.txt`).text()).trimEnd().split("\n");
+  const unfolded = lines.map(fold).filter(({ text }) => /^time=|^[IWEF]\d{4} |^\{"level"|\\x1b/.test(text));
+  expect(unfolded).toEqual([]);
+});
+
+test("a line that continues a message keeps the level that the node gave it", () => {
+  const message = wrapped("kube-apiserver", "\tError updating APIService");
+  expect(foldLine({ unit: "k0scontroller.service", message, level: "error" })).toMatchObject({ level: "error" });
 });
 
 test("any text of a part comes out as it went in", () => {

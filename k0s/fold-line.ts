@@ -14,16 +14,18 @@ export interface FoldedLine {
   /** The innermost that the line names, else the one that it came with. */
   readonly level: Level | undefined;
   readonly text: string;
+  /** The line has no header of its own, so it continues the previous line of its part and has that line's level. */
+  readonly isContinuation?: true;
 }
 
 type Fields = Map<string, string>;
-type Said = Omit<FoldedLine, "part">;
+type Said = Pick<FoldedLine, "level" | "text">;
 
 const NAMES: Readonly<Record<Level, readonly string[]>> = {
-  debug: ["debug", "trace"],
+  debug: ["debug", "trace", "debu", "trac"],
   info: ["info", "notice", "i"],
   warning: ["warning", "warn", "w"],
-  error: ["error", "err", "fatal", "panic", "dpanic", "e", "f"],
+  error: ["error", "err", "fatal", "panic", "dpanic", "erro", "fata", "pani", "e", "f"],
 };
 
 /** By any name that one of these programs has for it, in any case. */
@@ -45,13 +47,25 @@ export function foldLine(line: {
   const fields = logrusFields(message);
   const part = fields?.get("component") ?? "k0s";
   fields?.delete("component");
-  fields?.delete("stream");
-  const said = fields === undefined ? unwrap(message) : ofFields(fields, unwrap(fields.get("msg") ?? ""));
+  const isOfProgram = fields?.delete("stream") === true;
+  const text = fields === undefined ? message : (fields.get("msg") ?? "");
+  const inner = unwrap(text);
+  const said = fields === undefined ? inner : ofFields(fields, inner);
+  const isContinuation =
+    inner.level === undefined && (isOfProgram ? !STAMP.test(text) : fields === undefined && KLOG_REST.test(text));
+  if (isContinuation) return { part, level: level ?? said.level, text: said.text, isContinuation };
   return { part, level: said.level ?? level, text: said.text };
 }
 
 /** `E1224 17:39:22.378370   19044 file.go:155] ` */
 const KLOG = /^([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ +\d+ [^\s\]]+\] ?/;
+/** klog indents the further lines of a value, and closes it with ` >`. */
+const KLOG_REST = /^(?:\t| >)/;
+/** Terminal colours, as they are or as k0s quotes them. */
+// oxlint-disable-next-line no-control-regex
+const COLOUR = /(?:\u001b|\\x1b)\[[\d;]*m/g;
+/** `WARN[2026-12-26T16:52:11.415799744Z] ` is logrus's format for terminals, which kine always uses. */
+const LOGRUS_TERMINAL = /^(TRAC|DEBU|INFO|WARN|ERRO|FATA|PANI)\[[^\]]*\] /;
 /** `Thu Dec 24 17:39:22 2026: ` of keepalived, and `2026/12/24 17:39:22 ` of Go's own logger. */
 const STAMP = /^(?:\w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}:|\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d) /;
 /** The last words of a Go program. */
@@ -60,6 +74,9 @@ const LAST_WORDS = /^(?:Error|panic|fatal error): /;
 function unwrap(text: string): Said {
   const klog = KLOG.exec(text);
   if (klog !== null) return { level: levelNamed(klog[1]), text: withoutQuotes(text.slice(klog[0].length)) };
+  const plain = text.replace(COLOUR, "");
+  const terminal = LOGRUS_TERMINAL.exec(plain);
+  if (terminal !== null) return { level: levelNamed(terminal[1]), text: plain.slice(terminal[0].length) };
   const fields = logrusFields(text) ?? jsonFields(text);
   if (fields !== undefined) return ofFields(fields, { level: undefined, text: fields.get("msg") ?? "" });
   return { level: LAST_WORDS.test(text) ? "error" : undefined, text: text.replace(STAMP, "") };
@@ -92,15 +109,18 @@ function closingQuote(text: string, opening: number): number {
 const unescaped = (text: string): string =>
   text.replace(/\\(["\\nt])/g, (_, character: string) => ({ n: "\n", t: "\t" })[character] ?? character);
 
-/** Undefined unless all of it is `name=value`. The journal cuts a long line, so the last quote may be missing. */
+/**
+ * Undefined unless all of it is `name=value`. logrus does not quote names, so one that follows `time` or `msg` may have spaces
+ * (`worker count=1`). The journal cuts a long line, so the last quote may be missing.
+ */
 function logrusFields(text: string): Fields | undefined {
   if (!/^(?:time|level)=/.test(text)) return undefined;
   const fields: Fields = new Map();
-  const field = /([^\s="]+)=([^\s"]*)/y;
+  const field = /([^\s="][^="]*)=([^\s"]*)/y;
   for (let at = 0; at < text.length; at += 1) {
     field.lastIndex = at;
     const [whole, name = "", bare = ""] = field.exec(text) ?? [];
-    if (whole === undefined) return undefined;
+    if (whole === undefined || (/\s/.test(name) && !fields.has("time") && !fields.has("msg"))) return undefined;
     at += whole.length;
     const isQuoted = bare === "" && text[at] === '"';
     const closing = isQuoted ? closingQuote(text, at) : at;

@@ -3,7 +3,7 @@ import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import { type Result, ok } from "../../kit/result.ts";
 import { isSameLine, type JournalSource, type JournalStep, journalArgv } from "./argv.ts";
-import { type JournalLine, parseJournal } from "./parse.ts";
+import { inheritLevels, type JournalLine, parseJournal } from "./parse.ts";
 
 export const PAGE_LINES = 1_000;
 const PAGE_BYTES = 2 * 1024 * 1024;
@@ -17,6 +17,24 @@ export interface JournalPage {
 
 /** `error.code`: `no-boot`, `journal`. */
 export async function readPage(
+  host: Pick<Host, "exec">,
+  source: JournalSource,
+  step: JournalStep,
+): Promise<Result<JournalPage, AppError>> {
+  const page = await readLines(host, source, step);
+  if (!page.ok) return page;
+  const inOrder = (lines: readonly JournalLine[]) => (step.direction === "older" ? lines.toReversed() : lines);
+  const lines = inOrder(page.value.lines);
+  const own = inheritLevels(lines);
+  const from = lines[0]?.cursor;
+  if (own.isComplete || from === undefined) return ok({ ...page.value, lines: inOrder(own.lines) });
+  // A message of several lines began before this page. Its first line is looked for one page back.
+  const older = await readLines(host, source, { direction: "older", from, count: PAGE_LINES });
+  const before = older.ok ? older.value.lines.toReversed() : [];
+  return ok({ ...page.value, lines: inOrder(inheritLevels([...before, ...lines]).lines.slice(before.length)) });
+}
+
+async function readLines(
   host: Pick<Host, "exec">,
   source: JournalSource,
   step: JournalStep,

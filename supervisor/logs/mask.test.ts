@@ -20,6 +20,12 @@ test.each([
   ['{"dbPassword":"two words","user":"ann"}', '{"dbPassword":"<secret>","user":"ann"}'],
   [String.raw`msg="{\"apiKey\": \"x y\"}"`, String.raw`msg="{\"apiKey\": \"<secret>\"}"`],
   ['--token=x password="a b" PrivateKey=c', '--token=<secret> password="<secret>" PrivateKey=<secret>'],
+  [
+    String.raw`msg="{\"args\":[\"--auth-token=jwt,ttl=10m\",\"--token=\",\"--name=n1\",\"--password=x\"]}" component=etcd`,
+    String.raw`msg="{\"args\":[\"--auth-token=<secret>\",\"--token=\",\"--name=n1\",\"--password=<secret>\"]}" component=etcd`,
+  ],
+  ['msg="sent token=abc" component=api', 'msg="sent token=<secret>" component=api'],
+  ['password=a"b,c"]d next', "password=<secret> next"],
   ["auth_pass a", "auth_pass <secret>"],
   ["joins with abcdef.0123456789uvwxyz", "joins with abcdef.<secret>"],
   ["was eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJ4In0.c2ln", "was <secret>"],

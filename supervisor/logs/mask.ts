@@ -20,8 +20,9 @@ const LOOKALIKES: readonly RegExp[] = [
   /(:\/\/)[^\s/"]{1,1024}(?=@)/g,
   /([?&](?:[\w-]{0,30}(?:signature|credential|key|auth)|sig)=)[^\s&"\\]+/gi,
   /(\b(?:Bearer|Basic) )(?=[a-z]{0,64}[A-Z0-9])[\w.~+/=-]{8,}/g,
-  /((?:password|passwd|passphrase|token|(?<=[\w"])secret|auth_?pass|(?:api|access|secret|private|preshared)[_-]?key)(?:=|\\{0,7}": ?)\\{0,7}")(?!<secret)[^"]*[^"\\]/gi,
-  /((?:password|passwd|passphrase|token|auth_?pass|(?:api|access|secret|private|preshared)[_-]?key|[_.]secret)=|\bauth_pass |\bauthPass: )(?!"?<secret|\\{0,7}"[\s<])[^\s&]+/gi,
+  /((?:password|passwd|passphrase|token|(?<=[\w"])secret|auth_?pass|(?:api|access|secret|private|preshared)[_-]?key)(?:=|\\{0,7}": ?)\\{0,7}")(?!<secret|,\\{0,7}")[^"]*[^"\\]/gi,
+  // An unquoted value ends at a space, or at the quote that closes the string around it, as in a JSON list of arguments.
+  /((?:password|passwd|passphrase|token|auth_?pass|(?:api|access|secret|private|preshared)[_-]?key|[_.]secret)=|\bauth_pass |\bauthPass: )(?!"?<secret|\\{0,7}"(?:[\s<]|,\\{0,7}"))[^\s&]+?(?=[\s&]|$|\\{0,7}"(?:,\\{0,7}"|[\]}]{1,9}(?:[\s,]|\\{0,7}"|$)|\s|$))/gi,
   // A token of Kubernetes to join with, one of k0s (gzip in base64), one of a service account, a key of age.
   /(\b[a-z0-9]{6}\.)(?=[a-z]{0,15}\d)(?![0-9a-f]{16})[a-z0-9]{16}(?![\w.-])/g,
   /()\bH4sI[A-Za-z0-9+/=]{40,}/g,

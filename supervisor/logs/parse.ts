@@ -20,6 +20,24 @@ export function parseJournal(text: string): readonly JournalLine[] {
   });
 }
 
+/**
+ * Gives each line that continues a message the level of the message's first line. `lines` are oldest first. `isComplete` is false
+ * if a message began before them.
+ */
+export function inheritLevels(lines: readonly JournalLine[]): { lines: readonly JournalLine[]; isComplete: boolean } {
+  const levels = new Map<string, Level>();
+  let isComplete = true;
+  const inherited = lines.map((line) => {
+    const { part, isContinuation } = foldLine(line);
+    const writer = `${line.unit} ${part}`;
+    if (isContinuation !== true) levels.set(writer, line.level);
+    const level = levels.get(writer);
+    isComplete &&= level !== undefined;
+    return level === undefined || level === line.level ? line : { ...line, level };
+  });
+  return { lines: inherited, isComplete };
+}
+
 function lineOf(entry: Entry): JournalLine {
   // What systemd says about a unit has the unit in UNIT, what the unit says in _SYSTEMD_UNIT.
   const named = textOf(entry["UNIT"]) ?? textOf(entry["_SYSTEMD_UNIT"]) ?? textOf(entry["SYSLOG_IDENTIFIER"]);
