@@ -179,6 +179,7 @@ test("an apply writes what changed, restarts k0scontroller once, records, and ke
     "apply:write done",
     "apply:restart:k0scontroller done",
     "apply:record done",
+    "apply:charts done",
     "apply:manifests done",
   ]);
 });

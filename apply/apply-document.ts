@@ -13,7 +13,9 @@ import { parse } from "yaml";
 import { valueAt } from "../k0s/merge.ts";
 import { waitForStacks } from "../k0s/manifests/ask.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
-import { readCharts, waitForCharts, waitForHelm } from "../k0s/charts/ask.ts";
+import { readAsked, readCharts, waitForCharts, waitForHelm } from "../k0s/charts/ask.ts";
+import type { ChartState } from "../k0s/charts/parse.ts";
+import { statesBeforeChange } from "../k0s/charts/progress.ts";
 import { restartAndWait, service } from "../k0s/service/control.ts";
 import type { OperationStep, RenderedDigests } from "../state/model.ts";
 import type { PlannedApply } from "./service/model.ts";
@@ -54,6 +56,8 @@ export interface ApplyPorts {
   readonly record: (made: Made) => Result<void, AppError>;
   /** Between writing and restarting, where other controllers must have their files first; an error takes it back. */
   readonly hold?: () => Promise<Result<void, AppError>>;
+  /** After `hold`: whether no other controller restarts after this one. Before that the leader may still run the old add-ons. */
+  readonly isLast?: () => boolean;
   /** After the restart: until the cluster has this controller again. */
   readonly settle?: () => Promise<Result<void, AppError>>;
   /** After the record of a controller's move. */
@@ -115,16 +119,32 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
   const chartsBefore = plan.charts.length === 0 ? undefined : await readCharts(host);
   const runs = ports.hold === undefined ? new Map<K0sUnit, number>() : await readRuns(host, snapshot.value.restarts);
   const before = { record: snapshot.value, runs };
-  const done = await change(input, ports, changes.value, snapshot.value);
+  const written = await write(ports, changes.value);
+  if (!written.ok) return rollBack(ports, input, before, written.error);
+  const charts = await chartsToAwait(ports, plan.charts, chartsBefore?.ok === true ? chartsBefore.value : new Map());
+  const done = await restart(input, ports, snapshot.value);
   if (!done.ok) return rollBack(ports, input, before, done.error);
   const made: Made = {
     text: input.text,
     rendered: digestsAfter(input.rendered, changes.value),
     ...input.inputsWith(secrets.value),
-    // Unknown before counts as absent: then a release that is there is taken for the new one.
-    charts: { names: plan.charts, before: chartsBefore?.ok === true ? [...chartsBefore.value] : [] },
+    charts,
   };
   return concludeApply(input, ports, before, made);
+}
+
+/** A chart whose earlier state is unknown counts as absent: a release that is there is then taken for the new one. */
+async function chartsToAwait(
+  { host, isLast }: ApplyPorts,
+  names: readonly string[],
+  beforeWrite: ReadonlyMap<string, ChartState>,
+): Promise<Made["charts"]> {
+  if (names.length === 0 || isLast?.() === false) return { names: [], before: [] };
+  if (isLast === undefined) return { names, before: [...beforeWrite] };
+  // The other controllers have restarted meanwhile, and one of them may lead with the new add-ons already.
+  const now = await readCharts(host);
+  const looks = now.ok ? [beforeWrite, now.value] : [beforeWrite];
+  return { names, before: [...statesBeforeChange(looks, await readAsked(host))] };
 }
 
 /** From the change that is made to the record of it; also of one that an earlier process has made. */
@@ -208,20 +228,13 @@ export async function withStoredSecrets(
 }
 
 /** A failure anywhere is undone by the caller. */
-async function change(
-  input: ApplyInput,
-  ports: ApplyPorts,
-  changes: readonly FileChange[],
-  record: UndoRecord,
-): Promise<Result<void, AppError>> {
+async function write(ports: ApplyPorts, changes: readonly FileChange[]): Promise<Result<void, AppError>> {
   const { host, report: warn } = ports;
   const files = changes.map(({ action, path, file }) => (action === "remove" ? { path } : file));
   const written = await step(ports, STEPS.write, () => changeParts({ host, reason: "apply", warn }, files));
   if (!written.ok) return written;
   const { hold } = ports;
-  const told = hold === undefined ? ok(undefined) : await step(ports, STEPS.hold, hold);
-  if (!told.ok) return told;
-  return restart(input, ports, record);
+  return hold === undefined ? ok(undefined) : step(ports, STEPS.hold, hold);
 }
 
 function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): RenderedDigests {

@@ -19,6 +19,8 @@ export interface Teller {
   readonly isOfNewCa: boolean;
   /** The call came to an address of `api.listen`, from one of `api.allowFrom`. */
   readonly isInReach?: boolean;
+  /** In a coordinated apply, every other controller runs the document already. */
+  readonly isLast?: boolean;
 }
 
 export interface Wait {
@@ -44,14 +46,18 @@ export interface Hold {
   /** The wait, for as long as it lasts. */
   readonly current: () => Wait | undefined;
   readonly tell: (word: Word, teller: Teller) => Result<void, AppError>;
+  /** Whether the confirmation said that this controller is the last one to restart. */
+  readonly isLast: () => boolean;
 }
 
 /** `onWait` is called when the apply begins to wait. */
 export function newHold(onWait: (run: Run) => void): Hold {
   const told = Promise.withResolvers<Word>();
   let current: Wait | undefined;
+  let isLast = false;
   return {
     current: () => current,
+    isLast: () => isLast,
     async wait(run, wait) {
       run.phase("awaiting-confirmation");
       run.report(wait.message);
@@ -72,6 +78,7 @@ export function newHold(onWait: (run: Run) => void): Hold {
       const objection = word === "confirm" ? current.objection?.(teller) : undefined;
       if (objection !== undefined) return err(objection);
       current = undefined;
+      isLast = teller.isLast === true;
       told.resolve(word);
       return ok(undefined);
     },

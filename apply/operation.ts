@@ -109,7 +109,7 @@ function waitingPorts(
   run: Run,
   planned: PlannedApply,
   hold: Hold,
-): Pick<ApplyPorts, "hold" | "confirm"> {
+): Pick<ApplyPorts, "hold" | "isLast" | "confirm"> {
   const { host, state, paths, holdFor } = dependencies;
   const { requester, confirmWithinMs } = planned;
   if (confirmWithinMs === undefined) {
@@ -117,7 +117,8 @@ function waitingPorts(
       hint: "the other controllers may have it already: apply to all of them again",
     });
     const sleep = holdFor ?? ((signal) => host.clock.sleep(HOLD_MS, signal));
-    return { hold: () => hold.wait(run, { sleep, late, message: "written; waiting until every controller has it" }) };
+    const message = "written; waiting until every controller has it";
+    return { hold: () => hold.wait(run, { sleep, late, message }), isLast: hold.isLast };
   }
   return {
     async confirm(made, record) {

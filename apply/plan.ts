@@ -7,7 +7,7 @@ import type { FieldChange } from "../contract/wire.ts";
 import type { Secret } from "../kit/secret.ts";
 import type { Finding } from "../kit/finding.ts";
 import type { RenderedFile } from "../kit/rendered.ts";
-import { joins, unitOf } from "../k0s/argv.ts";
+import { unitOf } from "../k0s/argv.ts";
 import type { ChartStanding } from "../k0s/charts/parse.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
 import { renderNode, type RenderedNode } from "../provision/render.ts";
@@ -122,7 +122,7 @@ export function planApply(input: PlanInput): ApplyPlan {
     files,
     newSecrets,
     ...(move === undefined ? {} : { move }),
-    charts: changedCharts(proposal, diff),
+    charts: changedCharts(diff),
     restarts:
       move !== undefined || partsOf(files).some(({ notice }) => notice === "restart-k0s") ? [unitOf(proposal)] : [],
     consequences: [
@@ -183,9 +183,9 @@ function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal, newSe
 /** The writer of k0s.yaml makes no key twice, and the library would compare each with all others. */
 const parseOwn = (text: string): unknown => parse(text, { uniqueKeys: false });
 
-/** Another URL of a repository alone makes no release. Where other controllers are, the leader's charts count. */
-function changedCharts(proposal: Document, diff: DocumentDiff): readonly string[] {
-  if (diff.restarts.length === 0 || proposal.ha.enabled || joins(proposal)) return [];
+/** Another URL of a repository alone makes no release. */
+function changedCharts(diff: DocumentDiff): readonly string[] {
+  if (diff.restarts.length === 0) return [];
   const rendered = new Set(diff.charts);
   const changed = new Set(
     diff.fields.flatMap(

@@ -22,7 +22,8 @@ export function applySteps(
   isFollower = false,
 ): readonly Pick<OperationStep, "id" | "title">[] {
   const restarts = plan.restarts.map((unit) => ({ id: `apply:restart:${unit}`, title: `restart ${unit}` }));
-  const charts = plan.charts.length === 0 ? [] : [STEPS.charts];
+  // In a coordinated apply only the last controller waits for helm, and which that is becomes known later.
+  const charts = plan.charts.length === 0 || waits === "hold" ? [] : [STEPS.charts];
   const held = waits === "hold" ? [STEPS.hold] : [];
   const confirmed = waits === "confirm" ? [STEPS.confirm] : [];
   const written = plan.files.filter(({ action }) => action === "write");

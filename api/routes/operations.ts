@@ -55,6 +55,13 @@ export const OPERATION_ROUTES: readonly Route[] = [
     path: "/v1/operations/:id/confirm",
     role: "admin",
     summary: "keep what an apply did that waits for it; if coordinated, restart k0s with what it wrote",
+    query: [
+      {
+        name: "last",
+        type: "boolean",
+        description: "true: the other controllers of a coordinated apply have restarted, so also wait for helm",
+      },
+    ],
     refuses: { 404: "there is no such operation" },
     run: (context) => resume(context, "confirm"),
   },
@@ -123,7 +130,8 @@ async function resume(context: RouteContext, word: Word): Promise<Reply<"confirm
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperation(context);
   const isOfNewCa = wire.caller.kind === "operator" && wire.caller.isOfNewCa === true;
-  const teller = { connection: wire.connection, isOfNewCa, isInReach: wire.isInReach === true };
+  const isLast = isTrue(context.query.get("last"));
+  const teller = { connection: wire.connection, isOfNewCa, isInReach: wire.isInReach === true, isLast };
   const outcome = await services.apply.resume(operation.id, { word, teller });
   if (outcome.kind === "answer") return json(200, outcome.answer);
   if (outcome.body.reason === TAKEN_BACK) return json(200, { cancelled: operation.id } satisfies CancelAnswer);

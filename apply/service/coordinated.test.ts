@@ -207,3 +207,34 @@ test("an add-on that is uninstalled is dropped on every controller, each asking 
   });
   expect(hasNew(one)).toBe(false);
 });
+
+describe("an add-on that helm can't release", () => {
+  const failing = (): FakeK0s => Object.assign(fakeK0s({ slowness: 0 }), { badChart: "ingress" });
+  const FAILED = { status: 409, body: { reason: "chart-failed", error: expect.stringContaining("can't locate") } };
+
+  test.each([
+    [false, { answer: { status: "reconciled" } }],
+    [true, FAILED],
+  ])("fails the apply of the last controller only (last: %p)", async (isLast, outcome) => {
+    const { one } = several(failing());
+    const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
+    const done = await resumeApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast } });
+    expect(done).toMatchObject(outcome);
+    expect(one.state().baseline.get()?.document.text).toBe(ADDON);
+  });
+
+  test("fails the apply of an HA controller that is still alone", async () => {
+    const ha = "ha: {enabled: true, virtualIP: 192.0.2.100/24, interface: eth0, authPass: secret12}\n";
+    const k0s = failing();
+    k0s.controlPlane = { members: ["n1"], leader: "n1" };
+    expect(await post(gateService(BEFORE + ha, k0s), ADDON + ha)).toMatchObject(FAILED);
+  });
+});
+
+test("the last controller waits until helm has released an add-on", async () => {
+  const { one } = several();
+  const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
+  await resumeApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast: true } });
+  const { phase, steps = [] } = one.state().operations.get(id) ?? {};
+  expect([phase, steps.at(-1)]).toMatchObject(["succeeded", { id: "apply:charts", state: "done" }]);
+});

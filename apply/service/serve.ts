@@ -66,7 +66,7 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
     return refused(code === CANNOT_MOVE ? 409 : 503, code, `nothing was changed: ${formatError(looked.error)}`);
   }
   const move = looked?.value;
-  const whole = await planOnNode(dependencies, baseline, {
+  const gated = await planOnNode(dependencies, baseline, {
     running,
     proposal,
     newSecrets: secrets.value.taken,
@@ -74,8 +74,6 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
     ownPatch: request.ownPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
-  // The leader, which is last, makes the releases: none of the others could wait for them.
-  const gated = request.isCoordinated === true ? { ...whole, charts: [] } : whole;
   const handedOver = state.handover.done()?.stack;
   const index = () => parseKeptIndex(state.meta.get("index"));
   const no = refusalOf(gated, { ...request, index, ...(handedOver === undefined ? {} : { handedOver }) });

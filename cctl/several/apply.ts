@@ -207,6 +207,12 @@ async function takeBack(written: readonly Written[]): Promise<readonly string[]>
   return lines;
 }
 
+/** Failures that leave the document applied, by reason. */
+const NOT_IN_CLUSTER: Readonly<Record<string, string>> = {
+  "manifests-refused": "not all of its manifests are in the cluster",
+  "chart-failed": "helm failed to release an add-on",
+};
+
 async function restartAll(
   context: Context,
   nodes: readonly Node[],
@@ -227,9 +233,9 @@ async function restartAll(
     const { node, operation } = next;
     left = left.filter((one) => one.operation !== operation || one.node !== node);
     if (context.output === "text") context.io.err(`${printable(node.label)}: k0s restarts\n`);
-    const path = `/v1/operations/${encodeURIComponent(operation)}/confirm`;
+    const path = `/v1/operations/${encodeURIComponent(operation)}/confirm${left.length === 0 ? "?last=true" : ""}`;
     const answer = await runConfirm(context, node.client, operation, () => node.client.post(path, {}));
-    if (!answer.ok && answer.error.code === "manifests-refused") {
+    if (!answer.ok && Object.hasOwn(NOT_IN_CLUSTER, answer.error.code)) {
       refused = answer.error;
       done.push({ node, answer: { ...node.plan, status: "reconciled", operation } });
       continue;
@@ -240,7 +246,7 @@ async function restartAll(
     leader = value?.controlPlane?.leader ?? leader;
   }
   if (refused !== undefined) {
-    return fail(refused.code, "all of them have it, but not all of its manifests are in the cluster", {
+    return fail(refused.code, `all of them have it, but ${NOT_IN_CLUSTER[refused.code]}`, {
       cause: refused,
     });
   }

@@ -46,6 +46,13 @@ const isAtRest = ({ wanted, released }: ChartState): boolean => isSameRelease(wa
 const isTakenOver = (now: ChartState, asked: AskedChart | undefined): boolean =>
   isSameRelease(now.wanted, asked?.release) && now.values === asked?.values;
 
+/** For each chart, the last of these looks (oldest first) at which k0s did not have the requested configuration yet. */
+export const statesBeforeChange = (
+  looks: readonly ReadonlyMap<string, ChartState>[],
+  asked: ReadonlyMap<string, AskedChart>,
+): ReadonlyMap<string, ChartState> =>
+  new Map(looks.flatMap((look) => [...look].filter(([name, state]) => !isTakenOver(state, asked.get(name)))));
+
 export type ChartProgress =
   { readonly is: "pending" | "released" } | { readonly is: "failing"; readonly error: string };
 

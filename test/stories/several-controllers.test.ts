@@ -103,6 +103,16 @@ describe("cctl apply N1 N2 N3", () => {
     expect(restarts.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
   });
 
+  test("an add-on that helm can't release fails the command, after every controller has the document", async () => {
+    operator.put("site.yaml", text("n1", 'addons: [{name: web, chart: "oci://r.example.com/web", version: 0.9.9}]\n'));
+    for (const { k0s } of nodes) k0s.badChart = "web";
+    const ran = await cctl("apply n1 n2 n3 --file site.yaml --yes");
+    expect(ran.err).toContain("all of them have it, but helm failed to release an add-on");
+    expect(ran.err).toContain("chart web fails: can't locate chart");
+    expect(ran.status).toBe(1);
+    expect(nodes.filter(({ state }) => state.baseline.get()?.document.text.includes("0.9.9"))).toHaveLength(3);
+  });
+
   test("manifests that the cluster refuses stay with all, and the leader's k0s says which object it is", async () => {
     const content = "{apiVersion: example.org/v1, kind: Widget, metadata: {name: w, namespace: a}}";
     operator.put(
