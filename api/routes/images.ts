@@ -7,6 +7,7 @@ import type { AppError } from "../../kit/app-error.ts";
 import { WAITING_IMAGES } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { bundlesOf, INCOMING, isSameBundle, LARGEST_IMAGES_BYTES } from "../../provision/images/model.ts";
+import { removeDanglingLinks } from "../../provision/images/order.ts";
 import { advancePush, type Push, receivePart } from "../../provision/images/push.ts";
 import { bundlesIn } from "../../provision/images/store.ts";
 import { readInBatches } from "../body.ts";
@@ -143,7 +144,8 @@ async function remove({ services, params: { name } }: RouteContext): Promise<Rep
     const removed = await services.host.files.remove(path);
     if (!removed.ok) return refused(removed.error);
   }
-  return listOf(unwanted);
+  const unlinked = await oneAtATime(services, () => removeDanglingLinks(services.host));
+  return unlinked.ok ? listOf(unwanted) : refused(unlinked.error);
 }
 
 type Found = ImageBundleAnswer & { readonly path: string };

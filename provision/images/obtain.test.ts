@@ -49,7 +49,8 @@ function machine(
     const done = await changeParts({ host, reason, warn: () => {} }, [file]);
     return done.ok ? "done" : formatError(done.error);
   };
-  const filesIn = (folder: string) => host.paths(`${folder}/`).filter((path) => /\.(tar|fetch)$/.test(path));
+  const filesIn = (folder: string) =>
+    host.paths(`${folder}/`).filter((path) => /\.(tar|fetch)$/.test(path) && host.node(path)?.kind === "file");
   return { host, media, change, filesIn, asked: () => host.calls.filter((call) => call.startsWith("http")) };
 }
 

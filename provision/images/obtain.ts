@@ -8,7 +8,8 @@ import { ok, type Result } from "../../kit/result.ts";
 import { fetchStretch, SILENCE_MS } from "../fetch-stretch.ts";
 import { readOutbound } from "../outbound/read.ts";
 import { withSeedFile } from "../seed/read.ts";
-import { INCOMING, isSameBundle, LARGEST_IMAGES_BYTES, type NamedBundle, pathIn } from "./model.ts";
+import { type Bundle, INCOMING, isSameBundle, LARGEST_IMAGES_BYTES, type NamedBundle, pathIn } from "./model.ts";
+import { placeBundle, preferBundle } from "./order.ts";
 import { parseImageList } from "./render.ts";
 import { copyBundle, makeRoom, removeBundles, sealBundle, sizeOf } from "./store.ts";
 
@@ -16,19 +17,40 @@ const SEED_MOUNT = "/run/corium/seed/images";
 
 /** No bundle is ever removed here, so that an undo needs neither the stick nor the server, and a boot waits for none. */
 export const imagesNotice: Notice = {
-  async after([file], { host, reason }) {
+  async after([file], { host, reason, warn }) {
     const dropUnplaced = () => removeBundles(host, INCOMING, ({ ending }) => ending === "fetch");
     const dropped = await dropUnplaced();
-    if (reason !== "apply" && reason !== "first-boot") return ok(undefined);
-    const wanted = parseImageList(file?.next);
+    const [before, wanted] = [parseImageList(file?.old), parseImageList(file?.next)];
+    if (reason !== "apply" && reason !== "first-boot") {
+      const preferred = await preferReturning(host, before, wanted);
+      if (!preferred.ok) warn(preferred.error.message);
+      return ok(undefined);
+    }
     const placed = dropped.ok ? await placeAll(host, wanted) : dropped;
     if (!placed.ok) {
       await dropUnplaced();
       return placed;
     }
+    const preferred = await preferReturning(host, before, wanted);
+    if (!preferred.ok) return preferred;
     return removeBundles(host, WAITING_IMAGES, (bundle) => wanted.some((each) => isSameBundle(each, bundle)));
   },
 };
+
+/** A document that goes back to a bundle which is still in place gets that bundle's images back. */
+async function preferReturning(
+  host: Host,
+  before: readonly Bundle[],
+  wanted: readonly Bundle[],
+): Promise<Result<void, AppError>> {
+  const without = (all: readonly Bundle[], others: readonly Bundle[]): readonly Bundle[] =>
+    all.filter((bundle) => !others.some((other) => isSameBundle(other, bundle)));
+  for (const bundle of without(wanted, before)) {
+    const preferred = await preferBundle(host, bundle, without(before, wanted));
+    if (!preferred.ok) return preferred;
+  }
+  return ok(undefined);
+}
 
 async function placeAll(host: Host, wanted: readonly NamedBundle[]): Promise<Result<void, AppError>> {
   const fetched: NamedBundle[] = [];
@@ -41,7 +63,7 @@ async function placeAll(host: Host, wanted: readonly NamedBundle[]): Promise<Res
     fetched.push(bundle);
   }
   for (const bundle of fetched) {
-    const moved = await host.files.rename(pathIn(INCOMING, bundle, "fetch"), pathIn(K0S_IMAGES, bundle));
+    const moved = await placeBundle(host, pathIn(INCOMING, bundle, "fetch"), bundle);
     if (!moved.ok) return notHad(bundle, moved.error);
   }
   return ok(undefined);

@@ -6,6 +6,7 @@ import { WAITING_IMAGES } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { type Bundle, INCOMING, isSameBundle, pathIn } from "./model.ts";
+import { placeBundle, preferBundle } from "./order.ts";
 import { makeRoom, removeBundles, sealBundle, sizeOf } from "./store.ts";
 
 export interface Push extends Bundle {
@@ -22,7 +23,10 @@ const placesOf = ({ isInService }: Push) =>
 export async function advancePush(host: Host, push: Push): Promise<Result<PushAnswer, AppError>> {
   const { partial, whole, state } = placesOf(push);
   const done = ok({ reached: push.sizeBytes, state });
-  if ((await sizeOf(host, pathIn(whole, push))) !== undefined) return done;
+  if ((await sizeOf(host, pathIn(whole, push))) !== undefined) {
+    const preferred = push.isInService ? await preferBundle(host, push) : ok(undefined);
+    return preferred.ok ? done : preferred;
+  }
   const path = pathIn(partial, push, "part");
   const cleared = await removeBundles(host, partial, (each) => each.ending === "part" && !isSameBundle(each, push));
   if (!cleared.ok) return cleared;
@@ -32,7 +36,8 @@ export async function advancePush(host: Host, push: Push): Promise<Result<PushAn
     return room.ok ? ok({ reached, state: "partial" }) : room;
   }
   const sealed = await sealBundle(host, path, push);
-  const moved = sealed.ok ? await host.files.rename(path, pathIn(whole, push)) : sealed;
+  if (!sealed.ok) return sealed;
+  const moved = await (push.isInService ? placeBundle(host, path, push) : host.files.rename(path, pathIn(whole, push)));
   return moved.ok ? done : moved;
 }
 

@@ -13,6 +13,7 @@ import { endKeptTrial } from "../upgrade/stay.ts";
 import { isToBePutBack, leftTrial, recoverTrial } from "../upgrade/way-back.ts";
 import type { BootFacts, Paths } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
+import { repairOrder } from "../../provision/images/order.ts";
 import { isResetting } from "../node/reset-files.ts";
 import { reconcileDocument } from "../node/reconcile-document.ts";
 import { recoverRestore } from "../restore/in-service.ts";
@@ -115,6 +116,9 @@ async function attempt(cut: CutApply): Promise<"over" | "waits"> {
   if (recovered.ok) await goOnWaiting(cut);
   closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, cut.paths) });
   await reconcileDocument(cut);
+  // k0s starts after this, and imports the image bundles at once.
+  const ordered = await repairOrder(host);
+  if (!ordered.ok) say(formatError(ordered.error));
   const mayStart = boot === undefined ? ok(undefined) : await refuseOlderK0s({ ...cut, boot });
   if (mayStart.ok) return (await release(cut)).ok ? "over" : "waits";
   await hold(cut);

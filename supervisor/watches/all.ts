@@ -17,6 +17,7 @@ import { type ConfigWatch, configWatcher } from "./config-watch.ts";
 import { etcdWatcher } from "./etcd-watch.ts";
 import { formerWatcher } from "./former-watch.ts";
 import { halfMembers } from "./half-members.ts";
+import { imageOrderWatcher } from "./image-order-watch.ts";
 import { manifestWatcher } from "./manifest-watch.ts";
 import { membershipWatcher } from "./membership-watch.ts";
 import { mirrorWatcher } from "./mirror-watch.ts";
@@ -71,6 +72,7 @@ export function daemonWatches(daemon: Daemon) {
     move: moveWatcher({ host, state, say }),
     certificates: certificateWatcher({ host, state, say, read: () => readCertificateEnds(host, paths, state) }),
     handover: handoverWatcher(daemon),
+    imageOrder: imageOrderWatcher({ host, say }),
     membership: membershipWatcher({ ...ports("membership.json"), node }),
     addons: addonWatcher({ ...ports("addons.json"), isController }),
     halfMembers: halfMembers({ ...ports("half-members.json"), isAsked: mayHavePeers }),

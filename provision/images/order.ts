@@ -1,0 +1,121 @@
+/**
+ * Makes the bundle that came last win where bundles share an image tag. At each start k0s imports every entry of its directory in
+ * name order, and the last import of a tag stays. A bundle whose name sorts too early therefore gets a numbered symbolic link that
+ * sorts after all files, so that k0s imports it once more. No bundle is moved: k0s would unpin its images.
+ */
+import { K0S_IMAGES } from "../../k0s/paths.ts";
+import type { AppError } from "../../kit/app-error.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { type Bundle, bundleOfFile, isSameBundle, pathIn } from "./model.ts";
+
+/** Links are numbered up and down from here, and always have nine digits. */
+const MIDDLE_NUMBER = 500_000_000;
+
+interface BundleFile extends Bundle {
+  readonly path: string;
+  readonly mtimeMs: number;
+}
+
+interface BundleLink extends Bundle {
+  readonly path: string;
+  readonly number: number;
+}
+
+/** Both lists are in name order. */
+interface Directory {
+  readonly files: readonly BundleFile[];
+  readonly links: readonly BundleLink[];
+}
+
+type Done = Promise<Result<void, AppError>>;
+
+async function readDirectory(host: Host): Promise<Result<Directory, AppError>> {
+  const listed = await host.files.list(K0S_IMAGES);
+  if (!listed.ok) return listed.error.code === "ENOENT" ? ok({ files: [], links: [] }) : listed;
+  const files: BundleFile[] = [];
+  const links: BundleLink[] = [];
+  for (const entry of listed.value) {
+    const [, number, target = entry] = /^~(\d{9})-(.+)$/.exec(entry) ?? [];
+    const [bundle, path] = [bundleOfFile(target), `${K0S_IMAGES}/${entry}`];
+    if (bundle?.ending !== "tar") continue;
+    if (number !== undefined) {
+      links.push({ ...bundle, path, number: Number(number) });
+      continue;
+    }
+    const stat = await host.files.stat(path);
+    if (!stat.ok) return stat;
+    if (stat.value !== null) files.push({ ...bundle, path, mtimeMs: stat.value.mtimeMs });
+  }
+  return ok({ files, links });
+}
+
+const includes = (bundles: readonly Bundle[], bundle: Bundle): boolean =>
+  bundles.some((each) => isSameBundle(each, bundle));
+
+const addLink = (host: Host, bundle: Bundle, number: number): Done =>
+  host.files.symlink(pathIn(K0S_IMAGES, bundle), `${K0S_IMAGES}/~${number}-${bundle.name}-${bundle.sha256}.tar`);
+
+async function removeLinks(host: Host, links: readonly BundleLink[]): Done {
+  for (const { path } of links) {
+    const removed = await host.files.remove(path);
+    if (!removed.ok) return removed;
+  }
+  return ok(undefined);
+}
+
+/** Orders the bundles that an earlier release left without links by the age of their files. Returns the directory as it is then. */
+export async function repairOrder(host: Host): Promise<Result<Directory, AppError>> {
+  const read = await readDirectory(host);
+  if (!read.ok) return read;
+  const { files, links } = read.value;
+  const byAge = files.filter((file) => !includes(links, file)).toSorted((a, b) => a.mtimeMs - b.mtimeMs);
+  const firstMisplaced = byAge.findIndex(({ path }, index) => path < (byAge[index - 1]?.path ?? ""));
+  if (firstMisplaced === -1) return read;
+  // The newest is linked first, so that a repair that lost power continues with the same result.
+  for (const [index, file] of byAge.slice(firstMisplaced).toReversed().entries()) {
+    const linked = await addLink(host, file, (links[0]?.number ?? MIDDLE_NUMBER) - 1 - index);
+    if (!linked.ok) return linked;
+  }
+  return readDirectory(host);
+}
+
+/** A running k0s imports the new link within seconds. */
+async function linkLast(host: Host, bundle: Bundle, { links }: Directory): Done {
+  const linked = await addLink(host, bundle, (links.at(-1)?.number ?? MIDDLE_NUMBER) + 1);
+  const earlier = links.filter((link) => isSameBundle(link, bundle));
+  return linked.ok ? removeLinks(host, earlier) : linked;
+}
+
+/** Moves a checked bundle into k0s's directory, as the newest. Its link comes first: k0s skips one that leads nowhere. */
+export async function placeBundle(host: Host, from: string, bundle: Bundle): Done {
+  const directory = await repairOrder(host);
+  if (!directory.ok) return directory;
+  const stat = await host.files.stat(from);
+  if (!stat.ok) return stat;
+  const [to, mtimeMs] = [pathIn(K0S_IMAGES, bundle), stat.value?.mtimeMs ?? 0];
+  const { files, links } = directory.value;
+  const sortsLast = links.length === 0 && files.every((file) => file.path < to && file.mtimeMs <= mtimeMs);
+  const linked = sortsLast ? ok(undefined) : await linkLast(host, bundle, directory.value);
+  return linked.ok ? host.files.rename(from, to) : linked;
+}
+
+/** Makes a bundle that is in place the newest again, if one of `rivals` (by default any bundle) is imported after it. */
+export async function preferBundle(host: Host, bundle: Bundle, rivals?: readonly Bundle[]): Done {
+  const directory = await repairOrder(host);
+  if (!directory.ok) return directory;
+  const { files, links } = directory.value;
+  const imports = [...files, ...links.filter((link) => includes(files, link))];
+  const position = imports.findLastIndex((each) => isSameBundle(each, bundle));
+  const isOverridden = position !== -1 && imports.slice(position + 1).some((each) => includes(rivals ?? files, each));
+  return isOverridden ? linkLast(host, bundle, directory.value) : ok(undefined);
+}
+
+/** Removes the links of bundles that are gone. No bundle may be on its way into the directory meanwhile. */
+export async function removeDanglingLinks(host: Host): Done {
+  const directory = await readDirectory(host);
+  if (!directory.ok) return directory;
+  const { files, links } = directory.value;
+  const dangling = links.filter((link) => !includes(files, link));
+  return removeLinks(host, dangling);
+}

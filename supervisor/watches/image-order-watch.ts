@@ -1,0 +1,14 @@
+/** Orders the image bundles of an earlier release where k0s's disk was not mounted yet when the daemon started. */
+import { formatError } from "../../kit/app-error.ts";
+import { repairOrder } from "../../provision/images/order.ts";
+import { type Watcher, type WatchPorts, watcher } from "./watch.ts";
+
+const POLL_MS = 300_000;
+
+export function imageOrderWatcher(ports: Pick<WatchPorts, "host" | "say">): Watcher {
+  async function look(): Promise<void> {
+    const repaired = await repairOrder(ports.host);
+    if (!repaired.ok) ports.say(formatError(repaired.error));
+  }
+  return watcher(ports, { look, pollMs: POLL_MS, bootMs: 60_000, failure: "failed to order the image bundles" });
+}
