@@ -173,6 +173,7 @@ function renderKubernetes(node: NodeAnswer | undefined): string[] {
   return [
     `k0s: ${kubernetes.version} ${kubernetes.active ? "active" : "not active"}${nodeStarting === true ? ", node starting" : ready}`,
     ...(nodeStarting === true && nodeMessage !== undefined ? [`node: ${nodeMessage}`] : []),
+    ...(kubernetes.held === undefined ? [] : [`k0s: held back: ${kubernetes.held}`]),
     ...(kubernetes.ended === undefined ? [] : [`k0s: it ended and is started again (${kubernetes.ended})`]),
     ...(kubernetes.standIn === true ? ["k0s: THIS IS THE STAND-IN FOR TESTS, NOT KUBERNETES"] : []),
   ];

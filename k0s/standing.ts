@@ -5,6 +5,8 @@ export interface K0sStanding {
   readonly active: boolean;
   /** Why k0s ended, in its own words, while systemd waits to start it again. */
   readonly ended?: string;
+  /** Why Corium keeps k0s from starting. */
+  readonly held?: string;
   /** Its Node is `Ready`, and its kubelet reports in this boot; absent where it has none, or it could not be asked for. */
   readonly nodeReady?: boolean;
   /** The node starts for the first time and never was ready; `nodeMessage` says what it waits for. */

@@ -10,7 +10,7 @@ import { nodePaths } from "../kit/paths.ts";
 import { sha256Of } from "../kit/sha256.ts";
 import { openState } from "../state/open.ts";
 import { beginRun } from "../state/runner.ts";
-import { holdPath } from "../supervisor/operations/cut-apply.ts";
+import { holdPath } from "../supervisor/node/k0s-hold.ts";
 import { type Trial, writeTrial } from "../supervisor/upgrade/records.ts";
 import { testNeeding } from "./runner/needs.ts";
 import { daemonProgram, putInService } from "./support/daemon.ts";

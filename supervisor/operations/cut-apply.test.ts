@@ -8,7 +8,8 @@ import { nodePaths } from "../../kit/paths.ts";
 import { openState, type State } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { type CutApply, holdPath, recoverCutApplies } from "./cut-apply.ts";
+import { type CutApply, recoverCutApplies } from "./cut-apply.ts";
+import { holdPath } from "../node/k0s-hold.ts";
 
 const DOCUMENT = `role: single
 disks: [{ name: data, device: { serial: A1 }, mountPoint: /var/lib/k0s }]
@@ -69,7 +70,7 @@ test("a power cut in an apply left the new manifests: their disk was mounted aft
     const { waiting } = await recoverCutApplies(cut, stopping.signal);
     expect(waiting).toBeDefined();
     expect(host.text(MANIFEST)).toBe("new");
-    expect(host.text(holdPath("/run/corium"))).toBe("");
+    expect(host.text(holdPath("/run/corium"))).toContain("not mounted");
     expect(state.operations.list()[0]).toMatchObject({
       phase: "running",
       message: expect.stringContaining("/var/lib/k0s"),

@@ -14,6 +14,7 @@ import { isToBePutBack, leftTrial, recoverTrial } from "../upgrade/way-back.ts";
 import type { BootFacts, Paths } from "../../kit/paths.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { repairOrder } from "../../provision/images/order.ts";
+import { holdPath } from "../node/k0s-hold.ts";
 import { isResetting } from "../node/reset-files.ts";
 import { reconcileDocument } from "../node/reconcile-document.ts";
 import { recoverRestore } from "../restore/in-service.ts";
@@ -29,9 +30,6 @@ export interface CutApply extends ApplyDependencies {
   readonly say: (line: string) => void;
 }
 
-/** Both units of k0s have it as a condition (iso/rootfs). */
-export const holdPath = (runDir: string): string => `${runDir}/apply-open`;
-
 /**
  * Over at once in nearly every case. Else the promise inside is of the wait for a data disk, or for what else keeps a trial from
  * being taken back, which ends with everything put back and k0s started, or with the signal.
@@ -41,7 +39,7 @@ export async function recoverCutApplies(
   signal: AbortSignal,
 ): Promise<{ readonly waiting?: Promise<void> }> {
   // Should this program die on the way back, systemd would start k0s beside the next one.
-  if (isLeftChanged(cut)) await hold(cut);
+  if (isLeftChanged(cut)) await hold(cut, "a failed upgrade is being rolled back");
   return (await attempt(cut)) === "waits" ? { waiting: wait(cut, signal) } : {};
 }
 
@@ -67,8 +65,8 @@ function isLeftChanged(cut: CutApply): boolean {
   return trial !== undefined && isToBePutBack(trial);
 }
 
-async function hold({ host, paths, say }: CutApply): Promise<void> {
-  const held = await host.files.write(holdPath(paths.runDir), "", { mode: 0o644 });
+async function hold({ host, paths, say }: CutApply, reason: string): Promise<void> {
+  const held = await host.files.write(holdPath(paths.runDir), `${reason}\n`, { mode: 0o644 });
   if (!held.ok) say(formatError(held.error));
 }
 
@@ -108,7 +106,7 @@ async function attempt(cut: CutApply): Promise<"over" | "waits"> {
     const isUnmounted = recovered.error.code === NOT_MOUNTED;
     if (isUnmounted || trialOf(cut) !== undefined) {
       announce(cut, `${isUnmounted ? "" : "the way back from a trial is tried again: "}${recovered.error.message}`);
-      await (isUnmounted || isLeftChanged(cut) ? hold(cut) : release(cut));
+      await (isUnmounted || isLeftChanged(cut) ? hold(cut, recovered.error.message) : release(cut));
       return "waits";
     }
     say(formatError(recovered.error));
@@ -121,7 +119,7 @@ async function attempt(cut: CutApply): Promise<"over" | "waits"> {
   if (!ordered.ok) say(formatError(ordered.error));
   const mayStart = boot === undefined ? ok(undefined) : await refuseOlderK0s({ ...cut, boot });
   if (mayStart.ok) return (await release(cut)).ok ? "over" : "waits";
-  await hold(cut);
+  await hold(cut, [mayStart.error.message, mayStart.error.hint].filter(Boolean).join("; "));
   const message = formatError(mayStart.error);
   state.events.add({ atMs: host.clock.nowMs(), kind: "k0s-held", severity: "error", message });
   say(message);

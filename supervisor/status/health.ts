@@ -63,7 +63,8 @@ export function judgeHealth(found: Judged): readonly Check[] {
     const isActive = kubernetes?.active === true;
     const waits = [...found.gone, ...found.overlay.filter(({ up }) => !up).map(({ name }) => `overlay ${name}`)];
     const ended = kubernetes?.ended === undefined ? "" : `: it ended and is started again (${kubernetes.ended})`;
-    const why = waits.length === 0 ? ended : `: it is not started without ${waits.join(" and ")}`;
+    const held = kubernetes?.held === undefined ? undefined : `: it is held back: ${kubernetes.held}`;
+    const why = held ?? (waits.length === 0 ? ended : `: it is not started without ${waits.join(" and ")}`);
     checks.push({
       name: "k0s",
       ok: isActive,

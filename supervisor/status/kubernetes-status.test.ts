@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import type { K0sStanding } from "../../k0s/standing.ts";
+import { nodePaths } from "../../kit/paths.ts";
 import { memoryState } from "../../state/open.ts";
 import type { FakeUnit } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
@@ -8,10 +9,14 @@ import { judgeHealth } from "./health.ts";
 import { readKubernetes } from "./kubernetes-status.ts";
 
 /** How it stands, and the checks that fail over it. */
-async function look(unit: Partial<FakeUnit>, readiness?: NodeReadiness) {
-  const host = fakeHost({ units: { "k0scontroller.service": unit } });
+async function look(unit: Partial<FakeUnit>, readiness?: NodeReadiness, files: Record<string, string> = {}) {
+  const host = fakeHost({ files, units: { "k0scontroller.service": unit } });
   const collectors = { readiness: async () => readiness };
-  const kubernetes = await readKubernetes({ host, state: memoryState(), collectors }, undefined, async () => "v1");
+  const kubernetes = await readKubernetes(
+    { host, paths: nodePaths(), state: memoryState(), collectors },
+    undefined,
+    async () => "v1",
+  );
   return { kubernetes, failed: failedOver(kubernetes) };
 }
 
@@ -44,4 +49,15 @@ test("k0s that systemd is about to start again says why it ended", async () => {
   expect(failed).toEqual([
     "k0s: k0scontroller.service is not active: it ended and is started again (Etcd health-check timed out)",
   ]);
+});
+
+test.each([
+  ["/run/corium/apply-open", "its datastore is newer\n", "its datastore is newer"],
+  ["/run/corium/apply-open", "", "an interrupted change is being rolled back"],
+  ["/var/lib/corium/state/restore-open", "", "a restore is replacing its data"],
+  ["/var/lib/corium/reset-erasing", "", "a reset is erasing this node"],
+])("k0s that %s holds back is reported with the reason", async (path, text, held) => {
+  const { kubernetes, failed } = await look({ activeState: "inactive" }, undefined, { [path]: text });
+  expect(kubernetes).toMatchObject({ active: false, held });
+  expect(failed).toEqual([`k0s: k0scontroller.service is not active: it is held back: ${held}`]);
 });

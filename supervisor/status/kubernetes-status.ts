@@ -3,19 +3,22 @@ import type { Document } from "../../config/document.ts";
 import { readLastError } from "../../k0s/service/control.ts";
 import { isBetweenRuns } from "../../k0s/service/exits.ts";
 import type { K0sStanding } from "../../k0s/standing.ts";
+import type { Paths } from "../../kit/paths.ts";
 import type { Host } from "../../kit/ports.ts";
 import type { State } from "../../state/open.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
+import { readHoldReason } from "../node/k0s-hold.ts";
 import { part } from "./part.ts";
 
 export interface KubernetesSources {
   readonly host: Host;
+  readonly paths: Paths;
   readonly state: Pick<State, "baseline">;
   readonly collectors: { readiness(document: Document | undefined): Promise<NodeReadiness | undefined> };
 }
 
 export async function readKubernetes(
-  { host, state, collectors }: KubernetesSources,
+  { host, paths, state, collectors }: KubernetesSources,
   document: Document | undefined,
   readVersion: () => Promise<string | undefined>,
 ): Promise<K0sStanding | undefined> {
@@ -30,12 +33,14 @@ export async function readKubernetes(
     isActive ? part(collectors.readiness(document), undefined) : undefined,
     isBetweenRuns(status.value) ? part(readLastError(host, unit), undefined) : undefined,
   ]);
+  const held = isActive ? undefined : await part(readHoldReason(host, paths), undefined);
   const version = asked ?? state.baseline.get()?.k0sVersion;
   if (version === undefined) return undefined;
   return {
     version,
     service,
     active: isActive,
+    ...(held === undefined ? {} : { held }),
     ...(ended === undefined ? {} : { ended }),
     ...(readiness?.isReady === undefined ? {} : { nodeReady: readiness.isReady }),
     ...(readiness?.isStarting === undefined ? {} : { nodeStarting: readiness.isStarting }),

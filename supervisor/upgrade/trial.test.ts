@@ -4,7 +4,7 @@ import type { Release } from "../../bundle/model.ts";
 import { INSTALLATION } from "../../test/support/fake-mirror.ts";
 import type { Health } from "../../test/support/two-slots-node.ts";
 import { DATASTORE, NEW, NEXT_MINOR, OLD, releaseOf, TwoSlots } from "../../test/support/two-slots.ts";
-import { holdPath } from "../operations/cut-apply.ts";
+import { holdPath } from "../node/k0s-hold.ts";
 import { readTrial, writeTrial } from "./records.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
@@ -371,6 +371,9 @@ describe("going back later", () => {
     const node = await upgraded(NEXT_MINOR, kind);
     await node.boot("A");
     expect([node.isK0sUp(), node.violations]).toEqual([runs, []]);
+    expect(node.host.text(holdPath("/run/corium"))).toEqual(
+      runs ? undefined : expect.stringMatching(/is not started on a datastore .*; start the newer release/),
+    );
     await node.boot();
     expect([node.running, node.isK0sUp()]).toEqual([NEXT_MINOR, true]);
   });
