@@ -36,6 +36,7 @@ export const CODES = {
   "node-refuses": { severity: "warning", meaning: "something that a node refuses when it is to carry it out" },
   "no-effect": { severity: "warning", meaning: "something that does nothing for this role" },
   "no-source": { severity: "warning", meaning: "releases are to be looked for, and nothing says where" },
+  "no-dns": { severity: "warning", meaning: "the links have only fixed addresses, and no DNS server is set" },
   overruled: { severity: "warning", meaning: "a field does nothing, because another one decides" },
 } as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;
 

@@ -17,6 +17,12 @@ export const linkSays = {
       "a-z, 0-9, dots and hyphens, starting with a letter, at most 15, such as bond0 or bond0.7",
     ),
   domain: (text: string): Problem => problem("value", `${quote(text)} is not a domain`, "such as site.example.net"),
+  noDns: (): Problem =>
+    problem(
+      "no-dns",
+      "no link uses DHCP and no DNS server is set; without one, names do not resolve and CoreDNS crashes in a loop",
+      "set dns.servers, unless the node gets one from another interface or from nameserver= at boot",
+    ),
   kindMissing: (): Problem => problem("missing", "a link needs one of match, bond and vlan", "match: eno1 is a card"),
   nameMissing: (): Problem => problem("missing", "a bond or a VLAN needs a name", "such as bond0 or vlan7"),
   membersMissing: (): Problem => problem("missing", "a bond needs a card at least", "members: [eno1, eno2]"),

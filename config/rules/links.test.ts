@@ -2,7 +2,7 @@ import { type RuleCase, ruleCases } from "../../test/support/rule-cases.ts";
 
 const links = (shows: string, entries: string, ...findings: string[]): RuleCase => [
   shows,
-  `role: controller\nlinks: [${entries}]`,
+  `role: controller\ndns: {servers: [192.0.2.53]}\nlinks: [${entries}]`,
   ...findings,
 ];
 const BOND = "{name: bond0, bond: {members: [eno1, eno2]}}";
@@ -10,6 +10,13 @@ const FIXED = "match: eno1, addresses: [192.0.2.10/24]";
 const HA = "cluster: {endpoint: 192.0.2.100}\nha: {enabled: true, virtualIP: 192.0.2.100/24, authPass: secret12";
 
 ruleCases([
+  ["fixed addresses without a DNS server", `role: single\nlinks: [{${FIXED}}]`, "no-dns links"],
+  [
+    "fixed addresses with only a search domain",
+    `role: single\ndns: {search: [a.net]}\nlinks: [{${FIXED}}]`,
+    "no-dns links",
+  ],
+  ["fixed addresses beside DHCP", `role: single\nlinks: [{${FIXED}}, {match: eno2, dhcp4: true}]`],
   links("a VLAN on a bond", `${BOND}, {name: bond0.7, vlan: {link: bond0, id: 7}}`),
   links("a link-local router", '{match: eno1, addresses: ["2001:db8::2/64"], gateway: "fe80::1"}'),
   links("any router of an IPv6 network", '{match: eno1, addresses: ["2001:db8::2/64"], gateway: "2001:db8::"}'),
@@ -73,7 +80,7 @@ ruleCases([
   ],
   [
     "the virtual address as its own",
-    `role: controller\nlinks: [{match: eno1, addresses: [192.0.2.100/24]}]\n${HA}}`,
+    `role: controller\ndns: {servers: [192.0.2.53]}\nlinks: [{match: eno1, addresses: [192.0.2.100/24]}]\n${HA}}`,
     "conflict links[0].addresses[0]",
   ],
   [

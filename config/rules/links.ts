@@ -21,6 +21,10 @@ export function checkLinks(context: RuleContext): void {
       context.report([...at, "mtu"], linkSays.ipv6Mtu(link.mtu));
   }
   if (links.length === 0) return;
+  checkDns(
+    context,
+    links.map(([, link]) => link),
+  );
   const members = links.flatMap(([at, { bond }]) => placed([...at, "bond", "members"], bond?.members));
   const names = [
     ...entries(context.draft.wireguard).flatMap(([index, { name }]) => placed(["wireguard", index, "name"], name)),
@@ -40,6 +44,15 @@ export function checkLinks(context: RuleContext): void {
   if (shared !== undefined && members.some(([, member]) => plainCard(member) === plainCard(shared))) {
     context.report(["ha", "interface"], linkSays.haMember(shared));
   }
+}
+
+/** Fixed addresses replace DHCP, and with it the DNS servers that DHCP gave. */
+function checkDns(context: RuleContext, links: readonly LinkDraft[]): void {
+  const hasFixedAddress = links.some(({ addresses = [] }) => addresses.length > 0);
+  const usesDhcp = links.some(({ dhcp4, dhcp6 }) => dhcp4 === true || dhcp6 === true);
+  const hasServer = (context.draft.dns?.servers ?? []).length > 0;
+  const isReadable = context.isSound(["links"]) && context.isSound(["dns"]);
+  if (isReadable && hasFixedAddress && !usesDhcp && !hasServer) context.report(["links"], linkSays.noDns());
 }
 
 /** The texts of a field that holds one or a list of them. */

@@ -58,7 +58,10 @@ test("without DHCP a silent gateway is only a warning: there is nothing better t
   const { of, network, outcome } = site(bonded("192.0.2.99"));
   network.lease = undefined;
   expect(await bootstrap(services(of))).toBe(0);
-  expect([outcome(), statusOf(of)?.warnings]).toEqual([IN_SERVICE, [expect.stringContaining("192.0.2.99")]]);
+  expect([outcome(), statusOf(of)?.warnings]).toEqual([
+    IN_SERVICE,
+    [expect.stringContaining("no DNS server is set"), expect.stringContaining("192.0.2.99")],
+  ]);
 });
 
 test.each([

@@ -248,6 +248,7 @@ const linkSamples: Samples<typeof linkSays> = {
   parent: [["bond1"]],
   parentMtu: [[9000, 1500]],
   ipv6Mtu: [[1000]],
+  noDns: [[]],
   offLink: [["198.51.100.1"]],
   secondGateway: [[4, "links[0].gateway"]],
   routeFamily: [["2001:db8::/32", "192.0.2.1"]],
