@@ -25,6 +25,8 @@ type Tell = (files: readonly ChangedFile[], context: NoticeContext) => Promise<R
 
 /** `before` and `after` the files are written. Both must bear being run again after a cut at any point. */
 export interface Notice {
+  /** For the dry run of an apply: finds what `before` would refuse on this machine, and changes nothing. */
+  readonly check?: (files: readonly ChangedFile[], host: Host) => Promise<Result<void, AppError>>;
   readonly before?: Tell;
   readonly after: Tell;
   /** Lets a first boot that is resumed skip the part. */

@@ -182,6 +182,10 @@ export const PLANNING_CODES = {
     meaning: "the document asserts another k0s than the image holds",
     cure: "install the image with that version, or take kubernetes.version out",
   },
+  "k0s-too-old": {
+    meaning: "the document uses a field that the k0s of the image does not support",
+    cure: "install a newer image, or take the field out",
+  },
   "old-k0s": {
     meaning: "data of another k0s installation lies at /var/lib/k0s",
     cure: "take the data away, or reset the node",

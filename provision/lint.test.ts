@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
+import { parseDocument } from "../config/load.ts";
 import type { Link, LinkAddress, MachineFacts } from "./facts.ts";
 import { renderK0s } from "../k0s/render.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
@@ -311,4 +312,12 @@ test("an overlay with the name of the network card took its network away", () =>
   expect(codes(overlay("wg0"))).not.toContain("overlay-name");
   const links = [...machine().links, { ...nic("wg0", "10.9.0.1/24"), kind: "wireguard" }];
   expect(codes(overlay("wg0"), machine({ links }))).not.toContain("overlay-name");
+});
+
+test("the plan of a first boot refuses registries on k0s 1.35", () => {
+  const text = "role: single\nregistries: [{host: docker.io, mirrors: [https://r.example.net]}]\n";
+  const { document, findings } = parseDocument(text, { nowMs: 0 });
+  if (document === undefined) throw new Error(JSON.stringify(findings));
+  expect(codes(document, machine({ k0sVersion: "v1.35.8+k0s.1" }))).toContain("k0s-too-old");
+  expect(codes(document)).not.toContain("k0s-too-old");
 });

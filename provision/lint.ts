@@ -8,6 +8,7 @@ import type { Finding } from "../kit/finding.ts";
 import type { Advertisement } from "../k0s/vip/parse.ts";
 import type { Link, MachineFacts } from "./facts.ts";
 import type { PlanningCode } from "./finding-codes.ts";
+import { takesRegistries } from "./outbound/render-registries.ts";
 import type { ResolvedName } from "./secrets.ts";
 import {
   boundaryAddresses,
@@ -101,6 +102,10 @@ function lintMachine(document: Document, facts: MachineFacts): Finding[] {
         "boot the image with that version",
       ),
     );
+  }
+  if (found !== undefined && !takesRegistries(found) && (document.registries ?? []).length > 0) {
+    const message = `registries need k0s 1.36 or later, this image holds ${found}`;
+    findings.push(error("k0s-too-old", "registries", message, "install a newer image, or take registries out"));
   }
   return findings;
 }

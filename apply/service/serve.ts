@@ -8,6 +8,7 @@ import type { Finding } from "../../kit/finding.ts";
 import { readControlPlane } from "../../k0s/cluster/ask.ts";
 import type { ControlPlane } from "../../k0s/cluster/model.ts";
 import { checkAuthority } from "../../pki/authority.ts";
+import { checkParts } from "../../provision/parts/change.ts";
 import { readOperatorCa } from "../../provision/read-operator-ca.ts";
 import { changesContent, mayBeSeveral, ownOf } from "../cluster-content.ts";
 import { nodeFingerprintKey } from "../fingerprint-key.ts";
@@ -112,6 +113,11 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
     ...(request.isInTurn === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {
+    const fits = await checkParts(
+      host,
+      plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : [])),
+    );
+    if (!fits.ok) return refused(400, fits.error.code, `nothing was changed: ${formatError(fits.error)}`);
     return { kind: "answer", answer: { ...answer, status: "planned" } };
   }
   if (plan.diff.result === "unchanged") {

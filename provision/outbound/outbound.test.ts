@@ -190,7 +190,9 @@ test("a password that is not there changes nothing", async () => {
 test("k0s 1.35, which would not read them, takes no registries", async () => {
   const { fake, apply } = inService();
   fake.programs.set("k0s", () => "v1.35.8+k0s.1\n");
-  expect(await apply(withRegistry({}))).toMatchObject({ error: expect.stringContaining("1.36 or later") });
+  const refusal = { error: expect.stringContaining("1.36 or later") };
+  expect(await apply(withRegistry({}), { isDryRun: true })).toMatchObject(refusal);
+  expect(await apply(withRegistry({}))).toMatchObject(refusal);
   expect(fake.text(hostsFile("r.net"))).toBeUndefined();
 });
 

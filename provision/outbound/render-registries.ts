@@ -55,3 +55,7 @@ const accessTo = (registry: Registry): readonly string[] => [
     ? []
     : [`header.Authorization = "Basic ${basicLogin(`registries[${registry.host}]`, registry)}"`]),
 ];
+
+/** Before 1.36, k0s has containerd 1, which can't read these files. */
+export const takesRegistries = (k0sVersion: string): boolean =>
+  Number(/^v1\.(\d+)\./.exec(k0sVersion)?.[1] ?? Infinity) >= 36;

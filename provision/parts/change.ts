@@ -3,6 +3,7 @@ import { checkFiles, findUnwritten, type WantedFile, writeFiles } from "../../fi
 import { K0S_CONFIG, UNIT_FOLDER } from "../../k0s/paths.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import type { ChangedFile, Notice, NoticeContext } from "../../kit/notice.ts";
+import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import type { StepContext, StepExecutor } from "../../kit/step.ts";
 import { imagesNotice } from "../images/obtain.ts";
@@ -70,6 +71,31 @@ export function fillFiles(files: readonly RenderedFile[], secrets: StepContext["
   return ok(all);
 }
 
+async function readChanges(host: Host, files: readonly WantedFile[]): Promise<readonly ChangedFile[]> {
+  const changed: ChangedFile[] = [];
+  for (const { path, content } of files) {
+    const old = await host.files.readText(path);
+    const next = content instanceof Uint8Array ? new TextDecoder().decode(content) : content;
+    changed.push({ path, old: old.ok ? old.value : undefined, next });
+  }
+  return changed;
+}
+
+/** Finds what this machine would refuse of rendered files, as far as that is known without changing anything. */
+export async function checkParts(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
+  const parts = partsOf(files);
+  // A kernel parameter may come with a module of the same change.
+  const checkable = parts.some(({ name }) => name === "modules")
+    ? parts.filter(({ name }) => name !== "sysctls")
+    : parts;
+  for (const part of checkable) {
+    const own = files.filter(({ path }) => partOf(path) === part);
+    const checked = await NOTICES[part.notice]?.check?.(await readChanges(host, own), host);
+    if (checked?.ok === false) return checked;
+  }
+  return checkKubelet(host, files);
+}
+
 /** `files`: with their secrets filled in. May be run again after it was cut off at any point. */
 export async function changeParts(
   context: NoticeContext,
@@ -81,12 +107,7 @@ export async function changeParts(
   for (const part of partsOf(files)) {
     const notice = NOTICES[part.notice];
     if (notice === undefined) continue;
-    const changed: ChangedFile[] = [];
-    for (const { path, content } of byPart.get(part) ?? []) {
-      const old = await host.files.readText(path);
-      const next = content instanceof Uint8Array ? new TextDecoder().decode(content) : content;
-      changed.push({ path, old: old.ok ? old.value : undefined, next });
-    }
+    const changed = await readChanges(host, byPart.get(part) ?? []);
     const ready = await notice.before?.(changed, context);
     if (ready?.ok === false) return ready;
     told.push([notice, changed]);

@@ -152,6 +152,18 @@ test.each([
   expect(filesOn(fake)).toEqual([]);
 });
 
+test.each([
+  ["node: {modules: [ndb]}", { body: { reason: "no-module" } }],
+  ["node: {sysctls: {dev.nbd.knob: 2}}", { body: { reason: "sysctl" } }],
+  ["node: {kubelet: {reserved: {cpu: 2}}}", { body: { error: expect.stringContaining("this machine has 2") } }],
+  ["node: {modules: [nbd], sysctls: {dev.nbd.knob: 2}}", { answer: { status: "planned" } }],
+])("the dry run of %s checks it against this machine and loads no module", async (blocks, outcome) => {
+  const { fake, dependencies } = inService();
+  const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: true, text: single(blocks) } as const;
+  expect(await serveApply(dependencies, request)).toMatchObject(outcome);
+  expect([filesOn(fake), fake.text("/proc/sys/dev/nbd/knob")]).toEqual([[], undefined]);
+});
+
 test("sessions end when a key goes, and not when one comes", async () => {
   const { apply, pidOf } = inService();
   await apply(`access: {ssh: ["${ANN}"]}`);

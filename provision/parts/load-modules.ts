@@ -8,6 +8,12 @@ import { linesOf } from "../host-files.ts";
 const ABSENT = "no-module";
 
 export const modulesNotice: Notice = {
+  async check([file], host) {
+    for (const name of linesOf(file?.next)) {
+      if (!linesOf(file?.old).includes(name) && !(await wouldLoad(host, name))) return absent(name);
+    }
+    return ok(undefined);
+  },
   // Before any file is written: a sysctl of the same document may exist only with its module.
   async before([file], { host, reason, warn }) {
     for (const name of linesOf(file?.next)) {
@@ -23,15 +29,17 @@ export const modulesNotice: Notice = {
   after: () => Promise.resolve(ok(undefined)),
 };
 
+const wouldLoad = async (host: Host, name: string, ...flags: readonly string[]): Promise<boolean> =>
+  (await host.exec({ argv: ["modprobe", "--dry-run", ...flags, name] })).exitCode === 0;
+
+const absent = (name: string): Result<never, AppError> =>
+  fail(ABSENT, `node.modules: this image has no module '${name}'`, { hint: "check its spelling" });
+
 /** The daemon may load none itself. The unit succeeds whatever comes of it, so the kernel is asked afterwards. */
 async function load(host: Host, name: string): Promise<Result<void, AppError>> {
-  const wouldLoad = async (...flags: readonly string[]): Promise<boolean> =>
-    (await host.exec({ argv: ["modprobe", "--dry-run", ...flags, name] })).exitCode === 0;
-  if (!(await wouldLoad())) {
-    return fail(ABSENT, `node.modules: this image has no module '${name}'`, { hint: "check its spelling" });
-  }
+  if (!(await wouldLoad(host, name))) return absent(name);
   const started = await host.systemd.restart(`modprobe@${name}.service`);
-  if (!started.ok || !(await wouldLoad("--first-time"))) return started;
+  if (!started.ok || !(await wouldLoad(host, name, "--first-time"))) return started;
   return fail("module", `node.modules: the kernel does not load '${name}'`, {
     hint: "a driver may need hardware that this machine lacks",
   });

@@ -13,7 +13,21 @@ const ORIGINALS = "/etc/corium/sysctls-before";
 /** Only a new document is refused. An undo, or a release with another kernel, goes on with the other parameters. */
 const isStrict = ({ reason }: NoticeContext): boolean => reason === "apply" || reason === "first-boot";
 
+const unknownParameter = (name: string, cause: AppError): Result<never, AppError> =>
+  fail("sysctl", `node.sysctls: this kernel has no parameter '${name}' that can be read`, {
+    cause,
+    hint: "check its spelling; that of a module or an interface exists only while they do",
+  });
+
 export const sysctlsNotice: Notice = {
+  async check([file], host) {
+    const known = parseSysctls(file?.old);
+    for (const name of [...parseSysctls(file?.next).keys()].filter((each) => !known.has(each))) {
+      const now = await host.files.readText(sysctlPath(name));
+      if (!now.ok) return unknownParameter(name, now.error);
+    }
+    return ok(undefined);
+  },
   async before([file], context) {
     const { host } = context;
     const originals = await readOriginals(host);
@@ -22,12 +36,7 @@ export const sysctlsNotice: Notice = {
       if (originals.value.has(name)) continue;
       const now = await host.files.readText(sysctlPath(name));
       if (now.ok) originals.value.set(name, now.value.trim());
-      else if (isStrict(context)) {
-        return fail("sysctl", `node.sysctls: this kernel has no parameter '${name}' that can be read`, {
-          cause: now.error,
-          hint: "check its spelling; that of a module or an interface exists only while they do",
-        });
-      }
+      else if (isStrict(context)) return unknownParameter(name, now.error);
     }
     return writeOriginals(host, [...originals.value]);
   },
