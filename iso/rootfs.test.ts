@@ -149,6 +149,15 @@ describe("a reset", () => {
   });
 });
 
+test("the CNI's configuration is on the data partition before any service starts", () => {
+  const mount = unit("local-fs.target.wants/etc-cni.mount");
+  expect(["What", "Where", "Options"].flatMap((key) => valuesOf(mount, key))).toEqual([
+    "/var/corium/etc-cni",
+    "/etc/cni",
+    "bind",
+  ]);
+});
+
 describe("the API", () => {
   const apid = unit("corium-apid.service");
 
