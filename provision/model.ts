@@ -33,6 +33,11 @@ export interface FoundStep extends StepBase {
   readonly server: string;
 }
 
+/** Moves a stack out of k0s's directory if the join step found that the cluster has handed it over. */
+export interface HandoverStep extends StepBase {
+  readonly kind: "node:handover";
+}
+
 /** Removes what an earlier document of this first boot had written and this one does not want. */
 export interface EarlierStep extends StepBase {
   readonly kind: "node:earlier";
@@ -71,4 +76,4 @@ export interface MarkerStep extends StepBase {
 }
 
 export type NodeStep =
-  ClockStep | SecretsStep | JoinStep | FoundStep | EarlierStep | PartStep | BaselineStep | MarkerStep;
+  ClockStep | SecretsStep | JoinStep | FoundStep | HandoverStep | EarlierStep | PartStep | BaselineStep | MarkerStep;

@@ -69,6 +69,8 @@ export interface BootstrapInput {
   readonly ownLossSinceMs?: number;
   /** The node goes on from a backup, whose data takes the place of a datastore that k0s left here. */
   readonly restored?: Restored;
+  /** The stack that an earlier attempt found to be handed over in the cluster that k0s has begun to join. */
+  readonly handedOver?: string | undefined;
 }
 
 export interface BootstrapPlan {
@@ -86,13 +88,13 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const isReplaced = (name: string): boolean => restored !== undefined && REPLACED.includes(`${K0S_DATA}/${name}`);
   const facts = { ...input.facts, oldK0s: input.facts.oldK0s.filter((name) => !isReplaced(name)) };
   const addresses = recordAddresses(document, facts);
-  const handedOver = restored?.firstBoot?.handedOver;
+  const handedOver = restored?.firstBoot?.handedOver?.stack ?? input.handedOver;
   const rendered = renderNode({
     document,
     addresses,
     hostname: facts.hostname,
     machineId: facts.machineId,
-    ...(handedOver === undefined ? {} : { handedOver: handedOver.stack }),
+    ...(handedOver === undefined ? {} : { handedOver }),
   });
   const storage = planStorage(input);
   const overlays = planWireguard(document);
@@ -129,6 +131,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
         ...secretsStep("secrets:overlay", behindOverlay, " through the overlay"),
         ...(isLate ? ask : []),
       ],
+      manifests: step.files.length === 0 ? [] : [step, ...handoverSteps(input)],
       "k0s-service": aroundK0s(k0s, document, rendered.hostname, restored),
       timers: [step],
     };
@@ -219,6 +222,11 @@ function joinSteps(
       },
     },
   ];
+}
+
+function handoverSteps({ document, hasK0sRecord }: BootstrapInput): readonly NodeStep[] {
+  if (document.join === undefined || document.network.cni !== "custom" || hasK0sRecord) return [];
+  return [{ kind: "node:handover", id: "handover", title: "leave out the CNI's stack if it was handed over" }];
 }
 
 /** Not once k0s began here: then the cluster that answers may be this node's. */

@@ -34,6 +34,12 @@ export interface NodePorts {
   readonly noteSecret: (path: string, secret: Secret) => void;
   /** The same map that the steps see; filled here. */
   readonly secrets: Map<string, Secret>;
+  /** A hand-over of the CNI that the cluster made before this controller joins. */
+  readonly handover: {
+    record(stack: string): void;
+    setStackAside(): Promise<Result<void, AppError>>;
+    isSetAside(path: string): boolean;
+  };
   readonly baseline: {
     /** Is this very node recorded? */
     isRecorded(step: BaselineStep): boolean;
@@ -46,6 +52,7 @@ export interface NodePorts {
 export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
   let isClockTaken = false;
   let hasAsked = false;
+  let isStackChecked = false;
   return {
     "node:clock": {
       argv: () => [],
@@ -82,7 +89,11 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
       run: async ({ tokenField, joining }, { host, secrets, report }) => {
         const token = secrets.get(tokenField);
         if (token === undefined) return fail("secret", `no value for ${tokenField}`);
-        const asked = await askCluster(host, { token, joining }, report);
+        const asked = await askCluster(
+          host,
+          { token, joining, onHandedOver: (stack) => ports.handover.record(stack) },
+          report,
+        );
         if (!asked.ok) return asked;
         if (asked.value !== undefined) ports.warn(asked.value);
         hasAsked = true;
@@ -102,13 +113,25 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
         return ok(undefined);
       },
     },
+    "node:handover": {
+      argv: () => [],
+      check: async () => ok(isStackChecked ? "done" : "todo"),
+      run: async () => {
+        const moved = await ports.handover.setStackAside();
+        isStackChecked = moved.ok;
+        return moved;
+      },
+    },
     "node:earlier": earlierExecutor,
     "node:part": partExecutor(ports.warn),
     "node:baseline": {
       argv: () => [],
       check: async (step) => ok(ports.baseline.isRecorded(step) ? "done" : "todo"),
       run: async (step, { host }) => {
-        const digests = await digestFiles(host, step.rendered);
+        const digests = await digestFiles(
+          host,
+          step.rendered.filter((path) => !ports.handover.isSetAside(path)),
+        );
         return digests.ok ? ports.baseline.record(step, digests.value) : digests;
       },
     },

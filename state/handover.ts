@@ -9,10 +9,12 @@ export interface HandoverRepository {
   done(): HandoverDone | undefined;
   /** The condition becomes True with it. */
   finish(done: HandoverDone): void;
+  /** Only for a first boot that starts again before k0s has run, perhaps for another cluster. */
+  forget(): void;
 }
 
 /** Rows of the table `meta`: one value each, and an older program has no use for them. */
-export function handoverIn(meta: Pick<Meta, "get" | "set">): HandoverRepository {
+export function handoverIn(meta: Pick<Meta, "get" | "set" | "remove">): HandoverRepository {
   const read = <T>(key: "handover" | "handed-over"): T | undefined => {
     const text = meta.get(key);
     return text === undefined ? undefined : (JSON.parse(text) as T);
@@ -27,6 +29,10 @@ export function handoverIn(meta: Pick<Meta, "get" | "set">): HandoverRepository 
     condition,
     set,
     done: () => read("handed-over"),
+    forget() {
+      meta.remove("handed-over");
+      meta.remove("handover");
+    },
     finish(done) {
       const { stack, keptAt, atMs } = done;
       meta.set("handed-over", JSON.stringify(done));

@@ -7,6 +7,7 @@ import { type AppError, appError, fail, formatError } from "../../kit/app-error.
 import { ok, type Result } from "../../kit/result.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { waitForMembers } from "../../k0s/cluster/ask.ts";
+import { publishHandover } from "../../k0s/cluster/handover-record.ts";
 import { waitForHelm } from "../../k0s/charts/ask.ts";
 import { isUp, service, waitUntilReady } from "../../k0s/service/control.ts";
 import type { Requester } from "../../state/model.ts";
@@ -56,6 +57,8 @@ async function carryOut(running: Running, plan: HandoverPlan): Promise<void> {
   const { host, state, run } = running;
   const done = await letGo(running, plan);
   if (done.ok) {
+    // If this fails, the daemon's watch tries again.
+    if (plan.controlPlane !== undefined) await publishHandover(host, plan.stack);
     const message = `${plan.stack} was handed over to GitOps; its files are kept in ${plan.to}`;
     return run.succeed({ kind: "handed-over", severity: "info", message });
   }

@@ -4,6 +4,7 @@
  */
 import { getAt } from "../../config/path.ts";
 import { type JoinToken, readJoinToken } from "../../config/token.ts";
+import { HANDOVER_RECORD_PATH, parseHandoverRecord } from "../../k0s/cluster/handover-record.ts";
 import { JOIN_VERSION_HINT, TOKEN_REFUSED, TOKEN_REFUSED_HINT } from "../../k0s/join-problem.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import { fail } from "../../kit/app-error.ts";
@@ -45,17 +46,27 @@ type Ask = (path: string, more?: Partial<HttpRequest>) => Promise<Answer | Outco
 const told = (verdict: Result<void, AppError>): Outcome => ({ kind: "told", verdict });
 const isOutcome = (value: Answer | Outcome): value is Outcome => "kind" in value;
 
+interface JoinRequest {
+  readonly token: Secret;
+  readonly joining: Joining;
+  /** Called on a controller if the cluster has handed a stack over to GitOps. */
+  readonly onHandedOver?: (stack: string) => void;
+}
+
 /** `undefined` when the name is free, a warning where that can't be known. */
 export async function askCluster(
   host: Host,
-  { token: text, joining }: { readonly token: Secret; readonly joining: Joining },
+  request: JoinRequest,
   report: (message: string) => void,
 ): Promise<Result<string | undefined, AppError>> {
-  const token = readJoinToken(text.reveal());
+  const { joining } = request;
+  const token = readJoinToken(request.token.reveal());
   if (token === undefined) return fail("secret-form", "the join token can't be read");
   const untilMs = host.clock.monotonicMs() + LIMIT_MS;
   for (;;) {
-    const asked = await (token.role === "worker" ? askAsWorker : askAsController)(host, token, joining);
+    const asked = await (token.role === "worker"
+      ? askAsWorker(host, token, joining)
+      : askAsController(host, token, request));
     if (asked.kind === "told") return asked.verdict.ok ? ok(undefined) : asked.verdict;
     if (asked.kind === "unknown") {
       return ok(`whether the cluster has a node '${joining.node}' already could not be asked: ${asked.why}`);
@@ -130,7 +141,7 @@ async function signed(host: Host, ask: () => Promise<Answer | Outcome>): Promise
 }
 
 /** A controller's token gives the cluster's CA, as k0s will take it a moment later; what it signs may read all. */
-async function askAsController(host: Host, token: JoinToken, joining: Joining): Promise<Outcome> {
+async function askAsController(host: Host, token: JoinToken, { joining, onHandedOver }: JoinRequest): Promise<Outcome> {
   const path = "/v1beta1/ca";
   const given = await asker(host, token, token.server)(path, { bearer: token.bearer });
   if (isOutcome(given)) return given;
@@ -147,6 +158,12 @@ async function askAsController(host: Host, token: JoinToken, joining: Joining): 
   const ask = asker(host, token, server.origin);
   const node = await askForNode((where) => ask(where, { identity }), joining);
   if (node.kind !== "told" || !node.verdict.ok) return node.kind === "later" ? { ...node, kind: "unknown" } : node;
+  if (onHandedOver !== undefined) {
+    const record = await ask(HANDOVER_RECORD_PATH, { identity });
+    if (isOutcome(record)) return record;
+    const stack = record.status === 200 ? parseHandoverRecord(record.text) : undefined;
+    if (stack !== undefined) onHandedOver(stack);
+  }
   const members = "/apis/etcd.k0sproject.io/v1beta1/etcdmembers";
   const listed = await ask(members, { identity });
   if (isOutcome(listed)) return listed;

@@ -1,4 +1,5 @@
 /** First boot: from a document to a node in service, or to an installed disk. */
+import { joiningHandover } from "../../apply/handover/joining.ts";
 import type { Document, LuksSpec } from "../../config/document.ts";
 import type { SecretField } from "../../config/secrets.ts";
 import type { AppError } from "../../kit/app-error.ts";
@@ -131,6 +132,8 @@ async function provision(
   const hasBackup = await refuseLostBackup(services);
   if (!hasBackup.ok) return hasBackup;
   const secrets = secretFields(document);
+  // The join step finds out again what the cluster of this document has handed over.
+  if (!hasK0sRecord(services) && state.handover.done() !== undefined) state.handover.forget();
   const planned = await inspectAndPlan(services, document, found.sha256, secrets);
   if (!planned.ok) return planned;
   const { plan, k0sVersion } = planned.value;
@@ -204,6 +207,7 @@ export async function inspectAndPlan(
     earlier: await readEarlier(services, document, facts.value),
     secrets: namedSecrets(secrets),
     hasK0sRecord: hasRecord,
+    handedOver: hasRecord ? state.handover.done()?.stack : undefined,
     marker: paths.marker,
     uuid: () => host.random.uuid(),
     ...(lossSinceMs === undefined ? {} : { ownLossSinceMs: lossSinceMs }),
@@ -276,6 +280,7 @@ function nodePorts(
       if (path === JOIN_TOKEN_FROM && source !== undefined) noteJoinToken(state.meta, host.random, source, secret);
     },
     secrets,
+    handover: joiningHandover(host, state),
     baseline: {
       isRecorded: (step) => isRecorded(services, step),
       record: (step, rendered) => {

@@ -61,6 +61,7 @@ async function dryBootstrap(
     secrets: new Map(),
     baseline: { isRecorded: () => false, record: () => ok(undefined) },
     recordMarker: () => undefined,
+    handover: { record: () => undefined, setStackAside: async () => ok(undefined), isSetAside: () => false },
   });
   const all = { ...executors, ...restoreExecutors(services, () => undefined) };
   return print(io, plan.findings, plan.steps, (step) => executorOf(all, step).argv(step), plan.rendered.files);

@@ -149,3 +149,18 @@ describe("another operation runs, or one has failed", () => {
     expect(one.state().handover.condition()?.message).toContain("`cctl handover` tries again");
   });
 });
+
+test("a hand-over by an earlier release is recorded in the cluster, until that has succeeded once", async () => {
+  const k0s = fakeK0s({ slowness: 0 });
+  const one = gateService(AUTOMATIC.replace("role: single", "role: controller"), k0s);
+  one.state().handover.finish({ stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 1 });
+  const created: unknown[] = [];
+  one.fake.programs.set("k0s", (request, fake) => {
+    if (!request.argv.includes("create")) return k0s.program(request, fake);
+    created.push(JSON.parse(request.stdinText));
+    return created.length === 1 ? { exitCode: 1, stderr: "connection refused" } : "";
+  });
+  await watched(one, 200);
+  const record = { kind: "ConfigMap", metadata: { name: "corium-handover" }, data: { stack: "cni" } };
+  expect(created).toMatchObject([record, record]);
+});

@@ -2,8 +2,16 @@
  * `network.handover.mode: automatic`, as long as the daemon runs: a task of its own, so that a cluster that is slow to
  * answer delays nothing else. It looks, hands over where this is the only controller, and never tries a failed one again.
  */
+import { mayBeSeveral } from "../../apply/cluster-content.ts";
 import { beginHandover } from "../../apply/handover/hand-over.ts";
-import { type HandoverDependencies, isGivenUp, lookAtHandover, planHandover } from "../../apply/handover/look.ts";
+import {
+  type HandoverDependencies,
+  isGivenUp,
+  lookAtHandover,
+  nodeOf,
+  planHandover,
+} from "../../apply/handover/look.ts";
+import { publishHandover } from "../../k0s/cluster/handover-record.ts";
 import { type Watcher, watcher } from "./watch.ts";
 
 const POLL_MS = 30_000;
@@ -15,7 +23,15 @@ export interface HandoverWatch extends HandoverDependencies {
 /** A hand-over that is under way when the daemon stops is looked at by the next start. */
 export function handoverWatcher(watch: HandoverWatch): Watcher {
   const failure = "the hand-over of the CNI could not be looked at";
-  return watcher(watch, { look: () => look(watch), pollMs: POLL_MS, isSlow: true, failure });
+  let isPublished = false;
+  /** A hand-over by an earlier release, or one that lost power at its end, is not recorded in the cluster yet. */
+  async function publish(): Promise<void> {
+    const stack = watch.state.handover.done()?.stack;
+    const node = stack === undefined || isPublished ? undefined : nodeOf(watch);
+    if (stack === undefined || node === undefined) return;
+    isPublished = !mayBeSeveral(node.document) || (await publishHandover(watch.host, stack)).ok;
+  }
+  return watcher(watch, { look: () => look(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
 }
 
 async function look(watch: HandoverWatch): Promise<void> {

@@ -14,6 +14,8 @@ export interface FakeCluster {
   version: string;
   /** Names in kube-system. */
   readonly configMaps: Set<string>;
+  /** The stack that the cluster has recorded as handed over. */
+  handedOver?: string | undefined;
   /** Requests that find nobody before somebody answers. */
   silentFor: number;
   /** Instead of everything. */
@@ -46,6 +48,8 @@ export function fakeCluster(authority?: KeyPair): FakeCluster {
     if (identity === undefined) return json(403, {});
     if (pathname === "/version") return json(200, { gitVersion: cluster.version });
     const configMap = /^\/api\/v1\/namespaces\/kube-system\/configmaps\/(.+)$/.exec(pathname)?.[1];
+    if (configMap === "corium-handover")
+      return cluster.handedOver === undefined ? json(404, {}) : json(200, { data: { stack: cluster.handedOver } });
     if (configMap !== undefined) return json(cluster.configMaps.has(configMap) ? 200 : 403, {});
     const node = /^\/api\/v1\/nodes\/(.+)$/.exec(pathname)?.[1];
     if (node !== undefined) return cluster.nodes.has(node) ? json(200, cluster.nodes.get(node)) : json(404, {});

@@ -1,0 +1,33 @@
+/** A controller that joins after a hand-over must not give k0s the stack: it would apply it as soon as it leads. */
+import { ok } from "../../kit/result.ts";
+import type { Host } from "../../kit/ports.ts";
+import type { NodePorts } from "../../provision/steps.ts";
+import type { State } from "../../state/open.ts";
+import { whereIs } from "./look.ts";
+import { keptFolder, stackFolder } from "./model.ts";
+
+export function joiningHandover(host: Host, { handover }: Pick<State, "handover">): NodePorts["handover"] {
+  return {
+    record(stack) {
+      const atMs = host.clock.nowMs();
+      handover.finish({ stack, keptAt: keptFolder(stack), atMs });
+      const message = `the cluster had handed ${stack} over before this controller joined`;
+      handover.set({ status: "True", reason: "HandedOver", message, atMs });
+    },
+    async setStackAside() {
+      const stack = handover.done()?.stack;
+      if (stack === undefined) return ok(undefined);
+      const [from, to] = [stackFolder(stack), keptFolder(stack)];
+      const place = await whereIs(host, from, to);
+      if (!place.ok) return place;
+      if (place.value === "out" || place.value === "neither") return ok(undefined);
+      // An earlier attempt of this first boot may have moved its own copy there.
+      const cleared = await host.files.remove(to, { recursive: true });
+      return cleared.ok ? host.files.rename(from, to) : cleared;
+    },
+    isSetAside(path) {
+      const stack = handover.done()?.stack;
+      return stack !== undefined && path.startsWith(`${stackFolder(stack)}/`);
+    },
+  };
+}

@@ -1,0 +1,27 @@
+/** A ConfigMap records in the cluster which stack was handed over, for controllers that join later. */
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { parseJson } from "../../kit/json.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { isLabel } from "../../config/names.ts";
+import { callK0s } from "../call.ts";
+import { valueAt } from "../merge.ts";
+import { failureOf } from "../service/control.ts";
+
+const METADATA = { name: "corium-handover", namespace: "kube-system" } as const;
+
+export const HANDOVER_RECORD_PATH = `/api/v1/namespaces/${METADATA.namespace}/configmaps/${METADATA.name}`;
+
+/** Returns the name of the stack in the ConfigMap, or undefined if it has no valid one. */
+export function parseHandoverRecord(json: string): string | undefined {
+  const stack = valueAt(parseJson(json), ["data", "stack"]);
+  return typeof stack === "string" && isLabel(stack) ? stack : undefined;
+}
+
+/** Creates the ConfigMap, unless it exists. */
+export async function publishHandover(host: Pick<Host, "exec">, stack: string): Promise<Result<void, AppError>> {
+  const stdin = JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: METADATA, data: { stack } });
+  const ran = await callK0s(host, ["kubectl", "create", "-f", "-"], { stdin });
+  if (ran.exitCode === 0 || ran.stderr.includes("(AlreadyExists)")) return ok(undefined);
+  return fail("kubernetes", `failed to create the ConfigMap ${METADATA.name}: ${failureOf(ran)}`);
+}
