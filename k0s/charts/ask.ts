@@ -4,7 +4,8 @@ import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { callK0s } from "../call.ts";
-import { K0S_CONFIG } from "../paths.ts";
+import { askAs } from "../membership/ask.ts";
+import { ADMIN_KUBECONFIG, K0S_CONFIG } from "../paths.ts";
 import { failureOf, service, waitFor, type Waiting } from "../service/control.ts";
 import { freeHeldUp, letGo, readPending } from "./mend.ts";
 import { type ChartState, chartRef, isStuckLeaving, parseCharts } from "./parse.ts";
@@ -30,6 +31,15 @@ export async function readCharts(host: Host): Promise<Result<ReadonlyMap<string,
   if (result.exitCode !== 0) return fail("charts", `k0s kubectl get charts: ${failureOf(result)}`);
   const charts = parseCharts(result.stdout);
   return charts === undefined ? fail("charts", "k0s kubectl get charts printed something else") : ok(charts);
+}
+
+/** Like `readCharts`, for a watch: one HTTPS request costs far less than starting kubectl, which runs only if that fails. */
+export async function pollCharts(host: Host): ReturnType<typeof readCharts> {
+  const path = `/apis/helm.k0sproject.io/v1beta1/namespaces/${chartRef("").namespace}/charts`;
+  const response = await askAs(host, ADMIN_KUBECONFIG, path, { timeoutMs: 10_000, maxBytes: 8 * 1024 * 1024 });
+  const isListed = response?.ok === true && response.value.status === 200;
+  const charts = isListed ? parseCharts(new TextDecoder().decode(response.value.body)) : undefined;
+  return charts === undefined ? readCharts(host) : ok(charts);
 }
 
 /** What keeps k0s from touching any add-on at all. */

@@ -12,7 +12,7 @@ import { ok, type Result } from "../../kit/result.ts";
 import { Secret } from "../../kit/secret.ts";
 import { valueAt } from "../merge.ts";
 import { K0S_CONFIG, K0S_DATA } from "../paths.ts";
-import { peerAddressOf } from "./members.ts";
+import { type Member, peerAddressOf } from "./members.ts";
 import { PEER_PORT } from "./peer-url.ts";
 
 /** A voting member of etcd. */
@@ -51,8 +51,10 @@ export async function readK0sConfig(host: Host): Promise<string> {
   return text.ok ? text.value : "";
 }
 
-/** Lists the voting members by name. Fails if the member at `ownAddress`, which has the list, does not respond. */
-export async function probePeers(host: Host, ownAddress: string): Promise<Result<readonly PeerProbe[], AppError>> {
+const peerUrl = (address: string): string => `https://${formatAddress({ host: address, port: PEER_PORT })}`;
+
+/** Requests the member list from the peer port at `url`. */
+async function requestMembers(host: Host, url: string): Promise<Result<z.infer<typeof memberList>, AppError>> {
   const pems: string[] = [];
   for (const name of ["ca.crt", "peer.crt", "peer.key"]) {
     const text = await host.files.readText(`${K0S_DATA}/pki/etcd/${name}`);
@@ -61,14 +63,29 @@ export async function probePeers(host: Host, ownAddress: string): Promise<Result
   }
   const [trust = "", certificate = "", key = ""] = pems;
   const identity = { certificate, privateKey: new Secret("etcd's peer key", key) };
-  const list = async (url: string): Promise<Result<z.infer<typeof memberList>, AppError>> => {
-    const request = { trust, isTrustAlone: true, identity, timeoutMs: TIMEOUT_MS, maxBytes: 65_536 } as const;
-    const response = await host.http({ url: `${url}/members`, ...request });
-    if (!response.ok) return response;
-    const members = memberList.safeParse(parseJson(new TextDecoder().decode(response.value.body))).data;
-    return members ? ok(members) : fail("etcd", `its response (status ${response.value.status}) is not a member list`);
-  };
-  const members = await list(`https://${formatAddress({ host: ownAddress, port: PEER_PORT })}`);
+  const request = { trust, isTrustAlone: true, identity, timeoutMs: TIMEOUT_MS, maxBytes: 65_536 } as const;
+  const response = await host.http({ url: `${url}/members`, ...request });
+  if (!response.ok) return response;
+  const members = memberList.safeParse(parseJson(new TextDecoder().decode(response.value.body))).data;
+  return members ? ok(members) : fail("etcd", `its response (status ${response.value.status}) is not a member list`);
+}
+
+/**
+ * Returns the members by name as this node's etcd knows them, with those that are joining; undefined if it does not respond.
+ * Without a quorum the list may be out of date, so use `readMembers` for decisions.
+ */
+export async function readLocalMembers(host: Host): Promise<readonly Member[] | undefined> {
+  const address = parseOwnPeerAddress(await readK0sConfig(host));
+  const members = address === undefined ? undefined : await requestMembers(host, peerUrl(address));
+  if (members?.ok !== true) return undefined;
+  return members.value
+    .map(({ name, peerURLs: [url] }) => ({ name, url }))
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Lists the voting members by name. Fails if the member at `ownAddress`, which has the list, does not respond. */
+export async function probePeers(host: Host, ownAddress: string): Promise<Result<readonly PeerProbe[], AppError>> {
+  const members = await requestMembers(host, peerUrl(ownAddress));
   if (!members.ok) return members;
   // A member that is still joining has no name or no vote yet.
   const voters = members.value.filter(({ name, isLearner }) => name !== "" && !isLearner);
@@ -76,7 +93,7 @@ export async function probePeers(host: Host, ownAddress: string): Promise<Result
     const address = peerAddressOf(url);
     // A lone member that has moved is still listed at its old address.
     const isSelf = address === ownAddress || members.value.length === 1;
-    return { name, address, isUp: isSelf || (await list(url)).ok };
+    return { name, address, isUp: isSelf || (await requestMembers(host, url)).ok };
   });
   return ok((await Promise.all(probes)).toSorted((a, b) => (a.name < b.name ? -1 : 1)));
 }

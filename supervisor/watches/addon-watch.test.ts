@@ -1,7 +1,10 @@
 import { describe, expect, test } from "bun:test";
+import { ADMIN_KUBECONFIG } from "../../k0s/paths.ts";
+import { ok } from "../../kit/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { KUBECONFIG } from "../../test/support/fake-nodes-api.ts";
 import { addonWatcher } from "./addon-watch.ts";
 
 const UNIT = "k0scontroller.service";
@@ -107,6 +110,19 @@ describe("the state of add-ons", () => {
     const one = await watched([{ name: "web" }]);
     one.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     expect(await one.look()).toBeUndefined();
+  });
+
+  test("charts are listed over HTTPS, and with kubectl only if that fails", async () => {
+    const one = await watched([{ name: "web", version: "1.0.0" }]);
+    await one.look();
+    const runs = (): number => one.fake.calls.filter((call) => call.includes("kubectl")).length;
+    const [reports, runsBefore] = [await one.look(), runs()];
+    const body = Buffer.from(JSON.stringify({ items: one.k0s.charts.list() }));
+    one.fake.put(ADMIN_KUBECONFIG, KUBECONFIG);
+    one.fake.setHttp(async ({ url }) => ok({ status: 200, url, body }));
+    expect([await one.look(), runs()]).toEqual([reports, runsBefore]);
+    one.fake.setHttp(async ({ url }) => ok({ status: 503, url, body }));
+    expect([await one.look(), runs()]).toEqual([reports, runsBefore + 1]);
   });
 
   test("a node without add-ons starts no program for them, but once", async () => {

@@ -2,7 +2,7 @@
  * Watches the add-ons of the cluster on a controller that has some: tells what is wrong with one, and gets k0s out of what it
  * can't get out of by itself (docs/adr/0409-add-ons.md).
  */
-import { readAsked, readCharts, readRefused } from "../../k0s/charts/ask.ts";
+import { pollCharts, readAsked, readRefused } from "../../k0s/charts/ask.ts";
 import { freeHeldUp, letGo } from "../../k0s/charts/mend.ts";
 import { type ChartState, isStuckLeaving } from "../../k0s/charts/parse.ts";
 import { isHeldUp } from "../../k0s/charts/pending.ts";
@@ -96,7 +96,7 @@ export function addonWatcher(watch: AddonWatch): AddonWatcher {
     if (!isController() || state.operations.running()?.phase === "running") return;
     const asked = await readAsked(host);
     if (asked.size === 0 && reports?.length === 0) return;
-    const charts = await readCharts(host);
+    const charts = await pollCharts(host);
     // k0s is down or starting, which its own check tells.
     if (!charts.ok) return;
     const refused = asked.size === 0 ? undefined : await readRefused(host);

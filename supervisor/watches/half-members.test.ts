@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { readControlPlane } from "../../k0s/cluster/ask.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { servePeerPort } from "../../test/support/fake-peer-port.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
 import { halfMembers } from "./half-members.ts";
 
@@ -97,4 +98,16 @@ test("half a member beside one controller made it one of several, and its add-on
     ok: true,
     value: { members: ["n1"], self: "n1" },
   });
+});
+
+test("k0s is started only while etcd's peer port lists a member without a name", async () => {
+  const of = cluster();
+  servePeerPort(of.host, () => of.members);
+  const runs = (): number => of.host.calls.filter((call) => call.includes("member-list")).length;
+  await watched(of, [[10 * MINUTE, () => undefined]]);
+  expect(runs()).toBe(0);
+  of.members.set("", HALF);
+  expect((await watched(of, [[10 * MINUTE, () => undefined]])).halves.troubles()).toHaveLength(1);
+  of.members.delete("");
+  expect((await watched(of, [[10 * MINUTE, () => undefined]])).halves.troubles()).toEqual([]);
 });

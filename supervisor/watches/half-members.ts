@@ -3,6 +3,7 @@
  * machine nor any other becomes a controller. Looked for every two minutes on a controller; taken out only when somebody asks.
  */
 import { freeUnfinished, readUnfinished } from "../../k0s/cluster/ask.ts";
+import { readLocalMembers } from "../../k0s/cluster/etcd-peers.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Result } from "../../kit/result.ts";
 import type { Trouble } from "../status/health.ts";
@@ -44,6 +45,11 @@ export function halfMembers(watch: HalfMemberWatch): HalfMembers {
 
   async function look(): Promise<void> {
     if (!isAsked()) return;
+    // Starting k0s is expensive, so it is only asked to confirm what the local list shows.
+    if ((await readLocalMembers(host))?.every(({ name }) => name !== "") === true) {
+      memory.value = {};
+      return;
+    }
     // Without a quorum etcd says nothing, and other watches say that.
     if (!(await ask()).ok) return;
     for (const [address, known] of Object.entries(memory.value)) {

@@ -2,7 +2,8 @@
 import { mayBeSeveral } from "../../apply/cluster-content.ts";
 import type { Document } from "../../config/document.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
-import { peerAddressOf } from "../../k0s/cluster/members.ts";
+import { readLocalMembers } from "../../k0s/cluster/etcd-peers.ts";
+import { type Member, peerAddressOf } from "../../k0s/cluster/members.ts";
 import { formatError } from "../../kit/app-error.ts";
 import { virtualAddressOf } from "../../provision/addresses.ts";
 import type { Swap } from "../../provision/restore/swap.ts";
@@ -18,6 +19,12 @@ export interface PeersWatch extends Swap, Pick<WatchPorts, "say"> {
   readonly document: () => Document | undefined;
 }
 
+function formatPeers({ cluster, ha }: Document, members: readonly Member[]): string {
+  const peers = members.length > 1 ? members.map(({ url }) => peerAddressOf(url)) : [];
+  const addresses = new Set([cluster.endpoint, virtualAddressOf(ha), ...peers]);
+  return [...addresses].map((address) => (address ? `${address}\n` : "")).join("");
+}
+
 export function peersWatcher(watch: PeersWatch): Watcher {
   const { host, paths } = watch;
   let hasAnswered = false;
@@ -25,18 +32,16 @@ export function peersWatcher(watch: PeersWatch): Watcher {
   async function look(): Promise<void> {
     const document = watch.document();
     if (document === undefined || !mayBeSeveral(document)) return;
+    const stored = await host.files.readText(peersPath(paths));
+    const before = stored.ok ? stored.value : "";
+    // Starting k0s is expensive, so it is only asked to confirm a change that the local list shows.
+    const local = await readLocalMembers(host);
+    if (hasAnswered && local !== undefined && formatPeers(document, local) === before) return;
     const members = await readMembers(host);
     if (!members.ok) return;
     hasAnswered = true;
-    const { cluster, ha } = document;
-    const addresses = [
-      cluster.endpoint,
-      virtualAddressOf(ha),
-      ...(members.value.length > 1 ? members.value.map(({ url }) => peerAddressOf(url)) : []),
-    ];
-    const text = [...new Set(addresses)].map((address) => (address ? `${address}\n` : "")).join("");
-    const before = await host.files.readText(peersPath(paths));
-    if (text === (before.ok ? before.value : "")) return;
+    const text = formatPeers(document, members.value);
+    if (text === before) return;
     const written = await host.files.write(peersPath(paths), text, { mode: 0o644 });
     if (!written.ok) throw new Error(formatError(written.error));
   }
