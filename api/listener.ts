@@ -130,6 +130,8 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
   const shaking = new Map<string, () => void>();
   /** The guard's clock, which stands still when the daemon does: see `deadline`. */
   let now = 0;
+  /** The timer runs only while there are connections, so that it does not wake an idle daemon. */
+  let guard: ReturnType<typeof setInterval> | undefined;
 
   const web = createServer({ maxHeaderSize: limits.headBytes }, (incoming, outgoing) => {
     const connection = connections.get(incoming.socket);
@@ -188,6 +190,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       const connection = enter(socket);
       if (connection === undefined) return;
       connections.set(socket, connection);
+      guard ??= setInterval(closeLateConnections, GUARD_INTERVAL_MS);
       socket.once("close", () => connections.delete(socket));
       web.emit("connection", socket);
     },
@@ -241,7 +244,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
     return true;
   }
 
-  const guard = setInterval(() => {
+  function closeLateConnections(): void {
     now += GUARD_INTERVAL_MS;
     for (const connection of connections.values()) {
       if (connection.inFlight > 0) continue;
@@ -250,7 +253,10 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       const isHeadLate = connection.headSince !== undefined && now - connection.headSince > limits.headMs;
       if (isHeadLate || now - connection.quietSince > limits.idleMs) connection.socket.destroy();
     }
-  }, GUARD_INTERVAL_MS);
+    if (connections.size > 0) return;
+    clearInterval(guard);
+    guard = undefined;
+  }
 
   return new Promise((resolve, reject) => {
     server.once("error", reject);

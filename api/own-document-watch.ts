@@ -8,6 +8,9 @@ import type { State } from "../state/open.ts";
 import { isSqliteError } from "../state/sqlite.ts";
 import type { ApiServices } from "./services.ts";
 
+const POLL_MS = 1_000;
+/** Once the node is claimed, only the end of an operation can turn the API off. */
+const IDLE_POLL_MS = 5_000;
 const LOOK_AGAIN_MS = 15_000;
 const FLOOR_EVERY_MS = 3_600_000;
 /** Who confirmed it gets his answer. */
@@ -57,8 +60,8 @@ export async function watchOwnDocument({ services, state, mode, findOwn, say, si
       if (services.stateProblem === undefined && (await isClockSynced(host)))
         raiseTimeFloor(state, host.clock.nowMs(), say);
     }
-    await host.clock.sleep(1_000, signal);
-    waitedMs += 1_000;
+    await host.clock.sleep(isOpen || state.operations.running() !== undefined ? POLL_MS : IDLE_POLL_MS, signal);
+    waitedMs += POLL_MS;
     if (isTurnedOff()) {
       await host.clock.sleep(ANSWER_FIRST_MS, signal);
       return true;

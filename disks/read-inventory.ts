@@ -258,7 +258,7 @@ async function readInside(
 
 /** Whether the wanted mounts are there, and how full they are. */
 export async function readMounts(host: Host, points: readonly string[]): Promise<readonly MountReport[]> {
-  return reportMounts(points, await findMounts(host));
+  return points.length === 0 ? [] : reportMounts(points, await findMounts(host));
 }
 
 export async function findMounts(host: Host): Promise<readonly MountedFilesystem[]> {

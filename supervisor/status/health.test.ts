@@ -20,7 +20,8 @@ test("health said ok while k0s was down, or the disk of the state full", async (
 
   const room = (avail: number) => {
     const filesystems = [{ target: paths.stateDir, source: "/dev/vda7", fstype: "ext4", size: 2 ** 30, avail }];
-    return status(state, { host: machine({ programs: { findmnt: () => JSON.stringify({ filesystems }) } }) });
+    const programs = { findmnt: () => JSON.stringify({ filesystems }) };
+    return status(state, { host: machine({ programs, freeBytes: () => avail }) });
   };
   const full = await room(4096).health(true);
   expect(full).toMatchObject({ status: "degraded", verdict: "unhealthy" });

@@ -146,7 +146,7 @@ export function createStatus(input: StatusInput): Status {
           state.baseline.get() === undefined ? undefined : document,
           state.handover.done()?.stack,
         ),
-        input.bootstrap.state(),
+        isInService() ? ("done" as const) : input.bootstrap.state(),
         readKubernetes(input, document, readK0sVersion).catch(() => undefined),
         listed("arrays", collectors.arrays(document)),
         listed("mounts", collectors.mounts(document)),
