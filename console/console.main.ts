@@ -12,6 +12,7 @@ import { beginBoard, stepBoard } from "./board-dialogue.ts";
 import { boardPerformer } from "./board-request.ts";
 import { converse } from "./converse.ts";
 import { bridge, hasLocked, isInService, keysLine, nameShown, renderLines, renderScreen } from "./frame.ts";
+import { isIdle, pauseWhileIdle, readDatabaseStamp } from "./idle.ts";
 import { beginInstall, stepInstall } from "./install-dialogue.ts";
 import type { ConsoleView } from "./model.ts";
 import { addressFeed, eventFeed, gatherView, socketCall, socketGet } from "./gather.ts";
@@ -26,8 +27,6 @@ import { appendAll, appendChanges, paintAll, paintChanges } from "./writer.ts";
 
 const usage = "usage: corium console TTY | corium console --once\n";
 const pollMs = 2_000;
-/** In service nothing moves fast, and each look asks k0s, mdadm and wg. */
-const calmPollMs = 15_000;
 /** A slow machine is looked at less often: looking costs it what it needs for its work. But who waits must see it end. */
 const restPerLook = 4;
 const longestRestMs = 10_000;
@@ -73,6 +72,7 @@ async function show(tty: Tty, io: CommandIo): Promise<void> {
       // A serial log just goes on, but for who asks to see all again.
       shown = tty.isScreen || isDone || read.kind === "empty" ? undefined : shown;
     }
+    const stamp = await readDatabaseStamp(host, paths);
     const began = host.clock.monotonicMs();
     const fresh = await gather();
     const tookMs = host.clock.monotonicMs() - began;
@@ -86,9 +86,11 @@ async function show(tty: Tty, io: CommandIo): Promise<void> {
       if (text !== "") await tty.write(text);
     }
     shown = next;
-    const isCalm = view.node?.phase === "in-service" && view.node.operation === undefined;
-    if (!terminal.hasLine())
-      await terminal.pause(Math.max(isCalm ? calmPollMs : pollMs, Math.min(restPerLook * tookMs, longestRestMs)));
+    const isHealthy = fresh.node?.health.verdict === "healthy" && fresh.node.kubernetes?.nodeStarting !== true;
+    const isUnchanged = async (): Promise<boolean> =>
+      isHealthy && !io.signal.aborted && (await readDatabaseStamp(host, paths)) === stamp;
+    if (isIdle(view.node)) await pauseWhileIdle(terminal, host, isUnchanged);
+    else if (!terminal.hasLine()) await terminal.pause(Math.max(pollMs, Math.min(restPerLook * tookMs, longestRestMs)));
   }
 
   async function look(key: string): Promise<void> {
