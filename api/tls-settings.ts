@@ -1,4 +1,4 @@
-/** How the port speaks TLS. The bench's bare server has the very same settings. */
+/** The TLS settings of the API port. */
 import { constants } from "node:crypto";
 import type { TlsOptions } from "node:tls";
 

@@ -12,7 +12,7 @@ export function hardwareReader(clock: Pick<Clock, "monotonicMs">): () => Promise
   };
 }
 
-export const HARDWARE_REST_MS = 60_000;
+const HARDWARE_REST_MS = 60_000;
 
 async function readHardware(): Promise<Hardware> {
   const { system, cpu, mem } = await import("systeminformation");

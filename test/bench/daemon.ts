@@ -9,13 +9,12 @@ const APART = ["--mount", "--net", "--uts", "--pid", "--mount-proc", "--kill-chi
 
 export const daemon: Bench = {
   name: "daemon",
-  title: "corium serve, claimed and in service, against a bare hello with the same TLS; both compiled",
+  title: "peak resident memory of corium serve under large requests",
   async run() {
     if (Bun.which("unshare") === null || Bun.which("ip") === null) return ["not measured: it needs unshare and ip"];
     const folder = mkdtempSync(join(tmpdir(), "corium-bench-"));
     try {
       compile(join(import.meta.dir, "../../main.ts"), join(folder, "corium"), "0.0.0-bench");
-      compile(join(import.meta.dir, "daemon/hello.main.ts"), join(folder, "hello"), "0.0.0-bench");
       const asRoot = process.getuid?.() === 0 ? [] : ["--map-root-user"];
       const measure = [process.execPath, join(import.meta.dir, "daemon/measure.main.ts"), folder];
       const child = Bun.spawn(["unshare", ...asRoot, ...APART, ...measure], {

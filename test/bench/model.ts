@@ -25,3 +25,5 @@ export function inTurns(rounds: number, works: readonly (() => void)[]): readonl
   }
   return times;
 }
+
+export const verdict = (isMet: boolean, goal: string): string => `goal ${goal}: ${isMet ? "met" : "MISSED"}`;

@@ -1,11 +1,13 @@
 /** `bun run bench [NAME]…`: prints figures with machine and date. Nothing passes or fails here: docs/benchmarks.md. */
 import { availableParallelism, release } from "node:os";
 import { daemon } from "./daemon.ts";
+import { idle } from "./idle.ts";
 import type { Bench } from "./model.ts";
+import { start } from "./start.ts";
 import { status } from "./status.ts";
 import { validate } from "./validate.ts";
 
-const BENCHES: readonly Bench[] = [daemon, validate, status];
+const BENCHES: readonly Bench[] = [idle, start, daemon, validate, status];
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 

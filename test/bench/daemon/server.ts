@@ -2,14 +2,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 
 export interface Server {
-  /** With all its threads, without the programs that it starts. */
-  readonly processorMs: () => number;
-  /** `own` is the part of the resident set that is no page of a file. */
-  readonly memoryMiB: () => { readonly resident: number; readonly own: number; readonly peak: number };
+  /** The largest resident set since `forgetPeak`. */
+  readonly peakMiB: () => number;
   readonly forgetPeak: () => void;
 }
-
-const TICK_MS = 10;
 
 /** Resolves when it listens. Ends with the namespace. */
 export async function startServer(argv: readonly string[], env: Readonly<Record<string, string>>): Promise<Server> {
@@ -24,15 +20,7 @@ export async function startServer(argv: readonly string[], env: Readonly<Record<
     })();
   });
   return {
-    processorMs() {
-      const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
-      return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
-    },
-    memoryMiB() {
-      const status = readFileSync(`/proc/${pid}/status`, "utf8");
-      const of = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)?.[1]) / 1024;
-      return { resident: of("VmRSS"), own: of("RssAnon"), peak: of("VmHWM") };
-    },
+    peakMiB: () => Number(/^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024,
     forgetPeak: () => writeFileSync(`/proc/${pid}/clear_refs`, "5"),
   };
 }

@@ -15,7 +15,9 @@ export interface Lab {
   readonly k0s: TestK0s;
   readonly network: Network;
   readonly operator: Operator;
-  /** Boots a blank node at 10.0.2.NUMBER, with NUMBER from 10 to 99. */
+  /** Creates a blank node at 10.0.2.NUMBER, with NUMBER from 10 to 99, and leaves it powered off. */
+  create(name: string, number: number): ContainerNode;
+  /** Creates a node and powers it on. */
   boot(name: string, number: number): Promise<ContainerNode>;
   /** Claims the node with the code on its console, and gives it the document. cctl then knows it by its name. */
   enroll(node: ContainerNode, document?: string): Promise<void>;
@@ -38,7 +40,8 @@ function createLabDirectory(): string {
 async function saveLogs(node: ContainerNode): Promise<void> {
   const logs = join(out, "container-logs");
   mkdirSync(logs, { recursive: true });
-  copyFileSync(join(node.directory, "console.log"), join(logs, `${node.name}.console.log`));
+  const consoleLog = join(node.directory, "console.log");
+  if (existsSync(consoleLog)) copyFileSync(consoleLog, join(logs, `${node.name}.console.log`));
   if (node.initPid() === undefined) return;
   const { stdout } = await node.shell.run("journalctl --no-pager --output=short-precise --lines=20000");
   await Bun.write(join(logs, `${node.name}.journal.log`), stdout);
@@ -64,15 +67,20 @@ export async function openLab(): Promise<Lab> {
     }
     await mustRun(["rm", "-rf", node.directory]);
   };
+  const create = (name: string, number: number): ContainerNode => {
+    const place = { directory: join(directory, name), root, images: k0s.images };
+    const node = createNode({ name, number, ...place, network, isDetached: false });
+    nodes.add(node);
+    return node;
+  };
   return {
     k0s,
     network,
     operator,
+    create,
     destroy,
     boot: async (name, number) => {
-      const place = { directory: join(directory, name), root, images: k0s.images };
-      const node = createNode({ name, number, ...place, network, isDetached: false });
-      nodes.add(node);
+      const node = create(name, number);
       await node.start();
       return node;
     },

@@ -1,0 +1,13 @@
+import { chooseTestK0s } from "../container/harness/k0s.ts";
+import { type Lab, openLab } from "../container/harness/lab.ts";
+
+/** Runs a benchmark on container nodes. Figures from the simulator would say nothing about a real node. */
+export async function withRealK0s(measure: (lab: Lab) => Promise<readonly string[]>): Promise<readonly string[]> {
+  if (!chooseTestK0s().isReal) return ["not measured: this needs a real k0s; see docs/containers.md"];
+  const lab = await openLab();
+  try {
+    return await measure(lab);
+  } finally {
+    await lab.close();
+  }
+}

@@ -1,0 +1,131 @@
+/** Times a single node from power on to Ready, against the same container with k0s alone. */
+import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { readNodeReport } from "../../k0s/membership/parse.ts";
+import { IN_SERVICE_MS } from "../container/harness/cluster.ts";
+import type { Lab } from "../container/harness/lab.ts";
+import type { ContainerNode } from "../container/harness/node.ts";
+import { readIfPresent } from "../container/harness/process.ts";
+import { until } from "../support/until.ts";
+import { type Bench, median, verdict } from "./model.ts";
+import { withRealK0s } from "./real-k0s.ts";
+
+const PAIRS = Number(process.env["CORIUM_BENCH_PAIRS"] ?? 3);
+const GOAL_RATIO = 1.1;
+const [NAME, NUMBER] = ["solo", 11];
+const UNITS = join(import.meta.dir, "../../iso/rootfs/usr/lib/systemd/system");
+const STORAGE_UNITS = join(import.meta.dir, "../../iso/rootfs-storage/usr/lib/systemd/system");
+
+/** Seconds since the container was started. */
+interface Boot {
+  readonly k0sStarted: number;
+  readonly ready: number;
+}
+
+type Boots = Readonly<Record<"first boot" | "later boot", Boot>>;
+
+export const start: Bench = {
+  name: "start",
+  title: "a single node from power on to Ready, against bare k0s in the same container",
+  run: () =>
+    withRealK0s(async (lab) => {
+      const apiPort = await lab.network.forward(`10.0.2.${NUMBER}`, 6443);
+      const keptEtc = join(lab.operator.directory, "etc");
+      const corium: Boots[] = [];
+      const bare: Boots[] = [];
+      // The first boot of a run reads the programs from disk, and renders the files that bare k0s needs.
+      const first = createCoriumNode(lab);
+      await timeBoot(first, apiPort);
+      cpSync(join(first.directory, "state/etc"), keptEtc, { recursive: true, verbatimSymlinks: true });
+      await lab.destroy(first);
+      for (let pair = 0; pair < PAIRS; pair++) {
+        bare.push(await timeBoots(lab, createBareNode(lab, keptEtc), apiPort));
+        corium.push(await timeBoots(lab, createCoriumNode(lab), apiPort));
+      }
+      return (["first boot", "later boot"] as const).flatMap((kind) =>
+        formatBoots(
+          kind,
+          corium.map((boots) => boots[kind]),
+          bare.map((boots) => boots[kind]),
+        ),
+      );
+    }),
+};
+
+/** The document is on the disk and names the operator's CA, as after an unattended installation. */
+function createCoriumNode(lab: Lab): ContainerNode {
+  const node = lab.create(NAME, NUMBER);
+  const operatorCA = readIfPresent(join(lab.operator.directory, "store/operator-ca.pem"));
+  const document = { role: "single", node: { name: NAME }, api: { enabled: true, operatorCA } };
+  mkdirSync(join(node.directory, "state/etc/corium"), { recursive: true });
+  writeFileSync(join(node.directory, "state/etc/corium/config.yaml"), JSON.stringify(document));
+  return node;
+}
+
+/** The node has the k0s.yaml and the k0s unit of a first boot, and Corium's units and drop-ins are masked. */
+function createBareNode(lab: Lab, keptEtc: string): ContainerNode {
+  const node = lab.create(NAME, NUMBER);
+  cpSync(keptEtc, join(node.directory, "state/etc"), { recursive: true, verbatimSymlinks: true });
+  const masks = join(node.directory, "state/etc/systemd/system");
+  const dropIns = "k0scontroller.service.d";
+  mkdirSync(join(masks, dropIns), { recursive: true });
+  const units = [UNITS, STORAGE_UNITS].flatMap((directory) => readdirSync(directory));
+  for (const name of [
+    ...units.filter((unit) => /^corium-.*\.(service|timer)$/.test(unit)),
+    ...readdirSync(join(UNITS, dropIns)).map((file) => join(dropIns, file)),
+  ])
+    symlinkSync("/dev/null", join(masks, name));
+  return node;
+}
+
+async function timeBoots(lab: Lab, node: ContainerNode, apiPort: number): Promise<Boots> {
+  const first = await timeBoot(node, apiPort);
+  await node.shell.must("while systemctl list-jobs | grep -q corium-bootstrap; do sleep 1; done", IN_SERVICE_MS);
+  await node.powerOff();
+  const later = await timeBoot(node, apiPort);
+  await lab.destroy(node);
+  return { "first boot": first, "later boot": later };
+}
+
+/** Polls from the host over HTTPS, because a kubectl ten times a second would slow the node down. */
+async function timeBoot(node: ContainerNode, apiPort: number): Promise<Boot> {
+  const startedMs = Date.now();
+  await node.start();
+  const bootId = await node.shell.must("cat /proc/sys/kernel/random/boot_id");
+  const isReady = async (): Promise<boolean> => {
+    const pem = (name: string): string => readIfPresent(join(node.directory, "var/lib/k0s/pki", name));
+    const tls = { ca: pem("ca.crt"), cert: pem("admin.crt"), key: pem("admin.key") };
+    if (Object.values(tls).includes("")) return false;
+    try {
+      const url = `https://127.0.0.1:${apiPort}/api/v1/nodes/${NAME}`;
+      const response = await fetch(url, { tls, signal: AbortSignal.timeout(1000) });
+      return readNodeReport(response.status, await response.text(), bootId).isReady === true;
+    } catch {
+      return false;
+    }
+  };
+  await until(`${NAME} to be Ready`, isReady, { limitMs: IN_SERVICE_MS });
+  const readyMs = Date.now();
+  // The first entry counts, in case k0s was restarted.
+  const journal = await node.shell.must("journalctl --boot --unit=k0scontroller --output=short-unix _PID=1");
+  const k0sStartedMs = Number(/^([\d.]+) .* Started /m.exec(journal)?.[1]) * 1000;
+  return { k0sStarted: (k0sStartedMs - startedMs) / 1000, ready: (readyMs - startedMs) / 1000 };
+}
+
+function formatBoots(kind: string, corium: readonly Boot[], bare: readonly Boot[]): readonly string[] {
+  const list = (boots: readonly Boot[], key: keyof Boot): string =>
+    boots.map((boot) => boot[key].toFixed(1)).join(", ");
+  const describe = (boots: readonly Boot[]): string =>
+    `k0s starts after ${list(boots, "k0sStarted")} s; Ready after ${list(boots, "ready")} s`;
+  const coriumSeconds = median(corium.map(({ ready }) => ready));
+  const overContainer = coriumSeconds / median(bare.map(({ ready }) => ready));
+  const overProcess = coriumSeconds / median(bare.map(({ ready, k0sStarted }) => ready - k0sStarted));
+  const judge = (ratio: number): string => `${ratio.toFixed(2)}; ${verdict(ratio <= GOAL_RATIO, "at most 1.10")}`;
+  return [
+    `${kind}:`,
+    `  Corium:   ${describe(corium)}`,
+    `  bare k0s: ${describe(bare)}`,
+    `  over bare k0s from power on: ${judge(overContainer)}`,
+    `  over bare k0s from the start of its process: ${judge(overProcess)}`,
+  ];
+}

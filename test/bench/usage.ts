@@ -1,0 +1,43 @@
+/** Reads from the host's /proc what the processes of Corium's units use on a container node. */
+import { readdirSync } from "node:fs";
+import type { ContainerNode } from "../container/harness/node.ts";
+import { readIfPresent } from "../container/harness/process.ts";
+
+const TICK_MS = 10;
+
+export interface ProcessUsage {
+  readonly unit: string;
+  /** Includes all threads, and the children that have ended. */
+  readonly cpuMs: number;
+  /** Anonymous and shared memory, also where it is swapped out: the kernel can't drop these pages. */
+  readonly privateMiB: number;
+}
+
+/** Parses /proc/PID/stat. */
+export function parseCpuMs(stat: string): { readonly own: number; readonly children: number } {
+  const fields = stat.slice(stat.lastIndexOf(") ") + 2).split(" ");
+  const sum = (first: number): number => (Number(fields[first] ?? 0) + Number(fields[first + 1] ?? 0)) * TICK_MS;
+  return { own: sum(11), children: sum(13) };
+}
+
+/** Parses /proc/PID/smaps_rollup. */
+export function parsePrivateMiB(rollup: string): number {
+  const mib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(rollup)?.[1] ?? 0) / 1024;
+  return mib("Pss_Anon") + mib("Pss_Shmem") + mib("SwapPss");
+}
+
+export function readProcesses(node: ContainerNode): readonly ProcessUsage[] {
+  const inUnit = new RegExp(`/corium-node-${node.launcherPid()}/.*/(corium-[^/]+)\\.service$`, "m");
+  return readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .flatMap((pid) => {
+      const unit = inUnit.exec(readIfPresent(`/proc/${pid}/cgroup`))?.[1];
+      if (unit === undefined) return [];
+      const { own, children } = parseCpuMs(readIfPresent(`/proc/${pid}/stat`));
+      return [{ unit, cpuMs: own + children, privateMiB: parsePrivateMiB(readIfPresent(`/proc/${pid}/smaps_rollup`)) }];
+    });
+}
+
+/** Returns the CPU time of all units that have ended, such as those that timers start. Not all of them are Corium's. */
+export const readEndedUnitsCpuMs = (node: ContainerNode): number =>
+  parseCpuMs(readIfPresent(`/proc/${node.initPid()}/stat`)).children;
