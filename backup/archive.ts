@@ -105,9 +105,20 @@ export async function openBackup(
   opener: Opener,
   reader?: Reader,
 ): Promise<Result<Backup, AppError>> {
-  const limit = { code: "backup-too-large", message: `is too large: a backup has at most ${MAX_BACKUP_BYTES} bytes` };
-  const opened = await unpackBackup(decrypt(capped(file.chunks, MAX_BACKUP_BYTES, limit), opener), reader);
+  const opened = await unpackBackup(decrypt(capped(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), opener), reader);
   return opened.ok ? opened : err(withFileName(file.name, opened.error));
+}
+
+const TOO_LARGE = { code: "backup-too-large", message: `is too large: a backup has at most ${MAX_BACKUP_BYTES} bytes` };
+
+/** `openBackup` for the maker of a backup, who has validated k0s's archive already: its digest shows that it is the same. */
+export async function verifyCopy(
+  file: { readonly name: string; readonly chunks: ByteStream },
+  opener: Opener,
+): Promise<Result<void, AppError>> {
+  const plain = decrypt(capped(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), opener);
+  const verified = await verifyMembers(plain, { inspectsK0s: false });
+  return verified.ok ? ok(undefined) : err(withFileName(file.name, verified.error));
 }
 
 /** Puts the name before a message of `decrypt` or `unpackBackup`. Any other error has its subject already. */
@@ -123,18 +134,21 @@ interface ScannedMember extends ByteRange {
   readonly summary?: Result<K0sSummary, AppError>;
 }
 
-async function scanMember({ name, mode, offset, sizeBytes, content }: ReadEntry): Promise<ScannedMember> {
+async function scanMember(
+  { name, mode, offset, sizeBytes, content }: ReadEntry,
+  inspectsK0s: boolean,
+): Promise<ScannedMember> {
   const hash = createHash("sha256");
   const unread = (): ByteStream => tap(content, (chunk) => hash.update(chunk));
   const found = {
-    ...(name === K0S && { summary: await inspectK0sArchive(unread()) }),
+    ...(name === K0S && inspectsK0s && { summary: await inspectK0sArchive(unread()) }),
     ...(name !== K0S && name !== DATABASE && { bytes: await collect(unread()) }),
   };
   await drain(unread());
   return { name, mode, offset, sizeBytes, sha256: hash.digest("hex"), ...found };
 }
 
-async function scanMembers(plain: ByteStream): Promise<readonly ScannedMember[]> {
+async function scanMembers(plain: ByteStream, inspectsK0s: boolean): Promise<readonly ScannedMember[]> {
   const members: ScannedMember[] = [];
   let held = 0;
   for await (const entry of readTar(plain)) {
@@ -142,7 +156,7 @@ async function scanMembers(plain: ByteStream): Promise<readonly ScannedMember[]>
     if ((held += heldBytes(entry)) > MAX_FILES_BYTES || members.length > MAX_FILES_BYTES / BLOCK) {
       throw new StreamError({ code: "backup-too-large", message: `is too large: ${FILES_TOO_LARGE}` });
     }
-    const member = await scanMember(entry);
+    const member = await scanMember(entry, inspectsK0s);
     members.push(member);
     // The rest of a newer format may look quite different.
     const known = member.name === MANIFEST ? judgeFormat(jsonOf(member)) : ok(undefined);
@@ -153,9 +167,12 @@ async function scanMembers(plain: ByteStream): Promise<readonly ScannedMember[]>
 
 const jsonOf = (member: ScannedMember | undefined): unknown => parseJson(new TextDecoder().decode(member?.bytes));
 
-/** The second half of `openBackup`, for an archive that `decrypt` opened elsewhere. Messages go on from the file's name. */
-export async function unpackBackup(plain: ByteStream, reader?: Reader): Promise<Result<Backup, AppError>> {
-  const scanned = await scanMembers(plain).then(ok, streamFailure);
+/** Compares every member with its digest in the manifest. */
+async function verifyMembers(
+  plain: ByteStream,
+  { inspectsK0s, reader }: { readonly inspectsK0s: boolean; readonly reader?: Reader | undefined },
+): Promise<Result<{ readonly manifest: Manifest; readonly byName: ReadonlyMap<string, ScannedMember> }, AppError>> {
+  const scanned = await scanMembers(plain, inspectsK0s).then(ok, streamFailure);
   if (!scanned.ok) {
     return scanned.error.code === "tar" ? fail("backup-foreign", `is no backup: ${scanned.error.message}`) : scanned;
   }
@@ -168,10 +185,20 @@ export async function unpackBackup(plain: ByteStream, reader?: Reader): Promise<
   const members = scanned.value.filter(({ name }) => name !== MANIFEST);
   const other = members.find(({ name, sha256 }) => manifest.digests[name] !== sha256 || !isPlain(name));
   if (other !== undefined) return fail("backup-changed", `was changed: ${other.name} is not what its manifest says`);
-  const [k0s, database, document] = [byName.get(K0S), byName.get(DATABASE), byName.get(DOCUMENT)?.bytes];
   const missing = [K0S, DATABASE, DOCUMENT, ...Object.keys(manifest.digests)].find((name) => !byName.has(name));
-  if (k0s?.summary === undefined || database === undefined || document === undefined || missing !== undefined) {
-    return fail("backup-changed", `was changed: ${missing} is missing`);
+  return missing === undefined
+    ? ok({ manifest, byName })
+    : fail("backup-changed", `was changed: ${missing} is missing`);
+}
+
+/** The second half of `openBackup`, for an archive that `decrypt` opened elsewhere. Messages go on from the file's name. */
+export async function unpackBackup(plain: ByteStream, reader?: Reader): Promise<Result<Backup, AppError>> {
+  const verified = await verifyMembers(plain, { inspectsK0s: true, reader });
+  if (!verified.ok) return verified;
+  const { manifest, byName } = verified.value;
+  const [k0s, database, document] = [byName.get(K0S), byName.get(DATABASE), byName.get(DOCUMENT)?.bytes];
+  if (k0s?.summary === undefined || database === undefined || document === undefined) {
+    throw new Error("a verified backup has these members");
   }
   if (!k0s.summary.ok) return fail(k0s.summary.error.code, `can't be restored: ${k0s.summary.error.message}`);
   const { datastore } = k0s.summary.value;
@@ -181,7 +208,7 @@ export async function unpackBackup(plain: ByteStream, reader?: Reader): Promise<
       `can't be restored: it holds ${datastore}, and its manifest says ${manifest.datastore}`,
     );
   }
-  const files = members.flatMap(({ name, mode, bytes }) =>
+  const files = [...byName.values()].flatMap(({ name, mode, bytes }) =>
     name.startsWith(`${FILES}/`) && bytes !== undefined
       ? [{ path: name.slice(FILES.length), mode, content: bytes }]
       : [],

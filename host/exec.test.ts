@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 
+import type { ByteStream } from "../kit/byte-stream.ts";
 import { Secret } from "../kit/secret.ts";
 import { realExec } from "./exec.ts";
 
@@ -12,6 +13,16 @@ test("success, failure, a signal and a missing program have one shape", async ()
   expect(await exec({ argv: ["sh", "-c", "kill -9 $$"] })).toMatchObject({ exitCode: null, signal: "SIGKILL" });
   expect(await exec({ argv: ["/no/such/program"] })).toMatchObject({ exitCode: null, failure: "not-found" });
   expect(await exec({ argv: ["/etc/passwd"] })).toMatchObject({ exitCode: null, failure: "not-executable" });
+});
+
+test("a stream is the program's input, and is read no further than the program reads", async () => {
+  let chunks = 0;
+  async function* input(count: number): ByteStream {
+    for (chunks = 0; chunks < count; chunks += 1) yield new Uint8Array(2 ** 20);
+  }
+  expect(await exec({ argv: ["wc", "-c"], stdin: input(5) })).toMatchObject({ stdout: `${5 * 2 ** 20}\n` });
+  expect(await exec({ argv: ["sh", "-c", "sleep 0.3; exit 3"], stdin: input(1000) })).toMatchObject({ exitCode: 3 });
+  expect(chunks).toBeLessThan(10);
 });
 
 test("the environment is ours alone: C locale, nothing inherited", async () => {

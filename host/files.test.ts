@@ -3,6 +3,8 @@ import * as fs from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
+import { collect } from "../backup/stream.ts";
+import { type ByteStream, StreamError } from "../kit/byte-stream.ts";
 import { realFiles } from "./files.ts";
 
 let folder = "";
@@ -12,6 +14,22 @@ beforeAll(async () => {
   folder = await fs.mkdtemp(join(tmpdir(), "corium-files-"));
 });
 afterAll(() => fs.rm(folder, { recursive: true }));
+
+test("a stream is written whole or not at all, and any range of the file is read back", async () => {
+  const path = join(folder, "streamed/file");
+  const bytes = Buffer.alloc(700_000, "0123456");
+  const error = { code: "lost", message: "the source was lost" };
+  async function* source(fails: boolean): ByteStream {
+    yield* [bytes.subarray(0, 3), bytes.subarray(3)];
+    if (fails) throw new StreamError(error);
+  }
+  expect(await files.write(path, source(true), { mode: 0o600 })).toEqual({ ok: false, error });
+  expect(await fs.readdir(join(folder, "streamed"))).toEqual([]);
+  await expect(collect(files.readChunks(path))).rejects.toMatchObject({ error: { code: "ENOENT" } });
+  await files.write(path, source(false), { mode: 0o600 });
+  expect(await collect(files.readChunks(path))).toEqual(bytes);
+  expect(await collect(files.readChunks(path, { offset: 5, sizeBytes: 300_000 }))).toEqual(bytes.subarray(5, 300_005));
+});
 
 test("a written file has content and mode, its folders are made, nothing temporary stays", async () => {
   const path = join(folder, "a/b/c.txt");

@@ -28,13 +28,13 @@ export function stagingDirectory(datastore: Datastore, mountPoints: readonly str
   return `${mountPoints.includes(own) ? own : K0S_DATA}/backup-staging`;
 }
 
-/** Returns the size of the datastore's files, which k0s's copy does not exceed. */
+/** Estimates the size of k0s's copy. SQLite's log holds the same pages as its database, after kine's start all of them. */
 export async function readDatastoreBytes({ files }: Host, datastore: Datastore): Promise<Result<number, AppError>> {
   let sizeBytes = 0;
   for (const name of DATASTORE_FILES[datastore]) {
     const stat = await files.stat(`${K0S_DATA}/${name}`);
     if (!stat.ok) return stat;
-    sizeBytes += stat.value?.sizeBytes ?? 0;
+    sizeBytes = Math.max(sizeBytes, stat.value?.sizeBytes ?? 0);
   }
   return ok(sizeBytes);
 }

@@ -1,7 +1,7 @@
 /** One backup: gathered, sealed, and in each place written, read back and judged. Only then do older ones go. */
 import { createHash } from "node:crypto";
 import type { Opener } from "../../backup/age.ts";
-import { clusterIdOf, openBackup, sealBackup } from "../../backup/archive.ts";
+import { clusterIdOf, sealBackup, verifyCopy } from "../../backup/archive.ts";
 import type { BackupContent, BackupFacts } from "../../backup/model.ts";
 import { backupName, expired } from "../../backup/names.ts";
 import { tap } from "../../backup/stream.ts";
@@ -191,7 +191,7 @@ async function store(place: Place, { name, keep }: BackupPlan, sealed: SealedFil
   const put = await place.put(name, sealed);
   if (!put.ok) return put;
   const chunks = place.get(name, sealed.sizeBytes);
-  const judged = await openBackup({ name: "what was read back", chunks }, sealed.opener);
+  const judged = await verifyCopy({ name: "what was read back", chunks }, sealed.opener);
   if (!judged.ok) {
     if (!VERDICTS.includes(judged.error.code)) {
       return fail("backup-unread", "it was written, and can't be read back", { cause: judged.error });
