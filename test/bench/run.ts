@@ -1,5 +1,6 @@
 /** `bun run bench [NAME]…`: prints figures with machine and date. Nothing passes or fails here: docs/benchmarks.md. */
 import { availableParallelism, release } from "node:os";
+import { backup } from "./backup.ts";
 import { daemon } from "./daemon.ts";
 import { idle } from "./idle.ts";
 import type { Bench } from "./model.ts";
@@ -7,7 +8,7 @@ import { start } from "./start.ts";
 import { status } from "./status.ts";
 import { validate } from "./validate.ts";
 
-const BENCHES: readonly Bench[] = [idle, start, daemon, validate, status];
+const BENCHES: readonly Bench[] = [idle, start, daemon, validate, status, backup];
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`);
 

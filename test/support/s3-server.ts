@@ -59,6 +59,7 @@ export function startS3(keys?: KeyPair): S3Server {
   const server = Bun.serve({
     hostname: "127.0.0.1",
     port: 0,
+    maxRequestBodySize: 5 * 2 ** 30,
     ...(keys && { tls: { cert: keys.certificate, key: keys.privateKey } }),
     async fetch(request) {
       if (s3.fault === "hangs") await new Promise((gone) => request.signal.addEventListener("abort", gone));

@@ -1,0 +1,69 @@
+/** Runs one command, and records what it and the nodes' daemons use meanwhile. */
+import { statfsSync, writeFileSync } from "node:fs";
+import type { ContainerNode } from "../../container/harness/node.ts";
+import { childrenOf, readIfPresent } from "../../container/harness/process.ts";
+
+const SAMPLE_MS = 100;
+const TICK_MS = 10;
+const TMPFS = ["/run", "/tmp", "/dev/shm"];
+
+export interface Usage {
+  readonly peakBytes: number;
+  readonly cpuMs: number;
+}
+
+export interface Measured extends Usage {
+  readonly startedAtMs: number;
+  readonly wallMs: number;
+  /** One for each node. The peak includes how much the node's tmpfs grew. */
+  readonly daemons: readonly Usage[];
+}
+
+const peakOf = (pid: number): number =>
+  1024 * Number(/^VmHWM:\s+(\d+)/m.exec(readIfPresent(`/proc/${pid}/status`) ?? "")?.[1] ?? 0);
+
+function cpuMsOf(pid: number): number {
+  const fields = readIfPresent(`/proc/${pid}/stat`)?.split(") ")[1]?.split(" ") ?? [];
+  return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
+}
+
+function watchDaemon(node: ContainerNode): { readonly sample: () => void; readonly usage: () => Usage } {
+  const init = node.initPid() ?? 0;
+  const pid = childrenOf(init).find((each) => readIfPresent(`/proc/${each}/cmdline`)?.includes("corium\0serve"));
+  if (pid === undefined) throw new Error(`the daemon of ${node.name} is not running`);
+  const tmpfsBytes = (): number =>
+    TMPFS.map((path) => statfsSync(`/proc/${init}/root${path}`)).reduce(
+      (sum, { blocks, bfree, bsize }) => sum + (blocks - bfree) * bsize,
+      0,
+    );
+  // This resets VmHWM to the present resident set.
+  writeFileSync(`/proc/${pid}/clear_refs`, "5");
+  const [cpuBefore, tmpfsBefore] = [cpuMsOf(pid), tmpfsBytes()];
+  let grownBytes = 0;
+  return {
+    sample: () => void (grownBytes = Math.max(grownBytes, tmpfsBytes() - tmpfsBefore)),
+    usage: () => ({ peakBytes: peakOf(pid) + grownBytes, cpuMs: cpuMsOf(pid) - cpuBefore }),
+  };
+}
+
+export async function measure(
+  argv: readonly string[],
+  options: { readonly cwd: string; readonly env?: Readonly<Record<string, string>> },
+  nodes: readonly ContainerNode[] = [],
+): Promise<Measured> {
+  const daemons = nodes.map(watchDaemon);
+  const startedAtMs = Date.now();
+  const child = Bun.spawn([...argv], { ...options, stdin: "ignore", stdout: "ignore", stderr: "pipe" });
+  // The kernel's own maximum for a child includes this process, from which it was forked.
+  let peakBytes = 0;
+  const sampler = setInterval(() => {
+    peakBytes = Math.max(peakBytes, peakOf(child.pid));
+    for (const { sample } of daemons) sample();
+  }, SAMPLE_MS);
+  const [stderr, exitCode] = await Promise.all([child.stderr.text(), child.exited]);
+  clearInterval(sampler);
+  if (exitCode !== 0) throw new Error(`${argv.join(" ")}: exit status ${exitCode}\n${stderr}`);
+  const cpuMs = Number(child.resourceUsage()?.cpuTime.total) / 1000;
+  const wallMs = Date.now() - startedAtMs;
+  return { startedAtMs, wallMs, cpuMs, peakBytes, daemons: daemons.map(({ usage }) => usage()) };
+}
