@@ -140,6 +140,39 @@ describe("a node in service", () => {
     expect([host.text(DATASTORE), host.paths("/var/lib/k0s/restore-")]).toEqual(["as it was", []]);
   });
 
+  test("kills what k0s left running, but neither the pods' shims nor a process that reuses a pid", async () => {
+    const { host, api, ended } = await machine(SINGLE);
+    host.programs.set("kill", () => "");
+    host.put("/run/k0s/kine.pid", "41\n");
+    host.put("/proc/41/cgroup", "0::/system.slice/k0scontroller.service\n");
+    host.put("/run/k0s/kubelet.pid", "42\n");
+    host.put("/proc/42/cgroup", "0::/system.slice/ssh.service\n");
+    await askToRestore(api, await openedBackup());
+    expect((await ended()).phase).toBe("succeeded");
+    expect(host.calls.filter((call) => call.includes("kill"))).toEqual(["exec kill -KILL 41"]);
+  });
+
+  test("waits for the workload once the data is in place, and not after a rollback", async () => {
+    const { host, api, ended } = await machine(SINGLE);
+    const progress = async () => (await api.call("GET", "/v1/restore")).json["state"];
+    host.programs.set("sync", () => ({ exitCode: 1 }));
+    await askToRestore(api, await openedBackup());
+    expect([(await ended()).phase, await progress()]).toEqual(["rolled-back", "none"]);
+    canRestore(host);
+    await askToRestore(api, await openedBackup());
+    expect([(await ended()).phase, await progress()]).toEqual(["succeeded", "waiting"]);
+  });
+
+  test("the plan names the backup's add-ons and stacks that k0s will delete here", async () => {
+    const { host, api } = await machine(SINGLE);
+    host.put(`${MANIFESTS}/leaving/note.txt`, "an apply has emptied this stack");
+    const { answer } = await askToRestore(api, await openedBackup({ addons: ["db"] }), { isDry: true });
+    expect(answer.lost.slice(1)).toEqual([
+      expect.stringContaining("add-on db, with its volume claims"),
+      expect.stringContaining("the objects of stack leaving"),
+    ]);
+  });
+
   test("a dry run says what is lost, and that the document is another", async () => {
     const { api, snapshot } = await machine(SINGLE);
     const before = snapshot();
@@ -234,7 +267,11 @@ describe("a node in service", () => {
     await askToRestore(api, backup);
     expect((await ended()).phase).toBe("succeeded");
     const deleted = host.calls.flatMap((call) => /kubectl delete (\w+)\S* (\S+)/.exec(call)?.slice(1).join(" ") ?? []);
-    expect(deleted.join()).toBe("node n2,lease k0s-ctrl-n2,etcdmembers n2,node n3,lease k0s-ctrl-n3,etcdmembers n3");
+    expect(deleted).toEqual([
+      ...["n2", "n3"].flatMap((name) => [`node ${name}`, `lease k0s-ctrl-${name}`, `etcdmembers ${name}`]),
+      "lease k0s-endpoint-reconciler",
+      "lease k0s-worker-config-1.36",
+    ]);
   });
 
   test("what was cut off on a data disk is not looked at before that is mounted", async () => {
@@ -280,6 +317,27 @@ describe("a machine that waits for a document", () => {
     await askToRestore(api, await openedBackup({}, { document: SINGLE, k0s: WITH_STACKS }));
     expect(await firstBoot()).toBe(0);
     expect(host.paths(MANIFESTS).toSorted()).toEqual(OWN_MANIFESTS.map((name) => `${MANIFESTS}/${name}`));
+  });
+
+  test("the plan names the add-ons that a given document lacks, and another CNI is refused", async () => {
+    const { api, snapshot } = await machine();
+    const backup = await openedBackup({ addons: ["db"] }, { document: SINGLE });
+    const { answer } = await askToRestore(api, backup, { document: SINGLE, isDry: true });
+    expect(answer.lost).toContainEqual(expect.stringContaining("add-on db, with its volume claims"));
+    const before = snapshot();
+    expect((await askToRestore(api, backup, { document: `${SINGLE}network: { cni: calico }\n` })).json).toEqual({
+      reason: "restore-unfit",
+      error: expect.stringContaining("set network.cni to kuberouter"),
+    });
+    expect(snapshot()).toBe(before);
+  });
+
+  test("the plan lists the secrets that a controller needs to join again", async () => {
+    const { api } = await machine();
+    const registries =
+      "registries: [{ host: r.example, user: ann, passwordFrom: { file: /etc/corium/secrets/pull } }]\n";
+    const backup = await openedBackup(THREE, { document: `${JOINED}${registries}` });
+    expect((await askToRestore(api, backup, { isDry: true })).json).toMatchObject({ secrets: ["pull"] });
   });
 
   test("the backup's api.allowFrom locked out whoever restored it from another network", async () => {

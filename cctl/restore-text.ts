@@ -27,10 +27,12 @@ export function formatRestore(label: string, plan: RestoreAnswer, nowMs: number)
 }
 
 /** `node`: as the operator calls the restored one. Empty where there are no former controllers. */
-export function formatRejoining(node: string, { former, hostname, isJoinable, isOnDataDisk }: RestoreAnswer): string {
+export function formatRejoining(node: string, plan: RestoreAnswer): string {
+  const { former, hostname, isJoinable, isOnDataDisk, secrets = [] } = plan;
   if (former.length === 0) return "";
   const reset = (address: string): string =>
     [`  cctl reset ${address} --destroy-cluster`, ...(isOnDataDisk ? ["--wipe-disks"] : [])].join(" ");
+  const secretFlags = [...new Set(["join-token", ...secrets])].map((name) => `--secret ${name}=${name}`).join(" ");
   const disks = isOnDataDisk
     ? ["The old data is on a data disk, and --wipe-disks wipes ALL data disks of a node."]
     : [];
@@ -43,10 +45,11 @@ export function formatRejoining(node: string, { former, hostname, isJoinable, is
         ...(former.some(({ name }) => name === hostname)
           ? [`That of the former ${hostname} needs another node.name.`]
           : []),
+        ...secrets.map((name) => `The file ${name} must hold the secret ${name}, as on the other controllers.`),
         `  cctl join-token ${node} --role controller --expiry 24h --output-file join-token`,
         ...former.flatMap(({ name, address }) => [
           reset(address),
-          `  cctl enroll ${address} --config ${name}.yaml --secret join-token=join-token`,
+          `  cctl enroll ${address} --config ${name}.yaml ${secretFlags}`,
         ]),
       ]
     : [

@@ -1,6 +1,6 @@
 /** `cctl restore` against a scripted node. */
 import { afterEach, expect, test } from "bun:test";
-import type { RestoreAnswer } from "../contract/restore.ts";
+import type { RestoreAnswer, RestoreProgress } from "../contract/restore.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
 import { sealSample, operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "../test/support/sample-backup.ts";
@@ -24,16 +24,18 @@ const PLAN: RestoreAnswer = {
   isOnDataDisk: false,
 };
 
-async function operator(plan: RestoreAnswer | Scripted = PLAN, phase = "succeeded") {
+async function operator(plan: RestoreAnswer | Scripted = PLAN, phase = "succeeded", progress: RestoreProgress[] = []) {
   const { key, recipient } = await operatorKey();
   const sealed = await sealSample(SAMPLE_FACTS, SAMPLE_CONTENT, [recipient]);
   if (!sealed.ok) throw new Error(sealed.error.message);
   const earlier = { id: "op0", kind: "bootstrap", phase: "failed", steps: [] };
   const operation = { id: "op1", kind: "bootstrap", phase, steps: [], failureReason: "kine fails" };
-  const begun = () => peer.requests.filter(({ path }) => path === "/v1/restore");
-  const answer = ({ path }: Received): Scripted => {
+  const begun = () => peer.requests.filter(({ method, path }) => method === "POST" && path === "/v1/restore");
+  const answer = ({ method, path }: Received): Scripted => {
     if (!("onto" in plan)) return path.includes("dryRun") ? plan : {};
     if (path.includes("dryRun")) return { body: plan };
+    if (path === "/v1/restore" && method === "GET")
+      return { body: progress.length > 1 ? progress.shift() : progress[0] };
     if (path === "/v1/restore") return { body: { ...plan, ...(plan.onto === "in-service" && { operation: "op1" }) } };
     if (path === "/v1/operations")
       return { body: { operations: begun().length > 0 ? [earlier, operation] : [earlier] } };
@@ -75,6 +77,42 @@ Each one's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-t
   expect(ran.err).toStartWith(`take cluster shop back to ${AT}? [y/N] y`);
   expect([ran.status, begun().length]).toEqual([0, 1]);
   expect(peer.requests.map(({ body }) => body).join()).not.toContain("AGE-SECRET-KEY");
+});
+
+const CHECKING: RestoreAnswer = { ...PLAN, secrets: ["vrrp"], workloadTimeoutSeconds: 600 };
+const WAITING: RestoreProgress = {
+  state: "waiting",
+  missing: ["Node w1: its kubelet has not reported"],
+  hints: ["cctl restart 192.0.2.21 k0sworker"],
+};
+
+test("it ends only when the workload runs, and the printed commands pass the document's secrets", async () => {
+  const progress: RestoreProgress[] = [WAITING, WAITING, { state: "finished", missing: [], hints: [] }];
+  const { peer, restore } = await operator(CHECKING, "succeeded", progress);
+  const ran = await restore(["--yes"]);
+  expect(ran.out).toContain("--config n2.yaml --secret join-token=join-token --secret vrrp=vrrp\n");
+  expect(ran.out).toEndWith(
+    "waiting up to 10m0s for the Nodes and pods of the backup\nfinished: the workload is running\n",
+  );
+  expect([
+    ran.status,
+    peer.requests.filter(({ method, path }) => method === "GET" && path === "/v1/restore").length,
+  ]).toEqual([0, 3]);
+});
+
+test("after the timeout it fails, and prints what is missing and the commands for it", async () => {
+  const { restore } = await operator(CHECKING, "succeeded", [WAITING]);
+  const ran = await restore(["--yes", "--timeout", "5s"]);
+  expect(ran.status).toBe(1);
+  expect(ran.err).toMatch(/not running after 5s[^]*Node w1: its kubelet[^]*cctl restart 192\.0\.2\.21 k0sworker/);
+});
+
+test("an invalid timeout is refused before the node is contacted", async () => {
+  const { peer, restore } = await operator(CHECKING);
+  expect([(await restore(["--yes", "--timeout", "10"])).err, peer.requests]).toEqual([
+    expect.stringContaining("--timeout expects"),
+    [],
+  ]);
 });
 
 test("a no, nobody there and a dry run restore nothing", async () => {

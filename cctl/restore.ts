@@ -1,8 +1,9 @@
-/** `cctl restore`: opens a backup here, says what it costs, asks, and follows until the restored cluster answers. */
+/** `cctl restore`: opens a backup here, says what it costs, asks, and follows until the restored workload runs. */
 import { createHash } from "node:crypto";
 import { decrypt } from "../backup/age.ts";
 import { openBackup, withFileName } from "../backup/archive.ts";
 import { rechunk } from "../backup/stream.ts";
+import { parseDuration } from "../config/duration.ts";
 import type { RestoreAnswer, RestoreBody } from "../contract/restore.ts";
 import { type AppError, fail } from "../kit/app-error.ts";
 import { type ByteStream, streamFailure } from "../kit/byte-stream.ts";
@@ -15,8 +16,9 @@ import { type Client, clientFor } from "./client.ts";
 import { type CctlCommand, type Context, exitStatus } from "./context.ts";
 import { readDocument } from "./document-file.ts";
 import { followOperation, listOperations, retryEveryMs } from "./follow.ts";
-import { jsonPrintable } from "./printable.ts";
+import { duration, jsonPrintable } from "./printable.ts";
 import { formatRejoining, formatRestore } from "./restore-text.ts";
+import { waitForWorkload } from "./restore-wait.ts";
 
 const PIECE_BYTES = 4 * 1024 * 1024;
 /** From the document to the first word of a first boot, on a slow machine. */
@@ -29,6 +31,7 @@ export const restoreCommand: CctlCommand = {
   flags: [
     { name: "config", value: "FILE", help: "for a machine that waits: its document, instead of the backup's" },
     { name: "key", value: "FILE", help: "the age key that opens it; default: the store's" },
+    { name: "timeout", value: "DURATION", help: "how long to wait for the workload to run again; default 10m" },
     { name: "dry-run", help: "show what would be lost, and what has to be switched off" },
   ],
   run: restore,
@@ -36,6 +39,11 @@ export const restoreCommand: CctlCommand = {
 
 async function restore(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
   const [node = "", file = ""] = positionals;
+  const timeout = flags.get("timeout");
+  const timeoutMs = timeout === undefined ? undefined : parseDuration(timeout);
+  if (timeout !== undefined && timeoutMs === undefined) {
+    return fail("usage", `--timeout expects a duration such as 90s or 15m, got ${JSON.stringify(timeout)}`);
+  }
   const plain = await open(context, file, flags.get("key"));
   if (!plain.ok) return plain;
   const config = flags.get("config");
@@ -75,6 +83,13 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
   const followed = id.ok ? await followOperation(context, client.value, id.value) : id;
   if (!followed.ok) return followed;
   if (isText) context.io.out(`restored: the cluster answers\n${formatRejoining(node, answer)}`);
+  // A node with an earlier release does not check the workload.
+  if (answer.workloadTimeoutSeconds === undefined) return ok(exitStatus.done);
+  const waitMs = timeoutMs ?? answer.workloadTimeoutSeconds * 1000;
+  if (isText) context.io.out(`waiting up to ${duration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
+  const running = await waitForWorkload(context, client.value, waitMs);
+  if (!running.ok) return running;
+  if (isText) context.io.out("finished: the workload is running\n");
   return ok(exitStatus.done);
 }
 

@@ -7,7 +7,7 @@
 import type { Operation } from "../state/model.ts";
 import type { BackupBegun, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
 import type { ImagesAnswer, PushAnswer } from "./images.ts";
-import type { GreetingAnswer, OverruleAnswer, RestoreAnswer, UploadAnswer } from "./restore.ts";
+import type { GreetingAnswer, OverruleAnswer, RestoreAnswer, RestoreProgress, UploadAnswer } from "./restore.ts";
 import type { RevokeAnswer, RevokedAnswer } from "./revocation.ts";
 import type { OfferAnswer, PartAnswer, UpgradeAnswer, UpgradeBegun } from "./upgrade.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "./upgrade-cluster.ts";
@@ -100,6 +100,7 @@ export interface Answers {
   getBackup: { bytes: string };
   uploadRestore: { 200: UploadAnswer };
   restore: { 200: RestoreAnswer; 202: RestoreAnswer };
+  getRestore: { 200: RestoreProgress };
   overruleRestore: { 202: OverruleAnswer };
   greet: { 200: GreetingAnswer };
 

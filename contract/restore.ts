@@ -34,6 +34,10 @@ export interface RestoreAnswer {
   readonly isJoinable: boolean;
   /** Whether a reset leaves etcd's data on the former controllers, unless it wipes their disks. */
   readonly isOnDataDisk: boolean;
+  /** The names of the secrets that the document reads from files, which a controller that joins again needs too. */
+  readonly secrets?: readonly string[];
+  /** How long the workload has to run again once the data is in place; `GET /v1/restore` reports on it. */
+  readonly workloadTimeoutSeconds?: number;
   readonly operation?: string;
 }
 
@@ -42,3 +46,13 @@ export type OverruleAnswer = { readonly starting: true };
 
 /** `POST /v1/restore/greeting`: sealed as the greeting was. */
 export type GreetingAnswer = { readonly text: string; readonly mac: string };
+
+/** `GET /v1/restore`: whether the workload runs again after the last restore. */
+export interface RestoreProgress {
+  /** `none`: no restore has put its data in place here. `overdue`: still waiting after the stated time. */
+  readonly state: "none" | "waiting" | "overdue" | "finished";
+  /** The Nodes and workloads that do not run, each with the reason. */
+  readonly missing: readonly string[];
+  /** Commands that bring back the workers among them. */
+  readonly hints: readonly string[];
+}

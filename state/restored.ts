@@ -12,6 +12,19 @@ export interface Restored {
   readonly former: readonly { readonly name: string; readonly address: string }[];
   /** Only at a first boot, which goes on from the backup's data instead of founding a cluster. */
   readonly firstBoot?: { readonly isUnpacked: boolean; readonly handedOver?: HandoverDone };
+  /** Absent from the record of an earlier release, which did not wait for the workload. */
+  readonly workload?: AwaitedWorkload;
+}
+
+export interface AwaitedWorkload {
+  /** When the restore began. Statuses from before this time are the backup's. */
+  readonly sinceMs: number;
+  /** The Nodes and workloads that were down already when the backup was made. */
+  readonly notRunning: readonly string[];
+  readonly state: "waiting" | "overdue" | "finished";
+  /** What the last check found; see `RestoreProgress`. */
+  readonly missing?: readonly string[];
+  readonly hints?: readonly string[];
 }
 
 export function readRestored(meta: Pick<Meta, "get">): Restored | undefined {
@@ -39,8 +52,8 @@ export function readDates(meta: Pick<Meta, "get">): Dates | undefined {
 
 /** After `recordRestored`. Whatever the clock says, a restore is later than its backup and than the data that it replaces. */
 export function dateRestore(meta: Pick<Meta, "get" | "set">, nowMs: number): void {
-  const backupAtMs = readRestored(meta)?.backupAtMs ?? 0;
-  const atMs = Math.max(nowMs, backupAtMs + 1, (readDates(meta)?.sinceMs ?? 0) + 1);
+  const { backupAtMs = 0, workload } = readRestored(meta) ?? {};
+  const atMs = Math.max(nowMs, workload?.sinceMs ?? 0, backupAtMs + 1, (readDates(meta)?.sinceMs ?? 0) + 1);
   meta.set("data-dates", JSON.stringify({ sinceMs: atMs, restore: { atMs, backupAtMs } } satisfies Dates));
 }
 

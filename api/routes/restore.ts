@@ -11,6 +11,7 @@ import { stageRestore } from "../../supervisor/restore/before-first-boot.ts";
 import { beginRestore } from "../../supervisor/restore/in-service.ts";
 import { planRestore } from "../../supervisor/restore/look.ts";
 import { describeRestore } from "../../supervisor/restore/plan.ts";
+import { readProgress } from "../../supervisor/restore/progress.ts";
 import { acceptDocument } from "../accept-document.ts";
 import { bodyRefusal } from "../body.ts";
 import { oneAtATime } from "../one-at-a-time.ts";
@@ -46,6 +47,14 @@ export const RESTORE_ROUTES: readonly Route[] = [
     ],
     bytes: "at most 8 MiB of the tar archive that is in a backup's age file",
     run: receive,
+  },
+  {
+    id: "getRestore",
+    method: "GET",
+    path: "/v1/restore",
+    role: "readonly",
+    summary: "whether the workload runs again after the last restore, and what is still missing",
+    run: async ({ services }): Promise<Reply<"getRestore">> => json(200, readProgress(services.state.meta)),
   },
   withBody({
     id: "restore",

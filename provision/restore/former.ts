@@ -1,7 +1,7 @@
 /** The other controllers of the cluster that a backup is of: whether they still answer, and what they left in its data. */
 import type { FormerController } from "../../contract/restore.ts";
 import { callK0s } from "../../k0s/call.ts";
-import { failureOf } from "../../k0s/service/control.ts";
+import { failureOf, readVersion } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
@@ -35,6 +35,17 @@ export function refuseAnswering(answering: readonly FormerController[]): Result<
 }
 
 /**
+ * The leases of k0s's leader. In restored data their holder is gone, and until they expire a minute later nobody applies
+ * manifests or publishes this controller's address to the workers' load balancers.
+ */
+async function leaderLeases(host: Host): Promise<readonly (readonly string[])[]> {
+  const version = await readVersion(host);
+  const minor = version.ok ? /\d+\.\d+/.exec(version.value)?.[0] : undefined;
+  const names = ["k0s-endpoint-reconciler", ...(minor === undefined ? [] : [`k0s-worker-config-${minor}`])];
+  return names.map((name) => ["lease", name, "-n", "kube-node-lease"]);
+}
+
+/**
  * Deletes their Nodes, leases and member objects, which would keep them from joining anew. `own` is this node's name, which
  * may have been one of theirs. Gives what could not be deleted, each with its cure: a restore is not undone for that.
  */
@@ -54,7 +65,8 @@ export async function forgetFormer(
       : []),
   ];
   const left: string[] = [];
-  for (const object of names.flatMap(kinds)) {
+  const leases = datastore === "etcd" ? await leaderLeases(host) : [];
+  for (const object of [...names.flatMap(kinds), ...leases]) {
     const ran = await callK0s(host, ["kubectl", "delete", ...object, "--ignore-not-found", "--wait=false"]);
     if (ran.exitCode === 0) continue;
     left.push(`the former cluster left an object (${failureOf(ran)}); kubectl delete ${object.join(" ")}`);

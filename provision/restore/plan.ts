@@ -36,7 +36,9 @@ export function aroundK0s<S>(
   restored?: Restored,
 ): readonly (S | RestoreStep)[] {
   if (restored === undefined) return k0s;
-  const stacks = document.manifests.map(({ name }) => name);
+  const stacks = document.manifests
+    .map(({ name }) => name)
+    .filter((name) => name !== restored.firstBoot?.handedOver?.stack);
   return [{ kind: UNPACK.id, ...UNPACK, restored, stacks }, ...k0s, { kind: TIDY.id, ...TIDY, restored, hostname }];
 }
 

@@ -42,6 +42,15 @@ export async function listEmptyStacks(files: Files): Promise<Result<readonly str
   return ok(empty);
 }
 
+/** Lists the stack directories on this node that are neither k0s's own nor among `known`. */
+export async function listStrayStacks(
+  files: Files,
+  known: readonly string[],
+): Promise<Result<readonly string[], AppError>> {
+  const names = await listNames(files, K0S_MANIFESTS);
+  return names.ok ? ok(names.value.filter((name) => !known.includes(name) && !K0S_STACKS.includes(name))) : names;
+}
+
 /** Removes the stacks that an earlier installation left on a data disk. k0s must be stopped, or it deletes their objects. */
 export async function removeStacksExcept(files: Files, kept: readonly string[]): Promise<Result<void, AppError>> {
   const names = await listNames(files, K0S_MANIFESTS);

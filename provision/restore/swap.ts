@@ -21,6 +21,7 @@ import { REPLACED } from "./plan.ts";
 
 export const UNIT = "k0scontroller";
 
+const K0S_RUN = "/run/k0s";
 const MOVING = `${K0S_DATA}/restore-moving`;
 const OLD = `${K0S_DATA}/restore-old`;
 const SPENT = `${K0S_DATA}/restore-spent`;
@@ -68,20 +69,44 @@ export const isCommitted = ({ host }: Swap): Promise<Result<boolean, AppError>> 
 /** k0s has ended when this returns, and does not start until the data is whole again. */
 async function hold({ host, paths }: Swap): Done {
   const held = await host.files.write(holdPath(paths), "", { mode: 0o644 });
-  return held.ok ? stop(host) : held;
+  return held.ok ? stop(host, killOrphans) : held;
 }
 
-/** Nothing of k0s runs when this returns. */
-export async function stop(host: Host): Done {
-  const before = await host.systemd.status(service(UNIT));
-  if (!before.ok || before.value.loadState === "not-found") return before.ok ? ok(undefined) : before;
-  const stopped = await host.systemd.stop(service(UNIT));
-  if (!stopped.ok) return stopped;
-  // A k0s that had to be killed leaves etcd running, with the old files open. Without a process left systemctl says no.
+/** Kills every process in k0s's unit. The shims of containerd are among them, so the pods end too. */
+async function killUnit(host: Host): Done {
+  // Without a process left systemctl says no.
   await host.exec({
     argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", service(UNIT)],
     timeoutMs: 30_000,
   });
+  return ok(undefined);
+}
+
+/** Kills the programs that k0s started itself, which it lists in pid files, and leaves the pods running. */
+async function killOrphans(host: Host): Done {
+  const names = await host.files.list(K0S_RUN);
+  if (!names.ok) return names.error.code === "ENOENT" ? ok(undefined) : names;
+  for (const name of names.value.filter((each) => each.endsWith(".pid"))) {
+    const text = await host.files.readText(`${K0S_RUN}/${name}`);
+    const pid = text.ok ? /^\d+/.exec(text.value)?.[0] : undefined;
+    if (pid === undefined) continue;
+    // The number in a stale file may be another process's by now.
+    const cgroup = await host.files.readText(`/proc/${pid}/cgroup`);
+    if (!cgroup.ok || !cgroup.value.includes(`/${service(UNIT)}`)) continue;
+    await host.exec({ argv: ["kill", "-KILL", pid], timeoutMs: 30_000 });
+  }
+  return ok(undefined);
+}
+
+/** Nothing of k0s runs when this returns. */
+export async function stop(host: Host, killRest = killUnit): Done {
+  const before = await host.systemd.status(service(UNIT));
+  if (!before.ok || before.value.loadState === "not-found") return before.ok ? ok(undefined) : before;
+  const stopped = await host.systemd.stop(service(UNIT));
+  if (!stopped.ok) return stopped;
+  // A k0s that had to be killed leaves etcd running, with the old files open.
+  const killed = await killRest(host);
+  if (!killed.ok) return killed;
   const after = await host.systemd.status(service(UNIT));
   if (!after.ok) return after;
   return isUp(after.value) ? fail("not-stopped", `${UNIT} was told to stop and still runs`) : ok(undefined);

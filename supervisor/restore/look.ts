@@ -3,6 +3,8 @@ import { isIP } from "node:net";
 import { clusterIdOf, withFileName } from "../../backup/archive.ts";
 import type { Backup, Manifest } from "../../backup/model.ts";
 import { collect } from "../../backup/stream.ts";
+import type { Document } from "../../config/document.ts";
+import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import { secretFields } from "../../config/secrets.ts";
 import { withoutJoin } from "../../config/without-join.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
@@ -21,6 +23,8 @@ import { isSameAddress } from "../../provision/addresses.ts";
 import { readNetwork } from "../../provision/gather.ts";
 import { whoAnswers } from "../../provision/restore/former.ts";
 import { isOnDataDisk, lintRestore } from "../../provision/restore/plan.ts";
+import { lintCni, listRemovals } from "../../provision/restore/removals.ts";
+import { listStrayStacks } from "../../provision/restore/stacks.ts";
 import { handoverInImage } from "../../state/image.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { Baseline } from "../../state/model.ts";
@@ -66,11 +70,13 @@ export async function planRestore(
   return ok({ ...looked.value, backup: { ...backup, k0s }, answering: await whoAnswers(host, looked.value.restored) });
 }
 
-async function lookInService(ports: RestorePorts, { manifest }: Backup, baseline: Baseline): Looked {
+async function lookInService(ports: RestorePorts, backup: Backup, baseline: Baseline): Looked {
   const { host, state } = ports;
+  const { manifest } = backup;
   const document = documentReader(state)()?.document;
   if (document === undefined) return fail("state", "the recorded document of this node can't be read by this release");
-  const findings = lintRestore(document, manifest);
+  const before = documentOf(backup);
+  const findings = [...lintRestore(document, manifest), ...lintCni(before, document)];
   if (hasErrors(findings)) return refusedBy(findings, "restore it onto another machine");
   const mounted = await refuseUnmounted(host, document);
   if (!mounted.ok) return mounted;
@@ -90,8 +96,20 @@ async function lookInService(ports: RestorePorts, { manifest }: Backup, baseline
   const present = members.ok ? members.value.map(({ name, url }) => ({ name, address: peerAddressOf(url) })) : [];
   const former = await formerOf(host, manifest, baseline, [...present, ...(readRestored(state.meta)?.former ?? [])]);
   if (!former.ok) return former;
+  const strayStacks = await listStrayStacks(
+    host.files,
+    document.manifests.map(({ name }) => name),
+  );
+  if (!strayStacks.ok) return strayStacks;
   return ok({
-    restored: { ...recordOf(manifest), former: former.value },
+    removals: listRemovals({
+      before,
+      after: document,
+      addons: manifest.addons ?? [],
+      handedOver: state.handover.done()?.stack,
+      strayStacks: strayStacks.value,
+    }),
+    restored: { ...recordOf(host, manifest), former: former.value },
     hostname: baseline.hostname,
     text: baseline.document.text,
     document,
@@ -100,21 +118,20 @@ async function lookInService(ports: RestorePorts, { manifest }: Backup, baseline
   });
 }
 
-async function lookBeforeFirstBoot(
-  ports: RestorePorts,
-  { manifest, database }: Backup,
-  uploaded: Uploaded,
-  given: string,
-): Looked {
+async function lookBeforeFirstBoot(ports: RestorePorts, backup: Backup, uploaded: Uploaded, given: string): Looked {
+  const { manifest, database } = backup;
   const text = withoutJoin(given);
   const hint = "give it another document with --config";
   const { document, findings } = ports.parse(text, ports.host.clock.nowMs());
   if (document === undefined || hasErrors(findings)) return refusedBy(findings, hint);
+  const before = documentOf(backup);
+  const otherCni = lintCni(before, document);
+  if (hasErrors(otherCni)) return refusedBy(otherCni, hint);
   const image = await collect(uploaded.read(database)).then(ok, streamFailure);
   const handedOver = image.ok ? handoverInImage(image.value) : image;
   if (!handedOver.ok) return handedOver;
   const firstBoot = { isUnpacked: false, ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }) };
-  const restored = { ...recordOf(manifest), former: [], firstBoot };
+  const restored = { ...recordOf(ports.host, manifest), former: [], firstBoot };
   const planned = await inspectAndPlan(ports, document, sha256Of(text), secretFields(document), {
     isDry: true,
     restored,
@@ -126,6 +143,13 @@ async function lookBeforeFirstBoot(
   const former = await formerOf(ports.host, manifest, { machineId, addresses: plan.addresses });
   if (!former.ok) return former;
   return ok({
+    removals: listRemovals({
+      before,
+      after: document,
+      addons: manifest.addons ?? [],
+      handedOver: handedOver.value?.stack,
+      strayStacks: [],
+    }),
     restored: { ...restored, former: former.value },
     hostname: plan.rendered.hostname,
     text,
@@ -135,10 +159,17 @@ async function lookBeforeFirstBoot(
   });
 }
 
-const recordOf = ({ datastore, controllers, at }: Manifest): Omit<Restored, "former"> => ({
+const documentOf = ({ document }: Backup): Document | undefined =>
+  parseDocument(document, { nowMs: ANY_TIME }).document;
+
+const recordOf = (
+  { clock }: Host,
+  { datastore, controllers, at, notRunning = [] }: Manifest,
+): Omit<Restored, "former"> => ({
   datastore,
   backupAtMs: Date.parse(at),
   controllers: controllers.map(({ name }) => name),
+  workload: { sinceMs: Math.max(clock.nowMs(), Date.parse(at)), notRunning, state: "waiting" },
 });
 
 /** Those of the backup and `more`, each once. This machine is none of them, by whichever address it has or had. */

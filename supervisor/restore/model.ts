@@ -8,6 +8,7 @@ import type { Paths } from "../../kit/paths.ts";
 import type { Host, LargeFiles } from "../../kit/ports.ts";
 import type { Result } from "../../kit/result.ts";
 import type { Staged } from "../../provision/restore/staged.ts";
+import type { Removals } from "../../provision/restore/removals.ts";
 import type { State } from "../../state/open.ts";
 import type { Restored } from "../../state/restored.ts";
 import type { Upload } from "./upload.ts";
@@ -45,4 +46,6 @@ export interface PlannedRestore {
   /** The Nodes of the cluster as it is now, where that can be asked. */
   readonly nodes: readonly string[];
   readonly findings: readonly Finding[];
+  /** What k0s will delete because `document` is not the backup's. */
+  readonly removals: Removals;
 }

@@ -1,17 +1,20 @@
 /** What a restore will do, in words. Pure. */
+import { secretFilesOf } from "../../config/secret-files.ts";
 import type { RestoreAnswer } from "../../contract/restore.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { formatFinding } from "../../kit/finding.ts";
 import { isOnDataDisk } from "../../provision/restore/plan.ts";
 import type { PlannedRestore } from "./model.ts";
+import { WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
 export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
-  const { backup, restored, hostname, document, answering, findings } = planned;
+  const { backup, restored, hostname, document, answering, findings, removals } = planned;
   const { manifest } = backup;
   const isInService = restored.firstBoot === undefined;
   const isSameDocument = planned.text === backup.document;
   const known = [...(manifest.nodes ?? planned.nodes), hostname, ...restored.former.map(({ name }) => name)];
   const later = planned.nodes.filter((node) => !known.some((name) => name.toLowerCase() === node));
+  const deleted = restored.controllers.filter((name) => name.toLowerCase() !== hostname.toLowerCase());
   const when = (isSo: boolean, line: string): readonly string[] => (isSo ? [line] : []);
   return {
     onto: isInService ? "in-service" : "first-boot",
@@ -19,23 +22,33 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
     backup: { at: manifest.at, hostname: manifest.hostname, cluster: manifest.cluster.name },
     lost: [
       `every change to the cluster's objects since ${manifest.at}: what was made since is gone, what was deleted is back`,
+      ...removals.lost,
       ...when(
         later.length > 0,
         `the Nodes that joined since, until \`cctl restart WORKER k0sworker\`: ${later.join(", ")}`,
       ),
-      ...when(!isInService, `whatever datastore and certificates k0s has left in ${K0S_DATA} or on a disk for it`),
+      ...when(
+        deleted.length > 0,
+        `the Nodes of the former controllers, and their pods, which Kubernetes replaces if they have an owner: ${deleted.join(", ")}`,
+      ),
+      ...when(
+        !isInService,
+        `whatever datastore, certificates and manifests k0s has left in ${K0S_DATA} or on a disk for it`,
+      ),
     ],
     kept: isInService
       ? [
           "the node's document, secrets, claim and disks",
           "the files in volumes, as they are now: they are in no backup",
+          "running pods that are in the backup too; the others are stopped",
         ]
       : ["the machine's own claim, fingerprint and record of its disks"],
     warnings: [
       ...when(
         isInService && !isSameDocument,
-        "the node's document is not the backup's: its add-ons and manifests are applied to the restored cluster, and those that it lacks are removed",
+        "the node's document is not the backup's: its add-ons and manifests are applied to the restored cluster",
       ),
+      ...removals.warnings,
       ...when(!isInService, "the files in volumes, and image bundles, are in no backup"),
       ...when(
         !isInService && hostname !== manifest.hostname,
@@ -58,5 +71,7 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
     former: restored.former.map((each) => ({ ...each, isAnswering: answering.includes(each) })),
     isJoinable: restored.datastore === "etcd" && document.role !== "single",
     isOnDataDisk: isOnDataDisk(document),
+    secrets: secretFilesOf(document, (field) => !field.startsWith("join.")).map(({ name }) => name),
+    workloadTimeoutSeconds: WORKLOAD_TIMEOUT_MS / 1000,
   };
 }

@@ -11,6 +11,7 @@ import { addonWatcher } from "./addon-watch.ts";
 import { addressWatcher } from "./address-watch.ts";
 import { arrayDuty } from "./array-duty.ts";
 import { balancerWatcher } from "./balancer-watch.ts";
+import { balancerReachWatcher } from "./balancer-reach-watch.ts";
 import { certificateWatcher } from "./certificate-watch.ts";
 import { type HandoverWatch, handoverWatcher } from "./cni-handover.ts";
 import { type ConfigWatch, configWatcher } from "./config-watch.ts";
@@ -25,6 +26,7 @@ import { moveWatcher } from "./move-watch.ts";
 import { overlayWatcher } from "./overlay-watch.ts";
 import { peersWatcher } from "./peers-watch.ts";
 import { pruneWatcher } from "./prune-watch.ts";
+import { restoreWatcher } from "./restore-watch.ts";
 import { standDownWatcher } from "./stand-down-watch.ts";
 import { turnWatcher } from "./turn-watch.ts";
 import { vipWatcher } from "./vip-watch.ts";
@@ -61,6 +63,7 @@ export function daemonWatches(daemon: Daemon) {
     pollMs: CONFIG_POLL_MS,
   });
   const arrays = arrayDuty({ ...daemon, ...ports("arrays.json") });
+  const balancerReach = balancerReachWatcher({ ...ports("balancer-reach.json"), node });
   const onOwnBoard = {
     overlays: overlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: vipWatcher({ ...ports("vip.json"), document: serving }),
@@ -82,6 +85,8 @@ export function daemonWatches(daemon: Daemon) {
     standDown: standDownWatcher({ host, paths, state, say, document: serving }),
     turns: turnWatcher({ host, say, mayHaveWorkers: () => isController() && serving()?.role !== "single" }),
     balancer: balancerWatcher({ ...ports("balancer.json"), node }),
+    balancerReach,
+    restore: restoreWatcher({ host, state, say, node, isBalancerDown: balancerReach.isDown }),
     manifests: manifestWatcher({ ...ports("manifests.json"), stateDir: paths.stateDir, stacks }),
   };
 
@@ -90,7 +95,7 @@ export function daemonWatches(daemon: Daemon) {
     arrays,
     troubles: () => Object.values(onOwnBoard).flatMap((each) => ("troubles" in each ? each.troubles() : [])),
     /** An operation is over: something may have changed. */
-    wake: (): void => [config, onOwnBoard.addons, onOwnBoard.etcd].forEach((each) => each.wake()),
+    wake: (): void => [config, onOwnBoard.addons, onOwnBoard.etcd, onOwnBoard.restore].forEach((each) => each.wake()),
     /** Runs those that belong here, until the signal. */
     async watch(
       where: Readonly<Record<"hasState" | "isNode" | "isOwnBoard", boolean>>,

@@ -40,7 +40,10 @@ test.each(['["a', "null", "{}", "7"])(
 );
 
 test.each([
-  [{}, "addons addresses arrays balancer config-state etcd former half-members manifests membership overlays vip"],
+  [
+    {},
+    "addons addresses arrays balancer balancer-reach config-state etcd former half-members manifests membership overlays vip",
+  ],
   [{ isOwnBoard: false }, "arrays config-state"],
   [{ isNode: false }, "config-state"],
   [{ hasState: false }, ""],

@@ -1,0 +1,184 @@
+/**
+ * Determines which Nodes and workloads of a cluster do not run. Pure. Restored data carries the statuses of the moment of its
+ * backup, so a status counts only if its kubelet has reported since, and replicas are counted from the pods themselves.
+ */
+import { getAt } from "../../config/path.ts";
+
+/** The little that is kept of one Kubernetes object while a large cluster is listed. */
+interface Summary {
+  /** `KIND [NAMESPACE/]NAME` */
+  readonly id: string;
+  readonly createdAtMs: number;
+  /** The `id` of its controlling owner. */
+  readonly owner: string | undefined;
+}
+
+export interface NodeSummary extends Summary {
+  readonly name: string;
+  readonly address: string | undefined;
+  readonly isReady: boolean;
+  readonly heartbeatMs: number;
+}
+
+export interface PodSummary extends Summary {
+  readonly node: string | undefined;
+  /** A pod that has ended, is being deleted or belongs to a Job is not expected to run. */
+  readonly isExpected: boolean;
+  readonly isReady: boolean;
+  /** When its newest container started. */
+  readonly startedAtMs: number;
+  readonly reason: string;
+}
+
+/** A ReplicaSet, StatefulSet or DaemonSet. */
+export interface SetSummary extends Summary {
+  readonly replicas: number;
+}
+
+export interface ClusterSnapshot {
+  readonly nodes: readonly NodeSummary[];
+  /** When each Node's lease was renewed, by name. */
+  readonly leases: ReadonlyMap<string, number>;
+  readonly pods: readonly PodSummary[];
+  readonly sets: readonly SetSummary[];
+}
+
+export interface Expectation {
+  /** A kubelet that has not reported after this time counts as down. */
+  readonly sinceMs: number;
+  /** Objects created after this time are ignored. */
+  readonly untilMs: number;
+  /** The `recordOf` of what was missing before. Those are not waited for, or only until one of their pods is ready. */
+  readonly ignored: readonly string[];
+  /** A Node that must exist. On a new machine its containers must also have started after `sinceMs`. */
+  readonly ownNode?: { readonly name: string; readonly isNewMachine: boolean } | undefined;
+}
+
+export interface Missing {
+  readonly id: string;
+  readonly reason: string;
+  /** Set for a workload that has some of its pods ready. */
+  readonly isPartial?: boolean;
+  /** Set for a Node whose kubelet has not reported. */
+  readonly silentNode?: Pick<NodeSummary, "name" | "address">;
+}
+
+/** Names what is missing for `Expectation.ignored`. Backups store this text. */
+export const recordOf = ({ id, isPartial }: Missing): string => (isPartial === true ? `${id} (partly)` : id);
+
+function textAt(object: unknown, ...path: readonly string[]): string | undefined {
+  const value = getAt(object, path);
+  return typeof value === "string" ? value : undefined;
+}
+
+function listAt(object: unknown, ...path: readonly string[]): readonly unknown[] {
+  const value = getAt(object, path);
+  return Array.isArray(value) ? value : [];
+}
+
+const timeAt = (object: unknown, ...path: readonly string[]): number => Date.parse(textAt(object, ...path) ?? "") || 0;
+
+const conditionOf = (object: unknown, type: string): unknown =>
+  listAt(object, "status", "conditions").find((condition) => textAt(condition, "type") === type);
+
+function summarize(kind: string, object: unknown): Summary {
+  const namespace = textAt(object, "metadata", "namespace");
+  const idOf = (ofKind = "", name = ""): string => `${ofKind} ${namespace === undefined ? "" : `${namespace}/`}${name}`;
+  const owner = listAt(object, "metadata", "ownerReferences").find((each) => getAt(each, ["controller"]) === true);
+  return {
+    id: idOf(kind, textAt(object, "metadata", "name")),
+    createdAtMs: timeAt(object, "metadata", "creationTimestamp"),
+    owner: owner === undefined ? undefined : idOf(textAt(owner, "kind"), textAt(owner, "name")),
+  };
+}
+
+export function summarizeNode(node: unknown): NodeSummary {
+  const ready = conditionOf(node, "Ready");
+  const internal = listAt(node, "status", "addresses").find((each) => textAt(each, "type") === "InternalIP");
+  return {
+    ...summarize("Node", node),
+    name: textAt(node, "metadata", "name") ?? "",
+    address: textAt(internal, "address"),
+    isReady: textAt(ready, "status") === "True",
+    heartbeatMs: timeAt(ready, "lastHeartbeatTime"),
+  };
+}
+
+export const summarizeLease = (lease: unknown): readonly [name: string, renewedMs: number] => [
+  textAt(lease, "metadata", "name") ?? "",
+  timeAt(lease, "spec", "renewTime"),
+];
+
+export function summarizePod(pod: unknown): PodSummary {
+  const summary = summarize("Pod", pod);
+  const containers = listAt(pod, "status", "containerStatuses");
+  const hasEnded = ["Succeeded", "Failed"].includes(textAt(pod, "status", "phase") ?? "");
+  const isLeaving = textAt(pod, "metadata", "deletionTimestamp") !== undefined;
+  const waiting = containers.flatMap((each) => textAt(each, "state", "waiting", "reason") ?? []);
+  return {
+    ...summary,
+    node: textAt(pod, "spec", "nodeName"),
+    isExpected: !hasEnded && !isLeaving && summary.owner?.startsWith("Job ") !== true,
+    isReady: textAt(conditionOf(pod, "Ready"), "status") === "True",
+    startedAtMs: Math.max(0, ...containers.map((each) => timeAt(each, "state", "running", "startedAt"))),
+    reason: textAt(conditionOf(pod, "PodScheduled"), "reason") ?? waiting[0] ?? "not ready",
+  };
+}
+
+export function summarizeSet(kind: "ReplicaSet" | "StatefulSet" | "DaemonSet", set: unknown): SetSummary {
+  const replicas = getAt(set, kind === "DaemonSet" ? ["status", "desiredNumberScheduled"] : ["spec", "replicas"]);
+  const isLeaving = textAt(set, "metadata", "deletionTimestamp") !== undefined;
+  return { ...summarize(kind, set), replicas: typeof replicas === "number" && !isLeaving ? replicas : 0 };
+}
+
+/** Lists the Nodes first, because a Node that is down explains the workloads after it. */
+export function findMissing({ nodes, leases, pods, sets }: ClusterSnapshot, expected: Expectation): readonly Missing[] {
+  const { sinceMs, untilMs, ownNode } = expected;
+  const ignored = new Set(expected.ignored);
+  const isCounted = ({ createdAtMs }: Summary): boolean => createdAtMs <= untilMs;
+  const reporting = new Set(
+    nodes.flatMap(({ name, heartbeatMs }) => (Math.max(heartbeatMs, leases.get(name) ?? 0) > sinceMs ? [name] : [])),
+  );
+
+  const whyDown = ({ node, isReady, startedAtMs, reason }: PodSummary): string | undefined => {
+    if (node !== undefined && !reporting.has(node)) return `Node ${node} has not reported`;
+    if (!isReady) return reason;
+    const isStale = ownNode?.isNewMachine === true && node === ownNode.name && startedAtMs <= sinceMs;
+    return isStale ? "not started on this machine yet" : undefined;
+  };
+
+  const missingNodes = nodes.filter(isCounted).flatMap(({ id, name, address, isReady }): readonly Missing[] => {
+    if (!reporting.has(name)) return [{ id, reason: "its kubelet has not reported", silentNode: { name, address } }];
+    return isReady ? [] : [{ id, reason: "not Ready" }];
+  });
+  if (ownNode !== undefined && !nodes.some(({ name }) => name === ownNode.name)) {
+    missingNodes.push({ id: `Node ${ownNode.name}`, reason: "not registered" });
+  }
+
+  const expectedPods = pods.filter(({ isExpected }) => isExpected);
+  const podsByOwner = Map.groupBy(expectedPods, ({ owner }) => owner);
+  const missingSets = sets.filter(isCounted).flatMap(({ id, owner, replicas }): readonly Missing[] => {
+    const isDaemonSet = id.startsWith("DaemonSet ");
+    const reasons = (podsByOwner.get(id) ?? []).map((pod) =>
+      isDaemonSet && ignored.has(`Node ${pod.node}`) ? undefined : whyDown(pod),
+    );
+    const ready = reasons.filter((reason) => reason === undefined).length;
+    if (ready >= replicas) return [];
+    const why = reasons.find((reason) => reason !== undefined);
+    const reason = `${ready} of ${replicas} pods ready${why === undefined ? "" : ` (${why})`}`;
+    // A Deployment keeps its name when a rollout replaces its ReplicaSet.
+    return [{ id: owner?.startsWith("Deployment ") === true ? owner : id, reason, isPartial: ready > 0 }];
+  });
+
+  const setIds = new Set(sets.map(({ id }) => id));
+  const missingPods = expectedPods
+    .filter((pod) => isCounted(pod) && !setIds.has(pod.owner ?? ""))
+    .flatMap((pod) => {
+      const reason = whyDown(pod);
+      return reason === undefined ? [] : [{ id: pod.id, reason }];
+    });
+
+  return [...missingNodes, ...missingSets, ...missingPods].filter(
+    (each) => !ignored.has(each.id) && !ignored.has(recordOf(each)),
+  );
+}

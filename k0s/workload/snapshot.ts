@@ -1,0 +1,52 @@
+/** Lists a cluster's Nodes and workloads from a controller, one page at a time. No program is started. */
+import { getAt } from "../../config/path.ts";
+import { type AppError, fail } from "../../kit/app-error.ts";
+import { parseJson } from "../../kit/json.ts";
+import type { Host } from "../../kit/ports.ts";
+import { ok, type Result } from "../../kit/result.ts";
+import { askAs } from "../membership/ask.ts";
+import { ADMIN_KUBECONFIG } from "../paths.ts";
+import {
+  type ClusterSnapshot,
+  type SetSummary,
+  summarizeLease,
+  summarizeNode,
+  summarizePod,
+  summarizeSet,
+} from "./missing.ts";
+
+const PAGE = { timeoutMs: 10_000, maxBytes: 16 * 1024 * 1024 } as const;
+
+async function list<T>(host: Host, path: string, summarize: (item: unknown) => T): Promise<Result<T[], AppError>> {
+  const summaries: T[] = [];
+  for (let query = ""; ;) {
+    const response = await askAs(host, ADMIN_KUBECONFIG, `${path}?limit=100${query}`, PAGE);
+    if (response === undefined) return fail("kubernetes", `${ADMIN_KUBECONFIG} is missing or invalid`);
+    if (!response.ok) return response;
+    const { status, body } = response.value;
+    const page = parseJson(new TextDecoder().decode(body));
+    const items = getAt(page, ["items"]);
+    if (status !== 200 || !Array.isArray(items)) return fail("kubernetes", `failed to list ${path}: status ${status}`);
+    summaries.push(...items.map((item) => summarize(item)));
+    const next = getAt(page, ["metadata", "continue"]);
+    if (typeof next !== "string" || next === "") return ok(summaries);
+    query = `&continue=${encodeURIComponent(next)}`;
+  }
+}
+
+export async function readClusterSnapshot(host: Host): Promise<Result<ClusterSnapshot, AppError>> {
+  const nodes = await list(host, "/api/v1/nodes", summarizeNode);
+  if (!nodes.ok) return nodes;
+  const leases = await list(host, "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases", summarizeLease);
+  if (!leases.ok) return leases;
+  const sets: SetSummary[][] = [];
+  for (const kind of ["ReplicaSet", "StatefulSet", "DaemonSet"] as const) {
+    const listed = await list(host, `/apis/apps/v1/${kind.toLowerCase()}s`, (set) => summarizeSet(kind, set));
+    if (!listed.ok) return listed;
+    sets.push(listed.value);
+  }
+  const pods = await list(host, "/api/v1/pods", summarizePod);
+  return pods.ok
+    ? ok({ nodes: nodes.value, leases: new Map(leases.value), sets: sets.flat(), pods: pods.value })
+    : pods;
+}

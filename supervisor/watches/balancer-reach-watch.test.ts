@@ -1,0 +1,87 @@
+import { expect, test } from "bun:test";
+import { stringify } from "yaml";
+import captured from "../../k0s/testdata/worker-config.json";
+import { fail } from "../../kit/app-error.ts";
+import { ok } from "../../kit/result.ts";
+import { memoryState } from "../../state/open.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { recordBaseline } from "../../test/support/in-service.ts";
+import { balancerReachWatcher } from "./balancer-reach-watch.ts";
+
+const [BALANCER, ENDPOINT, RESTORED] = ["127.0.0.1:7450", "10.77.0.100:6443", "10.77.0.30:6443"];
+const kubeconfig = (
+  server: string,
+): string => `clusters: [{cluster: {server: "https://${server}", certificate-authority-data: Y2E=}}]
+users: [{user: {client-certificate: /k.pem, client-key: /k.pem}}]
+`;
+
+/** A worker whose balancer has the two controllers of the captured ConfigMap. */
+function worker() {
+  const host = fakeHost({
+    files: {
+      "/var/lib/k0s/kubelet.conf": kubeconfig(ENDPOINT),
+      "/run/k0s/nllb/kubeconfig.yaml": kubeconfig(BALANCER),
+      "/var/lib/k0s/worker-profile.yaml": stringify({ data: captured.data, name: "default" }),
+      "/k.pem": "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n",
+    },
+    units: { "k0sworker.service": { activeState: "active", isEnabled: true } },
+  });
+  const cluster = { answering: [BALANCER, ENDPOINT], apiServerAddresses: captured.data.apiServerAddresses };
+  host.setHttp(async ({ url }) => {
+    if (!cluster.answering.includes(new URL(url).host)) return fail("refused", "connection refused");
+    const data = { ...captured.data, apiServerAddresses: cluster.apiServerAddresses };
+    return ok({ url, status: 200, body: Buffer.from(JSON.stringify({ ...captured, data })) });
+  });
+  const state = memoryState();
+  recordBaseline(state, "role: worker\n");
+  const watch = balancerReachWatcher({
+    host,
+    state,
+    node: () => ({ unit: "k0sworker" }),
+    memoryPath: "/run/corium/b.json",
+    say: () => {},
+  });
+  const after = async (seconds: number): Promise<void> => {
+    await host.clock.sleep(seconds * 1000);
+    await watch.round();
+  };
+  const restarts = (): number => host.calls.filter((call) => call.includes("restart")).length;
+  return { cluster, watch, after, restarts, events: () => state.events.last().map(({ severity }) => severity) };
+}
+
+test("reports a balancer that reaches no controller for a minute, once, and its recovery", async () => {
+  const { cluster, watch, after, restarts, events } = worker();
+  await after(0);
+  cluster.answering = [];
+  for (const seconds of [0, 50]) await after(seconds);
+  expect([watch.troubles(), events()]).toEqual([[], []]);
+  for (const seconds of [10, 10]) await after(seconds);
+  expect(watch.troubles()).toEqual([
+    {
+      name: "load balancer",
+      message: expect.stringContaining("reaches no controller of 10.77.0.22:6443, 10.77.0.23:6443"),
+    },
+  ]);
+  cluster.answering = [BALANCER];
+  await after(5);
+  expect([watch.troubles(), events(), restarts()]).toEqual([[], ["error", "info"], 0]);
+});
+
+test("restarts k0s once the cluster publishes a new controller that answers, and only once", async () => {
+  const { cluster, after, restarts } = worker();
+  cluster.answering = [ENDPOINT, RESTORED];
+  await after(5);
+  cluster.apiServerAddresses = JSON.stringify(["10.77.0.9:6443"]);
+  await after(5);
+  expect(restarts()).toBe(0);
+  cluster.apiServerAddresses = JSON.stringify([RESTORED]);
+  for (const seconds of [5, 5, 120]) await after(seconds);
+  expect(restarts()).toBe(1);
+});
+
+test("does not restart k0s when the balancer has a living controller and is broken itself", async () => {
+  const { cluster, after, restarts } = worker();
+  cluster.answering = [ENDPOINT, "10.77.0.22:6443"];
+  for (const seconds of [5, 120]) await after(seconds);
+  expect(restarts()).toBe(0);
+});

@@ -1,0 +1,102 @@
+/**
+ * Reports a node-local load balancer that reaches no controller. The balancer learns new addresses only through itself, so it
+ * is stranded when all controllers it knows are gone, as after a restore onto a new machine. At its start k0s also asks at the
+ * cluster's endpoint, so this watch restarts k0s once the endpoint names a controller that is new and answers. Pods keep running.
+ */
+import { probeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/ask-balancer.ts";
+import type { K0sUnit } from "../../k0s/paths.ts";
+import { service } from "../../k0s/service/control.ts";
+import { isAnswering } from "../../provision/probe-network.ts";
+import type { Trouble } from "../status/health.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+
+export interface BalancerReachWatch extends WatchPorts<"baseline" | "operations"> {
+  /** Absent while it has no kubelet in service. */
+  readonly node: () => { readonly unit: K0sUnit } | undefined;
+}
+
+export interface BalancerReachWatcher extends Watcher {
+  readonly troubles: () => readonly Trouble[];
+  /** Probes the balancer now, and wakes the watch if that fails. */
+  readonly isDown: () => Promise<boolean>;
+}
+
+interface Memory {
+  /** The problem that was reported. */
+  readonly message?: string;
+  /** The controllers for which k0s was restarted, so that a restart that did not help is not repeated. */
+  readonly restartedFor?: string;
+}
+
+const POLL_MS = 30_000;
+const FAILING_POLL_MS = 5_000;
+/** The balancer is a pod, which needs some time after k0s has started. */
+const GRACE_MS = 60_000;
+
+export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWatcher {
+  const { host, state } = watch;
+  const memory = remembered<Memory>(watch, {});
+  let failingSinceMs: number | undefined;
+
+  async function restartIfStranded(unit: K0sUnit, targets: readonly string[]): Promise<void> {
+    const published = await readPublishedControllers(host, state.baseline.get()?.k0sVersion ?? "");
+    const restartedFor = published.join(", ");
+    if (restartedFor === memory.value.restartedFor || published.some((each) => targets.includes(each))) return;
+    // Restored data lists the former controllers until the new leader rewrites it.
+    const answers = await Promise.all(published.map((each) => isAnswering(host, each)));
+    if (!answers.includes(true) || state.operations.running() !== undefined) return;
+    memory.value = { ...memory.value, restartedFor };
+    await memory.save();
+    const message = `restarting ${unit}: the node-local load balancer has only ${targets.join(", ")}, and the controllers are now at ${restartedFor}`;
+    tell(watch, { kind: "balancer", severity: "warning", message });
+    const restarted = await host.systemd.restart(service(unit));
+    if (!restarted.ok) watch.say(`failed to restart ${unit}: ${restarted.error.message}`);
+  }
+
+  async function look(): Promise<void> {
+    const unit = watch.node()?.unit;
+    const probed = unit === undefined ? undefined : await probeBalancer(host);
+    if (unit === undefined || probed === undefined || probed.ok) {
+      if (probed?.ok === true && Object.keys(memory.value).length > 0) {
+        tell(watch, {
+          kind: "balancer",
+          severity: "info",
+          message: "the node-local load balancer reaches a controller again",
+        });
+      }
+      // k0s has no balancer while it restarts, which proves nothing yet.
+      const { restartedFor } = memory.value;
+      memory.value = probed === undefined && restartedFor !== undefined ? { restartedFor } : {};
+      failingSinceMs = undefined;
+      return;
+    }
+    const nowMs = host.clock.monotonicMs();
+    failingSinceMs ??= nowMs;
+    const targets = await readBalancerTargets(host);
+    if (memory.value.message === undefined && nowMs - failingSinceMs >= GRACE_MS) {
+      const known = targets.length === 0 ? "" : ` of ${targets.join(", ")}`;
+      const message = `the node-local load balancer reaches no controller${known} (${probed.error.message}); check the controllers and the pod nllb-* of this node; \`cctl restart NODE ${unit}\` makes k0s read their addresses again`;
+      memory.value = { ...memory.value, message };
+      tell(watch, { kind: "balancer", severity: "error", message });
+    }
+    if (targets.length > 0) await restartIfStranded(unit, targets);
+  }
+
+  const loop = watcher(watch, {
+    look,
+    memory,
+    pollMs: () => (failingSinceMs === undefined ? POLL_MS : FAILING_POLL_MS),
+    isSlow: true,
+    failure: "failed to probe the node-local load balancer",
+  });
+  return {
+    ...loop,
+    troubles: () =>
+      memory.value.message === undefined ? [] : [{ name: "load balancer", message: memory.value.message }],
+    async isDown() {
+      const isDown = (await probeBalancer(host))?.ok === false;
+      if (isDown && failingSinceMs === undefined) loop.wake();
+      return isDown;
+    },
+  };
+}
