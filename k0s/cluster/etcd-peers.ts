@@ -2,7 +2,7 @@
  * Finds out which members of etcd are up, with one request to the peer port of each. No program is started, and unlike the
  * client port, the peer port responds without a quorum.
  */
-import { parse } from "yaml";
+import { X509Certificate } from "node:crypto";
 import { z } from "zod";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { parseJson } from "../../kit/json.ts";
@@ -10,8 +10,7 @@ import { formatAddress } from "../../kit/node-address.ts";
 import type { Host } from "../../kit/ports.ts";
 import { ok, type Result } from "../../kit/result.ts";
 import { Secret } from "../../kit/secret.ts";
-import { valueAt } from "../merge.ts";
-import { K0S_CONFIG, K0S_DATA } from "../paths.ts";
+import { K0S_DATA } from "../paths.ts";
 import { type Member, peerAddressOf } from "./members.ts";
 import { PEER_PORT } from "./peer-url.ts";
 
@@ -22,6 +21,7 @@ export interface PeerProbe {
   readonly isUp: boolean;
 }
 
+const ETCD_PKI = `${K0S_DATA}/pki/etcd`;
 const TIMEOUT_MS = 5_000;
 
 const memberList = z
@@ -34,30 +34,33 @@ const memberList = z
   )
   .min(1);
 
-/** Returns the address of this node's member from `k0s.yaml`; undefined if k0s runs no etcd here. */
-export function parseOwnPeerAddress(k0sConfig: string): string | undefined {
+const peerUrl = (address: string): string => `https://${formatAddress({ host: address, port: PEER_PORT })}`;
+
+/**
+ * Returns the address of this node's member; undefined if k0s runs no etcd here. `k0s.yaml` often leaves the address to k0s, which
+ * names its choice in the peer certificate.
+ */
+export async function readOwnPeerAddress(host: Host): Promise<string | undefined> {
+  const pem = await host.files.readText(`${ETCD_PKI}/peer.crt`);
+  const names = pem.ok ? alternativeNamesOf(pem.value) : "";
+  const address = (/IP Address:([^,]+)/.exec(names) ?? /DNS:([^,]+)/.exec(names))?.[1];
+  // The URL parser shortens an IPv6 address, as it does those in the member list.
+  return address === undefined ? undefined : peerAddressOf(peerUrl(address));
+}
+
+function alternativeNamesOf(pem: string): string {
   try {
-    const etcd = valueAt(parse(k0sConfig), ["spec", "storage", "etcd"]);
-    const address = valueAt(etcd, ["peerAddress"]);
-    return typeof address === "string" && !valueAt(etcd, ["externalCluster"]) ? address : undefined;
+    return new X509Certificate(pem).subjectAltName ?? "";
   } catch {
-    return undefined;
+    return "";
   }
 }
-
-/** Reads `k0s.yaml`; empty if it is missing. */
-export async function readK0sConfig(host: Host): Promise<string> {
-  const text = await host.files.readText(K0S_CONFIG);
-  return text.ok ? text.value : "";
-}
-
-const peerUrl = (address: string): string => `https://${formatAddress({ host: address, port: PEER_PORT })}`;
 
 /** Requests the member list from the peer port at `url`. */
 async function requestMembers(host: Host, url: string): Promise<Result<z.infer<typeof memberList>, AppError>> {
   const pems: string[] = [];
   for (const name of ["ca.crt", "peer.crt", "peer.key"]) {
-    const text = await host.files.readText(`${K0S_DATA}/pki/etcd/${name}`);
+    const text = await host.files.readText(`${ETCD_PKI}/${name}`);
     if (!text.ok) return text;
     pems.push(text.value);
   }
@@ -75,7 +78,7 @@ async function requestMembers(host: Host, url: string): Promise<Result<z.infer<t
  * Without a quorum the list may be out of date, so use `readMembers` for decisions.
  */
 export async function readLocalMembers(host: Host): Promise<readonly Member[] | undefined> {
-  const address = parseOwnPeerAddress(await readK0sConfig(host));
+  const address = await readOwnPeerAddress(host);
   const members = address === undefined ? undefined : await requestMembers(host, peerUrl(address));
   if (members?.ok !== true) return undefined;
   return members.value

@@ -1,22 +1,31 @@
 import { expect, test } from "bun:test";
 import { metricsOf } from "../../api/metrics.ts";
+import { readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { fail } from "../../kit/app-error.ts";
 import { ok } from "../../kit/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { beginRun } from "../../state/runner.ts";
-import { inService, K0S_YAML, machine, statusOf } from "../../test/support/status-of.ts";
+import { createAuthority, issue } from "../../test/qemu/k0s-sim/certificates.ts";
+import { inService, machine, statusOf } from "../../test/support/status-of.ts";
 import { etcdWatcher } from "./etcd-watch.ts";
 
 const member = (number: number) => ({ name: `n${number}`, peerURLs: [`https://192.0.2.${number}:2380`] });
 
-/** The controller n1 of three. */
-function controller(etcd = "{peerAddress: 192.0.2.1}") {
+const PKI = "/var/lib/k0s/pki/etcd";
+const authority = await createAuthority("etcd-ca");
+const certificateFor = async (address: string): Promise<string> =>
+  (await issue(authority, { commonName: address, organization: "etcd-peer", sans: [address] })).cert;
+const certificate = await certificateFor("192.0.2.1");
+
+/** The controller n1 of three. Its `k0s.yaml` names no peer address. */
+function controller() {
   const cluster = { members: [1, 2, 3].map((number) => member(number)) as object[], down: [] as number[] };
   const host = machine({
     nowMs: Date.UTC(2026, 0, 1),
     files: {
-      [K0S_YAML]: `spec: {storage: {etcd: ${etcd}}}`,
-      ...Object.fromEntries(["ca.crt", "peer.crt", "peer.key"].map((name) => [`/var/lib/k0s/pki/etcd/${name}`, name])),
+      [`${PKI}/ca.crt`]: authority.cert,
+      [`${PKI}/peer.crt`]: certificate,
+      [`${PKI}/peer.key`]: "key",
     },
     http: async ({ url }) =>
       cluster.down.some((number) => url.includes(`.${number}:`))
@@ -116,8 +125,15 @@ test("a lone member that is still listed at its old address is up", async () => 
   expect((await status()).etcd?.members).toEqual([{ name: "n9", address: "192.0.2.9", up: true }]);
 });
 
-test("an external etcd is not watched", async () => {
-  const { cluster, runFor, status } = controller("{peerAddress: 192.0.2.1, externalCluster: {endpoints: [a]}}");
+test("the own IPv6 address is spelled as in the member list", async () => {
+  const { host } = controller();
+  host.put(`${PKI}/peer.crt`, await certificateFor("fd99::12"));
+  expect(await readOwnPeerAddress(host)).toBe("fd99::12");
+});
+
+test("an external etcd, for which k0s makes no peer certificate, is not watched", async () => {
+  const { cluster, host, runFor, status } = controller();
+  host.drop(`${PKI}/peer.crt`);
   cluster.down = [1];
   await runFor(300);
   expect((await status()).health.verdict).toBe("healthy");

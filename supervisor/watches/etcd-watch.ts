@@ -3,8 +3,7 @@
  * checks, and must go on while a controller restarts.
  */
 import type { EtcdAnswer } from "../../contract/etcd.ts";
-import { parseOwnPeerAddress, type PeerProbe, probePeers, readK0sConfig } from "../../k0s/cluster/etcd-peers.ts";
-import { last } from "../../kit/last.ts";
+import { type PeerProbe, probePeers, readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { describeLostMember, describeQuorum, QUORUM_CHECK } from "../status/etcd-health.ts";
 import type { Trouble } from "../status/health.ts";
 import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
@@ -39,7 +38,6 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
   const { host, state } = watch;
   const { clock } = host;
   const memory = remembered<Memory>(watch, {});
-  const ownAddress = last<string | undefined>();
   /** By peer address: the monotonic time of the first request in a row that failed. */
   let silentSinceMs = new Map<string, number>();
   let ownSilentSinceMs: number | undefined;
@@ -83,8 +81,7 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
   }
 
   async function look(): Promise<void> {
-    const config = watch.hasEtcd() ? await readK0sConfig(host) : "";
-    const address = ownAddress(config, () => parseOwnPeerAddress(config));
+    const address = watch.hasEtcd() ? await readOwnPeerAddress(host) : undefined;
     if (address === undefined) {
       memory.value = {};
       return;

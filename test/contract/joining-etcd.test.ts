@@ -4,7 +4,7 @@ import { afterEach, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
 import { realHost } from "../../host/real.ts";
 import { freeUnfinished, readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
-import { probePeers } from "../../k0s/cluster/etcd-peers.ts";
+import { probePeers, readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { joinProblem } from "../../k0s/join-problem.ts";
 import type { ExecRequest } from "../../kit/ports.ts";
 import { testNeeding } from "../runner/needs.ts";
@@ -201,7 +201,9 @@ testNeeding(
     const other = await b.start(await a.token());
     const real = realHost();
     const readText = (path: string) => real.files.readText(a.k0s.host(path));
-    const probe = () => probePeers({ ...real, files: { ...real.files, readText } }, a.address);
+    const host = { ...real, files: { ...real.files, readText } };
+    expect(await readOwnPeerAddress(host)).toBe(a.address);
+    const probe = () => probePeers(host, a.address);
     const members = (isUp: boolean) => [
       { name: "c1", address: a.address, isUp: true },
       { name: "c2", address: b.address, isUp },
