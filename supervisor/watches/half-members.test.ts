@@ -111,3 +111,13 @@ test("k0s is started only while etcd's peer port lists a member without a name",
   of.members.delete("");
   expect((await watched(of, [[10 * MINUTE, () => undefined]])).halves.troubles()).toEqual([]);
 });
+
+test("a normal join that one poll happened to see does not fail the check before the next poll", async () => {
+  const { host, members } = cluster();
+  const halves = halfMembers({ host, state: memoryState(), isAsked: () => true, memoryPath: "/run/h", say: () => {} });
+  members.set("", HALF);
+  await halves.round();
+  members.delete("");
+  await host.clock.sleep(90_000);
+  expect(halves.troubles()).toEqual([]);
+});

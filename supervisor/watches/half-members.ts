@@ -62,7 +62,7 @@ export function halfMembers(watch: HalfMemberWatch): HalfMembers {
   return {
     troubles: () =>
       Object.entries(memory.value).flatMap(([address, known]) =>
-        isLate(known) ? [{ name: "etcd", message: describe(address) }] : [],
+        known.isTold === true ? [{ name: "etcd", message: describe(address) }] : [],
       ),
     async free() {
       const found = await ask();
