@@ -1,0 +1,112 @@
+// budget: 900 s
+/**
+ * The upgrade's gate B across real reboots. Each boot is checked against the record of this release and against that of an older
+ * one, which lists only waiting pods. Each test continues from the previous one.
+ */
+import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import type { Cluster } from "../../supervisor/upgrade/judge.ts";
+import { testNeeding } from "../runner/needs.ts";
+import { until } from "../support/until.ts";
+import { foundCluster, IN_SERVICE_MS } from "./harness/cluster.ts";
+import { openLab } from "./harness/lab.ts";
+import type { ContainerNode } from "./harness/node.ts";
+import { fetchPage, REAL_PODS, webServer, WORKLOAD_IMAGE } from "./harness/workload.ts";
+
+setDefaultTimeout(IN_SERVICE_MS);
+
+const lab = await openLab();
+afterAll(() => lab.close());
+let node: ContainerNode;
+
+const KUBELET_DIRECTORY = "/var/lib/k0s/kubelet/pod-resources";
+const BROKEN_NETWORK = "/etc/cni/net.d/00-broken.conflist";
+
+async function runGate(...args: readonly (string | number)[]): Promise<unknown> {
+  const bun = "BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file";
+  return JSON.parse(await node.shell.must(`${bun} /var/gate/gate.main.js ${args.join(" ")}`, IN_SERVICE_MS));
+}
+
+const forBothRecords = (outcome: unknown) => ({ current: outcome, older: outcome });
+
+const waitFor = (what: string, isSo: () => Promise<boolean>) =>
+  until(what, () => isSo().catch(() => false), { limitMs: IN_SERVICE_MS, everyMs: 2000 });
+
+const waitUntilNodeIsReady = () =>
+  waitFor("the Node to be ready", async () => (await lab.operator.status("solo"))?.kubernetes?.nodeReady === true);
+
+const apply = (object: object) => node.kubectl(["apply", "-f", "-"], JSON.stringify(object));
+const container = (name: string, script: string) => ({ name, image: WORKLOAD_IMAGE, command: ["sh", "-c", script] });
+
+/** A web server that works, and two pods that are broken before the upgrade. */
+async function startWorkload(): Promise<void> {
+  const pod = (name: string, main: object) =>
+    apply({
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { name },
+      spec: { terminationGracePeriodSeconds: 0, containers: [main] },
+    });
+  await node.kubectl(["apply", "-f", "-"], webServer("web"));
+  await fetchPage(node, "web");
+  await pod("crashing", container("main", "sleep 2; exit 1"));
+  await pod("unready", { ...container("main", "sleep 1d"), readinessProbe: { tcpSocket: { port: 1 } } });
+  const restarts = ["get", "pod", "crashing", "-o", "jsonpath={.status.containerStatuses[0].restartCount}"];
+  await waitFor("a crash loop", async () => Number(await node.kubectl(restarts)) >= 2);
+}
+
+beforeAll(async () => {
+  [node] = (await foundCluster(lab, [{ name: "solo", number: 11, role: "single" }])) as [ContainerNode];
+  const outdir = join(node.directory, "var/gate");
+  await Bun.build({ entrypoints: [join(import.meta.dir, "gate.main.ts")], target: "bun", outdir });
+  await waitUntilNodeIsReady();
+  if (lab.k0s.isReal) await startWorkload();
+  expect((await runGate("record")) as Cluster).not.toHaveProperty("notReady");
+}, IN_SERVICE_MS);
+
+test("a boot with a dead kubelet fails the gate, and status shows the Node as not ready", async () => {
+  await node.shell.must(
+    `rm -rf ${KUBELET_DIRECTORY}; mkdir -p $(dirname ${KUBELET_DIRECTORY}); touch ${KUBELET_DIRECTORY}`,
+  );
+  await node.reboot();
+  await waitFor(
+    "k0s to answer",
+    async () => (await node.shell.run("k0s status && k0s kubectl get --raw /readyz")).exitCode === 0,
+  );
+  const why = "the kubelet has not reported since this boot";
+  const [outcome, status] = [await runGate("check", 3, 0), await lab.operator.status("solo")];
+  await node.shell.must(`rm ${KUBELET_DIRECTORY}`);
+  expect(outcome).toEqual(forBothRecords(expect.stringContaining(why)));
+  expect(status?.kubernetes).toMatchObject({ nodeReady: false, nodeMessage: why });
+});
+
+testNeeding([REAL_PODS], "a boot with a broken pod network fails the gate although the Node is Ready", async () => {
+  const config = JSON.stringify({ cniVersion: "1.0.0", name: "broken", plugins: [{ type: "missing" }] });
+  await node.reboot();
+  // containerd, which starts many seconds later, takes the first file by name.
+  await node.shell.must(`mkdir -p $(dirname ${BROKEN_NETWORK}); echo '${config}' >${BROKEN_NETWORK}`);
+  await waitUntilNodeIsReady();
+  const outcome = await runGate("check", 30, 0);
+  await node.shell.must(`rm ${BROKEN_NETWORK}`);
+  expect(outcome).toEqual(forBothRecords(expect.stringMatching(/ran before do not run: .*default\/web-/)));
+});
+
+test("a good boot passes the gate, also with pods that were broken before", async () => {
+  await node.reboot();
+  expect(await runGate("check", 400, 2)).toEqual(forBothRecords("passed"));
+});
+
+testNeeding([REAL_PODS], "a good boot passes the gate beside a CronJob of every minute", async () => {
+  // The init container keeps each pod waiting for longer than the gate pauses between two checks.
+  const pod = {
+    restartPolicy: "Never",
+    initContainers: [container("init", "sleep 10")],
+    containers: [container("main", "true")],
+  };
+  const spec = { schedule: "* * * * *", jobTemplate: { spec: { template: { spec: pod } } } };
+  await apply({ apiVersion: "batch/v1", kind: "CronJob", metadata: { name: "report" }, spec });
+  await runGate("record");
+  await node.reboot();
+  expect(await runGate("check", 400, 70)).toEqual(forBothRecords("passed"));
+  expect(await node.kubectl(["get", "pods", "--field-selector=status.phase=Succeeded"])).toContain("report-");
+});

@@ -1,0 +1,55 @@
+/**
+ * Runs the upgrade's gate B inside a container node, which has no slots and no boot loader.
+ *
+ *   record                                    before the reboot: saves what an upgrade would record
+ *   check SETTLE_SECONDS STEADY_SECONDS       after it: prints the gate's outcome for each format of that record
+ */
+import { readFileSync, writeFileSync } from "node:fs";
+import { realHost } from "../../host/real.ts";
+import { type AppError, formatError } from "../../kit/app-error.ts";
+import { nodePaths } from "../../kit/paths.ts";
+import type { Result } from "../../kit/result.ts";
+import { openState } from "../../state/open.ts";
+import { beginRun } from "../../state/runner.ts";
+import { documentReader } from "../../supervisor/node/known-document.ts";
+import { readBootFacts } from "../../supervisor/node/machine.ts";
+import { passGateB } from "../../supervisor/upgrade/gates.ts";
+import type { Cluster } from "../../supervisor/upgrade/judge.ts";
+import { readGround, recordCluster } from "../../supervisor/upgrade/look.ts";
+import type { Trial } from "../../supervisor/upgrade/records.ts";
+
+const RECORD = "/var/gate/record.json";
+
+function must<T>(result: Result<T, AppError>): T {
+  if (!result.ok) throw new Error(formatError(result.error));
+  return result.value;
+}
+
+const [host, paths] = [realHost(), nodePaths()];
+const state = must(openState(paths));
+const [boot, document] = [await readBootFacts(host, paths), documentReader(state)()?.document];
+if (boot === undefined || document === undefined) throw new Error("this node is not in service");
+const ports = { host, state, boot };
+const [command, settleSeconds, steadySeconds] = process.argv.slice(2);
+
+if (command === "record") {
+  // The gate reads from the operation when the upgrade began.
+  const run = beginRun({ host, state, version: "test" }, "upgrade", { kind: "local" });
+  if (!run.ok) throw new Error("another operation is running");
+  const before = { ground: must(await readGround(ports, document)), cluster: await recordCluster(ports, document) };
+  run.value.succeed();
+  writeFileSync(RECORD, JSON.stringify({ operation: run.value.id, before }));
+  process.stdout.write(JSON.stringify(before.cluster));
+} else {
+  const { operation, before } = JSON.parse(readFileSync(RECORD, "utf8")) as Trial;
+  const settleMs = host.clock.monotonicMs() + Number(settleSeconds) * 1000;
+  const check = async (cluster: Cluster): Promise<string> => {
+    const trial = { operation, settleMs, before: { ...before, cluster } };
+    const context = { ports, trial, run: { report: (message?: string) => void process.stderr.write(`${message}\n`) } };
+    const passed = await passGateB(context, document, Number(steadySeconds) * 1000);
+    return passed.ok ? "passed" : passed.error.message;
+  };
+  const { pods: _pods, isKubeletReporting: _isReporting, ...olderFields } = before.cluster;
+  const [current, older] = await Promise.all([check(before.cluster), check(olderFields)]);
+  process.stdout.write(JSON.stringify({ current, older }));
+}
