@@ -9,16 +9,24 @@ export const REAL_PODS = "a real k0s to run pods";
 const PODS_MS = 300_000;
 
 /** A Deployment and a Service, both called `name`, that answer HTTP on port 80 with that name. */
-export function webServer(name: string, nodeName?: string): string {
+export const webServer = (name: string, nodeName?: string): string =>
+  JSON.stringify({ apiVersion: "v1", kind: "List", items: webServerObjects(name, { nodeName }) });
+
+function webServerObjects(
+  name: string,
+  { nodeName, claimName }: { nodeName?: string | undefined; claimName?: string },
+): readonly object[] {
   const labels = { app: name };
   const command = ["sh", "-c", `echo ${name} >/tmp/index.html && exec httpd -f -p 80 -h /tmp`];
-  const pod = { nodeName, terminationGracePeriodSeconds: 0, containers: [{ name, image: WORKLOAD_IMAGE, command }] };
+  const volumes = claimName === undefined ? [] : [{ name: "data", persistentVolumeClaim: { claimName } }];
+  const volumeMounts = volumes.map(() => ({ name: "data", mountPath: "/data" }));
+  const containers = [{ name, image: WORKLOAD_IMAGE, command, volumeMounts }];
+  const pod = { nodeName, terminationGracePeriodSeconds: 0, containers, volumes };
   const deployment = { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } };
-  const items = [
+  return [
     { apiVersion: "apps/v1", kind: "Deployment", metadata: { name }, spec: deployment },
     { apiVersion: "v1", kind: "Service", metadata: { name }, spec: { selector: labels, ports: [{ port: 80 }] } },
   ];
-  return JSON.stringify({ apiVersion: "v1", kind: "List", items });
 }
 
 /** Fetches the web server's page from inside the pod of `from`, through cluster DNS and the Service, until that succeeds. */
@@ -31,4 +39,24 @@ export async function fetchPage(controller: ContainerNode, name: string, from = 
   return await until(`${url} answers`, attempt, { limitMs: PODS_MS, everyMs: 2000 }).catch((error: unknown) => {
     throw new Error(`${String(error)}\n${String(lastError)}`);
   });
+}
+
+/** A Helm template: the web server `shop`, with the claim `shop-data` bound to a directory on the Node `nodeName`. */
+export function volumeChart(nodeName: string): string {
+  const storage = { accessModes: ["ReadWriteOnce"], storageClassName: "" };
+  const onNode = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [nodeName] }] };
+  const volume = {
+    ...storage,
+    capacity: { storage: "1Mi" },
+    hostPath: { path: "/var/shop", type: "DirectoryOrCreate" },
+    nodeAffinity: { required: { nodeSelectorTerms: [onNode] } },
+  };
+  const claim = { ...storage, resources: { requests: { storage: "1Mi" } } };
+  return [
+    { apiVersion: "v1", kind: "PersistentVolume", metadata: { name: "shop-data" }, spec: volume },
+    { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "shop-data" }, spec: claim },
+    ...webServerObjects("shop", { claimName: "shop-data" }),
+  ]
+    .map((object) => JSON.stringify(object, undefined, 1))
+    .join("\n---\n");
 }

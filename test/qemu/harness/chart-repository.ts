@@ -13,14 +13,14 @@ metadata: { name: {{ .Release.Name }} }
 data: { greeting: {{ .Values.greeting | quote }} }
 `;
 
-/** Chart `hello` in version 1.2.3, whose value `greeting` becomes a ConfigMap. Its folder goes when it stops. */
-export async function serveCharts(): Promise<TestServer> {
+/** Chart `hello` in version 1.2.3, whose value `greeting` becomes a ConfigMap, or with another template. Its folder goes when it stops. */
+export async function serveCharts(template = CONFIG_MAP): Promise<TestServer> {
   const directory = mkdtempSync(join(tmpdir(), "corium-charts-"));
   const chart = `apiVersion: v2\nname: hello\nversion: ${VERSION}\n`;
   mkdirSync(join(directory, "hello/templates"), { recursive: true });
   writeFileSync(join(directory, "hello/Chart.yaml"), chart);
   writeFileSync(join(directory, "hello/values.yaml"), "greeting: hello\n");
-  writeFileSync(join(directory, "hello/templates/config.yaml"), CONFIG_MAP);
+  writeFileSync(join(directory, "hello/templates/config.yaml"), template);
   await runTool(["tar", "--create", "--gzip", "--file", join(directory, "hello.tgz"), "-C", directory, "hello"]);
   const entry = `{ apiVersion: v2, name: hello, version: ${VERSION}, urls: [hello.tgz] }`;
   writeFileSync(join(directory, "index.yaml"), `apiVersion: v1\nentries:\n  hello: [${entry}]\n`);

@@ -17,6 +17,7 @@ import { addressesOf, directTunnel, startTunnel } from "./konnectivity/server.ts
 import { createSettings } from "./konnectivity/settings.ts";
 import { startLeases } from "./leases.ts";
 import { createDeployer } from "./manifests/deployer.ts";
+import { createOwnStacks } from "./manifests/own-stacks.ts";
 import { memberName } from "./etcd/members.ts";
 import { startKeepalived } from "./keepalived.ts";
 import { pacedClock, pause, repeat } from "./pace.ts";
@@ -112,13 +113,14 @@ export async function runController(argv: readonly string[]): Promise<void> {
   const leads = (): boolean => (leases === undefined ? cluster.isLeader() : leases.leads());
   const nowMs = pacedClock();
   const helm = createExtension({ store, config, leads, nowMs });
+  const fillStacks = createOwnStacks(join(dataDir, "manifests"), config, nowMs);
   const deploy = createDeployer({ store, root: join(dataDir, "manifests"), leads, nowMs });
   const collect = createCollector({ store, isSingle, leads, nowMs });
   const promote = (): void => {
     if (leads()) cluster.promote();
   };
   const settle = createSettings(store, config, leads);
-  const parts = [() => helm.look(), deploy, collect, promote, settle].map((look) =>
+  const parts = [() => helm.look(), deploy, fillStacks, collect, promote, settle].map((look) =>
     // A file may vanish between listing and reading.
     repeat(LOOK_MS, look, (error) => log("error", String(error), "applier-manager")),
   );

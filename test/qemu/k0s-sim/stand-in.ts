@@ -58,6 +58,8 @@ export type Fault =
   | "chart-hangs"
   /** Content: add-ons with a volume claim, which no forced upgrade can replace. */
   | "chart-volume"
+  /** Add-ons are applied from the stack directory `helm`, as k0s 1.35 does. */
+  | "helm-directory"
   /** `install` exits 1. */
   | "install-fails"
   /** `restore` exits 1 when it has written the datastore and not yet the certificates. */

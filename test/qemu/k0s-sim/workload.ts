@@ -145,7 +145,7 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
   const { promise: ready, resolve } = Promise.withResolvers<void>();
   const bootstrapped = Promise.withResolvers<void>();
   let isWanted = true;
-  let agent: { stop(): void } | undefined;
+  let agent: ReturnType<typeof startAgent> | undefined;
   async function run(): Promise<void> {
     const kubelet = join(options.dataDir, "kubelet.conf");
     let config = options.kubeConfig;
@@ -158,7 +158,8 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
           config = own;
         }
         bootstrapped.resolve();
-        if (options.hasAgent) agent ??= startAgent(config, { node: name, isController: options.isController });
+        if (options.hasAgent)
+          agent ??= startAgent(config, { node: name, isController: options.isController, dataDir: options.dataDir });
         if (!existsSync(kubelet)) writeWhole(kubelet, kubeConfigYaml(config, "default-context"), 0o600);
         // k0s itself runs on and answers while its kubelet does not.
         if (!canKubeletStart(options.dataDir)) {
@@ -167,7 +168,9 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
           continue;
         }
         if (!isRegistered) isRegistered = await register(config, options, name);
-        const reply = await callApi(config, "PATCH", pathOf(NODES, undefined, name), { status: status(options, name) });
+        // The kubelet of a controller talks to its own API server.
+        const route = (options.isController ? undefined : agent?.balanced()) ?? config;
+        const reply = await callApi(route, "PATCH", pathOf(NODES, undefined, name), { status: status(options, name) });
         // As a kubelet, which registers when it starts and never again.
         if (reply.status === 404)
           log("error", `Error getting the current node from lister: node "${name}" not found`, "kubelet");

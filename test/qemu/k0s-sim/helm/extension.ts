@@ -4,6 +4,7 @@
  */
 import { releaseDelayMs, STACK_TRIES, stackDelayMs } from "../backoff.ts";
 import { chartsOf, repositoriesOf, type ClusterConfig } from "../config.ts";
+import { hasHelmDirectory } from "../manifests/own-stacks.ts";
 import { applyStack } from "../manifests/stack.ts";
 import { findResource, type KubeObject } from "../resources.ts";
 import { log } from "../stand-in.ts";
@@ -52,7 +53,7 @@ export function createExtension(options: {
   const download = createDownloader();
 
   function applyCharts(): void {
-    const problem = tryCharts(store, config);
+    const problem = hasHelmDirectory() ? undefined : tryCharts(store, config);
     if (problem === undefined) {
       stack.isAccepted = isHelmStarted = true;
       log("info", "Reconciled helm stack", COMPONENT);

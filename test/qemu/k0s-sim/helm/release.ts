@@ -218,6 +218,10 @@ export function finish(store: Store, chart: KubeObject, release: Release): Outco
     metadata: { name: `${name}-release`, namespace, labels },
     data: { chart: chartName, version, values },
   });
+  if (wantedOf("chart-volume", name, version) !== undefined) {
+    const metadata = { name: `${name}-data`, namespace, labels };
+    store.put({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, status: { phase: "Bound" } });
+  }
   const deployed: Release = { ...release, status: "deployed" };
   recordRelease(store, deployed);
   log("info", `released ${namespace}/${name}, revision ${revision}`, "helm");

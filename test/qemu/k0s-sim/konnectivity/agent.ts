@@ -1,33 +1,17 @@
 /** The agent on a node: it keeps a way back open to each controller that it reaches. */
-import { existsSync, mkdirSync, rmSync } from "node:fs";
-import { dirname } from "node:path";
-import { callApi, kubeConfigYaml, type KubeConfig } from "../api-client.ts";
-import { at, listAt, textAt } from "../config-values.ts";
+import { callApi, type KubeConfig } from "../api-client.ts";
+import { listAt, textAt } from "../config-values.ts";
 import { pause } from "../pace.ts";
-import { log, rooted } from "../stand-in.ts";
-import { AGENT, BALANCER_HOST, WORKER_CONFIG } from "./settings.ts";
-import { writeWhole } from "../write-whole.ts";
+import { log } from "../stand-in.ts";
+import { type Balancer, startBalancer } from "./balancer.ts";
+import { AGENT, BALANCER_HOST } from "./settings.ts";
 
 const EACH_MS = 10_000;
-/** There while the node has a balancer. */
-const BALANCER_KUBECONFIG = "/run/k0s/nllb/kubeconfig.yaml";
 
 async function get(config: KubeConfig, path: string): Promise<unknown> {
   const { status, body } = await callApi(config, "GET", path);
   if (status !== 200) throw new Error(`${path}: ${status}`);
   return body;
-}
-
-/** k0s asks once, when it starts. */
-async function startBalancer(config: KubeConfig): Promise<boolean> {
-  const settings = await get(config, `/api/v1/namespaces/kube-system/configmaps/${WORKER_CONFIG}`);
-  const isWanted = at(JSON.parse(textAt(settings, "data", "nodeLocalLoadBalancing")), "enabled") === true;
-  const file = rooted(BALANCER_KUBECONFIG);
-  if (isWanted) {
-    mkdirSync(dirname(file), { recursive: true });
-    writeWhole(file, kubeConfigYaml(config), 0o600);
-  } else if (existsSync(file)) rmSync(file);
-  return isWanted;
 }
 
 /** Addresses of controllers, with the port that each has for agents. */
@@ -49,15 +33,16 @@ async function targets(config: KubeConfig, hasBalancer: boolean): Promise<readon
 /** `isController`: its own configuration is the cluster's, once it has been written there. */
 export function startAgent(
   config: KubeConfig,
-  { node, isController }: { readonly node: string; readonly isController: boolean },
-): { readonly stop: () => void } {
+  { node, isController, dataDir }: { readonly node: string; readonly dataDir: string; readonly isController: boolean },
+): { readonly stop: () => void; readonly balanced: () => KubeConfig | undefined } {
+  let balancer: Balancer | undefined;
   let isWanted = true;
   void (async () => {
     let hasBalancer: boolean | undefined;
     if (isController) await pause(EACH_MS / 2);
     while (isWanted) {
       try {
-        hasBalancer ??= await startBalancer(config);
+        hasBalancer ??= (balancer = await startBalancer(config, dataDir)) !== undefined;
         const dial = (address: string): Promise<unknown> =>
           callApi({ ...config, server: `https://${address}` }, "POST", "/agent", { node }, 3000);
         await Promise.allSettled((await targets(config, hasBalancer)).map(dial));
@@ -69,8 +54,10 @@ export function startAgent(
     }
   })();
   return {
+    balanced: () => balancer?.config,
     stop: () => {
       isWanted = false;
+      balancer?.stop();
     },
   };
 }

@@ -10,7 +10,7 @@ import type { Store } from "../store.ts";
 
 const NAMESPACE = "kube-system";
 const [minor = ""] = /\d+\.\d+/.exec(SIM_VERSION) ?? [];
-/** Read by a worker when it starts, and never again. */
+/** A worker reads it when it starts, and after that only through its balancer (balancer.ts). */
 export const WORKER_CONFIG = `worker-config-default-${minor}`;
 export const AGENT = "konnectivity-agent";
 export const BALANCER_HOST = "localhost";
@@ -27,7 +27,19 @@ function dialled(config: ClusterConfig): { readonly host: string; readonly port:
     : { host: textAt(spec, "api", "address"), port };
 }
 
-function objectsOf(config: ClusterConfig): readonly KubeObject[] {
+/** The leader's own API server, and those of the other members of etcd. */
+function apiServers(store: Store, { spec }: ClusterConfig): readonly string[] {
+  const resource = findResource(store.resources(), "etcdmembers");
+  const own = textAt(spec, "storage", "etcd", "peerAddress");
+  const peers = (resource === undefined ? [] : store.list(resource)).map((each) =>
+    textAt(each, "status", "peerAddress"),
+  );
+  return [textAt(spec, "api", "address"), ...peers.filter((peer) => peer !== own)]
+    .map((host) => `${host.includes(":") ? `[${host}]` : host}:${numberAt(spec, 6443, "api", "port")}`)
+    .toSorted();
+}
+
+function objectsOf(config: ClusterConfig, addresses: string): readonly KubeObject[] {
   const { host, port } = dialled(config);
   const balancing = at(config.spec, "network", "nodeLocalLoadBalancing") ?? {};
   const args = [`--proxy-server-host=${host}`, `--proxy-server-port=${port}`];
@@ -36,7 +48,11 @@ function objectsOf(config: ClusterConfig): readonly KubeObject[] {
       apiVersion: "v1",
       kind: "ConfigMap",
       metadata: { name: WORKER_CONFIG, namespace: NAMESPACE },
-      data: { kubeletConfiguration: "{}", nodeLocalLoadBalancing: JSON.stringify(balancing) },
+      data: {
+        apiServerAddresses: addresses,
+        kubeletConfiguration: "{}",
+        nodeLocalLoadBalancing: JSON.stringify(balancing),
+      },
     },
     {
       apiVersion: "apps/v1",
@@ -49,14 +65,12 @@ function objectsOf(config: ClusterConfig): readonly KubeObject[] {
 
 /** Gives the function that looks once: whoever leads writes its own. */
 export function createSettings(store: Store, config: ClusterConfig, leads: () => boolean): () => void {
-  const objects = objectsOf(config);
-  let isWritten = false;
+  let written: string | undefined;
   return () => {
-    if (!leads()) isWritten = false;
-    else if (!isWritten) {
-      isWritten = true;
-      for (const object of objects) if (!isThere(store, object)) store.put(object);
-    }
+    const addresses = leads() ? JSON.stringify(apiServers(store, config)) : undefined;
+    if (addresses !== undefined && addresses !== written)
+      for (const object of objectsOf(config, addresses)) if (!isThere(store, object)) store.put(object);
+    written = addresses;
   };
 }
 

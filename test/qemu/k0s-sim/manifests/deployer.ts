@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { STACK_TRIES, stackDelayMs } from "../backoff.ts";
 import { log } from "../stand-in.ts";
 import type { Store } from "../store.ts";
+import { hasHelmDirectory } from "./own-stacks.ts";
 import { readStack } from "./read.ts";
 import { applyStack, prune } from "./stack.ts";
 
@@ -93,7 +94,7 @@ export function createDeployer(options: {
       return;
     }
     for (const name of stacksIn(root)) {
-      if (!RESERVED.has(name)) lookAt(name);
+      if (!RESERVED.has(name) || (name === "helm" && hasHelmDirectory())) lookAt(name);
       else if (!existsSync(join(root, name, "ignored.txt")))
         writeFileSync(join(root, name, "ignored.txt"), `The contents of ${name} are ignored by k0s.\n`);
     }

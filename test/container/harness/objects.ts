@@ -1,0 +1,28 @@
+/** Lists the objects of a cluster, to compare two moments of it. */
+import { BUILT_IN, fullName, type KubeObject } from "../../qemu/k0s-sim/resources.ts";
+import type { TestK0s } from "./k0s.ts";
+import type { ContainerNode } from "./node.ts";
+
+/** Kubernetes creates and deletes these by itself as Nodes and pods come and go. */
+const TRANSIENT =
+  /^(?:events|leases|pods|endpointslices|certificatesigningrequests|componentstatuses)(?:\.|$)|\.metrics\./;
+
+/** Returns `KIND [NAMESPACE/]NAME UID` for each object that is not being deleted, so one that was created again differs. */
+export async function listObjects(node: ContainerNode, k0s: TestK0s): Promise<readonly string[]> {
+  // kubectl fails when one API group is unavailable, after it has printed all others.
+  const resources = k0s.isReal
+    ? (await node.shell.run("k0s kubectl api-resources --verbs=list -o name")).stdout.trim().split("\n")
+    : BUILT_IN.map(fullName);
+  const wanted = resources.filter((name) => !TRANSIENT.test(name));
+  const objects: KubeObject[] = [];
+  for (const names of k0s.isReal ? [wanted.join(",")] : wanted) {
+    const list = JSON.parse(await node.kubectl(["get", names, "-A", "-o", "json"])) as { items: KubeObject[] };
+    objects.push(...list.items);
+  }
+  return objects
+    .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
+    .map(
+      ({ kind, metadata: { namespace, name, uid } }) =>
+        `${kind} ${namespace === undefined ? "" : `${namespace}/`}${name} ${uid}`,
+    );
+}
