@@ -1,6 +1,5 @@
 /** `measure.main.ts FOLDER`, inside the namespaces: a line for each figure. docs/benchmarks.md says what they are. */
 import { join } from "node:path";
-import { LIMITS } from "../../../api/listener.ts";
 import { API_PORT, type NodeAnswer } from "../../../contract/wire.ts";
 import { HEAP_ENVIRONMENT } from "../../../kit/heap-environment.ts";
 import { nodePaths } from "../../../kit/paths.ts";
@@ -49,8 +48,6 @@ async function measurePeak(): Promise<void> {
       const node = JSON.parse(await call(reader, "/v1/node")) as NodeAnswer;
       if (node.health.verdict !== "healthy") throw new Error(`the node is not healthy: ${JSON.stringify(node)}`);
     },
-    [`${LIMITS.connections} connections`]: () =>
-      Promise.all(Array.from({ length: LIMITS.connections }, () => call(reader, "/v1/health"))),
     [`${READERS} readers of ${EVENTS} events`]: atOnce("/v1/events?since=0", EVENTS),
     [`${READERS} readers of ${LOG_LINES} log lines`]: atOnce(`/v1/logs?lines=${LOG_LINES}`, LOG_LINES),
   };
