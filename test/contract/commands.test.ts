@@ -3,9 +3,8 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { parse } from "yaml";
 import { testNeeding } from "../runner/needs.ts";
-import { isReal, openProgram, realNeeds } from "./program.ts";
+import { isReal, openProgram } from "./program.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);
@@ -22,12 +21,6 @@ describe("exit codes and texts", () => {
   testNeeding(["the stand-in"], "the stand-in says in version and help that it is one", async () => {
     expect((await k0s.run(["version"])).stdout).toContain("-sim");
     expect((await k0s.run([])).stdout).toContain("stand-in");
-  });
-  test("version -j names the parts", async () => {
-    const parts = JSON.parse((await k0s.run(["version", "-j"])).stdout) as Record<string, string>;
-    expect(Object.keys(parts).toSorted()).toEqual(
-      ["containerd", "etcd", "k0s", "kine", "konnectivity", "kubernetes", "runc"].toSorted(),
-    );
   });
   test.each([[["install"]], [["config"]], [["token"]], [["etcd"]], [["kubeconfig"]]])(
     "%p without a subcommand prints help and exits 0",
@@ -81,59 +74,6 @@ describe("status of a k0s that does not run", () => {
       expect(await asking.stop()).not.toBe(0);
     } finally {
       server.close();
-    }
-  });
-});
-
-describe("sysinfo", () => {
-  test("as JSON it lists what was probed, by category", async () => {
-    const ran = await k0s.run(["sysinfo", "--controller=false", "-o", "json"]);
-    const rows = JSON.parse(ran.stdout) as readonly { readonly category: string; readonly displayName: string }[];
-    const isBad = rows.some((row) => row.category === "rejected" || row.category === "error");
-    expect(rows.length).toBeGreaterThan(3);
-    expect(ran.exitCode).toBe(isBad ? 1 : 0);
-    if (isBad) expect(ran.stderr).toContain("sysinfo failed");
-  });
-});
-
-describe("token pre-shared, offline", () => {
-  test("writes the Secret and a token that decodes to a kubeconfig of its role", async () => {
-    const authority = await import("../qemu/k0s-sim/certificates.ts").then((it) => it.createAuthority("kubernetes-ca"));
-    for (const [role, user] of [
-      ["worker", "kubelet-bootstrap"],
-      ["controller", "controller-bootstrap"],
-    ] as const) {
-      const out = join(k0s.directory, role);
-      await Bun.write(join(out, "ca.crt"), authority.cert);
-      const argv = ["token", "pre-shared", "--cert", join(out, "ca.crt"), "--url", "https://10.0.0.1:6443"];
-      const ran = await k0s.run([...argv, "--role", role, "--out", out, "--valid", "1h"]);
-      expect(ran.exitCode).toBe(0);
-      const [file] = [...new Bun.Glob("token_*").scanSync(out)];
-      const id = file?.slice("token_".length) ?? "";
-      expect(id).toMatch(/^[a-z0-9]{6}$/);
-      const text = await Bun.file(join(out, `token_${id}`)).text();
-      const config = parse(new TextDecoder().decode(Bun.gunzipSync(Buffer.from(text, "base64")))) as KubeConfig;
-      expect(config.clusters[0]?.cluster.server).toBe("https://10.0.0.1:6443");
-      expect(atob(config.clusters[0]?.cluster["certificate-authority-data"] ?? "").trim()).toBe(authority.cert.trim());
-      expect(config.users[0]?.name).toBe(user);
-      expect(config.users[0]?.user.token).toMatch(new RegExp(`^${id}\\.[a-z0-9]{16}$`));
-      const secret = parse(await Bun.file(join(out, `bootstrap-token-${id}.yaml`)).text()) as { readonly kind: string };
-      expect(secret.kind).toBe("Secret");
-    }
-  });
-});
-
-interface KubeConfig {
-  readonly clusters: readonly { readonly cluster: Readonly<Record<"server" | "certificate-authority-data", string>> }[];
-  readonly users: readonly { readonly name: string; readonly user: { readonly token: string } }[];
-}
-
-describe("start and stop without a service", () => {
-  testNeeding(realNeeds("root", "unshare"), "say that none is installed", async () => {
-    for (const verb of ["start", "stop"]) {
-      const ran = await k0s.run([verb]);
-      expect(ran.exitCode).toBe(1);
-      expect(ran.stderr).toContain("k0s has not been installed as a service");
     }
   });
 });

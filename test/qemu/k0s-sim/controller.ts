@@ -22,7 +22,7 @@ import { memberName } from "./etcd/members.ts";
 import { startKeepalived } from "./keepalived.ts";
 import { pacedClock, pause, repeat } from "./pace.ts";
 import { preparePki } from "./pki.ts";
-import { preFlight } from "./sysinfo.ts";
+import { preFlight } from "./pre-flight.ts";
 import { adminConfig, dropRuntime, isAlive, readRuntime, writeRuntime } from "./runtime.ts";
 import { BANNER, fault, log, rooted, SIM_VERSION, SimError } from "./stand-in.ts";
 import { isRunning, serveStatus, type Status } from "./status.ts";
@@ -56,7 +56,7 @@ export async function runController(argv: readonly string[]): Promise<void> {
   if (isSingle && at(config, "spec", "network", "nodeLocalLoadBalancing", "enabled") === true)
     throw new SimError("node-local load balancing cannot be used in a single-node cluster");
   const hasWorkload = isSingle || parsed.isSet("enable-worker");
-  preFlight({ isController: true, isWorker: hasWorkload, isIgnored: parsed.isSet("ignore-pre-flight-checks") });
+  preFlight({ isWorker: hasWorkload, isIgnored: parsed.isSet("ignore-pre-flight-checks") });
   const dataDir = rooted(resolve(parsed.text("data-dir")));
   prepareDataDir(dataDir);
   const runtime = {

@@ -6,14 +6,14 @@ import { textAt } from "./config-values.ts";
 import { CONTROLLER, INSTALL, WORKER } from "./flag-sets.ts";
 import { parseFlags, type Parsed } from "./flags.ts";
 import { run } from "./programs.ts";
-import { fault, log, programPath, rooted, simRoot, SimError } from "./stand-in.ts";
+import { log, programPath, rooted, simRoot, SimError } from "./stand-in.ts";
 
 export type Role = "controller" | "worker";
 
 const ABSOLUTE = new Set(["config", "data-dir", "kubelet-root-dir", "token-file"]);
 const NOT_IN_UNIT = new Set(INSTALL.map((spec) => spec.name));
 
-export const unitName = (role: Role): string => `k0s${role}.service`;
+const unitName = (role: Role): string => `k0s${role}.service`;
 export const unitPath = (role: Role): string => `/etc/systemd/system/${unitName(role)}`;
 
 /** Alphabetical, `--name=value`, only what was given. */
@@ -61,7 +61,6 @@ export async function install(role: Role, argv: readonly string[]): Promise<void
   const extra = parsed.positional[0];
   if (extra !== undefined) throw new SimError(`unknown command "${extra}" for "k0s install ${role}"`);
   if (process.getuid?.() !== 0 && simRoot() === "") throw new SimError("this command must be run as root");
-  if (fault("install-fails") !== undefined) throw new SimError("failed to install service: the test wants it so");
   if (role === "controller") {
     const config = await loadConfig({
       path: parsed.text("config"),
@@ -93,7 +92,7 @@ export async function uninstallUnit(role: Role): Promise<void> {
   await systemctl("daemon-reload");
 }
 
-export async function systemctl(...argv: readonly string[]): Promise<string> {
+async function systemctl(...argv: readonly string[]): Promise<string> {
   if (simRoot() !== "") return "";
   const result = await run(["systemctl", ...argv]);
   if (result.exitCode !== 0)

@@ -28,9 +28,7 @@ const FLAGS: readonly FlagSpec[] = [
   { name: "force", type: "bool", help: "of drain", fallback: "false" },
   { name: "raw", type: "string", help: "a path of the API, its answer as it is" },
   { name: "request-timeout", type: "string", help: "of one request", fallback: "0" },
-  { name: "server-side", type: "bool", help: "accepted", fallback: "false" },
   { name: "server", short: "s", type: "string", help: "another address of the API" },
-  { name: "overwrite", type: "bool", help: "of label and taint", fallback: "false" },
   { name: "kubeconfig", type: "string", help: "accepted, the admin's is used" },
 ];
 
@@ -41,8 +39,6 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
   if (slowMs !== "" && (word === undefined || argv.includes(word))) await Bun.sleep(Number(slowMs));
   const parsed = parseFlags(FLAGS, argv);
   const [verb = "", ...words] = parsed.positional;
-  // The verb of `k0s kubeconfig admin`, whose short form `k0s kc` is not.
-  if (verb === "admin") throw new SimError('unknown command "admin" for "k0s kubectl"');
   const admin = adminConfig(readRuntime().dataDir);
   const config = { ...admin, server: parsed.text("server") || admin.server };
   try {
@@ -64,8 +60,6 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
         return await apply(context, verb === "create");
       case "patch":
         return await patch(context, words);
-      case "label":
-        return await label(context, words);
       case "cordon":
       case "uncordon":
         return await cordon(context, words[0] ?? "", verb === "cordon");
@@ -73,7 +67,7 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
         return await drain(context, words[0] ?? "");
       default:
         return failed(
-          `error: unknown command "${verb}" for "kubectl" (k0s-sim knows get, delete, apply, patch, label, logs, exec, cordon, uncordon, drain)`,
+          `error: unknown command "${verb}" for "kubectl" (k0s-sim knows get, delete, apply, patch, logs, exec, cordon, uncordon, drain)`,
         );
     }
   } catch (error) {
@@ -250,19 +244,4 @@ async function patch(context: Context, words: readonly string[]): Promise<Kubect
   const reply = await callApi(context.config, "PATCH", path, JSON.parse(context.parsed.text("patch")));
   if (reply.status !== 200) return failed(serverError(reply));
   return { out: `${shortName(target.resource)}/${name} patched\n`, err: "", exitCode: 0 };
-}
-
-async function label(context: Context, words: readonly string[]): Promise<KubectlResult> {
-  const target = wanted(context, words);
-  if (isResult(target)) return target;
-  const [name = "", ...pairs] = target.names;
-  const labels = Object.fromEntries(
-    pairs.map((pair): [string, string | null] =>
-      pair.endsWith("-") ? [pair.slice(0, -1), null] : [pair.split("=")[0] ?? "", pair.split("=")[1] ?? ""],
-    ),
-  );
-  const path = pathOf(target.resource, namespaceOf(context, target.resource), name);
-  const reply = await callApi(context.config, "PATCH", path, { metadata: { labels } });
-  if (reply.status !== 200) return failed(serverError(reply));
-  return { out: `${shortName(target.resource)}/${name} labeled\n`, err: "", exitCode: 0 };
 }

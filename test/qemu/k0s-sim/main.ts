@@ -3,8 +3,8 @@
 import "reflect-metadata";
 import { configYaml, loadConfig } from "./config.ts";
 import { CONFIG, CONTROLLER, FEATURE_GATES, INSTALL, WORKER } from "./flag-sets.ts";
-import { helpText, parseFlags, type FlagSpec } from "./flags.ts";
-import { install, systemctl, unitName, unitPath } from "./install.ts";
+import { helpText, parseFlags } from "./flags.ts";
+import { install } from "./install.ts";
 import { BANNER, recordCall, rooted, SIM_VERSION, SimError } from "./stand-in.ts";
 import { statusCommand } from "./status.ts";
 import { existsSync } from "node:fs";
@@ -28,10 +28,7 @@ Available Commands:
   kubectl     kubectl controls the Kubernetes cluster manager
   reset       Uninstall k0s. Must be run as root (or with sudo)
   restore     restore k0s state from given backup archive. Must be run as root (or with sudo)
-  start       Start the k0s service configured on this host. Must be run as root (or with sudo)
   status      Get k0s instance status information
-  stop        Stop the k0s service configured on this host. Must be run as root (or with sudo)
-  sysinfo     Display system information
   token       Manage join tokens
   version     Print the k0s version
   worker      Run worker
@@ -65,41 +62,6 @@ async function validate(argv: readonly string[]): Promise<void> {
   await loadConfig({ path, featureGates: parsed.text("feature-gates"), failing: { unread, invalid: "" } });
 }
 
-function version(argv: readonly string[]): void {
-  const flags: readonly FlagSpec[] = [
-    { name: "all", short: "a", type: "bool", help: "use to print all k0s version info" },
-    { name: "json", short: "j", type: "bool", help: "use to print all k0s version info in json" },
-  ];
-  const parsed = parseFlags(flags, argv);
-  const all = {
-    k0s: SIM_VERSION,
-    runc: "1.4.3",
-    containerd: "2.3.3",
-    kubernetes: "1.36.4",
-    kine: "0.16.3",
-    etcd: "3.6.14",
-    konnectivity: "0.36.0",
-  };
-  if (parsed.isSet("all"))
-    return out(
-      Object.entries(all)
-        .map(([name, value]) => `${name} : ${value}\n`)
-        .join(""),
-    );
-  out(parsed.isSet("json") ? `${JSON.stringify(all, null, 3)}\n` : `${SIM_VERSION}\n`);
-}
-
-/** A failed unit is refused by both; neither waits for more than systemctl. */
-async function service(verb: "start" | "stop"): Promise<void> {
-  const role = (["controller", "worker"] as const).find((each) => existsSync(rooted(unitPath(each))));
-  if (role === undefined) throw new SimError("k0s has not been installed as a service");
-  const state = await systemctl("show", "--property=ActiveState", "--value", unitName(role));
-  if (state === "failed") throw new SimError("service in failed state");
-  if (verb === "start" && state === "active") throw new SimError("already running");
-  if (verb === "stop" && state === "inactive") throw new SimError("already stopped");
-  await systemctl(verb, unitName(role));
-}
-
 async function main(argv: readonly string[]): Promise<number> {
   const [command, ...rest] = argv;
   const sub = rest[0] ?? "";
@@ -111,13 +73,11 @@ async function main(argv: readonly string[]): Promise<number> {
       out(HELP);
       return 0;
     case "version":
-      version(rest);
+      parseFlags([], rest);
+      out(`${SIM_VERSION}\n`);
       return 0;
     case "config":
       await configCommand(rest);
-      return 0;
-    case "validate":
-      await validate(rest.slice(1));
       return 0;
     case "status":
       // k0s waits for the socket and for nothing else: the first SIGTERM does not end it.
@@ -132,10 +92,6 @@ async function main(argv: readonly string[]): Promise<number> {
         out(helpText(`k0s install ${sub} [flags]`, [...(sub === "controller" ? CONTROLLER : WORKER), ...INSTALL]));
       else await install(sub, rest.slice(1));
       return 0;
-    case "start":
-    case "stop":
-      await service(command);
-      return 0;
     case "controller":
       if (wantsHelp(rest)) out(helpText("k0s controller [join-token] [flags]", CONTROLLER));
       else await (await import("./controller.ts")).runController(rest);
@@ -145,31 +101,23 @@ async function main(argv: readonly string[]): Promise<number> {
       else await (await import("./worker.ts")).runWorker(rest);
       return 0;
     case "token":
-      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s token [create|invalidate|list|pre-shared]\n`);
+      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s token [create|invalidate|list]\n`);
       else out(await (await import("./token.ts")).tokenCommand(rest));
       return 0;
-    case "kubectl":
-    case "kc": {
+    case "kubectl": {
       const result = await (await import("./kubectl.ts")).kubectlCommand(rest);
       out(result.out);
       process.stderr.write(result.err);
       return result.exitCode;
     }
     case "kubeconfig":
-      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s kubeconfig [admin|create]\n`);
+      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s kubeconfig [admin]\n`);
       else out(await (await import("./kubeconfig.ts")).kubeconfigCommand(rest));
       return 0;
     case "etcd":
-      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s etcd [leave|member-list|member-update]\n`);
+      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s etcd [leave|member-list]\n`);
       else out(await (await import("./etcd/command.ts")).etcdCommand(rest));
       return 0;
-    case "sysinfo": {
-      const { sysinfoCommand } = await import("./sysinfo.ts");
-      const result = sysinfoCommand(rest);
-      out(result.out);
-      if (result.isFailed) throw new SimError("sysinfo failed");
-      return 0;
-    }
     case "backup":
       await (await import("./backup.ts")).backupCommand(rest);
       return 0;

@@ -60,8 +60,6 @@ export type Fault =
   | "chart-volume"
   /** Add-ons are applied from the stack directory `helm`, as k0s 1.35 does. */
   | "helm-directory"
-  /** `install` exits 1. */
-  | "install-fails"
   /** `restore` exits 1 when it has written the datastore and not yet the certificates. */
   | "restore-fails"
   /** `reset` leaves a mount behind and fails, the second run too. */

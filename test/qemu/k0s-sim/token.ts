@@ -1,10 +1,8 @@
 /** Join tokens: base64 of a gzipped kubeconfig. */
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { randomBytes } from "node:crypto";
 import { callApi, kubeConfigYaml, parseKubeConfig, type KubeConfig } from "./api-client.ts";
-import { configYaml, loadConfig } from "./config.ts";
+import { loadConfig } from "./config.ts";
 import { at, listAt, textAt } from "./config-values.ts";
 import { parseFlags, type FlagSpec } from "./flags.ts";
 import { pathOf, type KubeObject } from "./resources.ts";
@@ -43,7 +41,6 @@ export async function tokenCommand(argv: readonly string[]): Promise<string> {
   if (verb === "create") return await create(rest);
   if (verb === "list") return await list(rest);
   if (verb === "invalidate") return await invalidate(rest);
-  if (verb === "pre-shared") return preShared(rest);
   throw new SimError(`unknown command "${verb ?? ""}" for "k0s token"`);
 }
 
@@ -123,33 +120,6 @@ async function invalidate(ids: readonly string[]): Promise<string> {
     printed += `token ${id} deleted successfully\n`;
   }
   return printed;
-}
-
-/** Offline: the Secret to put among the manifests, and the token. */
-function preShared(argv: readonly string[]): string {
-  const flags: readonly FlagSpec[] = [
-    ROLE,
-    { name: "cert", type: "string", help: "path to the CA certificate file" },
-    { name: "url", type: "string", help: "url of the api server to join" },
-    { name: "out", type: "string", help: "path to the output directory", fallback: "." },
-    { name: "valid", type: "duration", help: "how long the token is valid, in Go duration format", fallback: "0s" },
-  ];
-  const parsed = parseFlags(flags, argv);
-  const role = checkRole(parsed.text("role"));
-  for (const name of ["cert", "url"])
-    if (parsed.text(name) === "") throw new SimError(`required flag(s) "${name}" not set`);
-  const token = { id: randomToken(6), secret: randomToken(16) };
-  const out = parsed.text("out");
-  const secret = tokenSecret(token, role, durationMs(parsed.text("valid")));
-  writeFileSync(join(out, `bootstrap-token-${token.id}.yaml`), configYaml(secret), { mode: 0o600 });
-  const config = {
-    server: parsed.text("url"),
-    ca: readFileSync(parsed.text("cert"), "utf8"),
-    user: userOf(role),
-    token: `${token.id}.${token.secret}`,
-  };
-  writeFileSync(join(out, `token_${token.id}`), encodeToken(config), { mode: 0o600 });
-  return "";
 }
 
 const userOf = (role: JoinRole): string => (role === "worker" ? "kubelet-bootstrap" : "controller-bootstrap");

@@ -8,7 +8,7 @@ import { parseFlags, type Parsed } from "./flags.ts";
 import { dropRuntime, writeRuntime } from "./runtime.ts";
 import { BANNER, log, rooted, SIM_VERSION, SimError } from "./stand-in.ts";
 import { serveStatus } from "./status.ts";
-import { preFlight } from "./sysinfo.ts";
+import { preFlight } from "./pre-flight.ts";
 import { decodeToken } from "./token.ts";
 import { checkTokenSources, readToken } from "./token-source.ts";
 import { startWorkload } from "./workload.ts";
@@ -18,7 +18,7 @@ export async function runWorker(argv: readonly string[]): Promise<void> {
   checkTokenSources(parsed);
   log("info", `${BANNER} (${SIM_VERSION})`);
   await guardStart(parsed);
-  preFlight({ isController: false, isWorker: true, isIgnored: parsed.isSet("ignore-pre-flight-checks") });
+  preFlight({ isWorker: true, isIgnored: parsed.isSet("ignore-pre-flight-checks") });
   const dataDir = rooted(resolve(parsed.text("data-dir")));
   prepareDataDir(dataDir);
   writeRuntime({ dataDir: resolve(parsed.text("data-dir")), configPath: "", pid: process.pid });
