@@ -55,7 +55,7 @@ export function findTestFiles(repository: string): readonly TestFile[] {
     const kind = classOf(path);
     const text = readFileSync(join(repository, path), "utf8");
     const needsImage = kind === "vm" && path !== MAIN_JOB && !path.startsWith("test/qemu/harness/");
-    const isVmCluster = kind === "vm" && (path.startsWith("test/qemu/cluster/") || text.includes("harness/cluster.ts"));
+    const isVmCluster = kind === "vm" && text.includes("harness/cluster.ts");
     return { path, kind, budgetSeconds: budgetOf(text, kind), needsImage, isVmCluster };
   });
   return files.toSorted((a, b) => CLASSES.indexOf(a.kind) - CLASSES.indexOf(b.kind));

@@ -1,5 +1,7 @@
 /** What Argo CD brings into a cluster, as far as a hand-over looks at it, as JSON for kubectl: the kind, and an Application. */
 
+const ANY_OBJECT = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
+
 export const APPLICATION_KIND = JSON.stringify({
   apiVersion: "apiextensions.k8s.io/v1",
   kind: "CustomResourceDefinition",
@@ -8,7 +10,7 @@ export const APPLICATION_KIND = JSON.stringify({
     group: "argoproj.io",
     scope: "Namespaced",
     names: { kind: "Application", plural: "applications", shortNames: ["app", "apps"] },
-    versions: [{ name: "v1alpha1", served: true, storage: true }],
+    versions: [{ name: "v1alpha1", served: true, storage: true, schema: { openAPIV3Schema: ANY_OBJECT } }],
   },
 });
 

@@ -141,10 +141,3 @@ export async function prepareMember(image: TestImage, directory: string, options
     },
   };
 }
-
-/** Addresses of the private segment that are on the node's own links. */
-export async function addressesOf(member: Member): Promise<readonly string[]> {
-  const text = await member.vm().shell.must("ip -4 -j addr");
-  const links = JSON.parse(text) as readonly { readonly addr_info: readonly { readonly local: string }[] }[];
-  return links.flatMap((link) => link.addr_info.map(({ local }) => local));
-}

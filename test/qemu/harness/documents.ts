@@ -21,6 +21,9 @@ export const HELLO_ADDON = `addons:
     repository: { name: site, url: https://charts.example.com }
 `;
 
+/** The same add-on from a repository that `serveCharts` has started. */
+export const helloAddonFrom = (url: string): string => HELLO_ADDON.replace("https://charts.example.com", url);
+
 /** A CNI of its own, which GitOps takes over. */
 export const HANDOVER_BLOCKS = `network:
   cni: custom

@@ -1,0 +1,142 @@
+/** The cluster that the cases in this directory share: three controllers with a virtual IP, a worker, and a CNI of its own. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { NodeAnswer } from "../../../contract/wire.ts";
+import { parseLeader } from "../../../k0s/cluster/parse.ts";
+import { serveCharts } from "../../qemu/harness/chart-repository.ts";
+import { HANDOVER_BLOCKS } from "../../qemu/harness/documents.ts";
+import { createTestCa, startServer } from "../../qemu/harness/http.ts";
+import type { Operator, Ran } from "../../qemu/harness/node.ts";
+import { IN_SERVICE_MS, type Role, VIRTUAL_IP } from "../harness/cluster.ts";
+import { eventually } from "../harness/eventually.ts";
+import { installCni } from "../harness/gitops.ts";
+import { type Lab, openLab } from "../harness/lab.ts";
+import { addressOf } from "../harness/network.ts";
+import type { ContainerNode } from "../harness/node.ts";
+
+/** A node's name holds the last part of its address. */
+export const ROLES = { n11: "controller+worker", n12: "controller+worker", n13: "controller", n14: "worker" } as const;
+export type NodeName = keyof typeof ROLES;
+export const CONTROLLERS: readonly NodeName[] = ["n11", "n12", "n13"];
+export const WORKER: NodeName = "n14";
+export const numberOf = (name: NodeName): number => Number(name.slice(1));
+
+export interface Fleet {
+  readonly lab: Lab;
+  readonly operator: Operator;
+  readonly chartsUrl: string;
+  readonly node: (name: NodeName) => ContainerNode;
+  /** Runs cctl with enough time to restart every controller. */
+  readonly cctl: (...argv: readonly string[]) => Promise<Ran>;
+  /** Like `cctl`, but returns the standard output and throws on a failure. */
+  readonly must: (...argv: readonly string[]) => Promise<string>;
+  /** Every node but n11 waits for its token at a URL that ends in `tokenName`. */
+  readonly documentOf: (name: NodeName, options?: DocumentOptions) => string;
+  /** Boots a blank machine that trusts the token server, and gives it the document. */
+  readonly enroll: (name: string, number: number, document: string) => Promise<ContainerNode>;
+  readonly publishToken: (tokenName: string, role: Role) => Promise<void>;
+  /** Writes a file into cctl's working directory and returns its name. */
+  readonly writeFile: (name: string, text: string) => string;
+  readonly close: () => Promise<void>;
+}
+
+interface DocumentOptions {
+  readonly controllers?: readonly NodeName[];
+  readonly tokenName?: string;
+}
+
+function renderDocument(name: NodeName, controllers: readonly NodeName[], tokenUrl: string): string {
+  const peers = controllers.filter((each) => each !== name).map((each) => addressOf(numberOf(each)));
+  const ha = `ha: { enabled: true, virtualIP: ${VIRTUAL_IP}/24, authPass: s3gm3nt1, unicastPeers: [${peers.join(", ")}] }\n`;
+  return [
+    `role: ${ROLES[name]}\ncluster: { name: fleet, endpoint: ${VIRTUAL_IP} }\nnode: { name: ${name} }\napi: { enabled: true }\n`,
+    name === WORKER ? "" : `${ha}${HANDOVER_BLOCKS}`,
+    name === "n11" ? "" : `join: { tokenFrom: { url: "${tokenUrl}", waitFor: 1h } }\n`,
+  ].join("");
+}
+
+export async function openFleet(): Promise<Fleet> {
+  const lab = await openLab();
+  const { operator } = lab;
+  const authority = await createTestCa();
+  const tokens = new Map<string, string>();
+  const tokenServer = startServer({
+    tls: await authority.server(),
+    respond: ({ url }) => {
+      const token = tokens.get(new URL(url).pathname.slice(1));
+      return token === undefined ? undefined : new Response(token);
+    },
+  });
+  const charts = await serveCharts();
+  const nodes = new Map<string, ContainerNode>();
+  return {
+    lab,
+    operator,
+    chartsUrl: charts.url,
+    node: (name) => {
+      const node = nodes.get(name);
+      if (node === undefined) throw new Error(`${name} was not started`);
+      return node;
+    },
+    cctl: (...argv) => operator.cctl(argv, IN_SERVICE_MS),
+    must: (...argv) => operator.must(argv, IN_SERVICE_MS),
+    documentOf: (name, { controllers = CONTROLLERS, tokenName = name } = {}) =>
+      renderDocument(name, controllers, `${tokenServer.url}/${tokenName}`),
+    enroll: async (name, number, document) => {
+      const node = await lab.boot(name, number);
+      nodes.set(name, node);
+      // An installation with corium.config.ca= leaves these two files.
+      for (const directory of ["/etc/corium", "/var/lib/corium/etc/corium"])
+        await node.shell.must(`mkdir -p ${directory}; cat >${directory}/site-ca.pem <<'END'\n${authority.cert}END\n`);
+      await installCni(node);
+      await lab.enroll(node, document);
+      return node;
+    },
+    publishToken: async (tokenName, role) => {
+      const tokenRole = role === "worker" ? "worker" : "controller";
+      tokens.set(tokenName, await operator.must(["join-token", "n11", "--role", tokenRole, "--expiry", "1h"]));
+    },
+    writeFile: (name, text) => {
+      writeFileSync(join(operator.directory, name), text);
+      return name;
+    },
+    close: async () => {
+      tokenServer.stop();
+      charts.stop();
+      await lab.close();
+    },
+  };
+}
+
+export const statusOf = ({ operator }: Fleet, name: NodeName): Promise<NodeAnswer> =>
+  eventually(`the status of ${name}`, () => operator.status(name));
+
+export const waitForApi = (controller: ContainerNode): Promise<string> =>
+  eventually(`the API server of ${controller.name}`, () => controller.kubectl(["get", "--raw", "/readyz"]));
+
+/** A controller is in service as soon as Corium runs, but k0s responds only once it is back in etcd. */
+export async function powerOn({ operator }: Fleet, controller: ContainerNode): Promise<void> {
+  await controller.start();
+  await operator.waitInService(controller.name, IN_SERVICE_MS);
+  await waitForApi(controller);
+}
+
+/** Waits until one of `candidates` leads k0s, according to the first of them. */
+export function waitForLeader(fleet: Fleet, candidates = CONTROLLERS): Promise<NodeName> {
+  const argv = ["get", "leases", "-n", "kube-node-lease", "-o", "json"];
+  return eventually(`one of ${candidates.join(", ")} to lead`, async () => {
+    const leader = parseLeader(await fleet.node(candidates[0] ?? "n11").kubectl(argv));
+    return candidates.find((name) => name === leader);
+  });
+}
+
+/** Returns the peer URL of each etcd member, by name. */
+export async function listEtcdMembers(controller: ContainerNode): Promise<unknown> {
+  return (JSON.parse(await controller.shell.must("k0s etcd member-list")) as { readonly members: unknown }).members;
+}
+
+export const etcdMembersOf = (names: readonly NodeName[]): Readonly<Record<string, string>> =>
+  Object.fromEntries(names.map((name) => [name, `https://${addressOf(numberOf(name))}:2380`]));
+
+/** Prints only `corium` on a machine that k0s has not been set up on. The harness itself may have put an image bundle there. */
+export const LIST_SETUP = "ls -A /etc/k0s; ls -A -I images /var/lib/k0s; hostname";

@@ -1,0 +1,130 @@
+/** Two controllers and a worker form a cluster, and a third controller joins it while it loses power. */
+import { expect } from "bun:test";
+import { cutMoments } from "../../qemu/harness/cut-moments.ts";
+import { IN_SERVICE_MS, VIRTUAL_IP } from "../harness/cluster.ts";
+import { eventually } from "../harness/eventually.ts";
+import { addressOf } from "../harness/network.ts";
+import type { ContainerNode } from "../harness/node.ts";
+import {
+  CONTROLLERS,
+  etcdMembersOf,
+  type Fleet,
+  listEtcdMembers,
+  type NodeName,
+  numberOf,
+  ROLES,
+  statusOf,
+  waitForApi,
+  WORKER,
+} from "./fleet.ts";
+import { whileClientConnects, whilePodsPing } from "./traffic.ts";
+
+const FIRST_CONTROLLERS: readonly NodeName[] = ["n11", "n12"];
+const JOINERS: readonly NodeName[] = ["n12", WORKER];
+
+/** Each of these commands succeeds once a first boot has come far enough. */
+const MILESTONES = [
+  "systemctl is-active corium-bootstrap | grep -q activ",
+  "grep -qx n13 /etc/hostname",
+  "test -e /etc/k0s/k0s.yaml",
+  "test -e /etc/systemd/system/k0scontroller.service",
+  "systemctl -q is-active k0scontroller",
+  "test -e /var/lib/k0s/pki/ca.crt",
+  "test -e /var/lib/k0s/etcd",
+  "ss -Hltn sport = :2380 | grep -q .",
+  "ss -Hltn sport = :6443 | grep -q .",
+  "k0s kubectl get --raw /readyz",
+];
+/**
+ * One cut falls into Corium's provisioning and one into k0s's join. CORIUM_ALL_CUTS=1 cuts at every milestone, which includes the
+ * one that leaves a stuck member in etcd and takes minutes to recover from.
+ */
+const DEFAULT_CUTS = new Set([2, 7]);
+const LONGEST_CUT_DELAY_MS = 200;
+
+export async function joinersWaitForTokens(fleet: Fleet): Promise<void> {
+  const enroll = (name: NodeName) =>
+    fleet.enroll(name, numberOf(name), fleet.documentOf(name, { controllers: FIRST_CONTROLLERS }));
+  await Promise.all((["n11", ...JOINERS] as const).map(enroll));
+  await fleet.operator.waitInService("n11", IN_SERVICE_MS);
+  for (const name of JOINERS)
+    await eventually(`${name} to wait for its token`, async () => {
+      const { phase, operation } = await statusOf(fleet, name);
+      expect(operation?.message).toMatch(/^waiting up to 1h for join\.tokenFrom: .*status 404/);
+      return phase === "provisioning";
+    });
+}
+
+export async function joinersJoin(fleet: Fleet): Promise<void> {
+  for (const name of JOINERS) await fleet.publishToken(name, ROLES[name]);
+  for (const name of JOINERS) await fleet.operator.waitInService(name, IN_SERVICE_MS);
+  expect(await listEtcdMembers(fleet.node("n12"))).toEqual(etcdMembersOf(FIRST_CONTROLLERS));
+}
+
+async function cutDuringJoin(node: ContainerNode, milestone: string, delayMs: number): Promise<void> {
+  await node.shell.must(`until ${milestone}; do sleep 0.1; done`, IN_SERVICE_MS);
+  await Bun.sleep(delayMs);
+  await node.cut();
+  const progress = node.console.text().match(/^(phase|step): .*/gm);
+  process.stdout.write(`power cut after '${milestone}', at ${progress?.at(-1)}\n`);
+  await node.start();
+}
+
+/** A cut can leave a member in etcd that never started. This follows the advice that the status then gives. */
+async function whileFreeingStuckMembers(fleet: Fleet, work: () => Promise<void>): Promise<void> {
+  const working = work();
+  const isDone = (): Promise<boolean> => Promise.race([working.then(() => true), Bun.sleep(20_000).then(() => false)]);
+  while (!(await isDone()))
+    if (JSON.stringify((await statusOf(fleet, "n11")).health).includes("free-member"))
+      process.stdout.write(await fleet.must("free-member", "n11", "--yes"));
+}
+
+export async function thirdControllerJoins(fleet: Fleet): Promise<void> {
+  const cuts = cutMoments().filter(({ number }) => process.env["CORIUM_ALL_CUTS"] === "1" || DEFAULT_CUTS.has(number));
+  const join = async (): Promise<void> => {
+    await fleet.publishToken("n13", ROLES.n13);
+    const third = await fleet.enroll("n13", 13, fleet.documentOf("n13"));
+    for (const { number, chance } of cuts)
+      await cutDuringJoin(third, MILESTONES[number] ?? "", chance * LONGEST_CUT_DELAY_MS);
+    await fleet.operator.waitInService("n13", IN_SERVICE_MS);
+    await waitForApi(third);
+  };
+  await whilePodsPing(fleet, "a third controller", async () => {
+    await whileClientConnects(fleet, "a new peer", () =>
+      fleet.must("cluster", "peers", ...FIRST_CONTROLLERS, "--add", addressOf(13), "--yes"),
+    );
+    await whileClientConnects(fleet, "the join", () => whileFreeingStuckMembers(fleet, join));
+  });
+  for (const name of CONTROLLERS) expect(await listEtcdMembers(fleet.node(name))).toEqual(etcdMembersOf(CONTROLLERS));
+}
+
+/** Returns k0s.yaml without the node's own addresses and its VRRP peers. */
+async function readClusterWideConfig({ shell, address }: ContainerNode): Promise<string> {
+  const peerLines = new Set(CONTROLLERS.map((name) => `- "${addressOf(numberOf(name))}"`));
+  return (await shell.must("cat /etc/k0s/k0s.yaml"))
+    .split("\n")
+    .filter((line) => !/^ +(address|peerAddress|unicastSourceIP): /.test(line) || !line.includes(address))
+    .filter((line) => !peerLines.has(line.trim()))
+    .join("\n");
+}
+
+export async function controllersShareConfig(fleet: Fleet): Promise<void> {
+  const configs = await Promise.all(CONTROLLERS.map((name) => readClusterWideConfig(fleet.node(name))));
+  expect(new Set(configs).size).toBe(1);
+  expect(configs[0]).toContain(`- "${VIRTUAL_IP}"`);
+}
+
+export async function everyNodeIsHealthy(fleet: Fleet): Promise<void> {
+  for (const name of [...CONTROLLERS, WORKER]) {
+    const status = await eventually(`${name} to be healthy`, async () => {
+      const found = await statusOf(fleet, name);
+      if (found.health.verdict !== "healthy") throw new Error(JSON.stringify(found.health));
+      return found.kubernetes?.nodeStarting !== true && found;
+    });
+    const cluster = { cluster: "fleet", endpoint: VIRTUAL_IP };
+    expect(status).toMatchObject({ phase: "in-service", role: ROLES[name], ...cluster, config: { state: "in-sync" } });
+  }
+  // n13 has no kubelet, so it is not a Node.
+  const nodes = await fleet.node("n12").kubectl(["get", "nodes", "-o", "name"]);
+  expect(nodes.trim().split("\n").toSorted()).toEqual(["node/n11", "node/n12", "node/n14"]);
+}

@@ -1,0 +1,100 @@
+/** The virtual IP has one holder, moves when that one fails, and stays usable while the VRRP password changes. */
+import { expect } from "bun:test";
+import { until } from "../../support/until.ts";
+import { VIRTUAL_IP } from "../harness/cluster.ts";
+import { eventually } from "../harness/eventually.ts";
+import { BRIDGE } from "../harness/network.ts";
+import type { ContainerNode } from "../harness/node.ts";
+import { mustRun, runProgram } from "../harness/process.ts";
+import { CONTROLLERS, type Fleet, powerOn, statusOf, waitForApi } from "./fleet.ts";
+import { whileClientConnects, whilePodsPing } from "./traffic.ts";
+
+/** A backup takes over after 3.2 s without an advertisement, so a holder that lasts this long is not about to change. */
+const STABLE_SECONDS = 4;
+const VRRP_MULTICAST_GROUP = "224.0.0.18";
+
+/** Returns the MAC addresses that answer ARP for the virtual IP within a second. */
+async function probeHolders({ lab }: Fleet): Promise<string> {
+  const { stdout } = await runProgram([...lab.network.enter, "arping", "-b", "-w", "1", "-I", BRIDGE, VIRTUAL_IP]);
+  return [...new Set(stdout.toLowerCase().match(/(?<=\[)[\da-f:]{17}(?=])/g))].join(" ");
+}
+
+/** Waits until the same single controller answers for the virtual IP for several seconds in a row. */
+export async function waitForStableHolder(fleet: Fleet): Promise<ContainerNode> {
+  const probes: string[] = [];
+  const findHolder = async (): Promise<ContainerNode | undefined> => {
+    probes.push(await probeHolders(fleet));
+    const recent = probes.slice(-STABLE_SECONDS);
+    const isHolder = ({ mac }: ContainerNode): boolean => recent.every((probe) => probe === mac);
+    return recent.length === STABLE_SECONDS ? CONTROLLERS.map(fleet.node).find(isHolder) : undefined;
+  };
+  return await until("one stable holder of the virtual IP", findHolder, { limitMs: 30_000, everyMs: 0 }).catch(
+    (error: unknown) => {
+      throw new Error(`${String(error)}; ARP replies in each second: ${JSON.stringify(probes)}`);
+    },
+  );
+}
+
+export async function oneControllerHoldsAddress(fleet: Fleet): Promise<void> {
+  const holder = await waitForStableHolder(fleet);
+  for (const name of CONTROLLERS) {
+    const { shell } = fleet.node(name);
+    const isHolder = name === holder.name;
+    expect([name, (await shell.must("ip -4 address")).includes(` ${VIRTUAL_IP}/`)]).toEqual([name, isHolder]);
+    await eventually(`${name} to report holder: ${isHolder}`, async () => {
+      return (await statusOf(fleet, name)).ha?.holder === isHolder;
+    });
+    // The backups hear the holder although they are not in VRRP's group, so its advertisements are unicast.
+    expect(await shell.must("ip -4 maddress")).not.toContain(VRRP_MULTICAST_GROUP);
+  }
+}
+
+async function failOver(
+  fleet: Fleet,
+  fail: (holder: ContainerNode) => Promise<void>,
+  recover: (holder: ContainerNode) => Promise<void>,
+): Promise<ContainerNode> {
+  const holder = await waitForStableHolder(fleet);
+  await fail(holder);
+  try {
+    const failedMs = performance.now();
+    await mustRun([...fleet.lab.network.enter, "arping", "-b", "-f", "-w", "30", "-I", BRIDGE, VIRTUAL_IP]);
+    process.stdout.write(`failover from ${holder.name}: ${Math.round((performance.now() - failedMs) / 1000)} s\n`);
+    expect((await waitForStableHolder(fleet)).name).not.toBe(holder.name);
+  } finally {
+    await recover(holder);
+  }
+  return await waitForStableHolder(fleet);
+}
+
+export async function addressSurvivesLinkLoss(fleet: Fleet): Promise<void> {
+  const rounds = Number(process.env["CORIUM_FAILOVERS"] ?? 2);
+  expect(rounds).toBeGreaterThan(0);
+  for (let round = 0; round < rounds; round += 1)
+    await failOver(
+      fleet,
+      (holder) => holder.setLink(false),
+      (holder) => holder.setLink(true),
+    );
+  for (const name of CONTROLLERS) await waitForApi(fleet.node(name));
+}
+
+export async function addressSurvivesPowerCut(fleet: Fleet): Promise<void> {
+  await failOver(
+    fleet,
+    (holder) => holder.cut(),
+    (holder) => powerOn(fleet, holder),
+  );
+}
+
+export async function passwordRotates(fleet: Fleet): Promise<void> {
+  const password = "r0tated!";
+  const file = fleet.writeFile("vrrp.txt", `${password}\n`);
+  const rotate = async (): Promise<void> => {
+    expect(await fleet.must("cluster", "password", ...CONTROLLERS, "--file", file, "--yes")).not.toContain(password);
+  };
+  await whilePodsPing(fleet, "a new password", () => whileClientConnects(fleet, "a new password", rotate));
+  for (const name of CONTROLLERS)
+    expect(await fleet.node(name).shell.must("grep auth_pass /run/k0s/keepalived.conf")).toContain(password);
+  await oneControllerHoldsAddress(fleet);
+}

@@ -1,0 +1,107 @@
+// budget: 900 s
+/** A single node hands its CNI over to GitOps by itself, despite a power cut. Each test continues from the previous one. */
+import { afterAll, expect } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { NodeAnswer } from "../../contract/wire.ts";
+import type { Operation } from "../../state/model.ts";
+import { serveCharts } from "../qemu/harness/chart-repository.ts";
+import { HANDED_OVER_FOLDER, HANDOVER_BLOCKS, helloAddonFrom, STACK_FOLDER } from "../qemu/harness/documents.ts";
+import { setFault } from "../qemu/harness/inside.ts";
+import { sequence } from "../support/sequence.ts";
+import { until } from "../support/until.ts";
+import { documentOf, IN_SERVICE_MS } from "./harness/cluster.ts";
+import { eventually } from "./harness/eventually.ts";
+import { installArgoCd, installCni, readCniObject, setApplication, takeOverCniObject } from "./harness/gitops.ts";
+import { openLab } from "./harness/lab.ts";
+
+type Handover = NonNullable<NodeAnswer["handover"]>;
+
+const lab = await openLab();
+const charts = await serveCharts();
+afterAll(async () => {
+  charts.stop();
+  await lab.close();
+}, IN_SERVICE_MS);
+const { operator } = lab;
+const node = await lab.boot("solo", 11);
+const step = sequence(IN_SERVICE_MS);
+
+const addon = helloAddonFrom(charts.url);
+const documentWith = (fields: string): string => documentOf({ name: "solo", number: 11, role: "single", fields }, []);
+const isDirectory = async (path: string): Promise<boolean> => (await node.shell.run(`test -d ${path}`)).exitCode === 0;
+
+function apply(fields: string) {
+  writeFileSync(join(operator.directory, "next.yaml"), documentWith(fields));
+  return operator.cctl(["apply", "solo", "--file", "next.yaml", "--yes"], IN_SERVICE_MS);
+}
+
+const waitForReason = (reason: Handover["reason"]): Promise<Handover> =>
+  eventually(`the hand-over to be ${reason}`, async () => {
+    const handover = (await operator.status("solo"))?.handover;
+    if (handover?.reason !== reason) throw new Error(JSON.stringify(handover));
+    return handover;
+  });
+
+/** Returns the newest first. */
+async function listHandovers(): Promise<readonly Operation[]> {
+  const json = await operator.must(["operations", "solo", "--output", "json"]);
+  const { operations } = JSON.parse(json) as { readonly operations: readonly Operation[] };
+  return operations.filter(({ kind }) => kind === "handover");
+}
+
+async function expectOwnedByGitOps(): Promise<void> {
+  expect((await readCniObject(node)).owner).toBe("gitops");
+  expect(await operator.must(["diff", "solo"])).toBe("in-sync\n");
+}
+
+step("the node waits for Argo CD, and reports an Application that will never be synced", async () => {
+  await installCni(node);
+  await lab.enroll(node, documentWith(`${HANDOVER_BLOCKS}${addon}`));
+  await operator.waitInService("solo", IN_SERVICE_MS);
+  expect((await readCniObject(node)).owner).toBe("bootstrap");
+  const { warning } = await waitForReason("WaitingForArgoCD");
+  expect(warning).toContain("each start of k0s applies the bootstrap manifest site-cni");
+  await installArgoCd(node);
+  await setApplication(node, { sync: "OutOfSync", health: "Missing", isAutomated: false });
+  await waitForReason("WillNeverSync");
+  expect([await listHandovers(), await isDirectory(STACK_FOLDER)]).toEqual([[], true]);
+});
+
+step("a hand-over that loses power after it has moved the stack is completed on the next boot", async () => {
+  const before = await readCniObject(node);
+  // The cut has to come while k0s starts. The real one takes several seconds for that.
+  if (!lab.k0s.isReal) await setFault(node.shell, "slow-start", "30000");
+  await setApplication(node, { sync: "Synced", health: "Healthy" });
+  const isStartingK0s = async (): Promise<boolean | undefined> =>
+    (await listHandovers())[0]?.steps.some(({ id, state }) => id === "handover:start" && state === "running");
+  await until("k0s to start without the stack", isStartingK0s, { limitMs: IN_SERVICE_MS, everyMs: 500 });
+  await node.cut();
+  await node.start();
+  await waitForReason("HandedOver");
+  expect([await isDirectory(STACK_FOLDER), await isDirectory(HANDED_OVER_FOLDER)]).toEqual([false, true]);
+  const operation = await eventually("the operation to end", async () => {
+    const [newest] = await listHandovers();
+    return newest?.phase !== "running" && newest;
+  });
+  expect(operation).toMatchObject({ phase: "succeeded", requester: { kind: "document" } });
+  expect(await readCniObject(node)).toEqual(before);
+});
+
+step("GitOps's changes survive a restart of k0s, and the document can no longer edit the stack", async () => {
+  await takeOverCniObject(node);
+  await operator.must(["restart", "solo", "k0scontroller", "--yes"], IN_SERVICE_MS);
+  expect(await apply(`${HANDOVER_BLOCKS.replace("owner: bootstrap", "owner: document")}${addon}`)).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringContaining("manifests[site-cni] was handed over to GitOps"),
+  });
+  await expectOwnedByGitOps();
+});
+
+step("the stack and an uninstalled add-on can leave the document, and the CNI's objects stay", async () => {
+  const without = "network: { cni: custom }\n";
+  expect((await apply(without)).stderr).toContain("kubectl delete chart -n kube-system k0s-addon-chart-hello");
+  await node.kubectl(["delete", "chart", "-n", "kube-system", "k0s-addon-chart-hello"]);
+  expect(await apply(without)).toMatchObject({ exitCode: 0 });
+  await expectOwnedByGitOps();
+});

@@ -1,0 +1,44 @@
+/** Stands in for the CNI and the Argo CD of a site whose document has `HANDOVER_BLOCKS`. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { APPLICATION_KIND, applicationObject } from "../../support/argo-cd.ts";
+import { eventually } from "./eventually.ts";
+import type { ContainerNode } from "./node.ts";
+
+const PLUGIN = readFileSync(join(import.meta.dir, "site-cni.sh"), "utf8");
+const CONFIGURATION = JSON.stringify({ cniVersion: "1.0.0", name: "site", plugins: [{ type: "site" }] });
+
+/** Does what the pod of a CNI does when it first starts. Until then the Node is not Ready. */
+export async function installCni(node: ContainerNode): Promise<void> {
+  await node.shell.must(`set -e; mkdir -p /opt/cni/bin /etc/cni/net.d; cd /opt/cni/bin
+cat >new <<'END'\n${PLUGIN}END
+chmod +x new; mv new site; ln -sf site loopback
+echo '${CONFIGURATION}' >/etc/cni/net.d/10-site.conflist`);
+}
+
+/** Retries, because the API server serves a new kind only a moment after it has accepted its definition. */
+const apply = (node: ContainerNode, object: string): Promise<string> =>
+  eventually("kubectl apply to succeed", () => node.kubectl(["apply", "-f", "-"], object));
+
+export async function installArgoCd(node: ContainerNode): Promise<void> {
+  await apply(node, JSON.stringify({ apiVersion: "v1", kind: "Namespace", metadata: { name: "argocd" } }));
+  await apply(node, APPLICATION_KIND);
+}
+
+export const setApplication = (node: ContainerNode, state: Parameters<typeof applicationObject>[1]): Promise<string> =>
+  apply(node, applicationObject("site-cni", state));
+
+/** Changes the bootstrap manifest's ConfigMap, as Argo CD would. */
+export function takeOverCniObject(node: ContainerNode): Promise<string> {
+  const patch = JSON.stringify({ data: { owner: "gitops" } });
+  return eventually("kubectl patch to succeed", () =>
+    node.kubectl(["patch", "configmap", "site-cni", "-n", "default", "--type=merge", "-p", patch]),
+  );
+}
+
+/** Waits for the bootstrap manifest's ConfigMap. Its owner is `bootstrap` as k0s applies it, and `gitops` once taken over. */
+export async function readCniObject(node: ContainerNode): Promise<{ readonly uid: string; readonly owner: string }> {
+  const argv = ["get", "configmap", "site-cni", "-n", "default", "-o", "jsonpath={.metadata.uid} {.data.owner}"];
+  const [uid = "", owner = ""] = (await eventually("the CNI's ConfigMap", () => node.kubectl(argv))).trim().split(" ");
+  return { uid, owner };
+}

@@ -1,0 +1,150 @@
+// budget: 7200 s
+/** One `cctl upgrade` for three controllers that share a virtual IP. Each test continues from the previous one. */
+import { afterAll, expect } from "bun:test";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { sequence } from "../support/sequence.ts";
+import { until } from "../support/until.ts";
+import { type Member, prepareMember, type Site } from "./harness/cluster.ts";
+import { testImage } from "./harness/image.ts";
+import { openOperator } from "./harness/node.ts";
+import { buildRelease, type Bundle, NEXT } from "./harness/releases.ts";
+import { freePort } from "./harness/vm.ts";
+import { openWire } from "./harness/wire.ts";
+
+const NETWORK = "192.168.77";
+const VIP = `${NETWORK}.100`;
+const NUMBERS = [11, 12, 13];
+const NAMES = NUMBERS.map((number) => `n${number}`);
+/** With three emulated machines side by side, one kubectl may take a minute. */
+const COMMAND_MS = 180_000;
+const LONG_MS = 2_400_000;
+/** On a node that has this file, the next release's k0s does not start. */
+const MISFIT = "/var/misfit";
+
+const image = await testImage();
+const operator = await openOperator();
+const directory = mkdtempSync(join(tmpdir(), "corium-cluster-"));
+const site: Site = { lanPort: await freePort(), network: NETWORK };
+const wire = await openWire(site.lanPort);
+const members: Member[] = [];
+afterAll(async () => {
+  await Promise.all(members.map((member) => member.stop()));
+  wire.close();
+  operator.dispose();
+  rmSync(directory, { recursive: true, force: true });
+});
+const step = sequence(2 * LONG_MS);
+
+const run = (member: Member, script: string): Promise<string> => member.vm().shell.must(script, COMMAND_MS);
+const runOnAll = (script: string): Promise<string[]> => Promise.all(members.map((member) => run(member, script)));
+const bootIds = (): Promise<string[]> => runOnAll("cat /proc/sys/kernel/random/boot_id");
+const vipClaims = () => wire.claims.filter(({ address }) => address === VIP);
+
+function documentOf(number: number, token: string | undefined): string {
+  const peers = NUMBERS.filter((each) => each !== number).map((each) => `${NETWORK}.${each}`);
+  return `role: ${number === 13 ? "controller" : "controller+worker"}
+cluster: { name: fleet, endpoint: ${VIP} }
+node: { name: n${number} }
+api: { enabled: true }
+ha: { enabled: true, virtualIP: ${VIP}/24, authPass: s3gm3nt1, unicastPeers: [${peers.join(", ")}] }
+${token === undefined ? "" : `join: { token: "${token.trim()}" }\n`}`;
+}
+
+let built: Promise<Bundle> | undefined;
+const next = (): Promise<Bundle> =>
+  (built ??= buildRelease(directory, "0.2.0-dev", {
+    edits: NEXT,
+    files: {
+      "/usr/lib/systemd/system/k0scontroller.service.d/99-misfit.conf": `[Service]\nRestartSec=1\nExecStartPre=/usr/bin/test ! -e ${MISFIT}\n`,
+    },
+  }));
+
+/** `--retry-failed` lets the second test use the bundle that failed in the first. */
+async function upgradeAll() {
+  const flags = ["--yes", "--retry-failed", "--settle", "30m", "--output", "json"];
+  const ran = await operator.cctl(["upgrade", ...NAMES, (await next()).path, ...flags], 2 * LONG_MS);
+  process.stdout.write(ran.stderr);
+  const results = JSON.parse(ran.stdout) as readonly { readonly outcome: string }[];
+  return { exitCode: ran.exitCode, outcomes: results.map(({ outcome }) => outcome).toSorted() };
+}
+
+/** Expects every node to be healthy on that release, none to be cordoned, and the upgrade lock to be free. */
+async function expectSettledOn(version: string): Promise<void> {
+  for (const name of NAMES) {
+    const healthyStatus = async () => {
+      const status = await operator.status(name);
+      return status?.health.verdict === "healthy" && status;
+    };
+    const { upgrade } = await until(`${name} to be healthy`, healthyStatus, { limitMs: LONG_MS / 2, everyMs: 3000 });
+    expect([name, upgrade?.running.version]).toEqual([name, version]);
+  }
+  const [founder] = members as [Member];
+  expect(await run(founder, "k0s kubectl get nodes")).not.toContain("SchedulingDisabled");
+  const lease = await run(founder, "k0s kubectl get lease corium-upgrade -n kube-system -o json");
+  expect(lease).toContain('"holderIdentity": ""');
+}
+
+/** Sends ten ARP requests a second for the virtual IP during the work, and prints the longest gaps between replies. */
+async function whileProbingVip<T>(work: () => Promise<T>): Promise<T> {
+  wire.clear();
+  const stop = wire.ask(VIP, `${NETWORK}.250`, 100);
+  try {
+    return await work();
+  } finally {
+    stop();
+    const gaps = vipClaims().flatMap(({ atMs, mac }, at, all) => {
+      const earlier = all[at - 1];
+      return earlier === undefined ? [] : [{ ms: Math.round(atMs - earlier.atMs), isChange: earlier.mac !== mac }];
+    });
+    const longest = (isChange: boolean): number =>
+      gaps.reduce((most, gap) => (gap.isChange === isChange ? Math.max(most, gap.ms) : most), 0);
+    process.stdout.write(
+      `the virtual IP was silent for ${longest(true)} ms when its holder changed, otherwise for ${longest(false)} ms\n`,
+    );
+  }
+}
+
+/** Waits until the member reboots. Returns whether another one then holds the virtual IP and has a quorum. */
+async function isServedDuringReboot(member: Member): Promise<boolean> {
+  const { console: screen } = member.vm();
+  screen.skip();
+  await screen.expect(/reboot: Restarting system/, 2 * LONG_MS);
+  const rebootedMs = performance.now();
+  const findClaim = async () => vipClaims().find(({ atMs }) => atMs > rebootedMs);
+  const { mac } = await until("an ARP reply for the virtual IP", findClaim, { limitMs: LONG_MS, everyMs: 20 });
+  const holder = members.find((each) => each.mac === mac) ?? member;
+  return holder !== member && (await run(holder, "k0s kubectl get --raw /readyz || true")) === "ok";
+}
+
+step("three controllers form a cluster", async () => {
+  for (const number of NUMBERS) {
+    const name = `n${number}`;
+    const tokenArguments = ["join-token", "n11", "--role", "controller", "--expiry", "1h"];
+    const document = documentOf(number, name === "n11" ? undefined : await operator.must(tokenArguments, COMMAND_MS));
+    const member = await prepareMember(image, directory, { name, number, site, document });
+    members.push(member);
+    await member.start();
+    await member.ready();
+    await operator.enroll(member.vm(), name, LONG_MS, document);
+    await operator.waitInService(name, LONG_MS);
+  }
+});
+
+step("an upgrade that fails on the first controller leaves the others running the old release", async () => {
+  await runOnAll(`touch ${MISFIT}; sync`);
+  const before = await bootIds();
+  expect(await whileProbingVip(upgradeAll)).toEqual({ exitCode: 1, outcomes: ["back", "untouched", "untouched"] });
+  await expectSettledOn("0.1.0-dev");
+  expect((await bootIds()).filter((id) => before.includes(id))).toHaveLength(2);
+  await runOnAll(`rm ${MISFIT}; sync`);
+});
+
+step("one command upgrades all three, and the virtual IP is served while each reboots", async () => {
+  const served = Promise.all(members.map(isServedDuringReboot));
+  served.catch(() => undefined);
+  expect(await whileProbingVip(upgradeAll)).toEqual({ exitCode: 0, outcomes: ["good", "good", "good"] });
+  expect(await served).toEqual([true, true, true]);
+  await expectSettledOn("0.2.0-dev");
+});
