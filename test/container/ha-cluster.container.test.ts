@@ -37,5 +37,7 @@ step("a worker or controller with a member's name is refused before any change",
 step("the VRRP password is rotated while a client uses the virtual IP", virtualIp.passwordRotates);
 
 // These come late because a cluster whose leader has died has no other for a minute.
+step("the virtual IP moves when its holder loses its link, and does not flap", virtualIp.addressSurvivesLinkLoss);
+step("the virtual IP moves when its holder loses power, and does not flap", virtualIp.addressSurvivesPowerCut);
 step("a reinstalled founder is refused before any change", membership.reinstalledFounderIsRefused);
 step("a controller that is reset leaves etcd, and the rest keep the virtual IP", membership.resetControllerLeaves);
