@@ -1,16 +1,16 @@
 // budget: 900 s
 /**
- * A single node is lost, and its backup is restored onto a new machine at a new address.
+ * A single node and an HA cluster are lost, and their backups are restored onto new machines at new addresses.
  * CORIUM_RESTORE_ROUNDS=N restores each backup N times in a row, each time onto another blank machine.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { rmSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { serveCharts } from "../qemu/harness/chart-repository.ts";
 import { setFault } from "../qemu/harness/inside.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../support/until.ts";
-import { documentOf, IN_SERVICE_MS, type Member } from "./harness/cluster.ts";
+import { documentOf, IN_SERVICE_MS, joinTokenArguments, type Member, VIRTUAL_IP } from "./harness/cluster.ts";
 import { type Lab, openLab } from "./harness/lab.ts";
 import type { ContainerNode } from "./harness/node.ts";
 import { listObjects } from "./harness/objects.ts";
@@ -41,6 +41,7 @@ function useLab(volumeNode: string): void {
 const addonFields = (): string =>
   `addons: [{ name: shop, chart: test/hello, version: 1.2.3, namespace: default, repository: { name: test, url: "${charts.url}" } }]\n`;
 
+const write = (name: string, text: string): void => writeFileSync(join(lab.operator.directory, name), text);
 const restore = (name: string, ...flags: readonly string[]) =>
   lab.operator.cctl(["restore", name, "backup.age", ...flags], 2 * IN_SERVICE_MS);
 
@@ -156,5 +157,111 @@ describe("a single node", () => {
     await restoreToEnd(current.name);
     expect(await fetchPage(current, "shop")).toBe("shop\n");
     expect(await current.kubectl(containers)).toBe(before);
+  });
+});
+
+describe("an HA cluster", () => {
+  useLab("w1");
+  const controllers = [1, 2, 3].map((at): Member => ({ name: `c${at}`, number: 10 + at, role: "controller+worker" }));
+  const members: readonly Member[] = [...controllers, { name: "w1", number: 21, role: "worker" }];
+  let nodes: readonly ContainerNode[];
+  let objects: readonly string[];
+  let current: ContainerNode | undefined;
+  let printed = "";
+
+  const documentFor = (member: Member, token?: string): string =>
+    documentOf({ ...member, fields: member.role === "worker" ? "" : addonFields() }, members, token).replace(
+      /authPass: \w+/,
+      "authPassFrom: { file: /etc/corium/secrets/vrrp }",
+    );
+  const etcdMembers = async (node: ContainerNode): Promise<object> =>
+    (JSON.parse(await node.shell.must("k0s etcd member-list")) as { members: object }).members;
+  const addresses = (node: ContainerNode): Promise<string> => node.shell.must("ip -o addr");
+
+  beforeAll(async () => {
+    // cctl sends the secrets that lie beside a document.
+    const secrets = join(lab.operator.directory, "secrets");
+    mkdirSync(secrets);
+    write("secrets/vrrp", "s3gm3nt1");
+    const founded = Promise.withResolvers<string>();
+    nodes = await Promise.all(
+      members.map(async (member, index) => {
+        const node = await boot(member.name, member.number);
+        const token =
+          index === 0 ? undefined : await lab.operator.must(joinTokenArguments(await founded.promise, member));
+        await lab.enroll(node, documentFor(member, token));
+        await lab.operator.waitInService(member.name, IN_SERVICE_MS);
+        founded.resolve(member.name);
+        return node;
+      }),
+    );
+    rmSync(secrets, { recursive: true });
+    const [first] = nodes as [ContainerNode];
+    await until("all Nodes are Ready", async () => (await listReadyNodes(first)).length === members.length, PATIENT);
+    // The plan names these: they are deleted, so that the former controllers can join again.
+    objects = (await backUp(first)).filter((object) => !/^(?:Node|CSINode|EtcdMember) c\d /.test(object));
+    await Promise.all(nodes.slice(0, controllers.length).map((node) => node.cut()));
+  });
+
+  test.each(rounds)("is restored onto a new machine, and its worker rejoins by itself, round %d", async (round) => {
+    if (current !== undefined) await lab.destroy(current);
+    const member: Member = { name: `spare-${round}`, number: FIRST_SPARE + round, role: "controller+worker" };
+    const spare = (current = await boot(member.name, member.number));
+    await lab.enroll(spare);
+    write("spare.yaml", documentFor(member));
+    printed = await restoreToEnd(spare.name, "--config", "spare.yaml");
+    await expectRestored(spare, objects, [spare.name, "w1"]);
+    expect(await etcdMembers(spare)).toEqual({ [spare.name]: `https://${spare.address}:2380` });
+    expect(await addresses(spare)).toContain(` ${VIRTUAL_IP}/`);
+    for (const { address } of nodes.slice(0, controllers.length)) expect(printed).toContain(`cctl reset ${address} `);
+    await until(
+      "both nodes are healthy",
+      async () => [await failedChecks(spare.name), await failedChecks("w1")].flat().length === 0,
+      PATIENT,
+    );
+  });
+
+  test("fences two former controllers that return together, and they rejoin with the printed commands", async () => {
+    if (current === undefined) throw new Error("this test continues from the restore of the HA cluster");
+    const restored = current;
+    const returning = nodes.slice(1, controllers.length);
+    await Promise.all(returning.map((node) => node.start()));
+    for (const node of returning) {
+      await node.console.expect(new RegExp(`problem: the cluster was restored on ${restored.name}`), PATIENT.limitMs);
+      await node.shell.must(`while [ -n "$(systemctl show -P Job k0scontroller)" ]; do sleep 1; done`, PATIENT.limitMs);
+      expect(await node.shell.must("systemctl show -P ActiveState k0scontroller")).toMatch(/^(?:inactive|failed)\s*$/);
+      expect(await node.shell.must("ss -Hltn sport = :2380 or sport = :6443")).toBe("");
+      expect(await addresses(node)).not.toContain(` ${VIRTUAL_IP}/`);
+    }
+
+    const command = (start: string): readonly string[] =>
+      printed
+        .split("\n")
+        .find((line) => line.startsWith(`  cctl ${start} `))
+        ?.trim()
+        .split(" ")
+        .slice(1) ?? [];
+    write("vrrp", "s3gm3nt1");
+    await lab.operator.must(command("join-token"));
+    for (const node of returning)
+      await lab.operator.must([...command(`reset ${node.address}`), "--yes", "--confirm", node.name], IN_SERVICE_MS);
+    for (const node of returning) {
+      await node.console.expect(/this node was reset/, PATIENT.limitMs);
+      const member = { name: node.name, number: 0, role: "controller+worker" } as const;
+      write(
+        `${node.name}.yaml`,
+        `${documentFor(member)}join: { tokenFrom: { file: /etc/corium/secrets/join-token } }\n`,
+      );
+      const [, code = "", fingerprint = ""] = await node.console.expect(
+        /--code (\S+) --fingerprint (\S{50})/,
+        PATIENT.limitMs,
+      );
+      const claim = ["--code", code, "--fingerprint", fingerprint, "--name", node.name, "--yes"];
+      await lab.operator.must([...command(`enroll ${node.address}`), ...claim], IN_SERVICE_MS);
+      await lab.operator.waitInService(node.name, IN_SERVICE_MS);
+      expect(await node.kubectl(["get", "pvc", "-n", "default", "-o", "name"])).toContain("shop-data");
+      expect(await node.kubectl(["get", "namespaces", "-o", "name"])).not.toContain("made-later");
+    }
+    expect(Object.keys(await etcdMembers(restored)).toSorted()).toEqual(["c2", "c3", restored.name]);
   });
 });
