@@ -1,0 +1,74 @@
+// budget: 900 s
+/** The backup's units on a real systemd, with each datastore: what k0s archives is restored, and no plaintext stays behind. */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { until } from "../support/until.ts";
+import { foundCluster, IN_SERVICE_MS } from "./harness/cluster.ts";
+import { openLab } from "./harness/lab.ts";
+import type { ContainerNode } from "./harness/node.ts";
+
+setDefaultTimeout(IN_SERVICE_MS);
+
+const lab = await openLab();
+afterAll(() => lab.close());
+
+const STAGED = "find /var/lib/k0s /var/corium /run/corium -maxdepth 2 -name '*-staging' -o -path '*/restore/*'";
+
+const put = (node: ContainerNode, text: string): Promise<string> => {
+  const metadata = { name: "stock", namespace: "default" };
+  return node.kubectl(
+    ["apply", "-f", "-"],
+    JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data: { text } }),
+  );
+};
+
+const nodes = new Map<string, ContainerNode>();
+
+test.each([
+  ["sqlite", "single", 11],
+  ["etcd", "controller", 12],
+] as const)("a backup of %s is restored, and leaves nothing staged", async (name, role, number) => {
+  const [node] = (await foundCluster(lab, [{ name, number, role }])) as [ContainerNode];
+  nodes.set(name, node);
+  await put(node, "before");
+  expect(await lab.operator.must(["backup", name, "--file", `${name}.age`], IN_SERVICE_MS)).toContain("is good");
+  expect(await node.shell.must(STAGED)).toBe("");
+  await put(node, "after");
+  await lab.operator.must(["restore", name, `${name}.age`, "--yes"], IN_SERVICE_MS);
+  expect(await node.kubectl(["get", "configmap", "stock", "-n", "default", "-o", "jsonpath={.data.text}"])).toBe(
+    "before",
+  );
+  expect(await node.shell.must(STAGED)).toBe("");
+  if (name === "sqlite") await lab.destroy(node);
+});
+
+/** Returns when k0s has run. A drop-in keeps the unit running, so that the backup stays at that point. */
+async function beginBackup(node: ContainerNode): Promise<{ readonly ended: Promise<unknown> }> {
+  const directory = "/run/systemd/system/corium-k0s-backup.service.d";
+  const dropIn = "[Service]\\nExecStart=/usr/bin/sleep 600\\n";
+  await node.shell.must(`mkdir -p ${directory}; printf '${dropIn}' >${directory}/slow.conf; systemctl daemon-reload`);
+  const ended = lab.operator.cctl(["backup", node.name], IN_SERVICE_MS);
+  const isWaiting = async () =>
+    (await node.shell.run("grep -qx sleep /proc/$(systemctl show -P MainPID corium-k0s-backup)/comm")).exitCode === 0;
+  await until("k0s has run", isWaiting, { everyMs: 500 });
+  expect(await node.shell.must("stat -c %a /var/lib/k0s/backup-staging")).toBe("700");
+  return { ended };
+}
+
+test("the staged plaintext is removed after the daemon is killed", async () => {
+  const node = nodes.get("etcd") as ContainerNode;
+  const { ended } = await beginBackup(node);
+  await node.shell.must("systemctl kill --signal=KILL corium-apid");
+  await ended;
+  await lab.operator.waitInService(node.name, IN_SERVICE_MS);
+  expect(await node.shell.must(STAGED)).toBe("");
+});
+
+test("the staged plaintext is removed after a power cut, also without the daemon", async () => {
+  const node = nodes.get("etcd") as ContainerNode;
+  await beginBackup(node);
+  await node.shell.must("ln -s /dev/null /var/lib/corium/etc/systemd/system/corium-apid.service");
+  await node.cut();
+  await node.start();
+  await until("nothing is staged", async () => (await node.shell.must(STAGED)) === "", { everyMs: 500 });
+  expect(await node.shell.must("systemctl show -P LoadState corium-apid")).toBe("masked");
+});
