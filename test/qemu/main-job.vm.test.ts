@@ -1,6 +1,6 @@
 // budget: 3000 s
 /**
- * The main job on one machine: install from the ISO, claim, RAID and overlay. This is the
+ * The main job on one machine: install from the ISO, claim, RAID, overlay, apply, a power cut and an upgrade. This is the
  * only virtual machine that `./dev test` runs on every commit, so each further boot here slows down every commit.
  */
 import { afterAll, expect } from "bun:test";
@@ -12,7 +12,8 @@ import { INSTALL_DOCUMENT } from "./harness/installed.ts";
 import { openOperator } from "./harness/node.ts";
 import { openNodeOn } from "./harness/one-node.ts";
 import type { DiskOptions } from "./harness/options.ts";
-import { dataDisks, SLOW_MS, upgradedNode } from "./harness/upgraded-node.ts";
+import { buildRelease, NEXT, NEXT_RENDERER } from "./harness/releases.ts";
+import { dataDisks, SLOW_MS, SYSCTLS, upgradedNode } from "./harness/upgraded-node.ts";
 import { withVm } from "./harness/vm.ts";
 
 const image = await buildTestImage(INSTALL_DOCUMENT, FIXED_ADDRESSES);
@@ -21,13 +22,20 @@ const systemPath = join(operator.directory, "system.qcow2");
 await createQcow2(systemPath, { sizeMiB: 6144 });
 const system: DiskOptions = { serial: "system", path: systemPath, format: "qcow2", bootIndex: 0 };
 const disks = [system, ...(await dataDisks(operator.directory))];
-const { node, start, run } = upgradedNode(
+const { node, start, run, cctl, status, belongings, told } = upgradedNode(
   await openNodeOn({ name: "main-job", disks, canWatchdogReset: true }, operator),
 );
 
-afterAll(() => node.close());
+// The next release is built while the machine installs. The upgrade step reports a failed build.
+const building = buildRelease(operator.directory, "0.2.0-dev", { edits: NEXT });
+const built = Promise.allSettled([building]);
+afterAll(async () => {
+  await built;
+  await node.close();
+}, SLOW_MS);
 
 const step = sequence(SLOW_MS);
+let afterApply: object = {};
 
 step("the ISO boots and installs the system on an empty disk", async () => {
   const media = [{ path: image.iso, bootIndex: 1 }];
@@ -51,4 +59,31 @@ step("the overlay is up with its address, port and peer", async () => {
   expect(await run("ip -br -4 address show wg0 up")).toContain("10.9.0.1/24");
   expect(await run("wg show wg0 listen-port")).toBe("51820");
   expect(await run("wg show wg0 allowed-ips")).toEndWith("\t10.9.0.2/32");
+});
+
+step("a change that is applied and confirmed takes effect", async () => {
+  expect(await run("cat /proc/sys/vm/swappiness")).toBe("7");
+  const changed = (await run("cat /etc/corium/config.yaml")).replace("swappiness: 7", "swappiness: 8");
+  const file = node.file("changed.yaml", changed);
+  await operator.must(["apply", "node1", "--file", file, "--yes", "--confirm-within", "1h"], SLOW_MS);
+  await operator.must(["confirm", "node1"], SLOW_MS);
+  expect(await run("cat /proc/sys/vm/swappiness")).toBe("8");
+  afterApply = await belongings();
+  expect(afterApply).toMatchObject({ arrays: [["data", expect.any(String)]], overlay: [[expect.any(String), true]] });
+});
+
+step("after a power cut the node is healthy, with its data and the applied change", async () => {
+  await node.cut();
+  await node.switchOn();
+  expect(await belongings()).toEqual(afterApply);
+});
+
+step("an upgrade boots the next release, marks it good and keeps the data", async () => {
+  const next = await building;
+  const upgraded = await cctl("upgrade", next.path, "--yes");
+  if (upgraded.exitCode !== 0) throw new Error(await told(upgraded));
+  expect(await belongings()).toEqual(afterApply);
+  expect(await status()).toMatchObject({ running: { digest: next.release.digest }, failed: [] });
+  expect(JSON.parse(await run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B", primary: "B" });
+  expect(await run(`cat ${SYSCTLS}`)).toContain(NEXT_RENDERER);
 });
