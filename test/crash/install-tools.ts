@@ -130,7 +130,8 @@ function sfdisk(machine: BlockMachine): FakeProgram {
 
 /** The content of a device, a file, or `-`. */
 function contentOf(machine: BlockMachine, fake: FakeHost, request: ExecRequest, path: string): Uint8Array | undefined {
-  if (path === "-") return request.stdin instanceof Uint8Array ? request.stdin : bytesOf(String(request.stdin ?? ""));
+  const { stdin = "" } = request;
+  if (path === "-") return typeof stdin === "string" ? bytesOf(stdin) : stdin instanceof Uint8Array ? stdin : undefined;
   const device = machine.find(path);
   if (device === undefined) return fake.node(path)?.content;
   const raw = read(device, "raw");
