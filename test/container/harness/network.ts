@@ -14,6 +14,8 @@ import { mustRun, startBackground } from "./process.ts";
 export const BRIDGE = "br0";
 export const GATEWAY = HOST_ADDRESS;
 export const DNS_SERVER = "10.0.2.3";
+/** libslirp derives the MAC addresses of the gateway and the DNS server from their IP addresses. */
+const UPLINK_MACS = ["52:55:0a:00:02:02", "52:55:0a:00:02:03"];
 
 /** Nodes take the numbers 10 to 99; higher ones are free for virtual IPs. */
 export const addressOf = (number: number): string => `10.0.2.${number}`;
@@ -76,8 +78,12 @@ export async function openNetwork({ log, hasInternet, isDetached }: NetworkOptio
       `address add ${addressOf(1)}/24 dev ${BRIDGE}`,
       `link set ${BRIDGE} up`,
       `link set uplink master ${BRIDGE} up`,
+      // slirp4netns ignores the destination MAC address, so it would reject packets for a node that is off.
+      "link set uplink type bridge_slave flood off",
     ];
     await mustRun([...enter, "ip", "-batch", "-"], undefined, `${commands.join("\n")}\n`);
+    for (const mac of UPLINK_MACS)
+      await mustRun([...enter, "bridge", "fdb", "add", mac, "dev", "uplink", "master", "static"]);
   } catch (error) {
     close();
     throw error;
