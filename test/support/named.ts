@@ -75,7 +75,7 @@ const field = new RegExp(
 
 /** Files and hosts that begin like a field; secrets of volumes are called so among themselves. */
 const other =
-  /\.(?:ya?ml|json)$|\.example\.|kubernetes|k8s|k0sproject|^cluster\.local$|^luks\[X\]\.(?:key|recoveryKey)$/;
+  /\.(?:ya?ml|json|ts|tar\.gz)$|\.example\.|kubernetes|k8s|k0sproject|^cluster\.local$|^luks\[X\]\.(?:key|recoveryKey)$/;
 
 /** Fields by their path: `cluster.endpoint`. */
 export const wrongFields = (text: string): readonly string[] =>
