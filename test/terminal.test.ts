@@ -3,6 +3,7 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { testNeeding } from "./runner/needs.ts";
 import { scriptedNode } from "./support/scripted-node.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
@@ -60,7 +61,7 @@ const shells = [
 ] as const;
 
 for (const [shell, flags, load] of shells) {
-  test.skipIf(shell !== "bash" && Bun.which(shell) === null)(`${shell} completed no name of a node`, async () => {
+  testNeeding([shell], `${shell} completes commands, flags and the names of nodes`, async () => {
     writeFileSync(join(home, "typed"), "");
     await using terminal = onTerminal([shell, ...flags]);
     terminal.type(`${load}\n`);
