@@ -103,10 +103,12 @@ describe("a node asks as its kubelet", () => {
     expect(await askMembership(host, "w1")).toBe("known");
     expect(await askReadiness(host, "w1", "boot-1")).toMatchObject({ isReady: false });
     const conditions = [{ type: "Ready", status: "False", message: "cni plugin not initialized" }];
-    await cluster.patchStatus("node", "w1", { conditions });
+    await cluster.patchStatus("node", "w1", { conditions, nodeInfo: { bootID: "boot-1" } });
     expect(await askReadiness(host, "w1", "boot-1")).toEqual({ isReady: false, why: "cni plugin not initialized" });
     await cluster.patchStatus("node", "w1", { conditions: [{ type: "Ready", status: "True" }] });
     expect(await askReadiness(host, "w1", "boot-1")).toEqual({ isReady: true });
+    const why = "the kubelet has not reported since this boot";
+    expect(await askReadiness(host, "w1", "boot-2")).toEqual({ isReady: false, why });
   });
 
   testNeeding(
