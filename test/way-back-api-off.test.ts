@@ -91,12 +91,14 @@ testNeeding(
   "with the API off the daemon stays until a late data disk has its files back, and starts k0s",
   async () => {
     const { at, put, read, start } = afterFailedTrial();
-    await using daemon = start();
+    const daemon = start();
+    // unshare ignores SIGTERM, so a failed assertion would otherwise leave the daemon running.
+    using _ = { [Symbol.dispose]: () => daemon.kill("SIGKILL") };
     const looks = (): number => read("/run/looks")?.split("\n").length ?? 0;
     await until("three looks for the disk", async () => looks() > 3 || daemon.exitCode !== null);
     expect([daemon.exitCode, read(holdPath("/var/lib/corium/run")), read("/run/k0s-read")]).toEqual([
       null,
-      "",
+      "/var/lib/k0s is not mounted, and holds what a trial may change\n",
       undefined,
     ]);
     put("/run/disk", "");
