@@ -20,7 +20,8 @@ import { duration, jsonPrintable } from "./printable.ts";
 import { formatRejoining, formatRestore } from "./restore-text.ts";
 import { waitForWorkload } from "./restore-wait.ts";
 
-const PIECE_BYTES = 4 * 1024 * 1024;
+/** Each chunk is copied several times on its way. With 4 MiB, cctl peaks at over 200 MiB. */
+const PIECE_BYTES = 1024 * 1024;
 /** From the document to the first word of a first boot, on a slow machine. */
 const BEGINS_WITHIN_MS = 5 * 60_000;
 
