@@ -140,16 +140,14 @@ describe("a node in service", () => {
     expect([host.text(DATASTORE), host.paths("/var/lib/k0s/restore-")]).toEqual(["as it was", []]);
   });
 
-  test("kills what k0s left running, but neither the pods' shims nor a process that reuses a pid", async () => {
+  test("kills the node's containers, and the plan says so", async () => {
     const { host, api, ended } = await machine(SINGLE);
-    host.programs.set("kill", () => "");
-    host.put("/run/k0s/kine.pid", "41\n");
-    host.put("/proc/41/cgroup", "0::/system.slice/k0scontroller.service\n");
-    host.put("/run/k0s/kubelet.pid", "42\n");
-    host.put("/proc/42/cgroup", "0::/system.slice/ssh.service\n");
-    await askToRestore(api, await openedBackup());
+    const backup = await openedBackup();
+    const plan = await askToRestore(api, backup, { isDry: true });
+    expect(plan.json["warnings"]).toContainEqual(expect.stringContaining("every container on this node is killed"));
+    await askToRestore(api, backup);
     expect((await ended()).phase).toBe("succeeded");
-    expect(host.calls.filter((call) => call.includes("kill"))).toEqual(["exec kill -KILL 41"]);
+    expect(host.calls).toContain("exec systemctl kill --kill-whom=all --signal=KILL k0scontroller.service");
   });
 
   test("waits for the workload once the data is in place, and not after a rollback", async () => {
@@ -178,7 +176,10 @@ describe("a node in service", () => {
     const before = snapshot();
     const { answer } = await askToRestore(api, await openedBackup(), { isDry: true });
     expect(answer.lost).toEqual([expect.stringContaining("since 2026-03-01T01:30:00.000Z")]);
-    expect(answer.warnings).toEqual([expect.stringContaining("document is not the backup's")]);
+    expect(answer.warnings).toEqual([
+      expect.stringContaining("document is not the backup's"),
+      expect.stringContaining("every container"),
+    ]);
     expect(snapshot()).toBe(before);
   });
 

@@ -8,6 +8,7 @@
  *
  * While the data in its place may be less than whole a file holds k0s back, at every boot.
  */
+import type { K0sUnit } from "../../k0s/paths.ts";
 import { callK0s } from "../../k0s/call.ts";
 import { K0S_DATA, RESTORE_STAGING } from "../../k0s/paths.ts";
 import { failureOf, isUp, service } from "../../k0s/service/control.ts";
@@ -21,7 +22,6 @@ import { REPLACED } from "./plan.ts";
 
 export const UNIT = "k0scontroller";
 
-const K0S_RUN = "/run/k0s";
 const MOVING = `${K0S_DATA}/restore-moving`;
 const OLD = `${K0S_DATA}/restore-old`;
 const SPENT = `${K0S_DATA}/restore-spent`;
@@ -69,44 +69,30 @@ export const isCommitted = ({ host }: Swap): Promise<Result<boolean, AppError>> 
 /** k0s has ended when this returns, and does not start until the data is whole again. */
 async function hold({ host, paths }: Swap): Done {
   const held = await host.files.write(holdPath(paths), "", { mode: 0o644 });
-  return held.ok ? stop(host, killOrphans) : held;
+  return held.ok ? stop(host) : held;
 }
 
-/** Kills every process in k0s's unit. The shims of containerd are among them, so the pods end too. */
-async function killUnit(host: Host): Done {
+/**
+ * Kills every process in k0s's unit. The shims of containerd are among them, so the kubelet starts all containers again. A restore
+ * needs that: it sets the datastore's revision back, and a program that survives it, such as kube-proxy, goes on watching for
+ * later revisions and silently misses changes.
+ */
+export async function killUnit(host: Host, unit: K0sUnit): Promise<void> {
   // Without a process left systemctl says no.
   await host.exec({
-    argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", service(UNIT)],
+    argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", service(unit)],
     timeoutMs: 30_000,
   });
-  return ok(undefined);
-}
-
-/** Kills the programs that k0s started itself, which it lists in pid files, and leaves the pods running. */
-async function killOrphans(host: Host): Done {
-  const names = await host.files.list(K0S_RUN);
-  if (!names.ok) return names.error.code === "ENOENT" ? ok(undefined) : names;
-  for (const name of names.value.filter((each) => each.endsWith(".pid"))) {
-    const text = await host.files.readText(`${K0S_RUN}/${name}`);
-    const pid = text.ok ? /^\d+/.exec(text.value)?.[0] : undefined;
-    if (pid === undefined) continue;
-    // The number in a stale file may be another process's by now.
-    const cgroup = await host.files.readText(`/proc/${pid}/cgroup`);
-    if (!cgroup.ok || !cgroup.value.includes(`/${service(UNIT)}`)) continue;
-    await host.exec({ argv: ["kill", "-KILL", pid], timeoutMs: 30_000 });
-  }
-  return ok(undefined);
 }
 
 /** Nothing of k0s runs when this returns. */
-export async function stop(host: Host, killRest = killUnit): Done {
+export async function stop(host: Host): Done {
   const before = await host.systemd.status(service(UNIT));
   if (!before.ok || before.value.loadState === "not-found") return before.ok ? ok(undefined) : before;
   const stopped = await host.systemd.stop(service(UNIT));
   if (!stopped.ok) return stopped;
   // A k0s that had to be killed leaves etcd running, with the old files open.
-  const killed = await killRest(host);
-  if (!killed.ok) return killed;
+  await killUnit(host, UNIT);
   const after = await host.systemd.status(service(UNIT));
   if (!after.ok) return after;
   return isUp(after.value) ? fail("not-stopped", `${UNIT} was told to stop and still runs`) : ok(undefined);

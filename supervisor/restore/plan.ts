@@ -40,7 +40,6 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
       ? [
           "the node's document, secrets, claim and disks",
           "the files in volumes, as they are now: they are in no backup",
-          "running pods that are in the backup too; the others are stopped",
         ]
       : ["the machine's own claim, fingerprint and record of its disks"],
     warnings: [
@@ -49,6 +48,11 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
         "the node's document is not the backup's: its add-ons and manifests are applied to the restored cluster",
       ),
       ...removals.warnings,
+      ...when(isInService, "every container on this node is killed; those of the backup's pods are started again"),
+      ...when(
+        document.role !== "single",
+        "reboot each worker afterwards, unless it reports that it has restarted its containers: until then its pods can miss changes in the cluster",
+      ),
       ...when(!isInService, "the files in volumes, and image bundles, are in no backup"),
       ...when(
         !isInService && hostname !== manifest.hostname,

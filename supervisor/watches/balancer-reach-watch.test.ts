@@ -46,7 +46,7 @@ function worker() {
     await watch.round();
   };
   const restarts = (): number => host.calls.filter((call) => call.includes("restart")).length;
-  return { cluster, watch, after, restarts, events: () => state.events.last().map(({ severity }) => severity) };
+  return { host, cluster, watch, after, restarts, events: () => state.events.last().map(({ severity }) => severity) };
 }
 
 test("reports a balancer that reaches no controller for a minute, once, and its recovery", async () => {
@@ -68,7 +68,7 @@ test("reports a balancer that reaches no controller for a minute, once, and its 
 });
 
 test("restarts k0s once the cluster publishes a new controller that answers, and only once", async () => {
-  const { cluster, after, restarts } = worker();
+  const { host, cluster, after, restarts } = worker();
   cluster.answering = [ENDPOINT, RESTORED];
   await after(5);
   cluster.apiServerAddresses = JSON.stringify(["10.77.0.9:6443"]);
@@ -77,6 +77,9 @@ test("restarts k0s once the cluster publishes a new controller that answers, and
   cluster.apiServerAddresses = JSON.stringify([RESTORED]);
   for (const seconds of [5, 5, 120]) await after(seconds);
   expect(restarts()).toBe(1);
+  expect(host.calls.filter((call) => call.includes("kill"))).toEqual([
+    "exec systemctl kill --kill-whom=all --signal=KILL k0sworker.service",
+  ]);
 });
 
 test("does not restart k0s when the balancer has a living controller and is broken itself", async () => {

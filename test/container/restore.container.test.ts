@@ -149,15 +149,21 @@ describe("a single node", () => {
     expect(await failedChecks(spare.name)).toEqual([]);
   });
 
-  testNeeding([REAL_PODS], "keeps its pods running through a restore in service", async () => {
-    const containers = ["get", "pods", "-l", "app=shop", "-o", "jsonpath={..containerID} {..restartCount}"];
-    rmSync(join(lab.operator.directory, "backup.age"));
-    await lab.operator.must(["backup", current.name, "--file", "backup.age"], IN_SERVICE_MS);
-    const before = await current.kubectl(containers);
-    await restoreToEnd(current.name);
-    expect(await fetchPage(current, "shop")).toBe("shop\n");
-    expect(await current.kubectl(containers)).toBe(before);
-  });
+  testNeeding(
+    [REAL_PODS],
+    "restarts its containers in a restore in service, and a new Service then works",
+    async () => {
+      const containers = ["get", "pods", "-l", "app=shop", "-o", "jsonpath={..containerID} {..restartCount}"];
+      rmSync(join(lab.operator.directory, "backup.age"));
+      await lab.operator.must(["backup", current.name, "--file", "backup.age"], IN_SERVICE_MS);
+      const before = await current.kubectl(containers);
+      await restoreToEnd(current.name);
+      expect(await fetchPage(current, "shop")).toBe("shop\n");
+      expect(await current.kubectl(containers)).not.toBe(before);
+      await current.kubectl(["apply", "-f", "-"], webServer("later"));
+      expect(await fetchPage(current, "later")).toBe("later\n");
+    },
+  );
 });
 
 describe("an HA cluster", () => {
