@@ -15,6 +15,10 @@ const DATASTORES = new Map<string, K0sSummary["datastore"]>([
   ["etcd-snapshot.db", "etcd"],
   ["kine-state-backup.db", "sqlite"],
 ]);
+
+/** Returns the kind of datastore that an entry holds; undefined for any other entry. */
+export const datastoreOf = (name: string): K0sSummary["datastore"] | undefined => DATASTORES.get(name);
+
 /** Without these k0s would start all the same, with a new CA that no node trusts. */
 const CA_FILES = ["pki/ca.crt", "pki/ca.key"];
 const OTHER_TYPES: Readonly<Record<string, string>> = { "1": "a hard link", "2": "a symbolic link" };
@@ -107,7 +111,7 @@ export async function inspectK0sArchive(archive: ByteStream): Promise<Result<K0s
   let unpackedBytes = 0;
   try {
     for await (const { name, sizeBytes } of readK0sArchive(archive)) {
-      datastore = DATASTORES.get(name) ?? datastore;
+      datastore = datastoreOf(name) ?? datastore;
       unpackedBytes += sizeBytes;
     }
     return ok({ datastore, unpackedBytes });

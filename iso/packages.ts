@@ -40,6 +40,9 @@ export const IMAGE_PACKAGES = [
   // US/Eastern, CET, Europe/Kiev and other old names that schedules are written with.
   "tzdata-legacy",
   "zstd",
+  // A restore raises the revision of the datastore with these two.
+  "etcd-client",
+  "sqlite3",
   // Checks the signature of an upgrade bundle, and writes it into the other slot.
   "rauc",
   "rauc-service",

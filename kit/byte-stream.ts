@@ -1,6 +1,6 @@
 /** Data that may be too large for memory. */
 import type { AppError } from "./app-error.ts";
-import { err } from "./result.ts";
+import { err, type Result } from "./result.ts";
 
 /** Chunks that are read once, in order. An expected failure on the way is thrown as a `StreamError`. */
 export type ByteStream = AsyncIterable<Uint8Array>;
@@ -31,6 +31,12 @@ export class StreamError extends Error {
     super(error.message);
     this.error = error;
   }
+}
+
+/** For use in a stream: returns the result's value, or throws its error as a `StreamError`. */
+export function orThrow<T>(result: Result<T, AppError>): T {
+  if (!result.ok) throw new StreamError(result.error);
+  return result.value;
 }
 
 /** For `catch`: returns the failure that a `StreamError` carries, and throws anything else again. */

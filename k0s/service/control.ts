@@ -32,6 +32,12 @@ export const service = (unit: K0sUnit): string => `${unit}.service`;
 export const isUp = (status: UnitStatus): boolean =>
   status.activeState === "active" || status.activeState === "activating";
 
+/** Kills what a stopped unit has left running. In a unit of k0s, that includes the shims of containerd. */
+export async function killUnit(host: Host, unit: string): Promise<void> {
+  // The exit code is ignored, because systemctl also fails when no process is left.
+  await host.exec({ argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", unit], timeoutMs: 30_000 });
+}
+
 /** Above their last words k0s and kubectl log each try that failed, and warn of other things. */
 const LOGGED = /^(?:[IWEF]\d{4} |time=|\{|Warning: )/;
 

@@ -5,7 +5,7 @@ import { diskExecutors } from "../../disks/run-steps.ts";
 import { unmount } from "../../disks/with-mount.ts";
 import { callK0s } from "../../k0s/call.ts";
 import { shownK0s, unitFile } from "../../k0s/paths.ts";
-import { failureOf, isUp, service } from "../../k0s/service/control.ts";
+import { failureOf, isUp, killUnit, service } from "../../k0s/service/control.ts";
 import type { AppError } from "../../kit/app-error.ts";
 import { fail } from "../../kit/app-error.ts";
 import { type Paths, UPGRADE_FOLDER, WAITING_IMAGES } from "../../kit/paths.ts";
@@ -124,8 +124,7 @@ async function stop(host: Host): Promise<Result<void, AppError>> {
     if (status.value.loadState === "not-found") continue;
     const stopped = await host.systemd.stop(unit);
     if (!stopped.ok) return stopped;
-    // Without a process left it says no, which is as well.
-    await host.exec({ argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", unit], timeoutMs: 30_000 });
+    await killUnit(host, unit);
   }
   const pods = await host.systemd.status(PODS_UNIT);
   if (!pods.ok) return pods;

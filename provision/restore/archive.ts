@@ -8,14 +8,15 @@ import { streamOf, throughZlib } from "../../backup/stream.ts";
 import { type Entry, writeTar } from "../../backup/tar-stream.ts";
 import { FILE } from "../../backup/tar.ts";
 import type { ByteStream } from "../../kit/byte-stream.ts";
+import { type RevisionPorts, withRaisedRevision } from "./revision.ts";
 import type { EntryFilter } from "./stacks.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 
 /** The k0s.yaml comes last, after all of the backup has proved valid. Without it k0s restores nothing. */
-export function archiveFor(k0s: ByteStream, config: Uint8Array, keep: EntryFilter): ByteStream {
+export function archiveFor(k0s: ByteStream, config: Uint8Array, keep: EntryFilter, ports: RevisionPorts): ByteStream {
   async function* entries(): AsyncIterable<Entry> {
-    for await (const entry of readK0sArchive(k0s)) if (keep(entry.name)) yield entry;
+    for await (const entry of readK0sArchive(k0s)) if (keep(entry.name)) yield* withRaisedRevision(entry, ports);
     yield { name: "k0s.yaml", type: FILE, mode: 0o600, sizeBytes: config.length, content: streamOf(config) };
   }
   // k0s insists on gzip, but the archive only goes through a pipe, so it is not compressed.

@@ -52,7 +52,7 @@ export function restoreExecutors(restoring: Restoring, warn: (message: string) =
         const k0s = readStaged(host.files, ACCEPTED, stagedSchema.parse(parseJson(given.value)));
         const config = await host.files.read(K0S_CONFIG);
         if (!config.ok) return config;
-        const archive = archiveFor(k0s, config.value, keepEntries(K0S_STACKS));
+        const archive = archiveFor(k0s, config.value, keepEntries(K0S_STACKS), { host, warn });
         const unpacked = await inTurn([
           () => setAside(restoring),
           () => removeStacksExcept(host.files, stacks),

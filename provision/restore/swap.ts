@@ -8,10 +8,9 @@
  *
  * While the data in its place may be less than whole a file holds k0s back, at every boot.
  */
-import type { K0sUnit } from "../../k0s/paths.ts";
 import { callK0s } from "../../k0s/call.ts";
 import { K0S_DATA, RESTORE_STAGING } from "../../k0s/paths.ts";
-import { failureOf, isUp, service } from "../../k0s/service/control.ts";
+import { failureOf, isUp, killUnit, service } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../kit/app-error.ts";
 import { type ByteStream, streamFailure } from "../../kit/byte-stream.ts";
 import type { Paths } from "../../kit/paths.ts";
@@ -72,19 +71,6 @@ async function hold({ host, paths }: Swap): Done {
   return held.ok ? stop(host) : held;
 }
 
-/**
- * Kills every process in k0s's unit. The shims of containerd are among them, so the kubelet starts all containers again. A restore
- * needs that: it sets the datastore's revision back, and a program that survives it, such as kube-proxy, goes on watching for
- * later revisions and silently misses changes.
- */
-export async function killUnit(host: Host, unit: K0sUnit): Promise<void> {
-  // Without a process left systemctl says no.
-  await host.exec({
-    argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", service(unit)],
-    timeoutMs: 30_000,
-  });
-}
-
 /** Nothing of k0s runs when this returns. */
 export async function stop(host: Host): Done {
   const before = await host.systemd.status(service(UNIT));
@@ -92,7 +78,7 @@ export async function stop(host: Host): Done {
   const stopped = await host.systemd.stop(service(UNIT));
   if (!stopped.ok) return stopped;
   // A k0s that had to be killed leaves etcd running, with the old files open.
-  await killUnit(host, UNIT);
+  await killUnit(host, service(UNIT));
   const after = await host.systemd.status(service(UNIT));
   if (!after.ok) return after;
   return isUp(after.value) ? fail("not-stopped", `${UNIT} was told to stop and still runs`) : ok(undefined);

@@ -66,11 +66,11 @@ async function carryOut(node: Node, run: Run, { backup, restored, hostname }: Pl
   if (!stacks.ok) return giveUp(stacks.error);
   const config = await host.files.read(K0S_CONFIG);
   if (!config.ok) return giveUp(config.error);
-  const archive = archiveFor(readStaged(host.files, ACCEPTED, backup.k0s), config.value, keepEntries(stacks.value));
+  const warn = (message: string): void => tell(node, { kind: "restore", severity: "warning", message });
+  const k0s = readStaged(host.files, ACCEPTED, backup.k0s);
+  const archive = archiveFor(k0s, config.value, keepEntries(stacks.value), { host, warn });
   const tidy = async (): Promise<Result<void, AppError>> => {
-    for (const message of await forgetFormer(host, restored, hostname)) {
-      tell(node, { kind: "restore", severity: "warning", message });
-    }
+    for (const message of await forgetFormer(host, restored, hostname)) warn(message);
     recordRestored(state.meta, restored);
     return commit(node);
   };

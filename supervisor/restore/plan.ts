@@ -49,10 +49,6 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
       ),
       ...removals.warnings,
       ...when(isInService, "every container on this node is killed; those of the backup's pods are started again"),
-      ...when(
-        document.role !== "single",
-        "reboot each worker afterwards, unless it reports that it has restarted its containers: until then its pods can miss changes in the cluster",
-      ),
       ...when(!isInService, "the files in volumes, and image bundles, are in no backup"),
       ...when(
         !isInService && hostname !== manifest.hostname,

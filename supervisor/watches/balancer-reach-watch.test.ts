@@ -77,9 +77,8 @@ test("restarts k0s once the cluster publishes a new controller that answers, and
   cluster.apiServerAddresses = JSON.stringify([RESTORED]);
   for (const seconds of [5, 5, 120]) await after(seconds);
   expect(restarts()).toBe(1);
-  expect(host.calls.filter((call) => call.includes("kill"))).toEqual([
-    "exec systemctl kill --kill-whom=all --signal=KILL k0sworker.service",
-  ]);
+  // The containers keep running.
+  expect(host.calls.filter((call) => call.includes("kill"))).toEqual([]);
 });
 
 test("does not restart k0s when the balancer has a living controller and is broken itself", async () => {

@@ -5,7 +5,6 @@
  */
 import { probeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/ask-balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
-import { killUnit } from "../../provision/restore/swap.ts";
 import { service } from "../../k0s/service/control.ts";
 import { isAnswering } from "../../provision/probe-network.ts";
 import type { Trouble } from "../status/health.ts";
@@ -48,11 +47,8 @@ export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWa
     if (!answers.includes(true) || state.operations.running() !== undefined) return;
     memory.value = { ...memory.value, restartedFor };
     await memory.save();
-    // A worker's containers predate the restore. A stranded controller is the restored one, whose containers are new.
-    const isWorker = unit === "k0sworker";
-    const message = `restarting ${unit}${isWorker ? " and all containers" : ""}: the node-local load balancer has only ${targets.join(", ")}, and the controllers are now at ${restartedFor}`;
+    const message = `restarting ${unit}: the node-local load balancer has only ${targets.join(", ")}, and the controllers are now at ${restartedFor}`;
     tell(watch, { kind: "balancer", severity: "warning", message });
-    if (isWorker) await killUnit(host, unit);
     const restarted = await host.systemd.restart(service(unit));
     if (!restarted.ok) watch.say(`failed to restart ${unit}: ${restarted.error.message}`);
   }

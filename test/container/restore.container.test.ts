@@ -10,7 +10,7 @@ import { serveCharts } from "../qemu/harness/chart-repository.ts";
 import { setFault } from "../qemu/harness/inside.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../support/until.ts";
-import { documentOf, IN_SERVICE_MS, joinTokenArguments, type Member, VIRTUAL_IP } from "./harness/cluster.ts";
+import { documentOf, foundCluster, IN_SERVICE_MS, type Member, VIRTUAL_IP } from "./harness/cluster.ts";
 import { type Lab, openLab } from "./harness/lab.ts";
 import type { ContainerNode } from "./harness/node.ts";
 import { listObjects } from "./harness/objects.ts";
@@ -23,6 +23,8 @@ const ROUNDS = Number(process.env["CORIUM_RESTORE_ROUNDS"] ?? "1");
 if (!Number.isInteger(ROUNDS) || ROUNDS < 1 || FIRST_SPARE + ROUNDS > 99)
   throw new Error(`CORIUM_RESTORE_ROUNDS must be a whole number from 1 to ${99 - FIRST_SPARE}`);
 const rounds = Array.from({ length: ROUNDS }, (_, index) => index + 1);
+/** More writes than a cluster makes during a test, so only a raised revision is this far ahead. */
+const MANY_WRITES = 20_000;
 const PATIENT = { limitMs: 300_000, everyMs: 1000 };
 
 let lab: Lab;
@@ -58,6 +60,13 @@ async function boot(name: string, number: number): Promise<ContainerNode> {
   await setFault(node.shell, "helm-directory");
   await setFault(node.shell, "chart-volume", "shop");
   return node;
+}
+
+/** Returns the datastore's revision, which an object that is written gets as its `resourceVersion`. */
+async function readRevision(controller: ContainerNode): Promise<number> {
+  const name = `revision-${crypto.randomUUID()}`;
+  await controller.kubectl(["apply", "-f", "-"], `{ apiVersion: v1, kind: ConfigMap, metadata: { name: ${name} } }`);
+  return Number(await controller.kubectl(["get", "configmap", name, "-o", "jsonpath={.metadata.resourceVersion}"]));
 }
 
 /** Makes the backup once everything runs, and returns the objects that are in it. */
@@ -142,10 +151,12 @@ describe("a single node", () => {
         expect.stringContaining(`solo (${current.address}) answers`),
       ]);
     }
+    const revision = await readRevision(current);
     await lab.destroy(current);
     current = spare;
     await restoreToEnd(spare.name);
     await expectRestored(spare, objects, ["solo"]);
+    expect(await readRevision(spare)).toBeGreaterThan(revision + MANY_WRITES);
     expect(await failedChecks(spare.name)).toEqual([]);
   });
 
@@ -166,6 +177,36 @@ describe("a single node", () => {
   );
 });
 
+describe("a controller with a worker", () => {
+  useLab("w1");
+
+  testNeeding(
+    [REAL_PODS],
+    "is restored in service, and the worker's containers keep running and see changes",
+    async () => {
+      const [controller] = (await foundCluster(lab, [
+        { name: "c1", number: 11, role: "controller+worker", fields: `storage: { type: sqlite }\n${addonFields()}` },
+        { name: "w1", number: 21, role: "worker" },
+      ])) as [ContainerNode];
+      const onWorker = ["get", "pods", "-A", "--field-selector=spec.nodeName=w1", "-o", "jsonpath={..containerID}"];
+      await backUp(controller);
+      const before = await controller.kubectl(onWorker);
+      // These writes take the worker's watches far past the backup's revision.
+      const later = Array.from({ length: 1000 }, (_, index) => ({
+        apiVersion: "v1",
+        kind: "Service",
+        metadata: { name: `lost-${index}` },
+        spec: { type: "ExternalName", externalName: "example.com" },
+      }));
+      await controller.kubectl(["create", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items: later }));
+      await restoreToEnd(controller.name);
+      expect(await controller.kubectl(onWorker)).toBe(before);
+      await controller.kubectl(["apply", "-f", "-"], webServer("later", "w1"));
+      expect(await fetchPage(controller, "later", "shop")).toBe("later\n");
+    },
+  );
+});
+
 describe("an HA cluster", () => {
   useLab("w1");
   const controllers = [1, 2, 3].map((at): Member => ({ name: `c${at}`, number: 10 + at, role: "controller+worker" }));
@@ -174,6 +215,7 @@ describe("an HA cluster", () => {
   let objects: readonly string[];
   let current: ContainerNode | undefined;
   let printed = "";
+  let revision: number;
 
   const documentFor = (member: Member, token?: string): string =>
     documentOf({ ...member, fields: member.role === "worker" ? "" : addonFields() }, members, token).replace(
@@ -189,23 +231,13 @@ describe("an HA cluster", () => {
     const secrets = join(lab.operator.directory, "secrets");
     mkdirSync(secrets);
     write("secrets/vrrp", "s3gm3nt1");
-    const founded = Promise.withResolvers<string>();
-    nodes = await Promise.all(
-      members.map(async (member, index) => {
-        const node = await boot(member.name, member.number);
-        const token =
-          index === 0 ? undefined : await lab.operator.must(joinTokenArguments(await founded.promise, member));
-        await lab.enroll(node, documentFor(member, token));
-        await lab.operator.waitInService(member.name, IN_SERVICE_MS);
-        founded.resolve(member.name);
-        return node;
-      }),
-    );
+    nodes = await foundCluster(lab, members, { boot, documentFor });
     rmSync(secrets, { recursive: true });
     const [first] = nodes as [ContainerNode];
     await until("all Nodes are Ready", async () => (await listReadyNodes(first)).length === members.length, PATIENT);
     // The plan names these: they are deleted, so that the former controllers can join again.
     objects = (await backUp(first)).filter((object) => !/^(?:Node|CSINode|EtcdMember) c\d /.test(object));
+    revision = await readRevision(first);
     await Promise.all(nodes.slice(0, controllers.length).map((node) => node.cut()));
   });
 
@@ -217,6 +249,9 @@ describe("an HA cluster", () => {
     write("spare.yaml", documentFor(member));
     printed = await restoreToEnd(spare.name, "--config", "spare.yaml");
     await expectRestored(spare, objects, [spare.name, "w1"]);
+    const previous = revision;
+    revision = await readRevision(spare);
+    expect(revision).toBeGreaterThan(previous + MANY_WRITES);
     expect(await etcdMembers(spare)).toEqual({ [spare.name]: `https://${spare.address}:2380` });
     expect(await addresses(spare)).toContain(` ${VIRTUAL_IP}/`);
     for (const { address } of nodes.slice(0, controllers.length)) expect(printed).toContain(`cctl reset ${address} `);

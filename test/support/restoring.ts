@@ -100,6 +100,7 @@ export function canRestore(host: FakeHost): void {
   };
   host.programs.set("k0s", program);
   host.programs.set("systemctl", () => "");
+  host.programs.set("sqlite3", () => "1\n");
   host.programs.set("sync", (_, fake) => {
     fake.sync();
     return "";

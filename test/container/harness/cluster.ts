@@ -44,15 +44,26 @@ export const joinTokenArguments = (founder: string, { role }: Member): readonly 
   "1h",
 ];
 
+interface Founding {
+  readonly boot?: (name: string, number: number) => Promise<ContainerNode>;
+  readonly documentFor?: (member: Member, token?: string) => string;
+}
+
 /** Boots the members and returns them, in the same order, once all are in service. */
-export async function foundCluster(lab: Lab, members: readonly Member[]): Promise<readonly ContainerNode[]> {
+export async function foundCluster(
+  lab: Lab,
+  members: readonly Member[],
+  founding: Founding = {},
+): Promise<readonly ContainerNode[]> {
+  const boot = founding.boot ?? ((name, number) => lab.boot(name, number));
+  const documentFor = founding.documentFor ?? ((member, token) => documentOf(member, members, token));
   const founder = Promise.withResolvers<string>();
   return await Promise.all(
     members.map(async (member, index) => {
-      const node = await lab.boot(member.name, member.number);
+      const node = await boot(member.name, member.number);
       const token =
         index === 0 ? undefined : await lab.operator.must(joinTokenArguments(await founder.promise, member));
-      await lab.enroll(node, documentOf(member, members, token));
+      await lab.enroll(node, documentFor(member, token));
       await lab.operator.waitInService(member.name, IN_SERVICE_MS);
       if (index === 0) founder.resolve(member.name);
       return node;

@@ -20,6 +20,16 @@ fi
 exec "\${K0S_SIM_BUN:-bun}" --config=/dev/null run --no-install --no-env-file "$script" "$@"
 `;
 
+/** The simulator keeps its objects in SQLite even where k0s would use etcd, so the real etcdctl can't read its snapshots. */
+const ETCDCTL = `#!/bin/sh
+# k0s-sim: a simulator of "etcdctl snapshot status" and "etcdctl snapshot restore", for tests.
+set -e
+[ "$2" != status ] || exec sqlite3 "$3" "SELECT json_object('revision', value) FROM revision"
+database=\${4#--data-dir=}/member/snap/db
+install -D "$3" "$database"
+sqlite3 "$database" "UPDATE revision SET value = value + \${5#--bump-revision=}"
+`;
+
 export async function buildStandIn(directory: string): Promise<void> {
   const result = await Bun.build({
     entrypoints: [join(import.meta.dir, "main.ts")],
@@ -32,8 +42,10 @@ export async function buildStandIn(directory: string): Promise<void> {
   });
   if (!result.success) throw new Error(`bundling failed: ${result.logs.map((log) => log.message).join("\n")}`);
   mkdirSync(join(directory, "usr/bin"), { recursive: true });
-  writeFileSync(join(directory, "usr/bin/k0s"), LAUNCHER);
-  chmodSync(join(directory, "usr/bin/k0s"), 0o755);
+  for (const [name, script] of Object.entries({ k0s: LAUNCHER, etcdctl: ETCDCTL })) {
+    writeFileSync(join(directory, "usr/bin", name), script);
+    chmodSync(join(directory, "usr/bin", name), 0o755);
+  }
 }
 
 if (import.meta.main) {

@@ -40,6 +40,10 @@ export function openStore(path: string): Store {
   db.run("CREATE TABLE IF NOT EXISTS objects (key TEXT PRIMARY KEY, object TEXT NOT NULL)");
   db.run("CREATE TABLE IF NOT EXISTS revision (value INTEGER NOT NULL)");
   db.run("INSERT INTO revision SELECT 1 WHERE NOT EXISTS (SELECT * FROM revision)");
+  // As in kine, moving this row to a higher ID raises the revision.
+  db.run(`CREATE TABLE IF NOT EXISTS kine (id INTEGER, name TEXT, prev_revision INTEGER);
+    INSERT INTO kine SELECT 1, 'compact_rev_key', 0 WHERE NOT EXISTS (SELECT * FROM kine);
+    CREATE TRIGGER IF NOT EXISTS raise_revision AFTER UPDATE ON kine BEGIN UPDATE revision SET value = NEW.id; END`);
 
   const keyOf = (resource: Resource, namespace: string | undefined, name: string): string =>
     `${fullName(resource)}|${resource.isNamespaced ? (namespace ?? "default") : ""}|${name}`;
