@@ -14,6 +14,8 @@ export interface FoundUnit {
   readonly status: Pick<UnitStatus, "loadState" | "activeState" | "unitFileState">;
   /** k0s runs another command than the one it was installed with. */
   readonly isOther?: boolean;
+  /** A running operation may have stopped the unit, or not let it start yet. */
+  readonly mayBeStopped?: boolean;
 }
 
 /** Undefined: that was not looked at, or could not be told. */
@@ -79,15 +81,16 @@ function fileReason({ path, is, diff }: FoundFile): readonly ConfigReason[] {
 /** On its way up, or being restarted: not stopped by anybody. */
 const RUNNING = new Set(["active", "activating", "reloading", "deactivating"]);
 
-function unitReason({ name, status, isOther }: FoundUnit): readonly ConfigReason[] {
-  const is = differenceOf(status, isOther === true);
+function unitReason(unit: FoundUnit): readonly ConfigReason[] {
+  const [{ name }, is] = [unit, differenceOf(unit)];
   return is === undefined ? [] : [{ code: "unit-changed", message: `${name} ${is}`, path: name }];
 }
 
-function differenceOf({ loadState, activeState, unitFileState }: FoundUnit["status"], isOther: boolean) {
+function differenceOf({ status, isOther, mayBeStopped }: FoundUnit): string | undefined {
+  const { loadState, activeState, unitFileState } = status;
   if (loadState === "not-found") return "is gone";
   if (loadState === "masked") return "is masked";
-  if (isOther) return "runs another command than it was installed with";
+  if (isOther === true) return "runs another command than it was installed with";
   if (unitFileState !== "enabled") return `is ${unitFileState || "not enabled"}, it was enabled`;
-  return RUNNING.has(activeState) ? undefined : `is ${activeState}, it was active`;
+  return RUNNING.has(activeState) || mayBeStopped === true ? undefined : `is ${activeState}, it was active`;
 }

@@ -383,6 +383,16 @@ describe("drifted", () => {
     expect(codes(await one.look())).toEqual(["file-changed"]);
   });
 
+  test.each(["upgrade", "restore"] as const)("a stopped k0s is not drift during the operation %s", async (kind) => {
+    const one = node(PLAIN);
+    Object.assign(one.host.unitTable.get("k0scontroller.service") ?? {}, { activeState: "inactive" });
+    const begun = one.state.operations.begin({ kind, requester: { kind: "local" }, version: "1", atMs: 1 });
+    if (!begun.ok) throw new Error("busy");
+    expect(await one.look()).toEqual([]);
+    one.state.operations.end(begun.value.id, { phase: "failed", failureReason: "x" }, 2);
+    expect(codes(await one.look())).toEqual(["unit-changed"]);
+  });
+
   test("asked every two seconds, nothing is rendered or compared again until something changes", async () => {
     const one = node(PLAIN);
     let key = 0;

@@ -53,6 +53,9 @@ export interface ConfigWorld {
 /** They write what is looked at: until they are over the node is not what was recorded, and that is no drift. */
 export const WRITING: readonly OperationKind[] = ["apply", "render", "baseline-adopt", "handover", "reset", "disk-add"];
 
+/** These operations stop k0s, or keep it from starting, on purpose. */
+const STOPPING_K0S: readonly OperationKind[] = ["upgrade", "restore"];
+
 /** Documents and secrets are far smaller. */
 const MAX_BYTES = 2 * 1024 * 1024;
 
@@ -92,7 +95,12 @@ export function configReader(world: ConfigWorld): (facts: ConfigFacts) => Promis
       Promise.all(ownPaths(recorded).map((path) => readFile(recorded, path))),
       readUnits(host, recorded, renderVersion),
     ]);
-    return driftReasons(recorded.baseline, { ...facts, files, units });
+    const mayBeStopped = running !== undefined && STOPPING_K0S.includes(running);
+    return driftReasons(recorded.baseline, {
+      ...facts,
+      files,
+      units: units.map((unit) => ({ ...unit, mayBeStopped })),
+    });
   }
 
   return async (facts) => {
