@@ -108,6 +108,16 @@ describe("a node in service", () => {
     ]);
   });
 
+  test("passes the datastore through sqlite3, and restores it with a warning if that fails", async () => {
+    const { host, state, api, ended } = await machine(SINGLE);
+    host.programs.set("sqlite3", () => ({ exitCode: 1, stderr: "Error: database disk image is malformed\n" }));
+    await askToRestore(api, await openedBackup());
+    expect([(await ended()).phase, host.text(DATASTORE)]).toEqual(["succeeded", "as in the backup"]);
+    expect(state.events.last().map(({ message }) => message)).toContainEqual(
+      expect.stringContaining("failed to raise the datastore's revision (sqlite3: database disk image is malformed)"),
+    );
+  });
+
   test("keeps the stacks that k0s wrote here, and takes the missing ones from the backup", async () => {
     const { host, api, ended } = await machine(SINGLE);
     host.put(`${MANIFESTS}/coredns/coredns.yaml`, "the node's");

@@ -189,8 +189,9 @@ describe("a controller with a worker", () => {
         { name: "w1", number: 21, role: "worker" },
       ])) as [ContainerNode];
       const onWorker = ["get", "pods", "-A", "--field-selector=spec.nodeName=w1", "-o", "jsonpath={..containerID}"];
+      const listContainers = async () => (await controller.kubectl(onWorker)).split(" ").toSorted();
       await backUp(controller);
-      const before = await controller.kubectl(onWorker);
+      const before = await listContainers();
       // These writes take the worker's watches far past the backup's revision.
       const later = Array.from({ length: 1000 }, (_, index) => ({
         apiVersion: "v1",
@@ -200,7 +201,7 @@ describe("a controller with a worker", () => {
       }));
       await controller.kubectl(["create", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items: later }));
       await restoreToEnd(controller.name);
-      expect(await controller.kubectl(onWorker)).toBe(before);
+      expect(await listContainers()).toEqual(before);
       await controller.kubectl(["apply", "-f", "-"], webServer("later", "w1"));
       expect(await fetchPage(controller, "later", "shop")).toBe("later\n");
     },
