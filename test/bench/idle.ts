@@ -72,6 +72,7 @@ const sum = (processes: readonly ProcessUsage[], key: "cpuMs" | "privateMiB", un
 
 async function measure(node: ContainerNode): Promise<readonly string[]> {
   const [startedMs, endedBeforeMs, first] = [performance.now(), readEndedUnitsCpuMs(node), readProcesses(node)];
+  const since = Math.floor(Date.now() / 1000);
   const samples = [first];
   while (performance.now() - startedMs < WINDOW_MS) {
     await Bun.sleep(SAMPLE_MS);
@@ -84,9 +85,13 @@ async function measure(node: ContainerNode): Promise<readonly string[]> {
 
   const percent = (ms: number): number => (100 * ms) / (performance.now() - startedMs);
   const cpu = (unit?: string): number => percent(sum(last, "cpuMs", unit) - sum(first, "cpuMs", unit));
-  const ended = percent(readEndedUnitsCpuMs(node) - endedBeforeMs);
+  const endedMs = readEndedUnitsCpuMs(node) - endedBeforeMs;
   const memory = (unit?: string): readonly number[] => samples.map((sample) => sum(sample, "privateMiB", unit));
   const mib = (values: readonly number[]): string => median(values).toFixed(0);
+  const ownUnits = await node.shell.must(
+    `journalctl --quiet --since=@${since} _PID=1 --grep='corium-\\S+\\.service' || true`,
+  );
+  const ended = ownUnits.trim() === "" ? 0 : percent(endedMs);
   const [cpuTotal, memoryTotal] = [cpu() + ended, memory()];
   return [
     `${node.name}:`,

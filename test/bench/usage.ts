@@ -38,6 +38,6 @@ export function readProcesses(node: ContainerNode): readonly ProcessUsage[] {
     });
 }
 
-/** Returns the CPU time of all units that have ended, such as those that timers start. Not all of them are Corium's. */
+/** Returns the CPU time of all units that have ended, such as those that timers start. Not all of them are Corium's: pods count too. */
 export const readEndedUnitsCpuMs = (node: ContainerNode): number =>
   parseCpuMs(readIfPresent(`/proc/${node.initPid()}/stat`)).children;
