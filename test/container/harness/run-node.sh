@@ -66,14 +66,16 @@ if is_cgroup_v2; then
   sed 's/[^ ][^ ]*/+&/g' "$parents/cgroup.controllers" >"$parents/cgroup.subtree_control"
 fi
 
+# Open sockets keep a network namespace alive after its processes have ended, and the kernel goes on answering ARP in it.
+unplug() { ip link delete "vb-$(cat "$node/machine")" 2>/dev/null || true; }
+
 # systemd-nspawn exits with this status when the container reboots.
 reboot_status=133
 status=$reboot_status
 while [ "$status" = "$reboot_status" ]; do
   remove_cgroups
   create_cgroups
-  # The kernel deletes the previous boot's veth pair some time after its namespace is gone.
-  ip link delete "vb-$(cat "$node/machine")" 2>/dev/null || true
+  unplug
   # The time namespace starts the node's uptime at zero. The PID namespace ends everything together with this one process.
   # The private /run keeps systemd-nspawn's own state off the host.
   uptime=$(cut -d. -f1 /proc/uptime)
@@ -86,6 +88,7 @@ while [ "$status" = "$reboot_status" ]; do
   echo $! >"$node/boot.pid"
   status=0
   wait $! || status=$?
+  unplug
   rm -f "$node/boot.pid"
   # The cgroups are empty once the kernel has killed every process of the namespace.
   for cgroup in $cgroups; do
