@@ -3,29 +3,29 @@
  * asked for, so that `bootstate` in the boot path does not pay for the API.
  */
 import { basename } from "node:path";
-import { runProcess } from "./host/process.ts";
-import type { Command, CommandIo } from "./kit/command.ts";
-import { PATIENT_JIT_POLICY } from "./kit/jit.ts";
-import { version } from "./kit/version.ts";
+import { runProcess } from "./lib/host/process.ts";
+import type { Command, CommandIo } from "./lib/core/command.ts";
+import { PATIENT_JIT_POLICY } from "./lib/core/jit.ts";
+import { version } from "./lib/core/version.ts";
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
-  "auto-upgrade": async () => (await import("./supervisor/automatic/auto-upgrade.main.ts")).autoUpgradeCommand,
+  "auto-upgrade": async () => (await import("./supervisor/upgrade/auto/auto-upgrade.main.ts")).autoUpgradeCommand,
   backup: async () => (await import("./supervisor/backup/backup.main.ts")).backupCommand,
   bootstate: async () => (await import("./supervisor/node/bootstate.main.ts")).bootstateCommand,
   bootstrap: async () => (await import("./supervisor/first-boot/bootstrap.main.ts")).bootstrapCommand,
   cctl: async () => (await import("./cctl/cctl.main.ts")).cctl,
-  console: async () => (await import("./console/console.main.ts")).consoleCommand,
+  console: async () => (await import("./supervisor/console/console.main.ts")).consoleCommand,
   diff: async () => (await import("./supervisor/offline/diff.main.ts")).diffCommand,
-  "disk-care": async () => (await import("./supervisor/disk-care/disk-care.main.ts")).diskCareCommand,
+  "disk-care": async () => (await import("./supervisor/disk-health/disk-care.main.ts")).diskCareCommand,
   greet: async () => (await import("./supervisor/restore/greet.main.ts")).greetCommand,
   install: async () => (await import("./supervisor/first-boot/install.main.ts")).installCommand,
   link: async () => (await import("./supervisor/node/link.main.ts")).linkCommand,
   render: async () => (await import("./supervisor/offline/render.main.ts")).renderCommand,
   explain: async () => (await import("./supervisor/offline/offline.main.ts")).explainCommand,
-  rescue: async () => (await import("./console/rescue.main.ts")).rescueCommand,
+  rescue: async () => (await import("./supervisor/console/rescue.main.ts")).rescueCommand,
   reset: async () => (await import("./supervisor/operations/reset.main.ts")).resetCommand,
   schema: async () => (await import("./supervisor/offline/offline.main.ts")).schemaCommand,
-  serve: async () => (await import("./api/serve.main.ts")).serveCommand,
+  serve: async () => (await import("./supervisor/server/serve.main.ts")).serveCommand,
   trial: async () => (await import("./supervisor/upgrade/trial.main.ts")).trialCommand,
   validate: async () => (await import("./supervisor/offline/offline.main.ts")).validateCommand,
   version: async () => printVersion,

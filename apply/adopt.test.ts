@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
 import { installArgv } from "../k0s/argv.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import { renderNode } from "../provision/render.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import { renderNode } from "../provision/parts/render.ts";
 import type { Baseline } from "../state/model.ts";
 import type { State } from "../state/open.ts";
 import { gateService, removeServices } from "../test/support/gate-service.ts";

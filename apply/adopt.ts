@@ -2,7 +2,7 @@
  * The record of what a node runs was lost: a document that is named is checked against what is rendered on the node, and
  * becomes the record when nothing differs. No file but source 1 is written, and nothing restarts.
  */
-import type { AdoptAnswer, ConfigReason } from "../contract/wire.ts";
+import type { AdoptAnswer, ConfigReason } from "../api/wire.ts";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import { ANY_TIME } from "../config/load.ts";
@@ -14,10 +14,10 @@ import { parseUnit } from "../k0s/parse.ts";
 import { K0S_CONFIG, unitFile } from "../k0s/paths.ts";
 import { readVersion } from "../k0s/service/control.ts";
 import { isSameCommand } from "../k0s/unit.ts";
-import { type AppError, fail, formatError } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
+import { type AppError, fail, formatError } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
 import type { Baseline, Requester } from "../state/model.ts";
 import { beginRun } from "../state/runner.ts";
 import { findHandEdits, keepHandEdits } from "./keep-hand-edits.ts";
@@ -30,8 +30,8 @@ import { newBaseline } from "./new-baseline.ts";
 import type { NodeFacts } from "./plan.ts";
 import { type ApplyDependencies, busy, type Refused, refused } from "./service/model.ts";
 import { recordTogether } from "./transaction.ts";
-import { sha256Of } from "../kit/sha256.ts";
-import { secretFieldOf } from "../kit/rendered.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
+import { secretFieldOf } from "../lib/core/rendered.ts";
 import { fillFiles } from "../provision/parts/change.ts";
 import { withStoredPasswords } from "./passwords.ts";
 

@@ -1,19 +1,19 @@
 import { describe, expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import { appError } from "../kit/app-error.ts";
-import { err, ok } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { appError } from "../lib/core/app-error.ts";
+import { err, ok } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
 import { fillSecrets } from "../k0s/fill.ts";
-import { renderNode } from "../provision/render.ts";
+import { renderNode } from "../provision/parts/render.ts";
 import { changeDocument, makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
 import { applyDocument, type ApplyEnd, type ApplyPorts, finishRecorded } from "./apply-document.ts";
 import { planApply } from "./plan.ts";
 import { recoverApply } from "./undo/undo.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 /** A boot for each call, on a machine that may be busy. */
 const MANY_BOOTS_MS = 120_000;

@@ -4,11 +4,11 @@
  * check → snapshot → write → restart → wait until k0s answers → confirm → record. Until it is recorded every failure puts
  * the files back; `recoverApply` does the same for a process or a machine that died in between.
  */
-import { type AppError, appError, fail } from "../kit/app-error.ts";
-import type { Paths } from "../kit/paths.ts";
-import type { Host } from "../kit/ports.ts";
-import { err, ok, type Result } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
+import { type AppError, appError, fail } from "../lib/core/app-error.ts";
+import type { Paths } from "../lib/core/paths.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { err, ok, type Result } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
 import { parse } from "yaml";
 import { valueAt } from "../k0s/merge.ts";
 import { waitForStacks } from "../k0s/manifests/ask.ts";
@@ -23,7 +23,7 @@ import { findHandEdits, keepHandEdits } from "./keep-hand-edits.ts";
 import type { ApplyPlan, FileChange } from "./plan.ts";
 import { closeRecord, holdAgain, markAwaited, restoreInTime, takeSnapshot } from "./undo/undo.ts";
 import type { Made, UndoRecord } from "./undo/model.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 import { stacksOf, STEPS } from "./steps.ts";
 import { changeParts, prepareFiles } from "../provision/parts/change.ts";
 import { withOverlayKeys } from "./overlay.ts";

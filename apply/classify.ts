@@ -1,9 +1,9 @@
 /** The gate: which changes a node in service takes, all or nothing. */
-import type { FieldChange, FieldClass, Removal } from "../contract/wire.ts";
+import type { FieldChange, FieldClass, Removal } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
 import { withStandIns } from "../config/replaced.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import type { ReplacedDisk } from "../kit/disk.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { ChartStanding } from "../k0s/charts/parse.ts";
 import { unitOf } from "../k0s/argv.ts";
 import { renderKubelet } from "../k0s/kubelet.ts";

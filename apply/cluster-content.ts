@@ -1,6 +1,6 @@
 /** What of a document is one for all controllers of a cluster, because k0s's leader applies its own. */
 import { createHmac } from "node:crypto";
-import type { FieldChange } from "../contract/wire.ts";
+import type { FieldChange } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
 import type { Baseline } from "../state/model.ts";
 import { canonicalJson } from "./canonical.ts";

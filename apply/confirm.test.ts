@@ -1,8 +1,8 @@
 /** A change that has to be confirmed: kept, taken back, waited for by the next process, undone by the next boot. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { realRandom } from "../host/random.ts";
-import { mintAuthority } from "../pki/issue.ts";
-import { fingerprintOfPem } from "../pki/fingerprint.ts";
+import { realRandom } from "../lib/host/random.ts";
+import { mintAuthority } from "../lib/pki/issue.ts";
+import { fingerprintOfPem } from "../lib/pki/fingerprint.ts";
 import { fakeK0s } from "../test/support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../test/support/gate-service.ts";
 import { recoverApplies } from "./recover.ts";

@@ -1,7 +1,7 @@
 /** A change that is made, and that the node takes back by itself unless somebody confirms it in time. */
-import { type AppError, appError } from "../kit/app-error.ts";
+import { type AppError, appError } from "../lib/core/app-error.ts";
 import { parseDuration } from "../config/duration.ts";
-import { REACH_FILE } from "../provision/host-files.ts";
+import { REACH_FILE } from "../provision/parts/host-files.ts";
 import type { Teller } from "./hold.ts";
 import type { Awaited, UndoRecord } from "./undo/model.ts";
 

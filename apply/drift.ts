@@ -1,6 +1,6 @@
 /** What of a node is otherwise than it was recorded although nobody asked for it. Named, never corrected. */
-import type { ConfigReason } from "../contract/wire.ts";
-import type { UnitStatus } from "../kit/ports.ts";
+import type { ConfigReason } from "../api/wire.ts";
+import type { UnitStatus } from "../lib/core/ports.ts";
 import { countMembers } from "../raid/report.ts";
 
 export interface FoundFile {

@@ -3,11 +3,11 @@ import type { Document } from "../config/document.ts";
 import { installArgv } from "../k0s/argv.ts";
 import { wantedCommand } from "../k0s/unit.ts";
 import type { UnitCommand } from "../k0s/model.ts";
-import type { OwnedStorage } from "../kit/disk.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
-import { renderNode } from "../provision/render.ts";
+import type { OwnedStorage } from "../lib/core/disk.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
+import { renderNode } from "../provision/parts/render.ts";
 import type { NodeFacts } from "./plan.ts";
-import type { NodeUuids } from "../provision/render-storage.ts";
+import type { NodeUuids } from "../provision/storage/render.ts";
 
 export interface ExpectedNode {
   readonly files: ReadonlyMap<string, RenderedFile>;

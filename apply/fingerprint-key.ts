@@ -1,4 +1,4 @@
-import type { Random } from "../kit/ports.ts";
+import type { Random } from "../lib/core/ports.ts";
 import type { Meta } from "../state/meta.ts";
 
 /** The secret key of this node, made once: what is keyed with it tells equal secrets apart and gives none away. */

@@ -1,6 +1,6 @@
 import { createHmac } from "node:crypto";
 import { SECRET_PATTERNS } from "../config/schema/table.ts";
-import { maskQueries, SECRET_LIKE } from "../kit/secret.ts";
+import { maskQueries, SECRET_LIKE } from "../lib/core/secret.ts";
 
 /** Fields of the document that hold a secret themselves (not a source of one). */
 const SECRET_FIELDS = new Set(SECRET_PATTERNS.map((pattern) => pattern.split(".").at(-1)));

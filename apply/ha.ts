@@ -1,7 +1,7 @@
 /** What a node in service refuses of new peers of the shared address. Pure. */
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import { isSameAddress } from "../provision/addresses.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import { isSameAddress } from "../provision/machine/addresses.ts";
 import { isSame } from "./canonical.ts";
 
 export function objectionToPeers(

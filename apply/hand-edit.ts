@@ -1,7 +1,7 @@
 /** A rendered file that somebody changed: what was recorded against what is there, without secrets. */
 import { parse, parseAllDocuments } from "yaml";
 import { K0S_CONFIG, K0S_MANIFESTS } from "../k0s/paths.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
 import { fingerprint } from "./fingerprint.ts";
 import { unifiedDiff } from "./show.ts";
 

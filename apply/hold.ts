@@ -2,8 +2,8 @@
  * An apply that waits for a word: to restart, because other controllers must have their files first, or to keep what it
  * has changed. It waits in this process; what a later one finds, apply/recover.ts decides.
  */
-import { type AppError, appError, fail } from "../kit/app-error.ts";
-import { err, ok, type Result } from "../kit/result.ts";
+import { type AppError, appError, fail } from "../lib/core/app-error.ts";
+import { err, ok, type Result } from "../lib/core/result.ts";
 import type { Run } from "../state/runner.ts";
 
 /** The operator took it back. */

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
-import { Secret } from "../kit/secret.ts";
+import { Secret } from "../lib/core/secret.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { type HashedInputs, inputHash, secretFingerprints } from "./input-hash.ts";
 import { RENDER_VERSION } from "./render-version.ts";

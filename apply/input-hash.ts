@@ -1,12 +1,12 @@
 /** One hash over everything that rendering reads: what differs now is pending, what does not is drift. */
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import type { Secret } from "../kit/secret.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { Secret } from "../lib/core/secret.ts";
 import { canonicalJson } from "./canonical.ts";
 import { diffFields, meaningAt } from "./fields.ts";
 import { fingerprint, withSecretFingerprints } from "./fingerprint.ts";
 import { RENDER_VERSION } from "./render-version.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 export interface HashedInputs {
   readonly document: Document;

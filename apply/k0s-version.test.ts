@@ -1,6 +1,6 @@
 /** `kubernetes.version` on a node whose image changes. */
 import { afterEach, expect, test } from "bun:test";
-import { RELEASE_FILE } from "../bundle/model.ts";
+import { RELEASE_FILE } from "../lib/bundle/model.ts";
 import { beginRun } from "../state/runner.ts";
 import { configReader } from "../supervisor/status/config-status.ts";
 import { gateService, removeServices } from "../test/support/gate-service.ts";

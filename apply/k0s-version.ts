@@ -1,7 +1,7 @@
 /** What an apply says of a `kubernetes.version` that is not the k0s of the node. */
-import type { KeptIndex } from "../bundle/index-model.ts";
+import type { KeptIndex } from "../lib/bundle/index-model.ts";
 import type { Document } from "../config/document.ts";
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { namesOtherK0s, plainK0s } from "./same-meaning.ts";
 
 /** The way to a k0s: by the release that carries it, as far as the last index knows. */

@@ -1,8 +1,8 @@
 /** What somebody changed by hand and an operation replaces: said beforehand, and kept for whoever misses it. */
-import type { AppError } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 export interface HandEdit {
   readonly path: string;

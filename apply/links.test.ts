@@ -1,6 +1,6 @@
 /** `links`, `dns` and `time` on a node in service. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
-import type { RecordedAddresses } from "../kit/addresses.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { DNS_FILE, TIME_FILE, timeWaitPath } from "../provision/network/render.ts";
 import { CARDS, fakeNetwork } from "../test/support/fake-network.ts";
 import { gateService, removeServices } from "../test/support/gate-service.ts";

@@ -1,9 +1,9 @@
 /** What an apply asks of the node before it changes its links. */
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import type { Host } from "../kit/ports.ts";
-import { readNetwork } from "../provision/gather.ts";
-import { lintOverlay } from "../provision/lint.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { readNetwork } from "../provision/network/read.ts";
+import { lintOverlay } from "../provision/first-boot/lint.ts";
 import { foreseeNetwork } from "../provision/network/foresee.ts";
 import { lintCards, lintKnownAddresses } from "../provision/network/lint.ts";
 import { isSame } from "./canonical.ts";

@@ -1,6 +1,6 @@
 /** The record of what a node runs, made anew: at its bootstrap, and when a document is adopted for one that was lost. */
 import type { Document } from "../config/document.ts";
-import type { Secret } from "../kit/secret.ts";
+import type { Secret } from "../lib/core/secret.ts";
 import type { Baseline } from "../state/model.ts";
 import { inputHash, secretFingerprints } from "./input-hash.ts";
 import { RENDER_VERSION } from "./render-version.ts";

@@ -9,12 +9,12 @@ import { checkResolvedSecret, type SecretField, secretFields } from "../config/s
 import { readControlPlane } from "../k0s/cluster/ask.ts";
 import { clusterConfig } from "../k0s/cluster-config.ts";
 import { K0S_CONFIG } from "../k0s/paths.ts";
-import { type AppError, fail } from "../kit/app-error.ts";
-import type { Finding } from "../kit/finding.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
-import { resolveSecrets } from "../provision/gather.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import type { Finding } from "../lib/core/finding.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
+import { resolveSecrets } from "../provision/first-boot/gather.ts";
 import { homeOf, isPasswordField } from "../provision/outbound/passwords.ts";
 import { readStoredPassword } from "../provision/outbound/read.ts";
 import type { Baseline } from "../state/model.ts";

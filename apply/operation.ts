@@ -1,9 +1,9 @@
 /** One apply as an operation: begun, carried out, waiting where it has to, and ended with what became of it. */
 import { inlineSecrets, secretFields } from "../config/secrets.ts";
 import type { Document } from "../config/document.ts";
-import { type AppError, appError, formatError } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import type { Secret } from "../kit/secret.ts";
+import { type AppError, appError, formatError } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import type { Secret } from "../lib/core/secret.ts";
 import { waitForMembers } from "../k0s/cluster/ask.ts";
 import { beginRun, type Run, takeOver } from "../state/runner.ts";
 import { isAwaited, notConfirmed, objectionTo, objectionToReach, waitingMessage } from "./confirmation.ts";

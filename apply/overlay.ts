@@ -1,14 +1,15 @@
 /** What an apply asks of the node before it changes the peers of an overlay. */
 import type { Document } from "../config/document.ts";
 import { checkResolvedSecret, secretFields } from "../config/secrets.ts";
-import type { AppError } from "../kit/app-error.ts";
-import type { Finding } from "../kit/finding.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
-import { readNetwork, resolveSecrets } from "../provision/gather.ts";
-import { lintOverlay } from "../provision/lint.ts";
-import { probeNetwork } from "../provision/probe-network.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { Finding } from "../lib/core/finding.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
+import { resolveSecrets } from "../provision/first-boot/gather.ts";
+import { readNetwork } from "../provision/network/read.ts";
+import { lintOverlay } from "../provision/first-boot/lint.ts";
+import { probeNetwork } from "../provision/first-boot/probe-network.ts";
 import { keyPathsOf } from "../wireguard/render.ts";
 import { isSame } from "./canonical.ts";
 import type { FileChange } from "./plan.ts";

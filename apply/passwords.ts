@@ -1,11 +1,11 @@
 /** The passwords of proxy and registries in an apply: where each comes from. */
 import type { Document } from "../config/document.ts";
-import type { FieldChange } from "../contract/wire.ts";
-import type { AppError } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
-import type { Secret } from "../kit/secret.ts";
-import { resolveSecrets } from "../provision/gather.ts";
+import type { FieldChange } from "../api/wire.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import type { Secret } from "../lib/core/secret.ts";
+import { resolveSecrets } from "../provision/first-boot/gather.ts";
 import { changesPassword, passwordFields } from "../provision/outbound/passwords.ts";
 import { readStoredPassword } from "../provision/outbound/read.ts";
 

@@ -1,6 +1,6 @@
 /** What is wished otherwise than it was last applied, and what making it true would take. Nothing is changed by it. */
-import type { ConfigReason, EffectClass } from "../contract/wire.ts";
-import { type Finding, formatFinding } from "../kit/finding.ts";
+import type { ConfigReason, EffectClass } from "../api/wire.ts";
+import { type Finding, formatFinding } from "../lib/core/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isRecorded } from "./input-hash.ts";

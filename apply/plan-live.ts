@@ -1,9 +1,9 @@
 /** The plan of an apply on the node itself: with what it has recorded, and what its cluster says of charts that vanish. */
-import type { Host } from "../kit/ports.ts";
+import type { Host } from "../lib/core/ports.ts";
 import { readChartStandings } from "../k0s/objects/ask.ts";
 import type { Baseline } from "../state/model.ts";
 import type { State } from "../state/open.ts";
-import type { Paths } from "../kit/paths.ts";
+import type { Paths } from "../lib/core/paths.ts";
 import { describeHandEdits, findHandEdits, type Replacement } from "./keep-hand-edits.ts";
 import { nodeFingerprintKey } from "./fingerprint-key.ts";
 import { type ApplyPlan, planApply, type PlanInput } from "./plan.ts";

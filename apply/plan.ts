@@ -1,16 +1,16 @@
 /** What an apply would do, in full and without doing it: classes, files, restarts, and what a person would notice. */
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import type { ReplacedDisk } from "../kit/disk.ts";
-import type { FieldChange } from "../contract/wire.ts";
-import type { Secret } from "../kit/secret.ts";
-import type { Finding } from "../kit/finding.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { ReplacedDisk } from "../lib/core/disk.ts";
+import type { FieldChange } from "../api/wire.ts";
+import type { Secret } from "../lib/core/secret.ts";
+import type { Finding } from "../lib/core/finding.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
 import { unitOf } from "../k0s/argv.ts";
 import type { ChartStanding } from "../k0s/charts/parse.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
-import { renderNode, type RenderedNode } from "../provision/render.ts";
+import { renderNode, type RenderedNode } from "../provision/parts/render.ts";
 import type { HandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
 import { describeConsequences, describeCutOff, describeUndo } from "./consequences.ts";

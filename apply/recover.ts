@@ -1,8 +1,8 @@
 /** What a crash or a power cut left of applies, at the start of the program and before each apply. */
 import { ANY_TIME } from "../config/load.ts";
 import { mountPointsOf } from "../config/mount-points.ts";
-import { type AppError, appError } from "../kit/app-error.ts";
-import { err, ok, type Result } from "../kit/result.ts";
+import { type AppError, appError } from "../lib/core/app-error.ts";
+import { err, ok, type Result } from "../lib/core/result.ts";
 import type { Operation } from "../state/model.ts";
 import { isOver } from "../state/model.ts";
 import { cutOff, takeOver } from "../state/runner.ts";

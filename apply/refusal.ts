@@ -1,6 +1,6 @@
 /** What the gate refuses of a plan, everything at once and each with the way to do it properly. */
-import type { KeptIndex } from "../bundle/index-model.ts";
-import type { FieldChange } from "../contract/wire.ts";
+import type { KeptIndex } from "../lib/bundle/index-model.ts";
+import type { FieldChange } from "../api/wire.ts";
 import { CONFIRM_WITHIN } from "./confirmation.ts";
 import { wayToK0s } from "./k0s-version.ts";
 import type { ApplyPlan } from "./plan.ts";

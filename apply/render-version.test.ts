@@ -5,11 +5,11 @@
  */
 import { expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
-import { type RenderedNode, type RenderInput, renderNode } from "../provision/render.ts";
+import { type RenderedNode, type RenderInput, renderNode } from "../provision/parts/render.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { canonicalJson } from "./canonical.ts";
 import { RENDER_VERSION } from "./render-version.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 const PINNED = { renderVersion: 3, fingerprint: "2d3fc3c2171785ef" };
 

@@ -1,5 +1,5 @@
-import { type AppError, fail } from "../kit/app-error.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import type { State } from "../state/open.ts";
 
 /** All of it is recorded or nothing; a database that fails is an error like any other. */

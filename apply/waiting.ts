@@ -1,5 +1,5 @@
 /** Applies that wait for a word in this process: where they are found, and how they go on. */
-import type { ApplyAnswer, OperationAnswer } from "../contract/wire.ts";
+import type { ApplyAnswer, OperationAnswer } from "../api/wire.ts";
 import type { Operation } from "../state/model.ts";
 import type { State } from "../state/open.ts";
 import type { Run } from "../state/runner.ts";

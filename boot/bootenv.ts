@@ -4,10 +4,10 @@
  * second 512 are constant. So a write torn between sectors gives the old or the new one, never a mixture, and
  * GRUB's own `save_env`, which replaces a value in place when its length stays, keeps the layout.
  */
-import { fail } from "../kit/app-error.ts";
-import type { AppError } from "../kit/app-error.ts";
-import { ok } from "../kit/result.ts";
-import type { Result } from "../kit/result.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Result } from "../lib/core/result.ts";
 
 export const BOOT_ENV_BYTES = 1024;
 

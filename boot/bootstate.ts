@@ -4,10 +4,10 @@
  * latter must itself make the slot bootable, and arms a trial of one boot. Only mark-good makes it the slot that
  * boots from then on.
  */
-import { fail } from "../kit/app-error.ts";
-import type { AppError } from "../kit/app-error.ts";
-import { ok } from "../kit/result.ts";
-import type { Result } from "../kit/result.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Result } from "../lib/core/result.ts";
 import { otherSlot } from "./bootenv.ts";
 import type { BootEnv, Slot } from "./bootenv.ts";
 

@@ -1,9 +1,9 @@
 /** The boot environment on one ESP: mounted for a moment, read, written in place, read back. */
-import { fail } from "../kit/app-error.ts";
-import type { AppError } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok } from "../kit/result.ts";
-import type { Result } from "../kit/result.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Result } from "../lib/core/result.ts";
 import { BOOT_ENV_BYTES, BOOT_ENV_PATH, decodeBootEnv, encodeBootEnv } from "./bootenv.ts";
 import type { BootEnv } from "./bootenv.ts";
 

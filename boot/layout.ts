@@ -2,10 +2,10 @@
  * The partition table of an installed disk. Numbers, names, order and sizes are a contract
  * (docs/architecture.md, "Disk layout"): upgrades, GRUB and the initramfs rely on them.
  */
-import { fail } from "../kit/app-error.ts";
-import type { AppError } from "../kit/app-error.ts";
-import { ok } from "../kit/result.ts";
-import type { Result } from "../kit/result.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Result } from "../lib/core/result.ts";
 
 const MIB = 1024 * 1024;
 

@@ -3,10 +3,10 @@
  * and is told where core.img is; core.img goes into the BIOS boot partition and is told where its own
  * second sector is. The offsets are GRUB's include/grub/i386/pc/boot.h; `util/setup.c` does the same.
  */
-import { fail } from "../kit/app-error.ts";
-import type { AppError } from "../kit/app-error.ts";
-import { ok } from "../kit/result.ts";
-import type { Result } from "../kit/result.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Result } from "../lib/core/result.ts";
 
 /** Behind it lie the disk signature and the partition table, which stay. */
 export const BOOT_CODE_BYTES = 440;

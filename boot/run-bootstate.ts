@@ -1,9 +1,9 @@
 /** `corium bootstate`: the boot environment on the ESP of the disk that was booted, or on those of a mirrored system. */
-import { fail } from "../kit/app-error.ts";
-import type { AppError } from "../kit/app-error.ts";
-import type { BootFacts } from "../kit/paths.ts";
-import { ok } from "../kit/result.ts";
-import type { Result } from "../kit/result.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { BootFacts } from "../lib/core/paths.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Result } from "../lib/core/result.ts";
 import { newBootEnv, newestEnv } from "./bootenv.ts";
 import type { BootEnv, Slot } from "./bootenv.ts";
 import { decide } from "./bootstate.ts";

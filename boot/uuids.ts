@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import type { PartitionRole } from "./layout.ts";
 import { PARTITIONS } from "./layout.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 /** What of a mirrored system is an array of one partition of each disk; firmware and GRUB's first stage read no md. */
 export type MirroredRole = Exclude<PartitionRole, "bios" | "esp">;

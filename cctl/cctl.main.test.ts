@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { type FakeHost, fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
-import { commands, interpret } from "./commands.ts";
-import { globalFlags } from "./context.ts";
+import { commands, interpret } from "./command-table.ts";
+import { globalFlags } from "./cli/context.ts";
 import { meaningOf } from "./run-command.ts";
 
 const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCctl> => runCctl(host, argv);

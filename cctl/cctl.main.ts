@@ -1,11 +1,11 @@
 /** The operator's client. Runs on the operator's machine, never on a node: it holds the CA key. */
-import { type Command, type CommandIo, isCtrlC } from "../kit/command.ts";
-import { realClock } from "../host/clock.ts";
-import { realFiles } from "../host/files.ts";
-import { realLargeFiles } from "../host/large-files.ts";
-import { realRandom } from "../host/random.ts";
-import { COMPLETE, exitStatus } from "./context.ts";
-import { runOffline } from "./offline.ts";
+import { type Command, type CommandIo, isCtrlC } from "../lib/core/command.ts";
+import { realClock } from "../lib/host/clock.ts";
+import { realFiles } from "../lib/host/files.ts";
+import { realLargeFiles } from "../lib/host/large-files.ts";
+import { realRandom } from "../lib/host/random.ts";
+import { COMPLETE, exitStatus } from "./cli/context.ts";
+import { runOffline } from "./commands/offline.ts";
 import type { Machine } from "./run-command.ts";
 
 export const cctl: Command = (argv, io) =>

@@ -1,6 +1,6 @@
 /** What cctl says to nodes and makes of their answers; test/stories runs it against the real API. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { ApplyAnswer } from "../contract/wire.ts";
+import type { ApplyAnswer } from "../api/wire.ts";
 import type { Operation } from "../state/model.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";

@@ -1,15 +1,15 @@
 /** A command line that needs the store: read, given its context, and run. */
-import { type AppError, appError, fail, formatError } from "../kit/app-error.ts";
-import type { CommandIo } from "../kit/command.ts";
-import type { Clock, Files, LargeFiles, Random } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { type Meaning, readCommandLine } from "./command-line.ts";
-import { complete, dirIn } from "./completion.ts";
-import { type CctlCommand, exitStatus, statusOf } from "./context.ts";
-import { offlineUsages } from "./offline.ts";
-import { coloured, plain, printable } from "./printable.ts";
-import { statusCommand } from "./status.ts";
-import { openStore } from "./store.ts";
+import { type AppError, appError, fail, formatError } from "../lib/core/app-error.ts";
+import type { CommandIo } from "../lib/core/command.ts";
+import type { Clock, Files, LargeFiles, Random } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { type Meaning, readCommandLine } from "./cli/command-line.ts";
+import { complete, dirIn } from "./cli/completion.ts";
+import { type CctlCommand, exitStatus, statusOf } from "./cli/context.ts";
+import { offlineUsages } from "./commands/offline.ts";
+import { coloured, plain, printable } from "./output/printable.ts";
+import { statusCommand } from "./commands/status.ts";
+import { openStore } from "./store/store.ts";
 
 export interface Machine {
   readonly files: Files;
@@ -21,7 +21,7 @@ export interface Machine {
 /** `status` is typed most, and is run without the other commands: to load them takes longer than all that it does. */
 export async function meaningOf(argv: readonly string[]): Promise<Result<Meaning<CctlCommand>, AppError>> {
   const asStatus = readCommandLine(argv, [statusCommand], []);
-  return asStatus.ok && "command" in asStatus.value ? asStatus : (await import("./commands.ts")).interpret(argv);
+  return asStatus.ok && "command" in asStatus.value ? asStatus : (await import("./command-table.ts")).interpret(argv);
 }
 
 export async function runCommand(argv: readonly string[], io: CommandIo, machine: Machine): Promise<number> {
@@ -69,7 +69,7 @@ function storeDir(given: string | undefined, { env }: CommandIo): string | undef
 export async function completeLine(typed: readonly string[], io: CommandIo, { files }: Machine): Promise<number> {
   const dir = storeDir(dirIn(typed), io);
   const store = dir === undefined ? undefined : openStore(files, dir);
-  const { commands } = await import("./commands.ts");
+  const { commands } = await import("./command-table.ts");
   io.out(await complete(typed, [...commands, ...offlineUsages], store));
   return exitStatus.done;
 }

@@ -1,6 +1,6 @@
 /** What nodes send is shown, never obeyed: whatever it is, and however it is printed. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { ApplyAnswer } from "../contract/wire.ts";
+import type { ApplyAnswer } from "../api/wire.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
 import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../test/support/scripted-node.ts";

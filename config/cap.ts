@@ -1,5 +1,5 @@
 /** So many findings are shown: whoever mends the first hundred has another look anyway. */
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { decodeSays } from "./messages/decode.ts";
 
 export const MOST_FINDINGS = 100;

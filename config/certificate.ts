@@ -1,4 +1,4 @@
-import { nodeCrypto } from "../kit/builtin.ts";
+import { nodeCrypto } from "../lib/core/builtin.ts";
 
 export interface Certificate {
   readonly isCa: boolean;

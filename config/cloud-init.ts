@@ -1,5 +1,5 @@
 /** What cloud-init would read of the kernel command line and the firmware. Nothing here does, and that has to be said. */
-import { shownUrl } from "../kit/shown-url.ts";
+import { shownUrl } from "../lib/core/shown-url.ts";
 import type { KernelArgument } from "./cmdline.ts";
 
 /** Where a hypervisor puts `ds=nocloud;s=…` when it does not choose the kernel's arguments. */

@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import type { BootFacts } from "../kit/paths.ts";
-import type { Http, HttpRequest } from "../kit/ports.ts";
-import { appError, formatError } from "../kit/app-error.ts";
-import { nodePaths } from "../kit/paths.ts";
-import { err, ok } from "../kit/result.ts";
+import type { BootFacts } from "../lib/core/paths.ts";
+import type { Http, HttpRequest } from "../lib/core/ports.ts";
+import { appError, formatError } from "../lib/core/app-error.ts";
+import { nodePaths } from "../lib/core/paths.ts";
+import { err, ok } from "../lib/core/result.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { findDocument } from "./find-document.ts";
 import type { SeedFile, Source } from "./source.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 const OWN = "/etc/corium/config.yaml";
 const BAKED = "/usr/share/corium/config.yaml";

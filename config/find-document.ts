@@ -1,12 +1,12 @@
 /** Looks for the node's document, most specific source first. Reads files and one URL, changes nothing. */
 import { basename, dirname } from "node:path";
-import type { AppError } from "../kit/app-error.ts";
-import type { BootFacts } from "../kit/paths.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { appError, fail } from "../kit/app-error.ts";
-import { ok } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { BootFacts } from "../lib/core/paths.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { appError, fail } from "../lib/core/app-error.ts";
+import { ok } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
 import { FIRMWARE_SERIAL, unusedForCloudInit } from "./cloud-init.ts";
 import { argumentValue, parseCmdline, unknownArguments } from "./cmdline.ts";
 import { missingFrom } from "./looked.ts";
@@ -22,8 +22,8 @@ import {
   unusedFile,
   warnClearText,
 } from "./source.ts";
-import { sha256Of } from "../kit/sha256.ts";
-import { shownUrl } from "../kit/shown-url.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
+import { shownUrl } from "../lib/core/shown-url.ts";
 
 /** `null`: absent. */
 type Read = Result<Uint8Array | null, AppError & { readonly retryable?: boolean }>;

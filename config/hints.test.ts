@@ -1,6 +1,6 @@
 /** What a finding says where it once misled: the place, the words, the cure. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { formatFinding } from "../kit/finding.ts";
+import { formatFinding } from "../lib/core/finding.ts";
 import { parseDocument } from "./load.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

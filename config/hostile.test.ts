@@ -1,6 +1,6 @@
 /** Documents that were made to do harm, or that a slip made harmful. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { formatFinding } from "../kit/finding.ts";
+import { formatFinding } from "../lib/core/finding.ts";
 import { gzipSync } from "node:zlib";
 import { parseDocument } from "./load.ts";
 import { readJoinToken } from "./token.ts";

@@ -1,6 +1,6 @@
 /** Secrets of the document itself, pasted into another field too: no message shows them, whatever it quotes. */
 import { redactPlain } from "./redact.ts";
-import { parseJson } from "../kit/json.ts";
+import { parseJson } from "../lib/core/json.ts";
 
 /** Shorter ones are in other words by chance. */
 const SHORTEST = 6;

@@ -3,7 +3,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { formatFinding } from "../kit/finding.ts";
+import { formatFinding } from "../lib/core/finding.ts";
 import { parseDocument } from "./load.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { ANY_TIME, parseDocument, type ParsedDocument } from "./load.ts";
 
 const nowMs = Date.UTC(2027, 0, 1);

@@ -1,4 +1,4 @@
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { capFindings } from "./cap.ts";
 import { applyDefaults } from "./defaults.ts";
 import type { Document } from "./document.ts";

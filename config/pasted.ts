@@ -1,5 +1,5 @@
 /** What a web page, an editor or a template left in the text: the cause of errors that name something else. */
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { kindHint } from "./messages/kinds.ts";
 import type { Position } from "./yaml.ts";
 

@@ -1,4 +1,4 @@
-import { maskQueries } from "../kit/secret.ts";
+import { maskQueries } from "../lib/core/secret.ts";
 import type { Document } from "./document.ts";
 import { getAt } from "./path.ts";
 import { metaOf } from "./schema/meta.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { diffDocuments } from "../apply/classify.ts";
-import type { ReplacedDisk } from "../kit/disk.ts";
+import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { Document } from "./document.ts";
 import { parseDocument } from "./load.ts";
 import { standInFor } from "./replaced.ts";

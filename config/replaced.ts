@@ -1,6 +1,6 @@
-/** What a reference of the document means after disks were replaced on request (kit/disk.ts, ReplacedDisk). */
-import type { DiskIdentity, ReplacedDisk } from "../kit/disk.ts";
-import { sameDisk } from "../kit/disk.ts";
+/** What a reference of the document means after disks were replaced on request (lib/core/disk.ts, ReplacedDisk). */
+import type { DiskIdentity, ReplacedDisk } from "../lib/core/disk.ts";
+import { sameDisk } from "../lib/core/disk.ts";
 import { deviceKey } from "./device.ts";
 import type { DeviceRef, Document } from "./document.ts";
 

@@ -1,5 +1,5 @@
 /** Secrets that a document names as files below one folder of the node, and that are given to it beside the document. */
-import { type AppError, appError } from "../kit/app-error.ts";
+import { type AppError, appError } from "../lib/core/app-error.ts";
 import type { Document, SecretSource } from "./document.ts";
 import { secretFields } from "./secrets.ts";
 

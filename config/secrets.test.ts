@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { realRandom } from "../host/random.ts";
-import { Secret } from "../kit/secret.ts";
-import { mintAuthority } from "../pki/issue.ts";
+import { realRandom } from "../lib/host/random.ts";
+import { Secret } from "../lib/core/secret.ts";
+import { mintAuthority } from "../lib/pki/issue.ts";
 import { parseDocument } from "./load.ts";
 import { redact, redactPlain } from "./redact.ts";
 import { checkResolvedSecret, secretFields } from "./secrets.ts";

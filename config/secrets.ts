@@ -1,8 +1,8 @@
-import type { AppError } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import { fail } from "../kit/app-error.ts";
-import { ok } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import { fail } from "../lib/core/app-error.ts";
+import { ok } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
 import { readCertificates } from "./certificate.ts";
 import type { Document, Role, SecretSource } from "./document.ts";
 import { isKey32 } from "./schema/wireguard.ts";

@@ -1,14 +1,14 @@
 /** What a source says, judged: pure. config/find-document.ts reads them in their order. */
 import { isDeepStrictEqual } from "node:util";
-import type { AppError } from "../kit/app-error.ts";
-import type { BootFacts, Paths } from "../kit/paths.ts";
-import type { Result } from "../kit/result.ts";
-import type { Secret } from "../kit/secret.ts";
-import { appError } from "../kit/app-error.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { BootFacts, Paths } from "../lib/core/paths.ts";
+import type { Result } from "../lib/core/result.ts";
+import type { Secret } from "../lib/core/secret.ts";
+import { appError } from "../lib/core/app-error.ts";
 import { parseDocument } from "./load.ts";
 import { redactPlain } from "./redact.ts";
-import { sha256Of } from "../kit/sha256.ts";
-import { shownUrl } from "../kit/shown-url.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
+import { shownUrl } from "../lib/core/shown-url.ts";
 
 export interface SourceContext {
   readonly paths: Paths;

@@ -1,7 +1,7 @@
 import { LineCounter } from "yaml";
 import { composeYaml } from "./compose.ts";
-import { nodeZlib } from "../kit/builtin.ts";
-import { Secret } from "../kit/secret.ts";
+import { nodeZlib } from "../lib/core/builtin.ts";
+import { Secret } from "../lib/core/secret.ts";
 import { parseIp } from "./ip.ts";
 import type { Problem } from "./messages/codes.ts";
 import { ruleSays } from "./messages/rules.ts";

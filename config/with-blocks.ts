@@ -1,10 +1,10 @@
 /** A document with other blocks: what is given to every controller of a cluster, each of which has its own document. Pure. */
 import { isMap, isScalar, visit } from "yaml";
 import type { Alias, Document as YamlDocument, Node, Scalar, YAMLMap, YAMLSeq } from "yaml";
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import { openText } from "./edited-text.ts";
 
 /** The same on every controller; one that is not given goes from the document. */

@@ -1,6 +1,6 @@
 /** A document with another value in one field; comments and all else stay as they are. Pure. */
-import { type AppError, fail } from "../kit/app-error.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import { openText, writtenOut } from "./edited-text.ts";
 import { formatPath, type Path } from "./path.ts";
 

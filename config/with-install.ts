@@ -1,9 +1,9 @@
 /** A document with another `install`: what somebody decided at the console, in the words of the document. Pure. */
 import { isMap, stringify } from "yaml";
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import type { DeviceRef } from "./document.ts";
 import { openText, writtenOut } from "./edited-text.ts";
 

@@ -1,9 +1,9 @@
 /** A document that names another operator CA. Pure. */
 import { isMap, Scalar } from "yaml";
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import { isBlank, openText, writtenOut } from "./edited-text.ts";
 
 const notEditable = (): Result<never, AppError> =>

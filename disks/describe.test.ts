@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Signature } from "../kit/disk.ts";
+import type { Signature } from "../lib/core/disk.ts";
 import { describeContent, formatSize } from "./describe.ts";
 import { blankDisk } from "../test/support/disks.ts";
 

@@ -1,4 +1,4 @@
-import type { Disk, DiskIdentity, DiskUser, Inventory, Signature } from "../kit/disk.ts";
+import type { Disk, DiskIdentity, DiskUser, Inventory, Signature } from "../lib/core/disk.ts";
 
 /** No larger one: a tenth of a TiB is more than what tells two disks apart. */
 const units = ["B", "KiB", "MiB", "GiB"] as const;

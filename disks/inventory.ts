@@ -1,5 +1,5 @@
 /** Everything that was read → the inventory. Pure: tests feed it captured output of real machines. */
-import type { Bus, Disk, DiskIdentity, DiskUser, Inventory, MdArray, Partition, Signature } from "../kit/disk.ts";
+import type { Bus, Disk, DiskIdentity, DiskUser, Inventory, MdArray, Partition, Signature } from "../lib/core/disk.ts";
 import type { BlockNode, PartitionEntry, ProbedSignature } from "./model.ts";
 import { clean } from "./parse.ts";
 

@@ -1,4 +1,4 @@
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 const limits = { ext4: 16, xfs: 12 } as const;
 

@@ -1,5 +1,5 @@
-import type { Finding } from "../kit/finding.ts";
-import type { Disk, DiskUser, Inventory, MdArray } from "../kit/disk.ts";
+import type { Finding } from "../lib/core/finding.ts";
+import type { Disk, DiskUser, Inventory, MdArray } from "../lib/core/disk.ts";
 import { describeContent, describeDisk, describeUser, holdsData } from "./describe.ts";
 
 /** A disk that the document wants for something. */

@@ -1,6 +1,6 @@
-import type { DiskIdentity } from "../kit/disk.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
-import type { StepBase } from "../kit/step.ts";
+import type { DiskIdentity } from "../lib/core/disk.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
+import type { StepBase } from "../lib/core/step.ts";
 
 /** One node of `lsblk --json -b -O`, a device that may stand below several parents. */
 export interface BlockNode {

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { parseJson } from "../kit/json.ts";
+import { parseJson } from "../lib/core/json.ts";
 
 export interface MountedFilesystem {
   readonly point: string;

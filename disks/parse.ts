@@ -1,11 +1,11 @@
 /** Output of util-linux and udev → what disks/inventory.ts works with. Nothing here trusts a tool to print valid JSON. */
 import { z } from "zod";
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import type { BlockNode, PartitionEntry, ProbedSignature } from "./model.ts";
-import { parseJson } from "../kit/json.ts";
+import { parseJson } from "../lib/core/json.ts";
 
 const text = z.union([z.string(), z.number()]).nullish();
 /** util-linux before 2.33 prints "1" and "512"; a later one true and 512. */

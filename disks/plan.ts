@@ -1,4 +1,4 @@
-import type { Disk, DiskIdentity } from "../kit/disk.ts";
+import type { Disk, DiskIdentity } from "../lib/core/disk.ts";
 import { describeContent, describeDisk } from "./describe.ts";
 import type { DiskFilesystemStep, DiskWipeStep, StepDevice } from "./model.ts";
 

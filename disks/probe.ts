@@ -1,9 +1,9 @@
 /** What is on one device node, and whether all of it could be seen. Never writes. */
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { ExecResult, Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import type { PartitionEntry, ProbedSignature } from "./model.ts";
 import { mergeSignatures, parseBlkid, parsePartitionEntry, parseWipefs } from "./parse.ts";
 import { libblkidTrace, parseUnfinished, withoutTrace } from "./trace.ts";

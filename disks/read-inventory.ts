@@ -1,11 +1,11 @@
 /** Reads what disks there are. Never writes: no probe opens a device for writing, no event is triggered. */
-import type { AppError } from "../kit/app-error.ts";
-import { appError } from "../kit/app-error.ts";
-import type { DiskUse, Inventory } from "../kit/disk.ts";
-import type { BootFacts } from "../kit/paths.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { err, ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { appError } from "../lib/core/app-error.ts";
+import type { DiskUse, Inventory } from "../lib/core/disk.ts";
+import type { BootFacts } from "../lib/core/paths.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { err, ok } from "../lib/core/result.ts";
 import { parseDataStart, parseExamineExport } from "./examine.ts";
 import type { MemberFacts, RawInventory } from "./inventory.ts";
 import { buildInventory, contentNodes, flatten, physicalDisks } from "./inventory.ts";

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import type { AppError } from "../kit/app-error.ts";
-import { formatError } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
-import type { StepContext } from "../kit/step.ts";
-import { mountStep } from "../provision/mount-plan.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { formatError } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
+import type { StepContext } from "../lib/core/step.ts";
+import { mountStep } from "../provision/storage/mount-plan.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { DiskWipeStep } from "./model.ts";

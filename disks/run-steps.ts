@@ -1,20 +1,20 @@
 /** Carries out the steps of disks/model.ts. Destroys nothing but what its step names. */
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
-import type { Executors, StepContext, StepState } from "../kit/step.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
 import { filesystemArgv, labelArgv, mkfsArgv, syncArgv, wipeArgv } from "./argv.ts";
 import { describeIdentity } from "./describe.ts";
 import { findMounts, readTree } from "./read-inventory.ts";
 import { contentNodes, flatten, identityOf } from "./inventory.ts";
-import { sameDisk } from "../kit/disk.ts";
+import { sameDisk } from "../lib/core/disk.ts";
 import { parseProperties } from "./parse.ts";
 import { howItEnded, probeSignatures } from "./probe.ts";
 import { unmountExecutor } from "./unmount.ts";
 import type { BlockNode, DiskFilesystemStep, DiskMountStep, DiskStep, DiskWipeStep, StepDevice } from "./model.ts";
-import { checkFiles, writeUnwritten } from "../files/write.ts";
+import { checkFiles, writeUnwritten } from "../lib/files/write.ts";
 
 const mkfsTimeoutMs = 60 * 60_000;
 const appearTimeoutMs = 30_000;

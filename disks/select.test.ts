@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { parseSize } from "../config/device.ts";
-import { formatError } from "../kit/app-error.ts";
+import { formatError } from "../lib/core/app-error.ts";
 import type { DeviceRef } from "../config/document.ts";
 import { machine } from "../test/machines/machines.ts";
 import { formatSize } from "./describe.ts";

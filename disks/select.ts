@@ -1,11 +1,11 @@
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
 import { describeDevice, parseSize } from "../config/device.ts";
 import type { DeviceRef, DeviceSelector } from "../config/document.ts";
-import type { Disk, Inventory } from "../kit/disk.ts";
-import { sameDisk } from "../kit/disk.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { Disk, Inventory } from "../lib/core/disk.ts";
+import { sameDisk } from "../lib/core/disk.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import { describeDisk, describeUser, isShownAs } from "./describe.ts";
 import { isAbout } from "./lint.ts";
 

@@ -1,7 +1,7 @@
 /** A program that is run for its effect: it succeeds, or the error has its last words. */
-import { type AppError, fail } from "../kit/app-error.ts";
-import type { ExecResult, Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 
 export const minuteMs = 60_000;
 

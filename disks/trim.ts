@@ -1,5 +1,5 @@
 /** Tells the device below a filesystem which blocks are free. */
-import type { Host } from "../kit/ports.ts";
+import type { Host } from "../lib/core/ports.ts";
 import { howItEnded } from "./probe.ts";
 
 export type TrimOutcome =

@@ -1,10 +1,10 @@
 /** Takes away a mount that an earlier document had. */
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
-import type { StepContext, StepExecutor } from "../kit/step.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
+import type { StepContext, StepExecutor } from "../lib/core/step.ts";
 import { findMounts } from "./read-inventory.ts";
 import type { DiskUnmountStep } from "./model.ts";
 

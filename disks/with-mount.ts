@@ -1,7 +1,7 @@
 /** Filesystems that are mounted for a moment only. */
-import type { AppError } from "../kit/app-error.ts";
-import type { ExecResult, Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
 import { minuteMs, outcomeOf, tool } from "./tool.ts";
 
 export const mountRoot = "/run/corium/install";

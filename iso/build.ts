@@ -8,7 +8,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { valid } from "semver";
 import { RENDER_VERSION } from "../apply/render-version.ts";
-import { compatibleOf, type OwnRelease } from "../bundle/model.ts";
+import { compatibleOf, type OwnRelease } from "../lib/bundle/model.ts";
 import { MIGRATIONS } from "../state/migrations/list.ts";
 import { makeBundle, releaseFiles } from "./build/bundle.ts";
 import { getSigning } from "./build/signing.ts";

@@ -3,7 +3,7 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { nodePaths } from "../kit/paths.ts";
+import { nodePaths } from "../lib/core/paths.ts";
 import { peersPath, stoodDownPath } from "../supervisor/restore/stand-down.ts";
 
 setDefaultTimeout(120_000);

@@ -3,8 +3,8 @@ import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { realHost } from "../host/real.ts";
-import { nodePaths } from "../kit/paths.ts";
+import { realHost } from "../lib/host/real.ts";
+import { nodePaths } from "../lib/core/paths.ts";
 import { readOtherBoard, recordMove } from "../supervisor/node/board.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "board-"));

@@ -1,4 +1,4 @@
-/** What `./dev publish` refuses; supervisor/automatic/look.test.ts has a node read what it writes. */
+/** What `./dev publish` refuses; supervisor/upgrade/auto/look.test.ts has a node read what it writes. */
 import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

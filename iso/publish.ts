@@ -3,10 +3,10 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { BUNDLE_NAME, INDEX_FILE, type Listed, MAX_INDEX_BYTES } from "../bundle/index-model.ts";
-import { signIndex } from "../bundle/index-signature.ts";
-import { releaseSchema } from "../bundle/model.ts";
-import { parseJson } from "../kit/json.ts";
+import { BUNDLE_NAME, INDEX_FILE, type Listed, MAX_INDEX_BYTES } from "../lib/bundle/index-model.ts";
+import { signIndex } from "../lib/bundle/index-signature.ts";
+import { releaseSchema } from "../lib/bundle/model.ts";
+import { parseJson } from "../lib/core/json.ts";
 import { BuildError } from "./build/run.ts";
 
 const USAGE = "usage: ./dev publish FOLDER [--days 30] [--signing-key FILE --signing-cert FILE]";

@@ -3,11 +3,11 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { EXIT_DISABLED, WATCHDOG_MS } from "../api/serve.main.ts";
-import { HEAP_ENVIRONMENT } from "../kit/heap-environment.ts";
+import { EXIT_DISABLED, WATCHDOG_MS } from "../supervisor/server/serve.main.ts";
+import { HEAP_ENVIRONMENT } from "../lib/core/heap-environment.ts";
 import { ADMIN_KUBECONFIG } from "../k0s/paths.ts";
-import { nodePaths } from "../kit/paths.ts";
-import { GRANT_TIMER, GRANT_UNIT } from "../supervisor/watches/turn-watch.ts";
+import { nodePaths } from "../lib/core/paths.ts";
+import { GRANT_TIMER, GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
 import { installedGrubConfig, mediumGrubConfig } from "./grub.ts";
 import { IMAGE_PACKAGES, PRUNED } from "./packages.ts";
 

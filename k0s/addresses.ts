@@ -1,6 +1,6 @@
 import type { Document } from "../config/document.ts";
 import { isLinkLocal, parseIp } from "../config/ip.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { valueAt } from "./merge.ts";
 
 const isV6 = (address: string): boolean => address.includes(":");

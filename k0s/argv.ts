@@ -1,5 +1,5 @@
 import type { Document, Taint } from "../config/document.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { nodeIps } from "./addresses.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, type K0sUnit } from "./paths.ts";
 

@@ -4,10 +4,10 @@
  */
 import { parse } from "yaml";
 import { getAt } from "../config/path.ts";
-import type { AppError } from "../kit/app-error.ts";
-import { parseJson } from "../kit/json.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { parseJson } from "../lib/core/json.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import { askAs, askAsKubelet } from "./membership/ask.ts";
 import { K0S_DATA } from "./paths.ts";
 

@@ -2,9 +2,9 @@
  * `k0s backup`, which copies the datastore into its temporary directory and packs every image bundle. So a unit of its own runs
  * it, which sees no bundles and works in a private directory on the datastore's filesystem.
  */
-import { type AppError, fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import { K0S_DATA } from "./paths.ts";
 
 export const BACKUP_UNIT = "corium-k0s-backup.service";

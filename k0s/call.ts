@@ -2,7 +2,7 @@
  * The one door to the program k0s: every call of it has an end. `k0s status` waits for a socket that may never answer,
  * `k0s etcd member-list` and `leave` for a quorum that may never come back. test/architecture.test.ts holds this.
  */
-import type { ExecRequest, ExecResult, Host } from "../kit/ports.ts";
+import type { ExecRequest, ExecResult, Host } from "../lib/core/ports.ts";
 import { K0S_BINARY } from "./paths.ts";
 
 /** A cold start of a program of 250 MB from a slow disk, and its answer. */

@@ -1,5 +1,5 @@
 import type { Addon, Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { isDualStack, overlayAddress } from "./addresses.ts";
 import { mergePatch, type Plain, valueAt } from "./merge.ts";
 import { quote, writeYaml } from "./yaml.ts";

@@ -1,7 +1,7 @@
-import { type AppError, fail } from "../kit/app-error.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
-import { ok, type Result } from "../kit/result.ts";
-import type { Secret } from "../kit/secret.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import type { Secret } from "../lib/core/secret.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN } from "./paths.ts";
 import { quote } from "./yaml.ts";
 

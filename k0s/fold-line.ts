@@ -2,7 +2,7 @@
  * A line of k0s without its wrappings. k0s writes logrus's `time=… level=… msg=…`, and hands on each line of the programs
  * that it runs as the `msg` of one of its own, always at `level=info`: klog, etcd's JSON, or logrus again. Pure.
  */
-import { parseJson } from "../kit/json.ts";
+import { parseJson } from "../lib/core/json.ts";
 
 /** From the least to the most grave. */
 export const LEVELS = ["debug", "info", "warning", "error"] as const;

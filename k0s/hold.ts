@@ -1,7 +1,7 @@
 /** What holds k0s back at each start. Pure. */
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
 import { overlayAddress } from "./addresses.ts";
 import { unitOf } from "./argv.ts";
 import { UNIT_FOLDER } from "./paths.ts";

@@ -4,10 +4,10 @@
  */
 import type { Document } from "../config/document.ts";
 import { parseMebibytes } from "../config/size.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import { type AppError, fail } from "../kit/app-error.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
-import { ok, type Result } from "../kit/result.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import { installArgv, unitOf } from "./argv.ts";
 import { unitFile } from "./paths.ts";
 import { execStart, wantedCommand } from "./unit.ts";

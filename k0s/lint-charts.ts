@@ -5,7 +5,7 @@
 import type { Document } from "../config/document.ts";
 import { formatPath, getAt } from "../config/path.ts";
 import { isPlainText } from "../config/yaml11.ts";
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { isMap, valueAt } from "./merge.ts";
 
 const CHARTS = ["spec", "extensions", "helm", "charts"];

@@ -1,6 +1,6 @@
 /** Parts of k0s that would listen where something else does already: k0s takes the configuration, and one of them never starts. */
 import { formatPath, getAt } from "../config/path.ts";
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { valueAt } from "./merge.ts";
 
 /** Ours: the API of this node listens there on every address. */

@@ -2,7 +2,7 @@
 import type { Document } from "../config/document.ts";
 import { nearest } from "../config/names.ts";
 import { formatPath, getAt, type Path } from "../config/path.ts";
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { joins } from "./argv.ts";
 import { lintPorts } from "./lint-ports.ts";
 import { valueAt } from "./merge.ts";

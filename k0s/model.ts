@@ -1,5 +1,5 @@
-import type { RenderedFile } from "../kit/rendered.ts";
-import type { StepBase } from "../kit/step.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
+import type { StepBase } from "../lib/core/step.ts";
 import type { K0sUnit } from "./paths.ts";
 
 /** `k0s status -o json`, as far as it is believed. */

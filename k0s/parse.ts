@@ -1,9 +1,9 @@
-import { type AppError, fail } from "../kit/app-error.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import { EXEC_START, readCommandLine } from "./exec-start.ts";
 import { isMap } from "./merge.ts";
 import type { K0sStatus, UnitCommand } from "./model.ts";
-import { parseJson } from "../kit/json.ts";
+import { parseJson } from "../lib/core/json.ts";
 
 /** `v1.36.3+k0s.2`, also with the stand-in's `-sim`. */
 const VERSION = /^v\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?\+k0s\.\d+(?:-[0-9A-Za-z.]+)?$/;

@@ -1,7 +1,7 @@
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../kit/addresses.ts";
-import type { Finding } from "../kit/finding.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { Finding } from "../lib/core/finding.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
 import { installArgv, joins } from "./argv.ts";
 import { clusterConfig } from "./cluster-config.ts";
 import { addressHold } from "./hold.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
-import { Secret } from "../kit/secret.ts";
-import type { StepContext } from "../kit/step.ts";
+import { Secret } from "../lib/core/secret.ts";
+import type { StepContext } from "../lib/core/step.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
 import { changeDocument, makeDocument } from "../test/support/document-fixture.ts";
@@ -9,7 +9,7 @@ import { k0sExecutors } from "./run-steps.ts";
 import type { K0sStep } from "./model.ts";
 import { planK0s } from "./plan.ts";
 import { renderK0s } from "./render.ts";
-import type { PartStep } from "../provision/model.ts";
+import type { PartStep } from "../provision/parts/model.ts";
 import { partExecutor } from "../provision/parts/change.ts";
 import { partsOf, partStep } from "../provision/parts/table.ts";
 

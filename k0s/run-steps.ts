@@ -1,9 +1,9 @@
 /** k0s on this machine: its token and its unit, one executor per step. Waiting for it: service/control.ts. */
-import { type AppError, fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
-import type { Executors, StepContext, StepState } from "../kit/step.ts";
-import type { Secret } from "../kit/secret.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
+import type { Secret } from "../lib/core/secret.ts";
 import { escapeWord } from "./exec-start.ts";
 import { fillSecrets, withoutSecrets } from "./fill.ts";
 import type { InstallStep, K0sStep, StartStep, TokenStep } from "./model.ts";
@@ -12,7 +12,7 @@ import { callK0s } from "./call.ts";
 import { type K0sUnit, shownK0s, unitFile, unitWant, VALIDATE_ARGS, VALIDATED_FILE } from "./paths.ts";
 import { failureOf, isUp, service, unitFails, waitFor, waitUntilReady, whatIsMissing } from "./service/control.ts";
 import { isSameCommand, wantedCommand } from "./unit.ts";
-import { checkFiles, writeUnwritten } from "../files/write.ts";
+import { checkFiles, writeUnwritten } from "../lib/files/write.ts";
 
 const INSTALL_TIMEOUT_MS = 120_000;
 const VALIDATE_TIMEOUT_MS = 60_000;

@@ -1,5 +1,5 @@
 /** What of free data is most likely a secret: chart values and manifests are quoted by Helm and Kubernetes. Pure. */
-import { Secret, SECRET_LIKE } from "../kit/secret.ts";
+import { Secret, SECRET_LIKE } from "../lib/core/secret.ts";
 
 /** By its path below `name`. `isSecret`: all of it is one, whatever its keys are called. */
 export function secretsIn(name: string, data: unknown, isSecret = false): ReadonlyMap<string, Secret> {

@@ -1,6 +1,6 @@
-import type { AppError } from "../kit/app-error.ts";
-import { appError } from "../kit/app-error.ts";
-import type { ExecResult } from "../kit/ports.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { appError } from "../lib/core/app-error.ts";
+import type { ExecResult } from "../lib/core/ports.ts";
 
 /** cryptsetup(8), "RETURN CODES": 1 wrong parameters, 2 no permission (bad passphrase), 4 wrong device, 5 exists or busy. */
 export const WRONG_KEY = 2;

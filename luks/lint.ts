@@ -1,5 +1,5 @@
 /** Whether a volume can be bound to this machine's TPM, and whether that would mean anything. */
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import type { TpmFacts } from "./model.ts";
 
 export const PCR7_ARGUMENT = "corium.luks-pcr7";

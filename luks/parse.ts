@@ -1,10 +1,10 @@
 import { z } from "zod";
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import type { Header, KeySlot, SlotKind } from "./model.ts";
-import { parseJson } from "../kit/json.ts";
+import { parseJson } from "../lib/core/json.ts";
 
 const dump = z.looseObject({
   keyslots: z.record(z.string(), z.unknown()),

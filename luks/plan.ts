@@ -1,4 +1,4 @@
-import type { DiskIdentity } from "../kit/disk.ts";
+import type { DiskIdentity } from "../lib/core/disk.ts";
 import { bootstrapKeyFile, passphraseFile } from "./argv.ts";
 import type {
   LuksCrypttabStep,

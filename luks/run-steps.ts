@@ -1,11 +1,11 @@
 /** Carries out the steps of luks/model.ts. */
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { err, ok } from "../kit/result.ts";
-import type { Secret } from "../kit/secret.ts";
-import type { Executors, StepContext, StepState } from "../kit/step.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { err, ok } from "../lib/core/result.ts";
+import type { Secret } from "../lib/core/secret.ts";
+import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
 import {
   KEY_FOLDER,
   cryptsetupUnit,

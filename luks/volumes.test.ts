@@ -1,9 +1,9 @@
 /** A volume by hand: recovery keys, unlocking, and binding to a TPM that measures something else now. */
 import { describe, expect, test } from "bun:test";
-import type { AppError } from "../kit/app-error.ts";
-import { formatError } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { formatError } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
 import { memoryState } from "../state/open.ts";
 import { nodeVolumes, remindOfRecovery } from "../supervisor/node/volumes.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";

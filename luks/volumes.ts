@@ -1,11 +1,11 @@
 /** Reads volumes and this machine's TPM; mints recovery keys and opens volumes by hand. */
 import { argumentValue, parseCmdline } from "../config/cmdline.ts";
-import type { AppError } from "../kit/app-error.ts";
-import { appError, fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { err, ok } from "../kit/result.ts";
-import { Secret } from "../kit/secret.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { appError, fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { err, ok } from "../lib/core/result.ts";
+import { Secret } from "../lib/core/secret.ts";
 import {
   closeArgv,
   cryptsetupUnit,

@@ -1,12 +1,12 @@
 /** Starts an array as a person has confirmed it. */
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import { assembleArray } from "./run-steps.ts";
 import type { StartPlan } from "./start.ts";
-import { writeKernelValue } from "../files/write.ts";
+import { writeKernelValue } from "../lib/files/write.ts";
 
 const DIRTY_DEGRADED = "/sys/module/md_mod/parameters/start_dirty_degraded";
 

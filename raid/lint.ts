@@ -1,6 +1,6 @@
 import type { RaidSpec } from "../config/document.ts";
-import type { Disk } from "../kit/disk.ts";
-import type { Finding } from "../kit/finding.ts";
+import type { Disk } from "../lib/core/disk.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import { hasParityLog } from "./argv.ts";
 
 /** What is wrong, or lossy, with these disks as one array; `members` in the order declared, spares apart. */

@@ -1,6 +1,6 @@
-import { type AppError, appError } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import { err, ok, type Result } from "../kit/result.ts";
+import { type AppError, appError } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { err, ok, type Result } from "../lib/core/result.ts";
 
 /** Runs mdadm for its effect; a failure carries the last lines of what it said. */
 export async function mdadm(host: Host, argv: readonly string[]): Promise<Result<void, AppError>> {

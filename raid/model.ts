@@ -1,7 +1,7 @@
 import type { RaidLevel } from "../config/document.ts";
-import type { DiskIdentity } from "../kit/disk.ts";
-import type { RenderedFile } from "../kit/rendered.ts";
-import type { StepBase } from "../kit/step.ts";
+import type { DiskIdentity } from "../lib/core/disk.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
+import type { StepBase } from "../lib/core/step.ts";
 
 /** A member as a step names it: the path of this boot, and the disk that must be found behind it. */
 export interface RaidMember {

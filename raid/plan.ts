@@ -1,5 +1,5 @@
 import type { RaidSpec } from "../config/document.ts";
-import type { Disk, Inventory, MdArray } from "../kit/disk.ts";
+import type { Disk, Inventory, MdArray } from "../lib/core/disk.ts";
 import type { RaidAssembleStep, RaidConfigStep, RaidCreateStep, RaidMember } from "./model.ts";
 import { renderArrayConfig } from "./render.ts";
 

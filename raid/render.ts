@@ -1,4 +1,4 @@
-import type { RenderedFile } from "../kit/rendered.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
 
 export interface RecordedArray {
   readonly name: string;

@@ -1,10 +1,10 @@
 /** Carries out the steps that put one disk in the place of another. The array stays mounted throughout. */
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
-import type { Executors, StepContext, StepState } from "../kit/step.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
 import { readRunning } from "./run-steps.ts";
 import type { RaidAddStep, RaidRebuildStep, RaidReplaceStep, RaidRetireStep } from "./model.ts";
 import { mdadm } from "./mdadm.ts";

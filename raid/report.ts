@@ -1,5 +1,5 @@
-import type { DiskIdentity } from "../kit/disk.ts";
-import { sameDisk } from "../kit/disk.ts";
+import type { DiskIdentity } from "../lib/core/disk.ts";
+import { sameDisk } from "../lib/core/disk.ts";
 import type { ArrayDetail, MdstatArray } from "./model.ts";
 
 /** `NodeAnswer.storage.arrays[]`. */

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { formatError } from "../kit/app-error.ts";
-import type { Result } from "../kit/result.ts";
-import type { AppError } from "../kit/app-error.ts";
-import type { StepBase, StepContext, StepExecutor } from "../kit/step.ts";
+import { formatError } from "../lib/core/app-error.ts";
+import type { Result } from "../lib/core/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import type { StepBase, StepContext, StepExecutor } from "../lib/core/step.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { assembleArgv, createArgv, mdUuid } from "./argv.ts";

@@ -1,9 +1,9 @@
-import type { AppError } from "../kit/app-error.ts";
-import { appError, fail } from "../kit/app-error.ts";
-import type { ExecResult, Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { err, ok } from "../kit/result.ts";
-import type { Executors, StepContext, StepState } from "../kit/step.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { appError, fail } from "../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { err, ok } from "../lib/core/result.ts";
+import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
 import { arrayPath, assembleArgv, createArgv } from "./argv.ts";
 import type { RaidAssembleStep, RaidCreateStep, RaidStep } from "./model.ts";
 import { parseDetailExport, parseExamineUuid, parseMdstat } from "./parse.ts";
@@ -11,7 +11,7 @@ import type { ArrayReport, Identities, RunningArray, WantedArray } from "./repor
 import { isWorking, reportArrays } from "./report.ts";
 import type { ExaminedMember } from "./start.ts";
 import { parseParitySuperblock, planStart, startAdvice } from "./start.ts";
-import { checkFiles, writeFiles } from "../files/write.ts";
+import { checkFiles, writeFiles } from "../lib/files/write.ts";
 
 const appearTimeoutMs = 30_000;
 

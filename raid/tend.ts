@@ -1,8 +1,8 @@
 /** Looks at the arrays of this node, and carries out what raid/watch.ts decided. */
-import type { AppError } from "../kit/app-error.ts";
-import { sameDisk } from "../kit/disk.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { sameDisk } from "../lib/core/disk.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
 import { readRunning } from "./run-steps.ts";
 import { mdadm } from "./mdadm.ts";
 import { parseExamineUuid } from "./parse.ts";

@@ -1,4 +1,4 @@
-import type { RecordedAddresses } from "../kit/addresses.ts";
+import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { DocumentRow } from "./documents.ts";
 import { toDocument } from "./documents.ts";
 import type { Baseline, RenderedDigests } from "./model.ts";

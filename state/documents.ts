@@ -1,6 +1,6 @@
 import type { Requester, StoredDocument } from "./model.ts";
 import type { Database } from "./sqlite.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 /** The last ten documents and the baseline's. They hold secrets: the database is 0600. */
 export interface Documents {

@@ -4,11 +4,11 @@
  */
 import { rmSync } from "node:fs";
 
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Paths } from "../kit/paths.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Paths } from "../lib/core/paths.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
 import { migrate } from "./migrate.ts";
 import type { State } from "./open.ts";
 import { stateIn } from "./open.ts";

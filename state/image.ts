@@ -1,6 +1,6 @@
 /** Another node's database, as a backup holds it: read in memory, and never taken for this node's. */
-import { type AppError, fail } from "../kit/app-error.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import { handoverIn } from "./handover.ts";
 import { metaIn } from "./meta.ts";
 import type { HandoverDone } from "./model.ts";

@@ -1,5 +1,5 @@
-import type { DiskIdentity } from "../kit/disk.ts";
-import type { StepBase } from "../kit/step.ts";
+import type { DiskIdentity } from "../lib/core/disk.ts";
+import type { StepBase } from "../lib/core/step.ts";
 import type { Intent } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 

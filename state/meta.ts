@@ -28,7 +28,7 @@ export type MetaKey =
   /** How it stands with the hand-over of the CNI, and that it was handed over (state/handover.ts). */
   | "handover"
   | "handed-over"
-  /** What scrubs, trims and SMART found, and what is due (supervisor/disk-care/records.ts). */
+  /** What scrubs, trims and SMART found, and what is due (supervisor/disk-health/records.ts). */
   | "scrubs"
   | "trims"
   | "smart"
@@ -43,7 +43,7 @@ export type MetaKey =
   | "restored"
   /** Since when k0s's data is what it is, where a restore or an overruling made that later than the first boot. */
   | "data-dates"
-  /** The last index of releases, and how the upgrade timer's last attempt ended (supervisor/automatic/records.ts). */
+  /** The last index of releases, and how the upgrade timer's last attempt ended (supervisor/upgrade/auto/records.ts). */
   | "index"
   | "automatic"
   /** The schedule's last good backup, and a failure since (supervisor/backup/records.ts). */

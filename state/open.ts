@@ -1,10 +1,10 @@
 import { existsSync, statSync } from "node:fs";
 
-import type { AppError } from "../kit/app-error.ts";
-import { appError, fail } from "../kit/app-error.ts";
-import type { Paths } from "../kit/paths.ts";
-import type { Result } from "../kit/result.ts";
-import { err, ok } from "../kit/result.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { appError, fail } from "../lib/core/app-error.ts";
+import type { Paths } from "../lib/core/paths.ts";
+import type { Result } from "../lib/core/result.ts";
+import { err, ok } from "../lib/core/result.ts";
 import type { Audit } from "./audit.ts";
 import { auditIn } from "./audit.ts";
 import type { BaselineRepository } from "./baseline.ts";

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 
-import type { Result } from "../kit/result.ts";
-import { err, ok } from "../kit/result.ts";
+import type { Result } from "../lib/core/result.ts";
+import { err, ok } from "../lib/core/result.ts";
 import type { Entries, Entry } from "./entries.ts";
 import type { Operation, OperationKind, OperationPhase, OperationStep, Requester } from "./model.ts";
 import { isOver } from "./model.ts";

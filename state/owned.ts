@@ -1,4 +1,4 @@
-import type { DiskIdentity, OwnedStorage } from "../kit/disk.ts";
+import type { DiskIdentity, OwnedStorage } from "../lib/core/disk.ts";
 import type { Database } from "./sqlite.ts";
 
 /** The storage that we made. */

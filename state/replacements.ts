@@ -1,4 +1,4 @@
-import type { DiskIdentity, ReplacedDisk } from "../kit/disk.ts";
+import type { DiskIdentity, ReplacedDisk } from "../lib/core/disk.ts";
 import type { Database } from "./sqlite.ts";
 
 /** One request to replace a disk of an array. */

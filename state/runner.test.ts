@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 
-import { err } from "../kit/result.ts";
+import { err } from "../lib/core/result.ts";
 import type { OperationKind } from "./model.ts";
 import { memoryState } from "./open.ts";
 import { beginRun, closeCutOff } from "./runner.ts";

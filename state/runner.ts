@@ -8,8 +8,8 @@
  * 4. An exception ends nothing: the operation stays open, as after a power cut.
  * 5. What becomes of an operation whose process is gone stands in `AFTER_A_CUT`.
  */
-import type { Clock } from "../kit/ports.ts";
-import { err, ok, type Result } from "../kit/result.ts";
+import type { Clock } from "../lib/core/ports.ts";
+import { err, ok, type Result } from "../lib/core/result.ts";
 import type { NewEvent, Operation, OperationKind, OperationStep, Requester } from "./model.ts";
 import { inTheWay } from "./model.ts";
 import type { State } from "./open.ts";
@@ -66,7 +66,7 @@ export interface Run {
   /** Replaces the list of steps, once it is known. */
   readonly plan: (steps: readonly Step[]) => void;
   readonly step: <T, E>(step: Step, work: () => Promise<Result<T, E>>) => Promise<Result<T, E>>;
-  /** Records a step that an executor runs (provision/execute.ts). */
+  /** Records a step that an executor runs (provision/machine/execute.ts). */
   readonly onStep: (step: Step, state: OperationStep["state"]) => void;
   /** What is being done or waited for; `undefined` clears it. */
   readonly report: (message: string | undefined) => void;

@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 
 import type SqliteDatabase from "better-sqlite3";
 
-import { forNow } from "../kit/last.ts";
+import { forNow } from "../lib/core/last.ts";
 
 export type Database = SqliteDatabase.Database;
 

@@ -3,8 +3,8 @@ import * as fs from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { nodePaths } from "../kit/paths.ts";
-import type { Paths } from "../kit/paths.ts";
+import { nodePaths } from "../lib/core/paths.ts";
+import type { Paths } from "../lib/core/paths.ts";
 import type { Requester } from "./model.ts";
 import type { State } from "./open.ts";
 import { openState, openWithoutBaseline } from "./open.ts";

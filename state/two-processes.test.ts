@@ -4,7 +4,7 @@ import * as fs from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { nodePaths } from "../kit/paths.ts";
+import { nodePaths } from "../lib/core/paths.ts";
 import { openState } from "./open.ts";
 import { openDatabase } from "./sqlite.ts";
 
@@ -23,7 +23,7 @@ const child = (body: string, stateDir: string) =>
       "bun",
       "-e",
       `import { openState } from "${join(import.meta.dir, "open.ts")}";
-       import { nodePaths } from "${join(import.meta.dir, "../kit/paths.ts")}";
+       import { nodePaths } from "${join(import.meta.dir, "../lib/core/paths.ts")}";
        const opened = openState(nodePaths(${JSON.stringify(stateDir)}));
        if (!opened.ok) throw new Error(opened.error.message);
        const state = opened.value;

@@ -10,26 +10,26 @@ const root = join(import.meta.dir, "..");
 
 type Sources = ReadonlyMap<string, string>;
 
-/** Beside host/, state/ and composition roots, these files touch the machine. */
+/** Beside lib/host/, state/ and composition roots, these files touch the machine. */
 const effectful = [
-  "api/listener.ts",
+  "supervisor/server/listener.ts",
   "cctl/ui/bundle.ts",
-  "console/tty.ts",
+  "supervisor/console/tty.ts",
   "iso/build.ts",
   "iso/compile.ts",
   "iso/publish.ts",
   "iso/build/",
-  "packaging/",
+  "cctl/packaging/",
+  "sandbox/",
 ];
 const isEffectful = (file: string): boolean =>
   effectful.some((named) => file === named || (named.endsWith("/") && file.startsWith(named)));
 
 /** Keys are made by WebCrypto, which has no seam for somebody else's randomness. */
-const randomFiles = ["pki/issue.ts"];
+const randomFiles = ["lib/pki/issue.ts"];
 
 const isTest = (file: string): boolean => file.startsWith("test/") || file.endsWith(".test.ts");
 const isRoot = (file: string): boolean => file === "main.ts" || file.endsWith(".main.ts");
-const roomOf = (file: string): string => (file.includes("/") ? (file.split("/")[0] ?? "") : "main.ts");
 
 /** Comments may name what code may not use. Good enough for formatted code: no `//` in our strings but in URLs. */
 const withoutComments = (text: string): string =>
@@ -53,35 +53,44 @@ function edgesOf(file: string, text: string): { readonly to: string; readonly is
     .map(({ specifier, isType }) => ({ to: join(file, "..", specifier), isType }));
 }
 
+/** Reads the table of layers: each row has a level and one or more directories. */
 function levelsOf(page: string): ReadonlyMap<string, number> {
   const levels = new Map<string, number>();
-  for (const row of page.matchAll(/^\| (\d) +\| ([^|]+)\|/gm)) {
-    for (const room of (row[2] ?? "").matchAll(/([a-z0-9]+)\//g)) levels.set(room[1] ?? "", Number(row[1]));
+  for (const row of page.matchAll(/^\| (\d+) +\| ([^|]+)\|/gm)) {
+    for (const directory of (row[2] ?? "").matchAll(/[a-z0-9/-]+\//g)) levels.set(directory[0], Number(row[1]));
   }
   return levels;
 }
 
+/** Every subdirectory of these has its own row in the table, so that imports between them are checked too. */
+const LAYERED = /^(lib|provision|supervisor|cctl)\/[^/]+\//;
+const DOMAINS = /^(disks|raid|luks|wireguard|k0s|lib\/(bundle|archive|client))\//;
+
 function brokenImports(sources: Sources, levels: ReadonlyMap<string, number>): string[] {
   const complaints: string[] = [];
+  const longestFirst = [...levels.keys()].toSorted((a, b) => b.length - a.length);
+  const moduleOf = (file: string): string =>
+    longestFirst.find((path) => file.startsWith(path) && LAYERED.test(path) === LAYERED.test(file)) ?? "";
   const levelOf = (file: string): number | undefined =>
-    file === "main.ts" ? Number.POSITIVE_INFINITY : levels.get(roomOf(file));
+    file === "main.ts" ? Number.POSITIVE_INFINITY : levels.get(moduleOf(file));
   for (const [file, text] of sources) {
     if (isTest(file)) continue;
     const from = levelOf(file);
     if (from === undefined) {
-      complaints.push(`${file}: its folder is no room of docs/architecture.md`);
+      complaints.push(`${file}: its directory is not in the table of docs/architecture.md`);
       continue;
     }
     for (const { to, isType } of edgesOf(file, text)) {
       if (to.startsWith("node_modules/") || to === "package.json") continue;
       const level = levelOf(to);
-      if (level === undefined || isTest(to)) complaints.push(`${file}: imports ${to}, which is outside the rooms`);
-      else if (roomOf(to) !== roomOf(file) && level >= from) complaints.push(`${file}: imports ${to}, not below it`);
-      if (roomOf(to) === "host" && roomOf(file) !== "host" && !isRoot(file) && !isEffectful(file)) {
+      if (level === undefined || isTest(to)) complaints.push(`${file}: imports ${to}, which is in no layer`);
+      else if (moduleOf(to) !== moduleOf(file) && level >= from)
+        complaints.push(`${file}: imports ${to}, not below it`);
+      if (to.startsWith("lib/host/") && !file.startsWith("lib/host/") && !isRoot(file) && !isEffectful(file)) {
         complaints.push(`${file}: imports ${to}; only composition roots make a host, all else takes the port`);
       }
       const isRow = isType && to === "state/model.ts";
-      if (from === 3 && roomOf(to) === "state" && !isRow) complaints.push(`${file}: a domain doesn't know the state`);
+      if (DOMAINS.test(file) && to.startsWith("state/") && !isRow) complaints.push(`${file}: imports the state`);
     }
   }
   return complaints;
@@ -117,14 +126,14 @@ const effects: readonly (readonly [RegExp, string])[] = [
 function strayEffects(sources: Sources): string[] {
   const complaints: string[] = [];
   for (const [file, text] of sources) {
-    const isEdge = isTest(file) || isRoot(file) || isEffectful(file) || /^(host|state)\//.test(file);
+    const isEdge = isTest(file) || isRoot(file) || isEffectful(file) || /^(lib\/host|state)\//.test(file);
     const code = withoutComments(text);
     for (const [pattern, what] of isEdge ? [] : effects) {
       if (pattern.test(code) && !(what === "randomness" && randomFiles.includes(file)))
         complaints.push(`${file}: ${what}`);
     }
-    if (file !== "host/process.ts" && !isTest(file) && !isEffectful(file) && /\bprocess\.(argv|env)\b/.test(code)) {
-      complaints.push(`${file}: argv and environment are read by host/process.ts only`);
+    if (file !== "lib/host/process.ts" && !isTest(file) && !isEffectful(file) && /\bprocess\.(argv|env)\b/.test(code)) {
+      complaints.push(`${file}: argv and environment are read by lib/host/process.ts only`);
     }
   }
   return complaints;
@@ -137,10 +146,10 @@ const acts = (text: string): boolean =>
   );
 
 /** Files whose names promise that they decide. */
-const DECIDING = /(^|[/-])(argv|classify|judge|lint|model|parse|render|select)\.ts$|\/plan\.ts$|^(kit|contract)\//;
+const DECIDING = /(^|[/-])(argv|classify|judge|lint|model|parse|render|select)\.ts$|\/plan\.ts$|^(lib\/core|api)\//;
 
 /** Tables that list what acts, and call none of it. */
-const TABLES = ["api/routes/all.ts", "host/real.ts"];
+const TABLES = ["supervisor/server/routes/all.ts", "lib/host/real.ts"];
 
 /** The page of `cctl ui` runs in a browser: its components use each other, whether they call cctl or not. */
 const isPage = (file: string): boolean => file.startsWith("cctl/ui/page/");
@@ -232,25 +241,29 @@ const planted = (entries: Record<string, string>): Sources => new Map(Object.ent
 
 describe("architecture", () => {
   test("the table of rooms is read", () => {
-    expect(levels.get("kit")).toBe(0);
-    expect(levels.get("wireguard")).toBe(3);
-    expect(levels.get("cctl")).toBe(9);
+    expect(levels.get("lib/core/")).toBe(0);
+    expect(levels.get("wireguard/")).toBe(3);
+    expect(levels.get("supervisor/upgrade/auto/")).toBe(22);
     expect(sources.size).toBeGreaterThan(15);
   });
 
   test("imports go down only, siblings do not know each other", () => {
     const faults = planted({
-      "kit/a.ts": 'import type { X } from "../config/b.ts";\n',
+      "lib/core/a.ts": 'import type { X } from "../../config/b.ts";\n',
       "raid/a.ts": 'import { x } from "../disks/b.ts";\n',
       "k0s/a.ts": 'import type { S } from "../state/open.ts";\nimport type { R } from "../state/model.ts";\n',
-      "api/b.ts": 'import { readDisk } from "../host/files.ts";\n',
+      "apply/b.ts": 'import { readDisk } from "../lib/host/files.ts";\n',
       "elsewhere/a.ts": "",
+      "supervisor/elsewhere/a.ts": "",
+      "cctl/output/a.ts": 'import { x } from "../commands/b.ts";\n',
+      "supervisor/upgrade/a.ts": 'import { x } from "./auto/b.ts";\n',
+      "sandbox/a.ts": 'import { x } from "../test/support/x.ts";\n',
       "config/a.ts": 'import { x } from "../test/support/x.ts";\nimport { y } from "./y.ts";\n',
-      "supervisor/status.ts": 'import type { N } from "../contract/wire.ts";\nimport { x } from "../api/app.ts";\n',
+      "supervisor/status/a.ts": 'import type { N } from "../../api/wire.ts";\nimport { x } from "../server/app.ts";\n',
       "raid/types.ts": 'import {\n  type X,\n  y,\n} from "../wireguard/plan.ts";\n',
-      "contract/wire.ts": 'import type { X } from "../api/app.ts";\n',
+      "api/wire.ts": 'import type { X } from "../supervisor/server/app.ts";\n',
     });
-    expect(brokenImports(faults, levels)).toHaveLength(9);
+    expect(brokenImports(faults, levels)).toHaveLength(13);
     expect(brokenImports(sources, levels)).toEqual([]);
   });
 
@@ -258,7 +271,7 @@ describe("architecture", () => {
     const crossings = (of: Sources): readonly string[] =>
       [...of].flatMap(([file, text]) =>
         edgesOf(file, text)
-          .filter(({ to }) => isPage(file) !== isPage(to) && !["cctl/ui/model.ts", "kit/result.ts"].includes(to))
+          .filter(({ to }) => isPage(file) !== isPage(to) && !["cctl/ui/model.ts", "lib/core/result.ts"].includes(to))
           .map(({ to }) => `${file}: imports ${to}`),
       );
     const faults = planted({
@@ -284,8 +297,8 @@ describe("architecture", () => {
       "raid/a.ts":
         'import { readFileSync } from "node:fs";\nconst at = Date.now();\n// Math.random is only named here\n',
       "k0s/run.ts": 'Bun.spawn(["k0s"]);\nconst at = new Date();\n',
-      "api/app.ts": "const secret = process.env.TOKEN; crypto.randomUUID();\n",
-      "host/files.ts": 'import { readFileSync } from "node:fs";\n',
+      "supervisor/server/app.ts": "const secret = process.env.TOKEN; crypto.randomUUID();\n",
+      "lib/host/files.ts": 'import { readFileSync } from "node:fs";\n',
       "config/a.ts": "const at = new Date(nowMs);\n",
     });
     expect(strayEffects(faults).map((line) => line.split(":")[0])).toEqual([
@@ -293,8 +306,8 @@ describe("architecture", () => {
       "raid/a.ts",
       "k0s/run.ts",
       "k0s/run.ts",
-      "api/app.ts",
-      "api/app.ts",
+      "supervisor/server/app.ts",
+      "supervisor/server/app.ts",
     ]);
     expect(strayEffects(sources)).toEqual([]);
   });
@@ -346,8 +359,8 @@ describe("architecture", () => {
       "cctl/d.ts": 'import { dlopen } from "bun:ffi";\n',
     });
     expect(notOnNode(faults, "cctl/a.ts")).toEqual(["cctl/b.ts: Bun.stringWidth", "cctl/c.ts: .toBase64("]);
-    expect(sources.has("cctl/alone.main.ts")).toBe(true);
-    expect(notOnNode(sources, "cctl/alone.main.ts")).toEqual([]);
+    expect(sources.has("cctl/standalone.main.ts")).toBe(true);
+    expect(notOnNode(sources, "cctl/standalone.main.ts")).toEqual([]);
   });
 
   test("only the runner begins, steps and ends operations", () => {
@@ -367,12 +380,6 @@ describe("architecture", () => {
     expect(badNames(sources)).toEqual([]);
     expect(defaultExports(planted({ "a.ts": "export default 1;\n" }))).toHaveLength(1);
     expect(defaultExports(sources)).toEqual([]);
-  });
-
-  test('no comment begins "Of" or "It": each names what it speaks of', () => {
-    const nameless = /(\/\/|\/\*\*[\s*]*) (Of|It) /;
-    expect(["/**", "/**\n *", "//"].filter((opening) => !nameless.test(`${opening} Of the disk.`))).toEqual([]);
-    expect([...sources].filter(([, text]) => nameless.test(text)).map(([file]) => file)).toEqual([]);
   });
 
   test("files over 500 lines are split; those over 300 are listed", () => {

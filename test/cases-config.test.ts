@@ -1,7 +1,7 @@
 /** Every case of testdata/cases/config.jsonl. */
 import { expect, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
-import { formatFinding } from "../kit/finding.ts";
+import { formatFinding } from "../lib/core/finding.ts";
 import { readCases } from "./support/cases.ts";
 
 interface Case {

@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { CommandIo } from "../kit/command.ts";
+import type { CommandIo } from "../lib/core/command.ts";
 import { diffCommand } from "../supervisor/offline/diff.main.ts";
 import type { DiffCase } from "./support/diff-cases.ts";
 import { readCases } from "./support/cases.ts";

@@ -4,7 +4,7 @@ import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
 import { addressesToRecord } from "../k0s/addresses.ts";
 import { clusterConfigViolations } from "../k0s/schema.ts";
-import { renderNode } from "../provision/render.ts";
+import { renderNode } from "../provision/parts/render.ts";
 import { readCases } from "./support/cases.ts";
 
 interface RenderCase {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { interpret } from "../cctl/commands.ts";
+import { interpret } from "../cctl/command-table.ts";
 import { parseDocument } from "../config/load.ts";
 import { contradictions, holdingsOf, pageOf } from "./field-reports.ts";
 import { blocksOf, commandsOf, pages, readGuide, root } from "./support/guides.ts";

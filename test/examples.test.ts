@@ -4,13 +4,13 @@ import { join } from "node:path";
 import type { Document } from "../config/document.ts";
 import { secretFilesOf } from "../config/secret-files.ts";
 import { secretFields } from "../config/secrets.ts";
-import { realRandom } from "../host/random.ts";
-import type { Command, CommandIo } from "../kit/command.ts";
+import { realRandom } from "../lib/host/random.ts";
+import type { Command, CommandIo } from "../lib/core/command.ts";
 import { diffCommand } from "../supervisor/offline/diff.main.ts";
 import { validateCommand } from "../supervisor/offline/offline.main.ts";
 import { renderCommand } from "../supervisor/offline/render.main.ts";
-import { NOT_IN_RELEASE } from "../provision/storage.ts";
-import { mintAuthority } from "../pki/issue.ts";
+import { NOT_IN_RELEASE } from "../provision/storage/plan.ts";
+import { mintAuthority } from "../lib/pki/issue.ts";
 import { fakeApi, fakeCode } from "./support/fake-api.ts";
 import { examplesFolder, readExamples } from "./support/examples.ts";
 

@@ -12,7 +12,7 @@ import { CODES, type Code } from "../config/messages/codes.ts";
 import { getAt, isSecretPath } from "../config/path.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { schemaFields } from "../config/schema/walk.ts";
-import { nodePaths } from "../kit/paths.ts";
+import { nodePaths } from "../lib/core/paths.ts";
 import { explainText } from "../supervisor/offline/explain-text.ts";
 import { classOf, SECRET_PATTERNS } from "../config/schema/table.ts";
 import { outdatedPages } from "./reference.ts";

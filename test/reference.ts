@@ -1,15 +1,15 @@
 /** `bun test/reference.ts [--check]`: docs/reference from the schema, the catalogue of findings and the table of routes. */
 import { join } from "node:path";
 import { stringify } from "yaml";
-import { API_PORT } from "../contract/wire.ts";
-import { FREE_TRIES, SLOW_TRY_MS } from "../api/enrolment.ts";
-import { LIMITS } from "../api/listener.ts";
-import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES } from "../api/route.ts";
-import { ALL_ROUTES } from "../api/routes/all.ts";
+import { API_PORT } from "../api/wire.ts";
+import { FREE_TRIES, SLOW_TRY_MS } from "../supervisor/server/enrolment.ts";
+import { LIMITS } from "../supervisor/server/listener.ts";
+import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES } from "../supervisor/server/route.ts";
+import { ALL_ROUTES } from "../supervisor/server/routes/all.ts";
 import { explainAll, type Explanation } from "../config/explain.ts";
 import { CODES } from "../config/messages/codes.ts";
-import { PLANNING_CODES } from "../provision/finding-codes.ts";
-import { NOT_IN_RELEASE } from "../provision/storage.ts";
+import { PLANNING_CODES } from "../provision/machine/finding-codes.ts";
+import { NOT_IN_RELEASE } from "../provision/storage/plan.ts";
 import { CLASS_MEANING } from "../supervisor/offline/explain-text.ts";
 import { exampleRows } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";

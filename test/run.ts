@@ -1,7 +1,7 @@
 /** The test runner behind `./dev test`; docs/testing.md describes it. */
 import { dirname, join } from "node:path";
-import { buildContainerImage } from "./container/harness/image.ts";
-import { chooseTestK0s, environmentFor, type TestK0s } from "./container/harness/k0s.ts";
+import { buildContainerImage } from "../sandbox/container/image.ts";
+import { chooseTestK0s, environmentFor, type TestK0s } from "../sandbox/container/k0s.ts";
 import { buildTestImage } from "./qemu/harness/image.ts";
 import { installedDisk } from "./qemu/harness/installed.ts";
 import { type Choice, choose, USAGE } from "./runner/choose.ts";

@@ -4,11 +4,11 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "
 import { connect as connectTcp } from "node:net";
 import { join } from "node:path";
 
-import { nodePaths } from "../kit/paths.ts";
-import { temporaryName } from "../kit/temporary.ts";
+import { nodePaths } from "../lib/core/paths.ts";
+import { temporaryName } from "../lib/core/temporary.ts";
 import { openState } from "../state/open.ts";
 import { type Daemon, daemonProgram, putInService } from "./support/daemon.ts";
-import { sha256Of } from "../kit/sha256.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);

@@ -1,5 +1,5 @@
 /** Looks at peers, asks them, and points them to where their names lead by now. */
-import type { Host } from "../kit/ports.ts";
+import type { Host } from "../lib/core/ports.ts";
 import { isMoved, nextAddress, parseAhosts, setEndpointArgv, staleEndpoints } from "./endpoints.ts";
 import type { InterfaceStatus } from "./model.ts";
 import { parseWgDump } from "./parse.ts";

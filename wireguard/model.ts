@@ -1,5 +1,5 @@
-import type { RenderedFile } from "../kit/rendered.ts";
-import type { StepBase } from "../kit/step.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
+import type { StepBase } from "../lib/core/step.ts";
 
 /** A file that holds a key and nothing else. */
 export interface KeyFile {

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { InterfaceStatus, LinkStatus, PeerStatus } from "./model.ts";
-import { parseJson } from "../kit/json.ts";
+import { parseJson } from "../lib/core/json.ts";
 
 /**
  * `wg show all dump`. The second field of an interface is its private key, the third of a peer the key shared with it:

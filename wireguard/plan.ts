@@ -1,9 +1,9 @@
 import type { Document, WireguardSpec } from "../config/document.ts";
-import type { Finding } from "../kit/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
 import type { WireguardInterfaceStep, WireguardKeyStep, WireguardStep } from "./model.ts";
 import { keyFiles, netdevPath, renderInterface, sharedKeyPaths } from "./render.ts";
 
-/** The keys, then the interface, overlay by overlay. What ranges may not be routed is said by provision/lint.ts. */
+/** The keys, then the interface, overlay by overlay. What ranges may not be routed is said by provision/first-boot/lint.ts. */
 export function planWireguard(document: Pick<Document, "role" | "wireguard">): {
   readonly steps: readonly WireguardStep[];
   readonly findings: readonly Finding[];

@@ -1,11 +1,11 @@
 import type { Document, Role, WireguardPeer, WireguardSpec } from "../config/document.ts";
 import { maskCidr } from "../config/ip.ts";
-import { type RenderedFile, secretFieldOf } from "../kit/rendered.ts";
+import { type RenderedFile, secretFieldOf } from "../lib/core/rendered.ts";
 import type { KeyFile } from "./model.ts";
-import { sha256Of } from "../kit/sha256.ts";
-import { type AppError, fail } from "../kit/app-error.ts";
-import { ok, type Result } from "../kit/result.ts";
-import type { Secret } from "../kit/secret.ts";
+import { sha256Of } from "../lib/core/sha256.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import type { Secret } from "../lib/core/secret.ts";
 
 const folder = "/etc/systemd/network";
 

@@ -1,9 +1,9 @@
-import type { AppError } from "../kit/app-error.ts";
-import { fail } from "../kit/app-error.ts";
-import type { Host } from "../kit/ports.ts";
-import type { Result } from "../kit/result.ts";
-import { ok } from "../kit/result.ts";
-import type { Executors, StepContext, StepState } from "../kit/step.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { fail } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import type { Result } from "../lib/core/result.ts";
+import { ok } from "../lib/core/result.ts";
+import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
 import { isKey, privateKeyFrom, publicKeyOf } from "./key.ts";
 import type { KeyFile, LinkStatus, WireguardInterfaceStep, WireguardKeyStep, WireguardStep } from "./model.ts";
 import { parseNetworkctl, runsWithKeys } from "./parse.ts";
@@ -12,7 +12,7 @@ import type { OverlayReport } from "./report.ts";
 import { isLinkUp, reportOverlay } from "./report.ts";
 import type { OverlayMemory, WatchedOverlay } from "./watch.ts";
 import { readInterfaces } from "./ask-peers.ts";
-import { checkFiles, findUnwritten, writeFiles } from "../files/write.ts";
+import { checkFiles, findUnwritten, writeFiles } from "../lib/files/write.ts";
 
 const upTimeoutMs = 30_000;
 

@@ -3,10 +3,10 @@
  * changed netdev it replaces all peers, which ends every session.
  */
 import { parseIp } from "../config/ip.ts";
-import { type AppError, fail } from "../kit/app-error.ts";
-import type { ChangedFile, Notice, NoticeContext } from "../kit/notice.ts";
-import type { Host } from "../kit/ports.ts";
-import { ok, type Result } from "../kit/result.ts";
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import type { ChangedFile, Notice, NoticeContext } from "../lib/core/notice.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
 import { parseAhosts, splitEndpoint } from "./endpoints.ts";
 import { publicKeyOf } from "./key.ts";
 import { parseWgDump, runsWithKeys } from "./parse.ts";

@@ -1,6 +1,6 @@
 /** What the node runs once a stack is handed over: the same document, rendered without it. */
 import type { Document } from "../../config/document.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { Baseline } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import { nodeFingerprintKey } from "../fingerprint-key.ts";

@@ -3,8 +3,8 @@
  * when it starts: so it is stopped, the stack's folder is moved out of its sight by one rename, and it is started. At
  * each instant the folder is in one of two places, and k0s may start with either: as before, or handed over.
  */
-import { type AppError, appError, fail, formatError } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { waitForMembers } from "../../k0s/cluster/ask.ts";
 import { publishHandover } from "../../k0s/cluster/handover-record.ts";

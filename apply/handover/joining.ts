@@ -1,7 +1,7 @@
 /** A controller that joins after a hand-over must not give k0s the stack: it would apply it as soon as it leads. */
-import { ok } from "../../kit/result.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { NodePorts } from "../../provision/steps.ts";
+import { ok } from "../../lib/core/result.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { NodePorts } from "../../provision/first-boot/steps.ts";
 import type { State } from "../../state/open.ts";
 import { whereIs } from "./look.ts";
 import { keptFolder, stackFolder } from "./model.ts";

@@ -1,15 +1,21 @@
 /** Which address a node moves to, and what speaks against it before anybody is asked. Pure. */
 import type { Document } from "../../config/document.ts";
 import { parseIp } from "../../config/ip.ts";
-import type { FieldChange } from "../../contract/wire.ts";
+import type { FieldChange } from "../../api/wire.ts";
 import { isDualStack, overlayAddress } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
-import type { RecordedAddresses } from "../../kit/addresses.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { addressesAt, familyOf, isSameAddress, rangesOverlap, recordAddresses } from "../../provision/addresses.ts";
-import { globalAddresses, type LinkAddress, type Network, siteLinks } from "../../provision/facts.ts";
+import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import {
+  addressesAt,
+  familyOf,
+  isSameAddress,
+  rangesOverlap,
+  recordAddresses,
+} from "../../provision/machine/addresses.ts";
+import { globalAddresses, type LinkAddress, type Network, siteLinks } from "../../provision/machine/facts.ts";
 import { foreseeNetwork } from "../../provision/network/foresee.ts";
 import { chosenByK0s } from "../../provision/network/lint.ts";
 import { isSame } from "../canonical.ts";

@@ -1,8 +1,8 @@
 /** The baseline's k0s moves with an image that came without a trial, which records its own: by a renewal, or the boot menu. */
-import { k0sStep, ownReleaseSchema, RELEASE_FILE } from "../../bundle/model.ts";
+import { k0sStep, ownReleaseSchema, RELEASE_FILE } from "../../lib/bundle/model.ts";
 import { ANY_TIME } from "../../config/load.ts";
 import { readVersion } from "../../k0s/service/control.ts";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import { nodeFingerprintKey } from "../fingerprint-key.ts";
 import { inputHash } from "../input-hash.ts";
 import { plainK0s } from "../same-meaning.ts";

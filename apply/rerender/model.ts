@@ -2,7 +2,7 @@
 import type { UnitCommand } from "../../k0s/model.ts";
 import { parseUnit } from "../../k0s/parse.ts";
 import { doesAllOf, withCommand } from "../../k0s/unit.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
 import type { Operation, RenderedDigests } from "../../state/model.ts";
 import { partOf } from "../../provision/parts/table.ts";
 

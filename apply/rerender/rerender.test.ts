@@ -10,7 +10,7 @@ import { type GateService, gateService, removeServices } from "../../test/suppor
 import { recoverApplies } from "../recover.ts";
 import { RENDER_VERSION } from "../render-version.ts";
 import { rerender } from "./rerender.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);

@@ -12,9 +12,9 @@ import { unitOf } from "../../k0s/argv.ts";
 import type { UnitCommand } from "../../k0s/model.ts";
 import { K0S_CONFIG, unitFile } from "../../k0s/paths.ts";
 import { isUp, readVersion, service } from "../../k0s/service/control.ts";
-import { type AppError, formatError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import type { Baseline, NewEvent } from "../../state/model.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import { findHandEdits, keepHandEdits } from "../keep-hand-edits.ts";
@@ -39,10 +39,10 @@ import {
   type UnitChange,
   wasAppliedByAnother,
 } from "./model.ts";
-import { sha256Of } from "../../kit/sha256.ts";
-import type { NoticeContext, Reason } from "../../kit/notice.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import type { NoticeContext, Reason } from "../../lib/core/notice.ts";
 import { changeParts, fillFiles } from "../../provision/parts/change.ts";
-import { secretFieldOf } from "../../kit/rendered.ts";
+import { secretFieldOf } from "../../lib/core/rendered.ts";
 import { withStoredPasswords } from "../passwords.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {

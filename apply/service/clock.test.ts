@@ -1,7 +1,7 @@
 /** The clock jumps, by years: what runs goes on running, and what is asked of the rest is answered. */
 import { afterEach, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { realRandom } from "../../host/random.ts";
-import { mintAuthority } from "../../pki/issue.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { mintAuthority } from "../../lib/pki/issue.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";

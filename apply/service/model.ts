@@ -1,9 +1,9 @@
 /** What a request to apply is, what it needs, and what comes of it. */
-import type { ApplyAnswer, ErrorBody } from "../../contract/wire.ts";
+import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import type { Finding } from "../../kit/finding.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Finding } from "../../lib/core/finding.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { type Baseline, inTheWay, type Operation, type Requester } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import type { ApplyPlan } from "../plan.ts";

@@ -1,7 +1,7 @@
 /** The document of an apply, read on a node that runs one already. */
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
-import type { Finding } from "../../kit/finding.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 import { isSame } from "../canonical.ts";
 
 export interface Parsed {

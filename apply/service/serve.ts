@@ -1,15 +1,15 @@
 /** POST /v1/config on a node in service: the gate, and what comes of a request that it lets through. */
-import { parseKeptIndex } from "../../bundle/index-model.ts";
-import type { ApplyAnswer } from "../../contract/wire.ts";
+import { parseKeptIndex } from "../../lib/bundle/index-model.ts";
+import type { ApplyAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
-import { formatError } from "../../kit/app-error.ts";
-import type { Finding } from "../../kit/finding.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 import { readControlPlane } from "../../k0s/cluster/ask.ts";
 import type { ControlPlane } from "../../k0s/cluster/model.ts";
-import { checkAuthority } from "../../pki/authority.ts";
+import { checkAuthority } from "../../lib/pki/authority.ts";
 import { checkParts } from "../../provision/parts/change.ts";
-import { readOperatorCa } from "../../provision/read-operator-ca.ts";
+import { readOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
 import { changesContent, mayBeSeveral, ownOf } from "../cluster-content.ts";
 import { nodeFingerprintKey } from "../fingerprint-key.ts";
 import { objectionToPeers } from "../ha.ts";

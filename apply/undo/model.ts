@@ -3,7 +3,7 @@ import type { ChartState } from "../../k0s/charts/parse.ts";
 import type { ObjectId } from "../../k0s/objects/wanted.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import type { Baseline, Claim, Requester } from "../../state/model.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
 
 export interface KeptFile {
   readonly path: string;

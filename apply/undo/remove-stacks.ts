@@ -2,7 +2,7 @@
  * Stacks of manifests that an undo took back. k0s deletes the objects of a stack only while its folder is there, and a k0s that
  * was stopped does it after its next start: so the folder stays, empty, until they are gone.
  */
-import type { Host } from "../../kit/ports.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { findObjects } from "../../k0s/objects/ask.ts";
 import { readRecords } from "./undo.ts";
 

@@ -2,21 +2,21 @@
  * Undo of an apply. Order is everything: the copies are durable before the record names them, the record before the
  * first file is replaced; so whenever power goes, either nothing was replaced or the record says how to go back.
  */
-import { type AppError, appError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { err, ok, type Result } from "../../kit/result.ts";
+import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import { service } from "../../k0s/service/control.ts";
-import { escapePath } from "../../kit/unit-escape.ts";
+import { escapePath } from "../../lib/core/unit-escape.ts";
 import { keepHandEdits } from "../keep-hand-edits.ts";
 import type { ApplyPlan, FileChange } from "../plan.ts";
 import { type Awaited, type KeptFile, parseRecord, recordPath, undoFolder, type UndoRecord } from "./model.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { isStack, newStacks } from "./stacks.ts";
-import type { WantedFile } from "../../files/write.ts";
-import type { NoticeContext } from "../../kit/notice.ts";
+import type { WantedFile } from "../../lib/files/write.ts";
+import type { NoticeContext } from "../../lib/core/notice.ts";
 import { changeParts } from "../../provision/parts/change.ts";
-import { timersIn } from "../../provision/timers.ts";
+import { timersIn } from "../../provision/parts/timers.ts";
 
 /** How many records are kept of operations that are over; an open one always stays. */
 const KEPT_RECORDS = 3;

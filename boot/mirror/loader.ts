@@ -2,9 +2,9 @@
  * Boot code, core image and ESP of one disk → the other. Only onto a disk whose members are all in sync, and from one
  * that is: GRUB reads kernel and arguments from the disk whose environment it took.
  */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { BOOT_ENV_PATH } from "../bootenv.ts";
 import type { BootEnv } from "../bootenv.ts";
 import { must, readEnv, withEsp, writeEnv } from "../esp.ts";

@@ -1,10 +1,10 @@
 /** Reads the mirror of the running system. */
 import { readTree } from "../../disks/read-inventory.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { Runner } from "../esp.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { Mirror, MirrorArray, MirrorMember } from "./model.ts";
 import { buildMirror, memberState, roleOfArray } from "./parse.ts";
 

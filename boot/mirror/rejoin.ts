@@ -2,8 +2,8 @@
  * A disk that was away and is there again. Nobody but us takes its members back: mdadm leaves out what is older, and the
  * rules that would add it are not in the image.
  */
-import type { AppError } from "../../kit/app-error.ts";
-import { appError } from "../../kit/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { appError } from "../../lib/core/app-error.ts";
 import type { Runner } from "../esp.ts";
 import type { Mirror, MirrorArray, MirrorDisk } from "./model.ts";
 import { MIRROR_WIDTH } from "./model.ts";

@@ -1,11 +1,11 @@
 /** All that the page may ask for. No call takes a path or an address of the page's choosing: this is no proxy. */
 import { z } from "zod";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { OperatorRole } from "../../kit/operator-role.ts";
-import { type Result, ok } from "../../kit/result.ts";
-import { claimedRole } from "../../pki/verify.ts";
-import { clientFor } from "../client.ts";
-import type { Context } from "../context.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { OperatorRole } from "../../lib/core/operator-role.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { claimedRole } from "../../lib/pki/verify.ts";
+import { clientFor } from "../client/client.ts";
+import type { Context } from "../cli/context.ts";
 import { changes } from "./changing.ts";
 import type { Fleet } from "./fleet.ts";
 import { type Calls, type FeedLine, VIEWS } from "./model.ts";

@@ -1,16 +1,16 @@
 /** What the page changes of a node: a plan that it has shown is applied, and a change that waits is kept or taken back. */
 import { ANY_TIME } from "../../config/load.ts";
-import type { ApplyAnswer, ApplyBody } from "../../contract/wire.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { hasErrors } from "../../kit/finding.ts";
-import { type Result, ok } from "../../kit/result.ts";
+import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { hasErrors } from "../../lib/core/finding.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocument } from "../../supervisor/offline/check-document.ts";
-import { waitingIn } from "../apply.ts";
-import { keep, refuseWhileWaiting, settledOperation, takeBack } from "../confirm.ts";
-import type { Context } from "../context.ts";
-import { followOperation, runWrite } from "../follow.ts";
-import { coloured } from "../printable.ts";
-import { appliedText, guardedPaths, planText } from "../text/plan.ts";
+import { waitingIn } from "../client/confirm.ts";
+import { keep, refuseWhileWaiting, settledOperation, takeBack } from "../client/confirm.ts";
+import type { Context } from "../cli/context.ts";
+import { followOperation, runWrite } from "../client/follow.ts";
+import { coloured } from "../output/printable.ts";
+import { appliedText, guardedPaths, planText } from "../output/plan.ts";
 import type { Applied, Calls, Plan } from "./model.ts";
 import type { Visit } from "./reading.ts";
 import { placeFindings } from "./views/findings.ts";

@@ -1,4 +1,4 @@
-import type { CctlCommand } from "../context.ts";
+import type { CctlCommand } from "../cli/context.ts";
 
 export const uiCommand: CctlCommand = {
   words: ["ui"],

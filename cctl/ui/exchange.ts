@@ -1,8 +1,8 @@
 /** One request of the browser: past the guards, to an asset, a call or a feed. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { type AppError, formatError } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import { printable } from "../printable.ts";
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import { printable } from "../output/printable.ts";
 import { assets } from "./assets.ts";
 import type { Desk } from "./calls.ts";
 import { type Guards, guardHeaders } from "./guards.ts";

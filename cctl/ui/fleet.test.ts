@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { realClock } from "../../host/clock.ts";
+import { realClock } from "../../lib/host/clock.ts";
 import { type Site, openSite, sessionOf } from "../../test/support/ui.ts";
 import { LOOK_EVERY_MS } from "./fleet.ts";
 

@@ -2,12 +2,12 @@
  * The nodes of the page, and the last look at each. A status costs a node real work, so a node is asked only while a page
  * asks here, once for all tabs; and nobody waits for it: the page gets what is known, and the answer with its next call.
  */
-import type { AppError } from "../../kit/app-error.ts";
-import { type Result, err, ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { isOver } from "../../state/model.ts";
-import { clientFor } from "../client.ts";
-import type { Context } from "../context.ts";
-import { NONE_KNOWN, type PinnedNode, eachOnce } from "../pins.ts";
+import { clientFor } from "../client/client.ts";
+import type { Context } from "../cli/context.ts";
+import { NONE_KNOWN, type PinnedNode, eachOnce } from "../store/pins.ts";
 import { lookAt } from "./look-at.ts";
 import { unattended } from "./unattended.ts";
 import type { Look, Seen } from "./views/look.ts";

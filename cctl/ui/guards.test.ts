@@ -5,7 +5,7 @@ import { request } from "node:http";
 import { join } from "node:path";
 import type { StoryNode } from "../../test/stories/story-node.ts";
 import { type Session, type Site, type Ui, openSite, sessionOf } from "../../test/support/ui.ts";
-import { until } from "../../test/support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { KEY_HEADER } from "./model.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

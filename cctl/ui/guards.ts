@@ -1,8 +1,8 @@
 /** Who is let in: the browser that opened the link file, from the page itself. docs/ui.md says what each guard is for. */
 import { timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import type { Random } from "../../kit/ports.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import type { Random } from "../../lib/core/ports.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { KEY_HEADER } from "./model.ts";
 
 export const LOOPBACK = "127.0.0.1";

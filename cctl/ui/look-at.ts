@@ -1,13 +1,13 @@
 /** One look at one node: its status, and the operation that it is or was in the middle of. */
 import { readWaiting } from "../../apply/confirmation.ts";
-import type { OperationAnswer, TimeAnswer } from "../../contract/wire.ts";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
+import type { OperationAnswer, TimeAnswer } from "../../api/wire.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
 import { type Operation, isOver } from "../../state/model.ts";
-import { type Client, clientFor } from "../client.ts";
-import type { Context } from "../context.ts";
-import { describe } from "../follow.ts";
-import { survey } from "../survey.ts";
+import { type Client, clientFor } from "../client/client.ts";
+import type { Context } from "../cli/context.ts";
+import { describe } from "../client/follow.ts";
+import { survey } from "../client/survey.ts";
 import { unattended } from "./unattended.ts";
 import type { Look, Watched } from "./views/look.ts";
 

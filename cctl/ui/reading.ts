@@ -7,14 +7,14 @@ import type {
   LogLine,
   OperationsAnswer,
   ServicesAnswer,
-} from "../../contract/wire.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
+} from "../../api/wire.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { KERNEL } from "../../supervisor/logs/parse.ts";
-import type { Client } from "../client.ts";
-import type { Context } from "../context.ts";
-import { printable } from "../printable.ts";
-import { readStream } from "../read-stream.ts";
+import type { Client } from "../client/client.ts";
+import type { Context } from "../cli/context.ts";
+import { printable } from "../output/printable.ts";
+import { readStream } from "../client/read-stream.ts";
 import type { FeedLine, FeedWish, Section, View } from "./model.ts";
 import { contactLine, ofEvent, ofLog } from "./views/feed.ts";
 import { line } from "./views/lines.ts";

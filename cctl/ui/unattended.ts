@@ -1,4 +1,4 @@
-import type { Context } from "../context.ts";
+import type { Context } from "../cli/context.ts";
 
 /** For calls on behalf of the page: nothing is printed, nobody is asked, and `gone` ends them too. */
 export function unattended(context: Context, gone?: AbortSignal): Context {

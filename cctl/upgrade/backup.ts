@@ -1,9 +1,9 @@
 /** The one backup of an upgrade to another minor version of k0s. */
-import { recipientsOf } from "../../backup/age.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
-import { ownBackupKey } from "../backup-key.ts";
-import type { Context } from "../context.ts";
+import { recipientsOf } from "../../lib/archive/age.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { ownBackupKey } from "../cli/backup-key.ts";
+import type { Context } from "../cli/context.ts";
 import { readUpgrade, say } from "./check.ts";
 import type { Planned, Wish } from "./model.ts";
 

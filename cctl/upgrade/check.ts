@@ -1,13 +1,13 @@
 /** Everything that a node can refuse is refused here, before any slot is written. */
-import { sizeOfPieces } from "../../bundle/pieces.ts";
-import type { UpgradeAnswer, UpgradeBegun, UpgradePlan } from "../../contract/upgrade.ts";
-import type { NodeAnswer } from "../../contract/wire.ts";
+import { sizeOfPieces } from "../../lib/bundle/pieces.ts";
+import type { UpgradeAnswer, UpgradeBegun, UpgradePlan } from "../../api/upgrade.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { type AppError, fail, formatError } from "../../kit/app-error.ts";
-import { type Result, err, ok } from "../../kit/result.ts";
-import { type Client, clientFor } from "../client.ts";
-import type { Context } from "../context.ts";
-import { printable } from "../printable.ts";
+import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { type Client, clientFor } from "../client/client.ts";
+import type { Context } from "../cli/context.ts";
+import { printable } from "../output/printable.ts";
 import { type Checked, type Named, TRIAL_ROUTES, type Wish } from "./model.ts";
 import { type BundleFile, upload } from "./upload.ts";
 import { patienceMs, runOperation, watchOperation } from "./watch.ts";

@@ -1,14 +1,14 @@
 /** The cluster around the nodes that are upgraded, asked through whichever of its controllers answers. */
-import type { UpgradeClusterAnswer } from "../../contract/upgrade-cluster.ts";
-import type { DrainAnswer, NodeAnswer } from "../../contract/wire.ts";
+import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
+import type { DrainAnswer, NodeAnswer } from "../../api/wire.ts";
 import { heldBy } from "../../k0s/cluster/lease.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
-import { sha256Of } from "../../kit/sha256.ts";
-import type { ApiAnswer, Client } from "../client.ts";
-import type { Context } from "../context.ts";
-import { lostForMs, progress, retryEveryMs } from "../follow.ts";
-import { type Controller, checkMembers } from "../several/controllers.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import type { ApiAnswer, Client } from "../client/client.ts";
+import type { Context } from "../cli/context.ts";
+import { lostForMs, progress, retryEveryMs } from "../client/follow.ts";
+import { type Controller, checkMembers } from "../cluster/controllers.ts";
 import { readUpgrade, say } from "./check.ts";
 import type { Named, Wish } from "./model.ts";
 import { isClustered, isController, isWorker, nodeNameOf } from "./plan.ts";

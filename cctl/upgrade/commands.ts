@@ -1,13 +1,13 @@
 /** `cctl upgrade` and `cctl rollback`: what their command lines mean. */
 import { parseDuration } from "../../config/duration.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
-import { printValue } from "../answers.ts";
-import type { Arguments, FlagSpec } from "../arguments.ts";
-import { clientFor } from "../client.ts";
-import { type CctlCommand, type Context, exitStatus, globalFlags } from "../context.ts";
-import { upgradeStatusText } from "../text/upgrade.ts";
+import { printValue } from "../client/answers.ts";
+import type { Arguments, FlagSpec } from "../cli/arguments.ts";
+import { clientFor } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus, globalFlags } from "../cli/context.ts";
+import { upgradeStatusText } from "./output.ts";
 import { readUpgrade } from "./check.ts";
 import type { Wish } from "./model.ts";
 import { rollOut } from "./rollout.ts";

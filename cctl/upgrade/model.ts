@@ -1,7 +1,7 @@
 /** What `cctl upgrade` and `cctl rollback` were asked for, and what becomes of each node. */
-import type { StageBody, TrialBody, UpgradeAnswer, UpgradePlan } from "../../contract/upgrade.ts";
-import type { NodeAnswer } from "../../contract/wire.ts";
-import type { Client } from "../client.ts";
+import type { StageBody, TrialBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import type { Client } from "../client/client.ts";
 
 export const TRIAL_ROUTES = { apply: "/v1/upgrade/apply", rollback: "/v1/upgrade/rollback" } as const;
 

@@ -1,11 +1,11 @@
 /** What the nodes' places in their cluster mean for an upgrade: the order, who is drained, and what may not be. */
 import semver from "semver";
-import { k0sStep } from "../../bundle/model.ts";
-import type { UpgradeClusterAnswer } from "../../contract/upgrade-cluster.ts";
-import type { NodeAnswer } from "../../contract/wire.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
-import { isLeader } from "../several/controllers.ts";
+import { k0sStep } from "../../lib/bundle/model.ts";
+import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { isLeader } from "../cluster/controllers.ts";
 import type { Checked, Named, Planned, Wish } from "./model.ts";
 
 type Placed = { readonly node: Pick<NodeAnswer, "role" | "hostname"> };

@@ -2,13 +2,13 @@
  * An upgrade or a rollback from the check to the end: every node is checked, one plan is shown and one question asked; then
  * each has its turn, until the first one fails.
  */
-import { type AppError, appError, formatError } from "../../kit/app-error.ts";
-import { type Result, err, ok } from "../../kit/result.ts";
-import { agree } from "../agree.ts";
-import { printValue } from "../answers.ts";
-import type { Context } from "../context.ts";
-import { printable } from "../printable.ts";
-import { rolloutText } from "../text/upgrade.ts";
+import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { agree } from "../client/agree.ts";
+import { printValue } from "../client/answers.ts";
+import type { Context } from "../cli/context.ts";
+import { printable } from "../output/printable.ts";
+import { rolloutText } from "./output.ts";
 import { tellOfBackup, withBackup, withoutBackup } from "./backup.ts";
 import { awaitRunning, checkAll, isUrl, reachAll, say } from "./check.ts";
 import {

@@ -1,5 +1,5 @@
 /** What is sent in which request. */
-import type { Range } from "../../contract/upgrade.ts";
+import type { Range } from "../../api/upgrade.ts";
 
 /** Each request is a TLS connection of its own, and what is lost with one is sent again. */
 export const SLICE_BYTES = 4 * 1024 * 1024;

@@ -1,8 +1,8 @@
 /** One node's turn: the release is written to its other slot, its pods are moved away, and it boots the release once. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { describeRelease } from "../../supervisor/status/upgrade-lines.ts";
-import type { Context } from "../context.ts";
+import type { Context } from "../cli/context.ts";
 import { readPlan, readUpgrade, say } from "./check.ts";
 import { type Cluster, checkSpared, drain, holdLease, uncordon } from "./cluster.ts";
 import { type Outcome, type Planned, TRIAL_ROUTES, type Wish } from "./model.ts";

@@ -1,13 +1,13 @@
 /** A bundle brought to a node: only what the node does not have, so that an upload that was cut goes on where it was. */
-import { LARGEST_BUNDLE_BYTES, type Piece, sizeOfPieces } from "../../bundle/pieces.ts";
-import { readPieces } from "../../bundle/read-pieces.ts";
-import type { OfferAnswer } from "../../contract/upgrade.ts";
+import { LARGEST_BUNDLE_BYTES, type Piece, sizeOfPieces } from "../../lib/bundle/pieces.ts";
+import { readPieces } from "../../lib/bundle/read-pieces.ts";
+import type { OfferAnswer } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
-import type { Client } from "../client.ts";
-import type { Context } from "../context.ts";
-import { keepSending, type OnTaken } from "../keep-sending.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { Client } from "../client/client.ts";
+import type { Context } from "../cli/context.ts";
+import { keepSending, type OnTaken } from "../client/keep-sending.ts";
 import { slicesOf } from "./slices.ts";
 
 export interface BundleFile {

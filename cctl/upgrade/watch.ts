@@ -1,13 +1,13 @@
 /** An operation of an upgrade, begun and watched to its end. */
-import type { UpgradeBegun } from "../../contract/upgrade.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type Result, ok } from "../../kit/result.ts";
+import type { UpgradeBegun } from "../../api/upgrade.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOver } from "../../state/model.ts";
 import { SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
-import type { Client } from "../client.ts";
-import type { Context } from "../context.ts";
-import { describe, judge, lostForMs, parseOperation, progress, runWrite } from "../follow.ts";
-import { saidOf } from "../pins.ts";
+import type { Client } from "../client/client.ts";
+import type { Context } from "../cli/context.ts";
+import { describe, judge, lostForMs, parseOperation, progress, runWrite } from "../client/follow.ts";
+import { saidOf } from "../store/pins.ts";
 import type { Wish } from "./model.ts";
 
 const AGAIN_MS = 1_000;

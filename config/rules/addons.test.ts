@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { formatFinding } from "../../kit/finding.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
 import { parseDocument } from "../load.ts";
 import { ruleCases } from "../../test/support/rule-cases.ts";
 

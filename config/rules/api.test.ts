@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { realRandom } from "../../host/random.ts";
-import { issueClient, mintAuthority } from "../../pki/issue.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
 import { parseDocument } from "../load.ts";
 import { ruleCases } from "../../test/support/rule-cases.ts";
 

@@ -1,4 +1,4 @@
-import { nodeCrypto } from "../../kit/builtin.ts";
+import { nodeCrypto } from "../../lib/core/builtin.ts";
 import { cidrKey, isLinkLocal, maskCidr, parseCidr } from "../ip.ts";
 import { ruleSays } from "../messages/rules.ts";
 import { valueSays } from "../messages/values.ts";

@@ -1,5 +1,5 @@
 import * as z from "zod";
-import { parseAddress } from "../../kit/node-address.ts";
+import { parseAddress } from "../../lib/core/node-address.ts";
 import { EXAMPLE_RECIPIENT, isRecipient, MAX_RECIPIENTS, RECIPIENT_PATTERN } from "../age-key.ts";
 import { valueSays } from "../messages/values.ts";
 import {

@@ -1,5 +1,5 @@
 import * as z from "zod";
-import { FINGERPRINT, isFingerprint } from "../../kit/node-address.ts";
+import { FINGERPRINT, isFingerprint } from "../../lib/core/node-address.ts";
 import { calendarProblem } from "../calendar.ts";
 import { cronToCalendar, isCron } from "../cron.ts";
 import { parseDuration } from "../duration.ts";

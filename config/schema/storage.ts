@@ -2,7 +2,7 @@ import * as z from "zod";
 import { arrayName, devicePathProblem, isNormalPath, parseSize, type DevicePathProblem } from "../device.ts";
 import type { Problem } from "../messages/codes.ts";
 import { valueSays } from "../messages/values.ts";
-import { STATE_NAMES } from "../../kit/paths.ts";
+import { STATE_NAMES } from "../../lib/core/paths.ts";
 import { isStorageName } from "../names.ts";
 import type { Valueless } from "./meta.ts";
 import { anyText, freeMap, secretSource, text } from "./fields.ts";

@@ -3,7 +3,7 @@ import * as z from "zod";
 import { documentSchema } from "./root.ts";
 import { FIELDS, fieldTable, patternsWhere, SECRET_PATTERNS } from "./table.ts";
 import { fieldAt } from "./walk.ts";
-import { NOT_IN_RELEASE } from "../../provision/storage.ts";
+import { NOT_IN_RELEASE } from "../../provision/storage/plan.ts";
 import { isSecretPath } from "../path.ts";
 
 const tableOf = (field: z.ZodType) => fieldTable(z.strictObject({ node: z.strictObject({ field }) }));

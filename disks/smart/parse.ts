@@ -1,7 +1,7 @@
 /** A disk's own account of its health, from `smartctl --json` for ATA, NVMe and SCSI. Pure. */
 import { z } from "zod";
-import { parseJson } from "../../kit/json.ts";
-import type { ExecResult } from "../../kit/ports.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
 
 export interface SmartReading {
   /** `failing`: the disk announces its end. `warning`: it is damaged, worn or too hot, and calls itself good. */

@@ -1,5 +1,5 @@
 /** Asks one disk for its health. Changes none of its settings and starts no self-test. */
-import type { Host } from "../../kit/ports.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { EXIT_ASLEEP, parseSmart, type SmartReading, type SmartSilence } from "./parse.ts";
 
 const TIMEOUT_MS = 60_000;

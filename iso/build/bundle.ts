@@ -2,9 +2,9 @@
 import { mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { slotLink } from "../../boot/slot-links.ts";
-import { KEYRING_FILE, type OwnRelease, type Release, RELEASE_FILE } from "../../bundle/model.ts";
-import { encodeManifest } from "../../bundle/parse.ts";
-import { cutPieces } from "../../bundle/pieces.ts";
+import { KEYRING_FILE, type OwnRelease, type Release, RELEASE_FILE } from "../../lib/bundle/model.ts";
+import { encodeManifest } from "../../lib/bundle/parse.ts";
+import { cutPieces } from "../../lib/bundle/pieces.ts";
 import { bareDocumentSchema } from "../../config/json-schema.ts";
 import { GRUB_EXT4 } from "../../boot/layout.ts";
 import type { RootImage } from "./image.ts";
@@ -97,7 +97,7 @@ export function makeBundle(boot: BootFiles, image: RootImage, path: string, opti
     image: image.key,
     boot: boot.key,
     schema: bareDocumentSchema(),
-    recipe: hashTrees([signer.certificate, import.meta.path, join(import.meta.dir, "../../bundle")]),
+    recipe: hashTrees([signer.certificate, import.meta.path, join(import.meta.dir, "../../lib/bundle")]),
   });
   const folder = cached(options.cache, "bundle", key, (target) => {
     mkdirSync(target);

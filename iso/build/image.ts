@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { listBehind } from "../../bundle/pieces.ts";
+import { listBehind } from "../../lib/bundle/pieces.ts";
 import type { K0s } from "./k0s.ts";
 import { cached, hashTrees, keyOf, run, sha256File } from "./run.ts";
 import type { Rootfs } from "./rootfs.ts";
@@ -111,7 +111,7 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
     epoch: options.epoch,
     shell: options.hasDevShell && TEST_FILES,
     level: options.zstdLevel,
-    recipe: hashTrees([import.meta.path, join(import.meta.dir, "../../bundle/pieces.ts")]),
+    recipe: hashTrees([import.meta.path, join(import.meta.dir, "../../lib/bundle/pieces.ts")]),
   });
   const folder = cached(
     options.cache,

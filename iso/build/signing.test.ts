@@ -2,8 +2,8 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realRandom } from "../../host/random.ts";
-import { mintAuthority } from "../../pki/issue.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { mintAuthority } from "../../lib/pki/issue.ts";
 import { developmentSigner, getSigning } from "./signing.ts";
 
 const top = mkdtempSync(join(tmpdir(), "corium-signing-"));

@@ -1,6 +1,6 @@
 /** What `--dev-shell` adds to an image: the shell, and what spares an emulator work (docs/testing.md). */
 
-/** As test/qemu/harness/shell.ts speaks: one line in, evaluated, its output back; no prompt, no echo, no limit. */
+/** As sandbox/qemu/shell.ts speaks: one line in, evaluated, its output back; no prompt, no echo, no limit. */
 const DEV_SHELL_UNIT = `[Unit]
 Description=Root shell on the second serial port (development image)
 ConditionPathExists=/dev/ttyS1

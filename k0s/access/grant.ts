@@ -1,8 +1,8 @@
 /** What lets others into the cluster: asked of k0s on a controller, and never anywhere but in its answer. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { callK0s } from "../call.ts";
 import { K0S_DATA } from "../paths.ts";
 import { failureOf } from "../service/control.ts";

@@ -2,9 +2,9 @@
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { isMap, isScalar, isSeq, parseDocument } from "yaml";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 
 export const API_SERVER_PORT = 6443;
 

@@ -1,8 +1,8 @@
 /** A join token that leads somewhere else: it is base64 of gzip of a kubeconfig. Pure. */
 import { gunzipSync, gzipSync } from "node:zlib";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { withServer } from "./server.ts";
 
 export function withJoinServer(token: Secret, choose: (own: URL) => URL): Result<Secret, AppError> {

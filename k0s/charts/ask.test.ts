@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { restartAndWait } from "../service/control.ts";

@@ -1,8 +1,8 @@
 /** Helm releases as k0s's Chart objects tell of them: read, and waited for after a change and before a restart. */
 import { parse } from "yaml";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { askAs } from "../membership/ask.ts";
 import { ADMIN_KUBECONFIG, K0S_CONFIG } from "../paths.ts";

@@ -2,9 +2,9 @@
  * What k0s can't get out of by itself with an add-on: one that never was installed does not leave, and an upgrade that was
  * cut off holds up all later ones.
  */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { ExecResult, Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { readMembers } from "../cluster/ask.ts";
 import { failureOf, readStatus, service } from "../service/control.ts";

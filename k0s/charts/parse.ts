@@ -1,8 +1,8 @@
 /** What became of Helm releases, as k0s's Chart objects have it. k0s itself never stops over one. */
 import { parse } from "yaml";
-import { parseJson } from "../../kit/json.ts";
-import type { Secret } from "../../kit/secret.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Secret } from "../../lib/core/secret.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { withoutSecrets } from "../fill.ts";
 import { isMap, valueAt } from "../merge.ts";
 import type { FoundObject, ObjectRef } from "../objects/parse.ts";

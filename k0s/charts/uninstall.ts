@@ -1,7 +1,7 @@
 /** Has k0s uninstall an add-on, and looks until the cluster says that it is gone. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { failureOf, waitFor, type Waiting } from "../service/control.ts";
 import { CHARTS_TIMEOUT_MS, readCharts } from "./ask.ts";

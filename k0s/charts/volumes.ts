@@ -1,5 +1,5 @@
 /** The volumes of a helm release, and what becomes of each when it is uninstalled. */
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
 import type { Release } from "./parse.ts";
 

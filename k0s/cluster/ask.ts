@@ -1,7 +1,7 @@
 /** Who else is a controller of this cluster, asked on a controller. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { failureOf, waitFor, type Waiting } from "../service/control.ts";
 import type { ControlPlane } from "./model.ts";

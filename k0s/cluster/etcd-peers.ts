@@ -4,12 +4,12 @@
  */
 import { X509Certificate } from "node:crypto";
 import { z } from "zod";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import { formatAddress } from "../../kit/node-address.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import { formatAddress } from "../../lib/core/node-address.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { K0S_DATA } from "../paths.ts";
 import { type Member, peerAddressOf } from "./members.ts";
 import { PEER_PORT } from "./peer-url.ts";

@@ -1,8 +1,8 @@
 /** A ConfigMap records in the cluster which stack was handed over, for controllers that join later. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { isLabel } from "../../config/names.ts";
 import { callK0s } from "../call.ts";
 import { valueAt } from "../merge.ts";

@@ -3,10 +3,10 @@
  * it outlasts the reboot of its holder, and any controller renews it or gives it back. Its end is judged by the clock of
  * the controller that is asked.
  */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import type { ExecResult, Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { valueAt } from "../merge.ts";
 import { failureOf } from "../service/control.ts";

@@ -1,6 +1,6 @@
 /** Members of etcd, as `k0s etcd member-list` prints them, and which of them a node is. */
 import { isMap, valueAt } from "../merge.ts";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 export interface Member {
   /** Empty while it has only begun to join. */

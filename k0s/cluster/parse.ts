@@ -1,5 +1,5 @@
 /** Who leads and who is at work, as the leases of the controllers say it. */
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
 
 /** Each controller renews a lease of its own. */

@@ -1,7 +1,7 @@
 /** Taking a machine that is gone for good out of its cluster, on a controller that is still there. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { readNodes } from "../nodes/drain.ts";
 import { failureOf } from "../service/control.ts";

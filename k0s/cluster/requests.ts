@@ -4,10 +4,10 @@
  */
 import { valid } from "semver";
 import { z } from "zod";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { askAs } from "../membership/ask.ts";
 import { valueAt } from "../merge.ts";
 import { NODES_BYTES } from "../nodes/drain.ts";

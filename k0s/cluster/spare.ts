@@ -3,9 +3,9 @@
  * the dead ones too. But each k0s renews a lease every 5 s through its own API server, which writes to its own member: a
  * lease that is seen to change proves all three, whatever the clocks say.
  */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { readLeases, readMembers } from "./ask.ts";
 import { leaveByHand } from "./members.ts";
 import { parseHeartbeats } from "./parse.ts";

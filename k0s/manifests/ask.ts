@@ -1,7 +1,7 @@
 /** Manifest stacks as k0s takes them: what it refuses, whether they are in the cluster, and how it is made to try again. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { findObjects } from "../objects/ask.ts";
 import { copyOf, kindKey, kindsNotFound, objectsIn, shownName, type WantedObject } from "../objects/wanted.ts";
 import { K0S_MANIFESTS } from "../paths.ts";

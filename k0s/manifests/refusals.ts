@@ -2,8 +2,8 @@
  * What k0s's journal says of the manifests that it can't apply. It tries each stack ten times in a minute, and then says and
  * does nothing more until a file of it is touched. Pure.
  */
-import { parseJson } from "../../kit/json.ts";
-import type { Secret } from "../../kit/secret.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 import { withoutSecrets } from "../fill.ts";
 import { valueAt } from "../merge.ts";
 import { kindKey, kindsNotFound, shownName, type WantedObject } from "../objects/wanted.ts";

@@ -1,6 +1,6 @@
 /** Whether k0s has brought an object into the cluster as its file has it now. Pure. */
 import { isDeepStrictEqual } from "node:util";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
 import type { WantedObject } from "../objects/wanted.ts";
 

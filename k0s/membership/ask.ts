@@ -1,8 +1,8 @@
 /** Asks the cluster as this node's kubelet does: for its own Node, and what else it may read. No program is started. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host, Http, HttpRequest } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host, Http, HttpRequest } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { KUBELET_KUBECONFIG } from "../paths.ts";
 import {
   type Membership,

@@ -2,7 +2,7 @@
 import { parse } from "yaml";
 import { z } from "zod";
 import { getAt } from "../../config/path.ts";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 /** `deleted`: no Node of this name. `refused`: its certificate counts no more. `foreign`: another cluster answers. */
 export type Membership = "known" | "deleted" | "refused" | "foreign";

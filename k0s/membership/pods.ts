@@ -1,6 +1,6 @@
 /** Parses the API server's list of one node's pods. Pure. */
 import { z } from "zod";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 /** One run of a container. The times are from the clock of the pod's node. */
 export interface ContainerRun {

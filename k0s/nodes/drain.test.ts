@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realExec } from "../../host/exec.ts";
+import { realExec } from "../../lib/host/exec.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeKube } from "../../test/support/fake-kube.ts";
 import { drainNode, readNodes } from "./drain.ts";

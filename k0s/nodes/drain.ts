@@ -1,7 +1,7 @@
 /** Nodes of the cluster, cordoned and drained through `k0s kubectl` on a controller; never by force. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { ExecResult, Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { failureOf, type Waiting } from "../service/control.ts";
 import type { ClusterNode, DrainRun, HeldPod } from "./model.ts";

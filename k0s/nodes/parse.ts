@@ -1,5 +1,5 @@
 /** What kubectl prints of nodes, budgets and pods, and what its drain says. */
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import { isMap, valueAt } from "../merge.ts";
 import type { Budget, ClusterNode, DrainRun, HeldPod, Pod, PodName } from "./model.ts";
 

@@ -1,7 +1,7 @@
 /** Asks the cluster, on a controller, for single objects. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { type ChartStanding, chartRef, chartStanding } from "../charts/parse.ts";
 import { callK0s } from "../call.ts";
 import { failureOf } from "../service/control.ts";

@@ -1,7 +1,7 @@
 /** One object of the cluster, as `k0s kubectl get RESOURCE NAME -n NAMESPACE -o json` answers for it. */
-import type { ExecResult } from "../../kit/ports.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
 import { isMap, valueAt } from "../merge.ts";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 export interface ObjectRef {
   /** With its group: `charts.helm.k0sproject.io`. */

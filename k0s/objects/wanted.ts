@@ -1,7 +1,7 @@
 /** Objects as manifests have them, and as the cluster answers for many of them at once. Pure. */
 import { readManifest } from "../../config/manifest.ts";
-import type { ExecResult } from "../../kit/ports.ts";
-import { parseJson } from "../../kit/json.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import { isMap, valueAt } from "../merge.ts";
 
 export interface ObjectId {

@@ -3,10 +3,10 @@
  *
  * k0s is driven through systemd only: `k0s start` and `k0s stop` refuse a failed unit and wait for nothing.
  */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { ExecResult, Host, UnitStatus } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import type { StepContext } from "../../kit/step.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ExecResult, Host, UnitStatus } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { StepContext } from "../../lib/core/step.ts";
 import type { K0sStatus } from "../model.ts";
 import { parseStatus, parseVersion } from "../parse.ts";
 import { callK0s } from "../call.ts";

@@ -3,7 +3,7 @@
  * started again: on a slow disk, without a quorum, after a join that was cut off. So one exit says nothing; the same reason
  * again and again does. Pure.
  */
-import type { UnitStatus } from "../../kit/ports.ts";
+import type { UnitStatus } from "../../lib/core/ports.ts";
 
 /** What was seen of a unit since a wait for it began. */
 export interface Exits {

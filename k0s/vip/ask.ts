@@ -1,5 +1,5 @@
 /** Asks a link about the virtual address. Bounded: a few packets, a few seconds. */
-import type { Host } from "../../kit/ports.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { Advertisement } from "./parse.ts";
 import { isLocal, parseAnswered, parseArping, parseHeard } from "./parse.ts";
 

@@ -1,7 +1,7 @@
 /** Packets and texts that say who holds, or announces, a virtual address. */
 import { Address4, Address6 } from "ip-address";
 import { z } from "zod";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 /** One VRRP advertisement (RFC 3768 section 5.1, RFC 9568 section 5.1: the first four bytes are the same). */
 export interface Advertisement {

@@ -1,9 +1,9 @@
 /** Lists a cluster's Nodes and workloads from a controller, one page at a time. No program is started. */
 import { getAt } from "../../config/path.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { askAs } from "../membership/ask.ts";
 import { ADMIN_KUBECONFIG } from "../paths.ts";
 import {

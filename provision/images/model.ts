@@ -1,7 +1,7 @@
 /** Image bundles (docs/images.md). A file has the bundle's hash in its name, and gets that name only once it was found to be so. */
 import type { Document } from "../../config/document.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { fail } from "../../kit/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
 
 export interface Bundle {
   readonly name: string;

@@ -1,11 +1,11 @@
 /** Brings the bundles that a document names to where k0s imports them: all of them, or none. */
 import { K0S_IMAGES } from "../../k0s/paths.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Notice } from "../../kit/notice.ts";
-import { type BootFacts, WAITING_IMAGES } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { fetchStretch, SILENCE_MS } from "../fetch-stretch.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Notice } from "../../lib/core/notice.ts";
+import { type BootFacts, WAITING_IMAGES } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { fetchStretch, SILENCE_MS } from "../machine/fetch-stretch.ts";
 import { readOutbound } from "../outbound/read.ts";
 import { withSeedFile } from "../seed/read.ts";
 import { type Bundle, INCOMING, isSameBundle, LARGEST_IMAGES_BYTES, type NamedBundle, pathIn } from "./model.ts";

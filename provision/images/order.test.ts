@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { K0S_IMAGES } from "../../k0s/paths.ts";
-import type { Reason } from "../../kit/notice.ts";
-import { WAITING_IMAGES } from "../../kit/paths.ts";
+import type { Reason } from "../../lib/core/notice.ts";
+import { WAITING_IMAGES } from "../../lib/core/paths.ts";
 import { type FakeHost, fakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import { imagePrograms, sampleBundle } from "../../test/support/fake-images.ts";
 import { changeParts } from "../parts/change.ts";

@@ -4,9 +4,9 @@
  * sorts after all files, so that k0s imports it once more. No bundle is moved: k0s would unpin its images.
  */
 import { K0S_IMAGES } from "../../k0s/paths.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { type Bundle, bundleOfFile, isSameBundle, pathIn } from "./model.ts";
 
 /** Links are numbered up and down from here, and always have nine digits. */

@@ -1,10 +1,10 @@
 /** A bundle that an operator sends, part after part. A push that was cut goes on where it was; another bundle takes its place. */
-import type { PushAnswer } from "../../contract/images.ts";
+import type { PushAnswer } from "../../api/images.ts";
 import { K0S_IMAGES } from "../../k0s/paths.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { WAITING_IMAGES } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { WAITING_IMAGES } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { type Bundle, INCOMING, isSameBundle, pathIn } from "./model.ts";
 import { placeBundle, preferBundle } from "./order.ts";
 import { makeRoom, removeBundles, sealBundle, sizeOf } from "./store.ts";

@@ -1,7 +1,7 @@
 /** `images` as a file: the list of the bundles that the node must have. */
 import type { Document } from "../../config/document.ts";
-import { parseJson } from "../../kit/json.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { bundlesOf, type NamedBundle } from "./model.ts";
 
 export const IMAGE_LIST = "/etc/corium/images.json";

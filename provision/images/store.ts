@@ -1,9 +1,9 @@
 /** The files of image bundles: which there are, whether there is room for another, and whether one is what it should be. */
 import { formatSize } from "../../disks/describe.ts";
 import { minuteMs, outcomeOf, tool } from "../../disks/tool.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import {
   type Bundle,
   bundleOfFile,

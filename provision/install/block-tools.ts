@@ -1,9 +1,9 @@
 /** Programs on block devices. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import type { StepState } from "../../kit/step.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { StepState } from "../../lib/core/step.ts";
+import { ok } from "../../lib/core/result.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 import { withMount } from "../../disks/with-mount.ts";
 

@@ -1,10 +1,10 @@
 /** Image bundles of a seed medium are taken along to the data partition: the medium is gone when the node first boots. */
 import { withMount } from "../../disks/with-mount.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { type BootFacts, WAITING_IMAGES } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import type { StepExecutor } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type BootFacts, WAITING_IMAGES } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { StepExecutor } from "../../lib/core/step.ts";
 import { pathIn } from "../images/model.ts";
 import { fromSeed, notHad } from "../images/obtain.ts";
 import { checkBundle, copyBundle, sealBundle, sizeOf } from "../images/store.ts";

@@ -1,7 +1,7 @@
 /** What an installation that was cut short left behind, on disks and in this boot. */
 import { mountRoot } from "../../disks/with-mount.ts";
-import type { Inventory } from "../../kit/disk.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { findMounts } from "../../disks/read-inventory.ts";
 import { ESP_FOLDER } from "../../boot/esp.ts";
 import { minuteMs } from "../../disks/tool.ts";

@@ -1,13 +1,13 @@
 /** The arrays of a mirrored system. They identify themselves: a cut in between leaves members of a UUID that is known. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 import type { ArraysStep, SystemArray } from "./model.ts";
 import { arrayPath } from "../../raid/argv.ts";
 import { parseDetailExport, parseExamineUuid } from "../../raid/parse.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { partitionPath, settle } from "./block-tools.ts";
 
 export const arraysExecutor: StepExecutor<ArraysStep> = {

@@ -1,11 +1,11 @@
 /** The filesystems of state and data. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 import type { StateFilesystem, StateStep } from "./model.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 
 export const stateExecutor: StepExecutor<StateStep> = {
   argv: ({ filesystems }) => filesystems.map(stateMkfs),

@@ -4,7 +4,7 @@
  * a table that nobody can read, hence no name in it that could tell whose it is, and a live system that has forgotten
  * whose idea it was. The MBR comes last and takes the mark away in the same sector. Pure.
  */
-import type { Disk } from "../../kit/disk.ts";
+import type { Disk } from "../../lib/core/disk.ts";
 
 const WORDS = "corium is being installed here: ";
 

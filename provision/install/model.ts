@@ -1,8 +1,8 @@
 /** Steps that put Corium on a disk. What they make identifies itself, for a live system remembers nothing. */
 import type { Slot } from "../../boot/bootenv.ts";
 import type { Layout } from "../../boot/layout.ts";
-import type { DiskIdentity } from "../../kit/disk.ts";
-import type { StepBase } from "../../kit/step.ts";
+import type { DiskIdentity } from "../../lib/core/disk.ts";
+import type { StepBase } from "../../lib/core/step.ts";
 import type { DiskWipeStep, StepDevice } from "../../disks/model.ts";
 import type { Bundle } from "../images/model.ts";
 

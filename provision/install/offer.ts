@@ -1,12 +1,12 @@
 /** Which disks a live system could install itself to, and why not the others: what a person chooses from. Pure. */
 import type { DeviceRef } from "../../config/document.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
 import { describeContent, describeDisk, holdsData } from "../../disks/describe.ts";
 import { resolveDevice } from "../../disks/select.ts";
 import type { InstallInput } from "./plan.ts";
 import { planInstall } from "./plan.ts";
 import { standingOf } from "./standing.ts";
-import type { InstallOffer, InstallOffersAnswer } from "../../contract/wire.ts";
+import type { InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
 
 export type OfferInput = Pick<
   InstallInput,

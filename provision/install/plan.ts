@@ -10,10 +10,10 @@
  */
 import type { DeviceRef, Document } from "../../config/document.ts";
 import type { Layout, PartitionRole } from "../../boot/layout.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
-import type { Finding } from "../../kit/finding.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 import type { Intent } from "../../state/model.ts";
-import type { Result } from "../../kit/result.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { ArraysStep, ImageSource, InstallStep, LoaderStep, PartitionStep } from "./model.ts";
 import { describeDisk, describeUser, holdsData } from "../../disks/describe.ts";
 import { lintClaims } from "../../disks/lint.ts";
@@ -23,8 +23,8 @@ import { encodeSlotEnv } from "../../boot/bootenv.ts";
 import { partitionOf, planLayout } from "../../boot/layout.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import { arrayNameOf, arrayUuidOf, bare, guidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
-import { hasErrors } from "../../kit/finding.ts";
-import { err, ok } from "../../kit/result.ts";
+import { hasErrors } from "../../lib/core/finding.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import { arrayPath } from "../../raid/argv.ts";
 import { bundlesOf } from "../images/model.ts";
 import { hasTornTable } from "./mark.ts";

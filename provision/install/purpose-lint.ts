@@ -3,8 +3,8 @@ import { arrayName, isUnstableDevice } from "../../config/device.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { resolveDevice } from "../../disks/select.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
-import type { Finding } from "../../kit/finding.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 
 export type DataBlocks = Partial<Pick<Document, "disks" | "raid" | "luks" | "zfs">>;
 

@@ -1,12 +1,12 @@
 /** Writes Corium to a disk. Each check reads the disk, not the page cache: buffers are flushed after each write. */
 import { withMount } from "../../disks/with-mount.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
-import type { Executors } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { Executors } from "../../lib/core/step.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
 import type { DocumentStep, InstallStep } from "./model.ts";
-import { ok } from "../../kit/result.ts";
-import type { BootFacts } from "../../kit/paths.ts";
+import { ok } from "../../lib/core/result.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
 import { imagesExecutor } from "./carry-images.ts";
 import { arraysExecutor } from "./make-arrays.ts";
 import { loaderExecutor } from "./write-loader.ts";

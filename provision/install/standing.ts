@@ -1,10 +1,10 @@
 /** Whose a disk is, by what is written on it. Pure. */
-import type { Disk } from "../../kit/disk.ts";
+import type { Disk } from "../../lib/core/disk.ts";
 import type { Intent } from "../../state/model.ts";
 import type { PartitionStep } from "./model.ts";
 import { PARTITIONS } from "../../boot/layout.ts";
 import { bare, partUuidsOf } from "../../boot/uuids.ts";
-import { sameDisk } from "../../kit/disk.ts";
+import { sameDisk } from "../../lib/core/disk.ts";
 import { INSTALLING } from "./table.ts";
 
 export type InstallMark = "installed" | "half-made" | "other";

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { Layout } from "../../boot/layout.ts";
 import { PARTITIONS, sfdiskScript } from "../../boot/layout.ts";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 /** The name of the state partition until the installation is complete. */
 export const INSTALLING = "corium-installing";

@@ -1,15 +1,15 @@
 /** The boot loader of one disk: boot code and core image for a BIOS, the ESP for UEFI and for GRUB's own files. */
 import { withMount } from "../../disks/with-mount.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 import type { LoaderStep } from "./model.ts";
 import { confirmDevices } from "../../disks/run-steps.ts";
 import type { BootSectors } from "../../boot/loader.ts";
 import { bootSectors, KERNEL_SECTOR_OFFSET } from "../../boot/loader.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { ddStdinArgv, isEqual, partitionPath, settle, vfatMode, whenMounted } from "./block-tools.ts";
 
 /** `bootFiles`: everything that the boot loader needs, put into the image by its build. */

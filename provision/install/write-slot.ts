@@ -1,12 +1,12 @@
 /** A slot: the root image as it is, kernel and initramfs in a filesystem that GRUB reads. */
 import { withMount } from "../../disks/with-mount.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
-import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 import type { SlotStep } from "./model.ts";
 import { GRUB_EXT4 } from "../../boot/layout.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { isEqual, whenMounted } from "./block-tools.ts";
 
 export const slotExecutor: StepExecutor<SlotStep> = {

@@ -1,14 +1,14 @@
 /** The partition table, whose last name says whether the installation is complete. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { ExecResult, Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import type { StepContext, StepExecutor, StepState } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 import type { BootStep, PartitionStep } from "./model.ts";
 import { confirmDevices } from "../../disks/run-steps.ts";
 import { BOOT_ENV_PATH, decodeBootEnv, newBootEnv } from "../../boot/bootenv.ts";
 import { writeEnv } from "../../boot/esp.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { ddStdinArgv, partitionPath, settle, whenMounted } from "./block-tools.ts";
 import { installingMark } from "./mark.ts";
 import { installingScript, isTable, STATE_NAME, STATE_NUMBER, stateName } from "./table.ts";

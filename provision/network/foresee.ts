@@ -1,8 +1,8 @@
 /** The network as the document's links will make it, for a look ahead that may change nothing. Leases can't be foreseen. */
 import type { Document } from "../../config/document.ts";
 import { ETHERNET_MTU, ROUTE_METRIC } from "../../config/schema/links.ts";
-import { familyOf } from "../addresses.ts";
-import type { Link, LinkAddress, Network, Route } from "../facts.ts";
+import { familyOf } from "../machine/addresses.ts";
+import type { Link, LinkAddress, Network, Route } from "../machine/facts.ts";
 import { findLink, isCalled } from "./parse.ts";
 import { idOf } from "./render.ts";
 

@@ -1,10 +1,10 @@
 /** What is wrong with `links` on this very machine. Pure. */
 import type { Document, LinkSpec } from "../../config/document.ts";
-import type { RecordedAddresses } from "../../kit/addresses.ts";
-import type { Finding } from "../../kit/finding.ts";
-import { familyOf, isSameAddress } from "../addresses.ts";
-import { defaultRoute, globalAddresses, isBondOrVlan, isNic, type Link, type Network } from "../facts.ts";
-import type { PlanningCode } from "../finding-codes.ts";
+import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { Finding } from "../../lib/core/finding.ts";
+import { familyOf, isSameAddress } from "../machine/addresses.ts";
+import { defaultRoute, globalAddresses, isBondOrVlan, isNic, type Link, type Network } from "../machine/facts.ts";
+import type { PlanningCode } from "../machine/finding-codes.ts";
 import { findLink, isCalled } from "./parse.ts";
 import { idOf } from "./render.ts";
 

@@ -1,11 +1,11 @@
 /** Tells networkd, resolved and timesyncd of changed files, and does what networkd leaves undone. */
 import { ETHERNET_MTU } from "../../config/schema/links.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { ChangedFile, Notice } from "../../kit/notice.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { isBondOrVlan } from "../facts.ts";
-import { readNetwork } from "../gather.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ChangedFile, Notice } from "../../lib/core/notice.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { isBondOrVlan } from "../machine/facts.ts";
+import { readNetwork } from "./read.ts";
 import { findLink, lacksOf, parseWantedLink, type WantedLink } from "./parse.ts";
 import { DNS_FILE, LINK_PREFIX, NETWORK_FOLDER, TIME_FILE } from "./render.ts";
 

@@ -1,7 +1,7 @@
 /** What a rendered file of a link asks for, and how far the machine has it. A notice sees files, not documents. */
 import { ROUTE_METRIC } from "../../config/schema/links.ts";
-import { isSameAddress } from "../addresses.ts";
-import { globalAddresses, isNic, type Link, type Network } from "../facts.ts";
+import { isSameAddress } from "../machine/addresses.ts";
+import { globalAddresses, isNic, type Link, type Network } from "../machine/facts.ts";
 
 export interface WantedLink {
   /** A name, or a card's own MAC address. */

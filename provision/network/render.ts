@@ -4,8 +4,8 @@ import { isMac } from "../../config/names.ts";
 import { ROUTE_METRIC } from "../../config/schema/links.ts";
 import { unitOf } from "../../k0s/argv.ts";
 import { UNIT_FOLDER } from "../../k0s/paths.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
-import { CONTAINER_NIC } from "../facts.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { CONTAINER_NIC } from "../machine/facts.ts";
 
 export const NETWORK_FOLDER = "/etc/systemd/network";
 /** networkd takes the first file that matches a link: these come before those of `ip=` (70-) and of DHCP (80-). */

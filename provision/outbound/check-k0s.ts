@@ -1,9 +1,9 @@
 /** k0s before 1.36 has containerd 1, which is told of registries in words that 1.36 refuses to start with. */
 import { readVersion } from "../../k0s/service/control.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { ChangedFile, Notice } from "../../kit/notice.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ChangedFile, Notice } from "../../lib/core/notice.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { takesRegistries } from "./render-registries.ts";
 
 async function check(files: readonly ChangedFile[], host: Host): Promise<Result<void, AppError>> {

@@ -1,10 +1,10 @@
 /** The passwords of proxy and registries in rendered files: what stands for them, how they are filled in, and read back. Pure. */
 import type { Document } from "../../config/document.ts";
 import { type SecretField, secretFields } from "../../config/secrets.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import type { Secret } from "../../kit/secret.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 
 export const OUTBOUND_FOLDER = "/etc/corium/outbound";
 export const PROXY_FILE = `${OUTBOUND_FOLDER}/proxy.env`;

@@ -1,11 +1,11 @@
 /** What Corium's own fetches go by. A call to another node asks for none of it, and so never meets the proxy. */
 import type { Document } from "../../config/document.ts";
-import { SITE_AUTHORITY } from "../../kit/paths.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host, Outbound } from "../../kit/ports.ts";
-import { err, ok, type Result } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
-import { judgeFileError } from "../secrets.ts";
+import { SITE_AUTHORITY } from "../../lib/core/paths.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host, Outbound } from "../../lib/core/ports.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { judgeFileError } from "../machine/secrets.ts";
 import { fillPasswords, homeOf, passwordFields, PROXY_FILE, storedPassword } from "./passwords.ts";
 import { parseProxy, renderOutbound, TRUST_FILE } from "./render.ts";
 

@@ -1,6 +1,6 @@
 /** `registries` as containerd reads it: once where the folder is, and at each pull the `hosts.toml` of the image's host. */
 import type { Document, Registry } from "../../config/document.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { basicLogin, hostsFile, REGISTRIES_FOLDER } from "./passwords.ts";
 import { WRITTEN_BY } from "./render.ts";
 

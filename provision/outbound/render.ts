@@ -5,9 +5,9 @@ import { readJoinToken } from "../../config/token.ts";
 import { unitOf } from "../../k0s/argv.ts";
 import { valueAt } from "../../k0s/merge.ts";
 import { UNIT_FOLDER } from "../../k0s/paths.ts";
-import type { Proxy } from "../../kit/ports.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
-import { Secret } from "../../kit/secret.ts";
+import type { Proxy } from "../../lib/core/ports.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { loginInUrl, OUTBOUND_FOLDER, PROXY_FILE } from "./passwords.ts";
 
 /** Alone in its folder: Go takes every file there for certificates. */

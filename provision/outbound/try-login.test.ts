@@ -1,7 +1,7 @@
 /** The real HTTP client, and servers of the test's own that stand in for a registry and its token service. */
 import { afterAll, expect, test } from "bun:test";
-import { realHttp } from "../../host/http.ts";
-import { realRandom } from "../../host/random.ts";
+import { realHttp } from "../../lib/host/http.ts";
+import { realRandom } from "../../lib/host/random.ts";
 import { mintServer } from "../../test/support/mint-server.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { hostsFile } from "./passwords.ts";

@@ -1,10 +1,10 @@
 /** Logs in to a registry with the password that containerd has now, through the node's proxy and with its CAs. */
 import type { Registry } from "../../config/document.ts";
-import type { LoginAnswer } from "../../contract/wire.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host, HttpAnswer } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import type { LoginAnswer } from "../../api/wire.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host, HttpAnswer } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { readOutbound, readStoredPassword } from "./read.ts";
 import { serverOf } from "./render-registries.ts";
 

@@ -1,9 +1,9 @@
 /** `node.kubelet` against the machine that it is for. */
 import { checkRoomForPods, KUBELET_DROP_IN } from "../../k0s/kubelet.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 
 export async function checkKubelet(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
   const dropIn = files.find(({ path }) => path.endsWith(`.d/${KUBELET_DROP_IN}`));

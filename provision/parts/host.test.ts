@@ -9,14 +9,14 @@ import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { readCommandLine } from "../../k0s/exec-start.ts";
 import { renderKubelet } from "../../k0s/kubelet.ts";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
 import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import type { FakeUnit } from "../../test/support/fake-host-model.ts";
 import { services, world } from "../../test/support/first-boot.ts";
 import { gateService, removeServices } from "../../test/support/gate-service.ts";
-import { JOURNAL_FILE, linesOf, MODULES_FILE, REACH_FILE, SSH_KEYS_FILE, UPLOAD_FILE } from "../host-files.ts";
+import { JOURNAL_FILE, linesOf, MODULES_FILE, REACH_FILE, SSH_KEYS_FILE, UPLOAD_FILE } from "./host-files.ts";
 import { SSH_UNIT, UPLOAD_UNIT } from "./set-services.ts";
 
 afterEach(removeServices);

@@ -1,9 +1,9 @@
 /** Kernel modules on a running node. None is unloaded: a disk or a link may hang on it. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Notice } from "../../kit/notice.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { linesOf } from "../host-files.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Notice } from "../../lib/core/notice.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { linesOf } from "./host-files.ts";
 
 const ABSENT = "no-module";
 

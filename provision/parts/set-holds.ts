@@ -1,7 +1,7 @@
 /** The waits for the node's addresses follow its record. One for an address that is no longer recorded would never end. */
 import { waitsIn } from "../../k0s/hold.ts";
-import type { Notice } from "../../kit/notice.ts";
-import { ok } from "../../kit/result.ts";
+import type { Notice } from "../../lib/core/notice.ts";
+import { ok } from "../../lib/core/result.ts";
 
 export const holdsNotice: Notice = {
   async after(files, { host: { systemd }, warn }) {

@@ -1,7 +1,7 @@
 /** The kernel's name for the node, which systemd takes from /etc/hostname only at boot. */
-import { fail } from "../../kit/app-error.ts";
-import type { Notice } from "../../kit/notice.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Notice } from "../../lib/core/notice.ts";
+import { ok } from "../../lib/core/result.ts";
 
 export const hostnameNotice: Notice = {
   async after(files, { host }) {

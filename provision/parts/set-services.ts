@@ -1,8 +1,8 @@
 /** Services of the image that read a rendered file. At boot those that need theirs start by themselves where it is there. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { ChangedFile, Notice, NoticeContext } from "../../kit/notice.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { JOURNAL_FILE, linesOf } from "../host-files.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { ChangedFile, Notice, NoticeContext } from "../../lib/core/notice.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { JOURNAL_FILE, linesOf } from "./host-files.ts";
 
 export const SSH_UNIT = "corium-ssh.service";
 export const UPLOAD_UNIT = "corium-log-upload.service";

@@ -1,11 +1,11 @@
 /** Kernel parameters on a running node. The kernel knows no defaults, so what each one was is noted before it is first set. */
 import { withTwin } from "../../config/schema/sysctls.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Notice, NoticeContext } from "../../kit/notice.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { parseSysctls, sysctlPath } from "../sysctls.ts";
-import { writeKernelValue } from "../../files/write.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Notice, NoticeContext } from "../../lib/core/notice.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { parseSysctls, sysctlPath } from "./sysctls.ts";
+import { writeKernelValue } from "../../lib/files/write.ts";
 
 /** Kept: after a reboot the document's values are set before anybody could look. */
 const ORIGINALS = "/etc/corium/sysctls-before";

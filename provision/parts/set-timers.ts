@@ -1,8 +1,8 @@
 /** Timers that come, change and go. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Notice, NoticeContext } from "../../kit/notice.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { timersIn } from "../timers.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Notice, NoticeContext } from "../../lib/core/notice.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { timersIn } from "./timers.ts";
 
 export const timersNotice: Notice = {
   // systemd can't disable a unit whose file is gone.

@@ -10,7 +10,7 @@ import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import { services, world } from "../../test/support/first-boot.ts";
 import { gateService, removeServices } from "../../test/support/gate-service.ts";
-import { parseSysctls, sysctlPath } from "../sysctls.ts";
+import { parseSysctls, sysctlPath } from "./sysctls.ts";
 
 afterEach(removeServices);
 

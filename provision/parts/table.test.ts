@@ -5,8 +5,8 @@ import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import { patternsWhere } from "../../config/schema/table.ts";
 import { isMap } from "../../k0s/merge.ts";
 import { renderK0s } from "../../k0s/render.ts";
-import { isKept } from "../../kit/paths.ts";
-import { renderNode } from "../render.ts";
+import { isKept } from "../../lib/core/paths.ts";
+import { renderNode } from "./render.ts";
 import { KEPT_ETC, partOf, PARTS } from "./table.ts";
 
 const docs = join(import.meta.dir, "../../docs");

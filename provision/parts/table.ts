@@ -3,11 +3,11 @@ import type { Document } from "../../config/document.ts";
 import { KUBELET_DROP_IN, renderKubelet } from "../../k0s/kubelet.ts";
 import { K0S_CONFIG, K0S_MANIFESTS, shownK0s, UNIT_FOLDER, VALIDATE_ARGS } from "../../k0s/paths.ts";
 import type { RenderedK0s } from "../../k0s/render.ts";
-import type { RecordedAddresses } from "../../kit/addresses.ts";
-import type { RenderedFile } from "../../kit/rendered.ts";
+import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { CRYPTTAB } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
-import { renderBackupTimer } from "../backup-timer.ts";
+import { renderBackupTimer } from "./backup-timer.ts";
 import { IMAGE_LIST, renderImages } from "../images/render.ts";
 import {
   JOURNAL_FILE,
@@ -19,13 +19,13 @@ import {
   renderSshKeys,
   SSH_KEYS_FILE,
   UPLOAD_FILE,
-} from "../host-files.ts";
-import { renderHostname } from "../hostname.ts";
+} from "./host-files.ts";
+import { renderHostname } from "./hostname.ts";
 import { LINK_PREFIX, NETWORK_FOLDER, renderDns, renderLinks, renderTime, timeWaitPath } from "../network/render.ts";
-import { type NodeUuids, renderStorage } from "../render-storage.ts";
-import { renderTimers } from "../timers.ts";
-import { renderSysctls } from "../sysctls.ts";
-import type { PartStep } from "../model.ts";
+import { type NodeUuids, renderStorage } from "../storage/render.ts";
+import { renderTimers } from "./timers.ts";
+import { renderSysctls } from "./sysctls.ts";
+import type { PartStep } from "./model.ts";
 import { OUTBOUND_FOLDER, REGISTRIES_FOLDER } from "../outbound/passwords.ts";
 import { DROP_IN, renderOutbound } from "../outbound/render.ts";
 import { CONTAINERD_DROP_IN, renderRegistries } from "../outbound/render-registries.ts";
@@ -253,7 +253,7 @@ const IDENTITY = ["/etc/machine-id", "/etc/corium/", "/etc/ssh/"];
 
 /**
  * What of /etc is kept over boots; everything else there is volatile. A place with `*` keeps its whole folder, which ends in
- * a slash. host/files.ts copies these to the state partition, and the initramfs copies them back.
+ * a slash. lib/host/files.ts copies these to the state partition, and the initramfs copies them back.
  */
 export const KEPT_ETC: readonly string[] = [
   ...new Set([

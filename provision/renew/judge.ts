@@ -1,12 +1,12 @@
 /** Whether the release of a medium may follow what a node ran. */
-import { judgeK0s, judgeOrder } from "../../bundle/judge.ts";
-import { k0sMinorOf } from "../../bundle/model.ts";
+import { judgeK0s, judgeOrder } from "../../lib/bundle/judge.ts";
+import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import { formatFinding } from "../../kit/finding.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { Medium, NodeRecord } from "./model.ts";
 
 /** `ran`: the node's release, where that is known. */

@@ -1,8 +1,8 @@
 /** Renewal: a live system replaces the system of an installed node, and leaves its state and data alone. */
 import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
-import type { Disk } from "../../kit/disk.ts";
-import type { StepBase } from "../../kit/step.ts";
+import type { Disk } from "../../lib/core/disk.ts";
+import type { StepBase } from "../../lib/core/step.ts";
 import type { ImageSource, LoaderStep, SlotStep, SystemArray } from "../install/model.ts";
 
 /** The release that the live system runs. */

@@ -6,7 +6,7 @@ import type { BootEnv, SlotEnv } from "../../boot/bootenv.ts";
 import { FIRST_GENERATION, newBootEnv, newestEnv } from "../../boot/bootenv.ts";
 import { PARTITIONS } from "../../boot/layout.ts";
 import { arrayUuidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
 import { machine } from "../../test/machines/machines.ts";
 import type { Half, Medium, Member, Seen, SeenDisk } from "./model.ts";
 import { parseMember } from "./parse.ts";

@@ -2,11 +2,11 @@
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { BOOT_ENV_PATH } from "../../boot/bootenv.ts";
 import { readEnv, withEsp, writeEnv } from "../../boot/esp.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
-import type { Executors, StepContext, StepState } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
+import type { Executors, StepContext, StepState } from "../../lib/core/step.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 import { arrayPath } from "../../raid/argv.ts";
 import { partitionPath, settle } from "../install/block-tools.ts";

@@ -4,11 +4,11 @@ import { PARTITIONS } from "../../boot/layout.ts";
 import { arrayUuidOf, bare, MIRRORED_ROLES, twinOf } from "../../boot/uuids.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import { describeDisk, describeUser } from "../../disks/describe.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Disk, Inventory, Partition } from "../../kit/disk.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Disk, Inventory, Partition } from "../../lib/core/disk.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { installationOf, standingOf } from "../install/standing.ts";
 import type { Half, Installation } from "./model.ts";
 

@@ -6,12 +6,12 @@ import { readMembers } from "../../k0s/cluster/ask.ts";
 import { ownMember } from "../../k0s/cluster/members.ts";
 import { drainNode, readNodes, setCordon } from "../../k0s/nodes/drain.ts";
 import { failureOf } from "../../k0s/service/control.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
-import type { Executors, StepContext, StepState } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
+import type { Executors, StepContext, StepState } from "../../lib/core/step.ts";
 import type { LeaveStep, ResetDrainStep, ResetLeaveStep, ResetPorts, ClusterPlace } from "./model.ts";
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;

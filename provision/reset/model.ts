@@ -1,9 +1,9 @@
 /** What a reset is made of: the request as it is kept over restarts, and the steps that no other room has. */
 import type { DiskWipeStep } from "../../disks/model.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { DiskIdentity } from "../../kit/disk.ts";
-import type { Result } from "../../kit/result.ts";
-import type { StepBase } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { DiskIdentity } from "../../lib/core/disk.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { StepBase } from "../../lib/core/step.ts";
 
 /** `/var/lib/corium/reset.json`: written before anything is done, removed when all of it is. */
 export interface ResetIntent {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { OwnedStorage } from "../../kit/disk.ts";
+import type { OwnedStorage } from "../../lib/core/disk.ts";
 import { machine } from "../../test/machines/machines.ts";
 import type { ClusterPlace } from "./model.ts";
 import { mountPoints, pointsToFree, readMountUnit } from "./mounts.ts";

@@ -2,10 +2,10 @@
 import type { Role } from "../../config/document.ts";
 import { describeDisk, describeIdentity } from "../../disks/describe.ts";
 import { wipeStep } from "../../disks/plan.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../kit/disk.ts";
-import { sameDisk } from "../../kit/disk.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../lib/core/disk.ts";
+import { sameDisk } from "../../lib/core/disk.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { leaveByHand } from "../../k0s/cluster/members.ts";
 import { headerPath } from "../../luks/argv.ts";
 import { arrayPath } from "../../raid/argv.ts";

@@ -1,8 +1,8 @@
 /** What this node is to its cluster, and whether it may leave. */
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { ClusterPlace } from "./model.ts";
 
 /** Members of a cluster of this size that have to be there. */

@@ -1,11 +1,11 @@
 /** Whether the data disks can be wiped at all: said before anything of the node is gone. */
 import { describeDisk } from "../../disks/describe.ts";
 import { isAbout } from "../../disks/lint.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 
 /** Refuses unreadable disks: of a disk that can't be read whole nobody could say afterwards that it is erased. */
 export function mayWipe(disks: readonly Disk[], { unknown }: Pick<Inventory, "unknown">): Result<void, AppError> {

@@ -6,8 +6,8 @@ import {
   MAX_SECRETS,
   secretProblem,
 } from "../../config/secret-files.ts";
-import type { ExecResult } from "../../kit/ports.ts";
-import { Secret } from "../../kit/secret.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { type ListedFile, LISTING_FORMAT, parseListing } from "./select.ts";
 
 export interface MediumSecrets {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { formatError } from "../../kit/app-error.ts";
-import type { BootFacts } from "../../kit/paths.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type FakeMedium, mediaFiles, mediaPrograms } from "../../test/support/fake-media.ts";
 import { seedReader } from "./read.ts";

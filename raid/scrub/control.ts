@@ -1,11 +1,11 @@
 /** Starts, stops and reads checks of arrays. Reading goes through sysfs alone: `mdadm --detail` would wake the disks. */
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { mdUuid } from "../argv.ts";
 import type { SyncFacts } from "./progress.ts";
-import { writeKernelValue } from "../../files/write.ts";
+import { writeKernelValue } from "../../lib/files/write.ts";
 
 /** A check makes a `read-auto` array writable by itself. */
 const WRITABLE = new Set(["clean", "active", "active-idle", "write-pending", "read-auto"]);

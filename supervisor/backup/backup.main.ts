@@ -1,10 +1,10 @@
 /** `corium backup`: what corium-backup.timer starts. Composition root. */
-import { realHost } from "../../host/real.ts";
-import { realBucket } from "../../host/s3.ts";
-import { formatError } from "../../kit/app-error.ts";
-import type { Command } from "../../kit/command.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { version } from "../../kit/version.ts";
+import { realHost } from "../../lib/host/real.ts";
+import { realBucket } from "../../lib/host/s3.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { version } from "../../lib/core/version.ts";
 import { openState } from "../../state/open.ts";
 import { readBootFacts } from "../node/machine.ts";
 import { runScheduled } from "./operation.ts";

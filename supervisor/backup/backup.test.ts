@@ -1,11 +1,11 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { EXAMPLE_RECIPIENT } from "../../config/age-key.ts";
-import { realRandom } from "../../host/random.ts";
+import { realRandom } from "../../lib/host/random.ts";
 import { BACKUP_UNIT } from "../../k0s/backup.ts";
-import { formatError } from "../../kit/app-error.ts";
-import { SITE_AUTHORITY } from "../../kit/paths.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import { SITE_AUTHORITY } from "../../lib/core/paths.ts";
 import { mintServer } from "../../test/support/mint-server.ts";
-import type { KeyPair } from "../../pki/model.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 import { beginRun } from "../../state/runner.ts";
 import { archiveOf, backupNode, CLEAR, DAY_MS, type FakeBackups } from "../../test/support/fake-backups.ts";
 import { S3_KEY, type S3Server, startS3 } from "../../test/support/s3-server.ts";

@@ -1,10 +1,10 @@
 /** A stored backup as the body of a response. */
-import { tooLarge } from "../../backup/archive.ts";
-import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
-import { ByteReader } from "../../backup/stream.ts";
-import { type AppError, appError } from "../../kit/app-error.ts";
-import { type SizedStream, StreamError, streamFailure } from "../../kit/byte-stream.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { tooLarge } from "../../lib/archive/archive.ts";
+import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
+import { ByteReader } from "../../lib/archive/stream.ts";
+import { type AppError, appError } from "../../lib/core/app-error.ts";
+import { type SizedStream, StreamError, streamFailure } from "../../lib/core/byte-stream.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import type { Place } from "./model.ts";
 
 /**

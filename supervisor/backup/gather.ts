@@ -1,24 +1,24 @@
 /** What goes into a backup, and what the node says of itself in it. */
 import { createHash } from "node:crypto";
-import { inspectK0sArchive } from "../../backup/k0s-archive.ts";
-import type { BackupContent, BackupFacts, NodeFile } from "../../backup/model.ts";
-import { drain, tap } from "../../backup/stream.ts";
+import { inspectK0sArchive } from "../../lib/archive/k0s-archive.ts";
+import type { BackupContent, BackupFacts, NodeFile } from "../../lib/archive/model.ts";
+import { drain, tap } from "../../lib/archive/stream.ts";
 import { takeK0sBackup } from "../../k0s/backup.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
 import { ownMember, peerAddressOf } from "../../k0s/cluster/members.ts";
 import { readNodes } from "../../k0s/nodes/drain.ts";
 import { readVersion } from "../../k0s/service/control.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type ByteStream, type Payload, streamFailure } from "../../kit/byte-stream.ts";
-import type { Files } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { isTemporaryName } from "../../kit/temporary.ts";
-import { routedAddress } from "../../provision/addresses.ts";
-import { readNetwork } from "../../provision/gather.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type ByteStream, type Payload, streamFailure } from "../../lib/core/byte-stream.ts";
+import type { Files } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { isTemporaryName } from "../../lib/core/temporary.ts";
+import { routedAddress } from "../../provision/machine/addresses.ts";
+import { readNetwork } from "../../provision/network/read.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { Baseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import { readClusterFacts } from "../restore/cluster-facts.ts";
+import { readClusterFacts } from "./cluster-facts.ts";
 import type { BackupPorts } from "./model.ts";
 
 /** What is known before k0s is asked. */

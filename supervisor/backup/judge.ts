@@ -2,9 +2,9 @@
 import { formatSize } from "../../disks/describe.ts";
 import type { MountedFilesystem } from "../../disks/mounts.ts";
 import { K0S_DATA, STAGING_DIRECTORIES } from "../../k0s/paths.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { RESTORE_UPLOADS, STATE_FOLDERS, UPGRADE_FOLDER } from "../../kit/paths.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { RESTORE_UPLOADS, STATE_FOLDERS, UPGRADE_FOLDER } from "../../lib/core/paths.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 
 export interface FolderFacts {
   readonly folder: string;

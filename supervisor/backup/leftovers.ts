@@ -1,7 +1,7 @@
 /** Removes the plaintext that a killed backup or restore left. After a power cut corium-remove-staging.service does so too. */
 import { removeStaging } from "../../k0s/backup.ts";
 import { STAGING_DIRECTORIES } from "../../k0s/paths.ts";
-import type { AppError } from "../../kit/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { cutOff } from "../../state/runner.ts";
 import type { BackupPorts } from "./model.ts";
 

@@ -1,10 +1,10 @@
 /** One backup: gathered, sealed, and in each place written, read back and judged. Only then do older ones go. */
 import { createHash } from "node:crypto";
-import type { Opener } from "../../backup/age.ts";
-import { clusterIdOf, sealBackup, verifyCopy } from "../../backup/archive.ts";
-import type { BackupContent, BackupFacts } from "../../backup/model.ts";
-import { backupName, expired } from "../../backup/names.ts";
-import { tap } from "../../backup/stream.ts";
+import type { Opener } from "../../lib/archive/age.ts";
+import { clusterIdOf, sealBackup, verifyCopy } from "../../lib/archive/archive.ts";
+import type { BackupContent, BackupFacts } from "../../lib/archive/model.ts";
+import { backupName, expired } from "../../lib/archive/names.ts";
+import { tap } from "../../lib/archive/stream.ts";
 import { usableRecipients } from "../../config/age-key.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import {
@@ -15,9 +15,9 @@ import {
   stagingDirectory,
 } from "../../k0s/backup.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { type AppError, appError, fail, inOneLine } from "../../kit/app-error.ts";
-import type { Payload } from "../../kit/byte-stream.ts";
-import { err, ok, type Result } from "../../kit/result.ts";
+import { type AppError, appError, fail, inOneLine } from "../../lib/core/app-error.ts";
+import type { Payload } from "../../lib/core/byte-stream.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { Run } from "../../state/runner.ts";
 import { documentReader } from "../node/known-document.ts";
 import { gather, type Maker } from "./gather.ts";

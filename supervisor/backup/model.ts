@@ -1,9 +1,9 @@
 /** What making a backup works with. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { ByteStream, Payload } from "../../kit/byte-stream.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host, OpenBucket } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { ByteStream, Payload } from "../../lib/core/byte-stream.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host, OpenBucket } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { State } from "../../state/open.ts";
 
 export interface BackupPorts {

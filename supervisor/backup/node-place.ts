@@ -1,15 +1,15 @@
 /** Another node as a place for backups. Each of the two shows the certificate of its API, and knows the other's fingerprint. */
 import { z } from "zod";
-import { type HttpCall, openConnection } from "../../client/connection.ts";
-import { streamResponse } from "../../client/stream-response.ts";
+import { type HttpCall, openConnection } from "../../lib/client/connection.ts";
+import { streamResponse } from "../../lib/client/stream-response.ts";
 import type { Document } from "../../config/document.ts";
-import { STORE_PATH } from "../../contract/backup.ts";
-import { API_PORT } from "../../contract/wire.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import { parseAddress } from "../../kit/node-address.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import { STORE_PATH } from "../../api/backup.ts";
+import { API_PORT } from "../../api/wire.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import { parseAddress } from "../../lib/core/node-address.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { readServerIdentity } from "../node/server-identity.ts";
 import { ASK_TIMEOUT_MS, type BackupPorts, type Place, transferTimeoutMs } from "./model.ts";
 

@@ -1,8 +1,8 @@
 /** A backup as an operation of its own: asked for over the API, or begun by the timer. */
 import { formatSize } from "../../disks/describe.ts";
 import { whatIsMissing } from "../../k0s/service/control.ts";
-import { type AppError, fail, inOneLine } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail, inOneLine } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import type { Requester } from "../../state/model.ts";
 import { type Begun, beginRun, busyWith, cutOff, runOf } from "../../state/runner.ts";
 import { removeLeftovers } from "./leftovers.ts";

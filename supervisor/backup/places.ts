@@ -1,15 +1,15 @@
 /** The places where backups are kept: folders of the node, a bucket, and another node. */
-import { parseName } from "../../backup/names.ts";
+import { parseName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { inlineSecrets } from "../../config/secrets.ts";
 import { findMounts } from "../../disks/read-inventory.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { type SizedStream, StreamError } from "../../kit/byte-stream.ts";
-import type { Bucket } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { temporaryWriter } from "../../kit/temporary.ts";
-import { resolveSecrets } from "../../provision/gather.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type SizedStream, StreamError } from "../../lib/core/byte-stream.ts";
+import type { Bucket } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { temporaryWriter } from "../../lib/core/temporary.ts";
+import { resolveSecrets } from "../../provision/first-boot/gather.ts";
 import { judgeFolder, judgeRoom } from "./judge.ts";
 import { ASK_TIMEOUT_MS, ASKED_FOLDER, type BackupPorts, type Place, transferTimeoutMs } from "./model.ts";
 import { nodePlace } from "./node-place.ts";

@@ -1,6 +1,6 @@
 /** What became of the schedule's backups. */
-import type { BackupStanding } from "../../contract/backup.ts";
-import { parseJson } from "../../kit/json.ts";
+import type { BackupStanding } from "../../api/backup.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import type { State } from "../../state/open.ts";
 
 export interface BackupRecord extends Pick<BackupStanding, "good"> {

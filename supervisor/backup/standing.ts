@@ -1,8 +1,8 @@
 /** How it stands with the schedule's backups, for the status. */
 import { usableRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
-import type { BackupStanding } from "../../contract/backup.ts";
-import { BACKUP_TIMER } from "../../provision/backup-timer.ts";
+import type { BackupStanding } from "../../api/backup.ts";
+import { BACKUP_TIMER } from "../../provision/parts/backup-timer.ts";
 import { type BackupPorts, NO_RECIPIENTS } from "./model.ts";
 import { readRecord } from "./records.ts";
 

@@ -1,11 +1,11 @@
 /** The backups that this node keeps for others. A sender is trusted with nothing but its own folder. */
-import { tooLarge } from "../../backup/archive.ts";
-import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
-import { parseName } from "../../backup/names.ts";
+import { tooLarge } from "../../lib/archive/archive.ts";
+import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
+import { parseName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { SizedStream } from "../../kit/byte-stream.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { SizedStream } from "../../lib/core/byte-stream.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { startReading } from "./download.ts";
 import type { BackupPorts, Place } from "./model.ts";
 import { folderPlace, namesIn, writeToFolder } from "./places.ts";

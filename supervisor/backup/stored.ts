@@ -1,11 +1,11 @@
 /** The backups that the node's places hold. */
-import { parseName } from "../../backup/names.ts";
+import { parseName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
 import { isLabel } from "../../config/names.ts";
-import type { BackupsAnswer, StoredBackup } from "../../contract/backup.ts";
-import { type AppError, fail, inOneLine } from "../../kit/app-error.ts";
-import type { SizedStream } from "../../kit/byte-stream.ts";
-import type { Result } from "../../kit/result.ts";
+import type { BackupsAnswer, StoredBackup } from "../../api/backup.ts";
+import { type AppError, fail, inOneLine } from "../../lib/core/app-error.ts";
+import type { SizedStream } from "../../lib/core/byte-stream.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { startReading } from "./download.ts";
 import type { BackupPorts, Place } from "./model.ts";
 import { askedPlace, scheduledPlaces } from "./places.ts";

@@ -1,16 +1,16 @@
 /** What a first boot needs of the world; the composition root fills it with the real things, tests with others. */
 import type { FoundSource, Source } from "../../config/source.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { DiskUse, Inventory } from "../../kit/disk.ts";
-import type { BootFacts, Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import type { Executors } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { DiskUse, Inventory } from "../../lib/core/disk.ts";
+import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { Executors } from "../../lib/core/step.ts";
 import type { CarryOver } from "../../provision/install/run-steps.ts";
 import type { InstallStep } from "../../provision/install/model.ts";
-import type { ProvisionStep } from "../../provision/plan.ts";
-import type { RestoreStep } from "../../provision/restore/plan.ts";
-import type { NodePorts } from "../../provision/steps.ts";
+import type { ProvisionStep } from "../../provision/first-boot/plan.ts";
+import type { RestoreStep } from "../../provision/first-boot/restore-plan.ts";
+import type { NodePorts } from "../../provision/first-boot/steps.ts";
 import type { State } from "../../state/open.ts";
 import type { Reporter } from "./reporter.ts";
 

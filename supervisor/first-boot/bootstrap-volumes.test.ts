@@ -1,9 +1,9 @@
 /** A first boot with an encrypted volume whose passphrase is fetched: where the secret goes, and where it does not. */
 import { expect, test } from "bun:test";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
-import { nodeExecutors } from "../../provision/steps.ts";
-import { storageExecutors } from "../../provision/run-storage.ts";
+import { nodeExecutors } from "../../provision/first-boot/steps.ts";
+import { storageExecutors } from "../../provision/storage/run-steps.ts";
 import { services, world } from "../../test/support/first-boot.ts";
 import type { World } from "../../test/support/first-boot.ts";
 import type { FakeLuks } from "../../test/support/fake-luks.ts";

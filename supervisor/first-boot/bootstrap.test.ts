@@ -4,11 +4,11 @@ import type { FakeHost } from "../../test/support/fake-host.ts";
 import { findDocument } from "../../config/find-document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { secretFields } from "../../config/secrets.ts";
-import { appError } from "../../kit/app-error.ts";
-import { err, ok } from "../../kit/result.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import { fakeCluster } from "../../test/support/fake-cluster.ts";
-import { mintAuthority } from "../../pki/issue.ts";
-import { realRandom } from "../../host/random.ts";
+import { mintAuthority } from "../../lib/pki/issue.ts";
+import { realRandom } from "../../lib/host/random.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { machine } from "../../test/machines/machines.ts";
@@ -26,7 +26,7 @@ import {
   nodeOf,
   powerOn,
 } from "../../test/support/first-boot.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 describe("first boot", () => {
   test("a document becomes a node in service, with its steps recorded in order", async () => {

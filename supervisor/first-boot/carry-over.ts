@@ -1,14 +1,14 @@
 /** What the live system knows and the installed one must know: document, claim, identity, history. */
-import type { AppError } from "../../kit/app-error.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { CarryOver } from "../../provision/install/run-steps.ts";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
 import { openState } from "../../state/open.ts";
 import { cutOff, runOf } from "../../state/runner.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 export interface CarryOverInput {
   readonly host: Host;

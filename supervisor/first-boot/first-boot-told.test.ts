@@ -1,8 +1,8 @@
 /** What a first boot can do without, and says on the console. */
 import { expect, test } from "bun:test";
 import { findDocument } from "../../config/find-document.ts";
-import { appError } from "../../kit/app-error.ts";
-import { err } from "../../kit/result.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import { err } from "../../lib/core/result.ts";
 import { paths, services, statusOf, world } from "../../test/support/first-boot.ts";
 import { bootstrap } from "./bootstrap.ts";
 

@@ -1,8 +1,8 @@
 /** A founder asks cluster.endpoint before it founds. */
 import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
 import { plain, services, statusOf, world } from "../../test/support/first-boot.ts";
 import { bootstrap, inspectAndPlan } from "./bootstrap.ts";
 

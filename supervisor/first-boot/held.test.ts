@@ -1,8 +1,8 @@
 /** What a node does after a reset: nothing, until it is claimed and given a document. */
 import { describe, expect, test } from "bun:test";
 import { findOwnDocument, readApiMode } from "../node/own-document.ts";
-import { mintAuthority } from "../../pki/issue.ts";
-import { realRandom } from "../../host/random.ts";
+import { mintAuthority } from "../../lib/pki/issue.ts";
+import { realRandom } from "../../lib/host/random.ts";
 import { paths, plain, services, statusOf, world } from "../../test/support/first-boot.ts";
 import { bootstrap } from "./bootstrap.ts";
 import { nodeCollectors } from "../status/collectors.ts";

@@ -1,7 +1,7 @@
 /** `corium install [--dry-run [--config FILE]]`: what `corium bootstrap` does on a live system, refused anywhere else. */
-import type { Command } from "../../kit/command.ts";
-import { realHost } from "../../host/real.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { realHost } from "../../lib/host/real.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { bootstrapCommand, readBootFacts } from "./bootstrap.main.ts";
 
 export const installCommand: Command = async (argv, io) => {

@@ -1,16 +1,16 @@
 /** A live system puts itself on the disk that the document names, and restarts from it. It never becomes a node. */
-import type { Host } from "../../kit/ports.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { ImageSource } from "../../provision/install/model.ts";
 import type { InstallPlan } from "../../provision/install/plan.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import type { Obtained } from "./obtain-document.ts";
-import { fail } from "../../kit/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
 import { readSiteAuthority } from "../../config/find-document.ts";
-import { formatFinding, hasErrors } from "../../kit/finding.ts";
-import { SITE_AUTHORITY } from "../../kit/paths.ts";
-import { ok } from "../../kit/result.ts";
+import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
+import { SITE_AUTHORITY } from "../../lib/core/paths.ts";
+import { ok } from "../../lib/core/result.ts";
 import { carriedArguments, type Firmware, planInstall } from "../../provision/install/plan.ts";
 import { checkSeeds } from "../../provision/install/carry-images.ts";
 import { readMarks, releaseMounts } from "../../provision/install/clear-remains.ts";

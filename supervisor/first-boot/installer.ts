@@ -1,12 +1,12 @@
 /** What a person at the console, or an operator, may choose from on a live system; the plan of the installation decides. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Disk } from "../../kit/disk.ts";
-import type { Finding } from "../../kit/finding.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Disk } from "../../lib/core/disk.ts";
+import type { Finding } from "../../lib/core/finding.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { InstallBlock } from "../../config/with-install.ts";
-import type { InstallOffersAnswer } from "../../contract/wire.ts";
+import type { InstallOffersAnswer } from "../../api/wire.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { resolveDevice } from "../../disks/select.ts";
 import { consentFor, offerDisks } from "../../provision/install/offer.ts";
 import { carriedArguments, planInstall } from "../../provision/install/plan.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { realRandom } from "../../host/random.ts";
-import { mintAuthority } from "../../pki/issue.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { mintAuthority } from "../../lib/pki/issue.ts";
 import { fakeCluster } from "../../test/support/fake-cluster.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { joinToken, powerOn, services, type World, world } from "../../test/support/first-boot.ts";

@@ -5,8 +5,8 @@
 import { fingerprint } from "../../apply/fingerprint.ts";
 import { nodeFingerprintKey } from "../../apply/fingerprint-key.ts";
 import type { SecretSource } from "../../config/document.ts";
-import type { Random } from "../../kit/ports.ts";
-import type { Secret } from "../../kit/secret.ts";
+import type { Random } from "../../lib/core/ports.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 import type { Meta } from "../../state/meta.ts";
 
 export const JOIN_TOKEN_FROM = "join.tokenFrom";

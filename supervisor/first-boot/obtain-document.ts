@@ -3,20 +3,20 @@
  * console, and changes nothing but the network: at a site without DHCP nobody could claim the node without its links.
  */
 import type { Document } from "../../config/document.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
 import { CLOUD_INIT_MERGED } from "../../config/find-document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
-import { appError, fail } from "../../kit/app-error.ts";
-import { formatFinding } from "../../kit/finding.ts";
-import { err, ok } from "../../kit/result.ts";
-import { checkAuthority } from "../../pki/authority.ts";
-import { isClockSynced, resolveSecrets } from "../../provision/gather.ts";
-import { type NetworkPorts, raiseNetwork } from "../../provision/network/first-boot.ts";
+import { appError, fail } from "../../lib/core/app-error.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import { err, ok } from "../../lib/core/result.ts";
+import { checkAuthority } from "../../lib/pki/authority.ts";
+import { isClockSynced, resolveSecrets } from "../../provision/first-boot/gather.ts";
+import { type NetworkPorts, raiseNetwork } from "../../provision/first-boot/network.ts";
 import { setsNetwork } from "../../provision/network/render.ts";
-import { takeSeedSecrets } from "../../provision/store-secrets.ts";
+import { takeSeedSecrets } from "../../provision/machine/store-secrets.ts";
 import { isReKeyed } from "../node/re-key.ts";
 
 export interface Obtained {

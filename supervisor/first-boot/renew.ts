@@ -1,7 +1,7 @@
 /** A live system that was started with `corium.renew=` renews that installation, and does nothing else. */
 import { renewExecutors } from "../../provision/renew/run-steps.ts";
 import { openState } from "../../state/open.ts";
-import { renew } from "../operations/renew.ts";
+import { renew } from "./renew-system.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { readMedium } from "./install.ts";
 import { failed, type Outcome } from "./run-operation.ts";

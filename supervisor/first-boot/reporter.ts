@@ -2,7 +2,7 @@
  * Where bootstrap says what it does: the status file of the consoles and, once there is one, the operation. Status
  * writes are queued, so that the synchronous callbacks of the step engine keep their order.
  */
-import type { Files } from "../../kit/ports.ts";
+import type { Files } from "../../lib/core/ports.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { bootstrapStatusPath, writeBootstrapStatus, warningLine } from "../node/bootstrap-status.ts";
 

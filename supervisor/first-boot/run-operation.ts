@@ -1,14 +1,14 @@
 /** One operation of bootstrap: begun or gone on with, its steps and messages recorded, its end told to everybody. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
-import type { Executors, StepBase } from "../../kit/step.ts";
-import type { Secret } from "../../kit/secret.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { Executors, StepBase } from "../../lib/core/step.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 import type { Intent, OperationStep } from "../../state/model.ts";
 import { beginRun, cutOff, type Run, type RunnerPorts, runOf, takeOver } from "../../state/runner.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
-import { fail, formatError } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
-import { execute } from "../../provision/execute.ts";
+import { fail, formatError } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
+import { execute } from "../../provision/machine/execute.ts";
 
 const pollMs = 1_000;
 

@@ -1,7 +1,7 @@
 /** The journal, page by page: however much is asked for, a few MiB of it are in memory. */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { type Result, ok } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { isSameLine, type JournalSource, type JournalStep, journalArgv } from "./argv.ts";
 import { inheritLevels, type JournalLine, parseJournal } from "./parse.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { nodePaths } from "../../kit/paths.ts";
-import type { Files } from "../../kit/ports.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { Files } from "../../lib/core/ports.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { secretMasker } from "./node-secrets.ts";

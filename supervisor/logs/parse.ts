@@ -1,7 +1,7 @@
 /** What `journalctl --output=json` prints, as lines. Pure. */
-import type { LogLine } from "../../contract/wire.ts";
+import type { LogLine } from "../../api/wire.ts";
 import { foldLine, type Level } from "../../k0s/fold-line.ts";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 export const JOURNAL_FIELDS = ["MESSAGE", "PRIORITY", "UNIT", "SYSLOG_IDENTIFIER", "_SYSTEMD_UNIT", "_TRANSPORT"];
 export const KERNEL = "kernel";

@@ -1,5 +1,5 @@
 /** Patterns of callers, matched by RE2: in a time that grows with the line's length alone, whatever the pattern. */
-import { type Result, err, ok } from "../../kit/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 
 export const MAX_PATTERN = 256;
 /** RE2's steps for each character of a line; `a{900}` is short and has 900. */

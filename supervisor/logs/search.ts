@@ -1,8 +1,8 @@
 /** The lines that somebody asked for: the last N that match, or all from a place on, and then those that come. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Found } from "../../kit/found.ts";
-import type { Host } from "../../kit/ports.ts";
-import { type Result, ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Found } from "../../lib/core/found.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { type JournalSource, type JournalStep, placeAt } from "./argv.ts";
 import { PAGE_LINES, readPage } from "./journal.ts";
 import type { Mask } from "./mask.ts";

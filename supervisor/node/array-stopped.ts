@@ -1,13 +1,14 @@
 /** RAID 5 and 6 arrays of this node that do not run, and what their members say about starting them. */
-import type { NodeAnswer } from "../../contract/wire.ts";
-import type { DiskIdentity } from "../../kit/disk.ts";
-import { sameDisk } from "../../kit/disk.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import type { DiskIdentity } from "../../lib/core/disk.ts";
+import { sameDisk } from "../../lib/core/disk.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { examineMembers } from "../../raid/run-steps.ts";
 import type { ArrayReport, Identities, WantedArray } from "../../raid/report.ts";
 import type { StartPlan } from "../../raid/start.ts";
 import { planStart } from "../../raid/start.ts";
 import type { State } from "../../state/open.ts";
+import type { OwnedStorage } from "../../lib/core/disk.ts";
 
 export const ARRAYS_UNIT = "corium-arrays.service";
 
@@ -78,4 +79,16 @@ export async function withAwaitedStart(
     members: [...here, ...missing],
     awaitsStart: plan.start,
   };
+}
+
+/** For so long after a boot an array that is not there yet may still be waited for (corium-arrays.service). */
+const BOOT_MS = 150_000;
+
+export const wantedArray = ({ name, uuid, disks }: OwnedStorage): WantedArray => ({ name, uuid, disks });
+
+/** The boot has started the arrays that it could. */
+export async function isStarted(host: Host): Promise<boolean> {
+  const unit = await host.systemd.status(ARRAYS_UNIT);
+  if (host.clock.monotonicMs() > BOOT_MS) return !unit.ok || unit.value.activeState !== "activating";
+  return unit.ok && (unit.value.activeState === "active" || unit.value.activeState === "failed");
 }

@@ -1,5 +1,5 @@
 /** The hold of a node on another board, in words. */
-import type { AppError } from "../../kit/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 
 /** System UUIDs of the two boards. */
 export interface OtherBoard {

@@ -2,10 +2,10 @@
  * A node whose disk was started on another board. The initramfs compares and holds back (`corium_board`); here the hold is
  * read, and ended for a node that moved. A clone ends it by a reset. See docs/adr/0420-board-identity.md.
  */
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { NOT_HELD, type OtherBoard } from "./board-hold.ts";
 import { isResetting } from "./reset-files.ts";
 

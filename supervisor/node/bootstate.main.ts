@@ -1,13 +1,13 @@
 /** `corium bootstate`: which slot boots. Also called by RAUC as its custom boot loader backend. */
 import { z } from "zod";
-import { realHost } from "../../host/real.ts";
+import { realHost } from "../../lib/host/real.ts";
 import { parseRequest } from "../../boot/bootstate.ts";
 import { bootState } from "../../boot/run-bootstate.ts";
-import { formatError } from "../../kit/app-error.ts";
-import type { Command } from "../../kit/command.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import type { BootFacts } from "../../kit/paths.ts";
-import { parseJson } from "../../kit/json.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 const USAGE = `usage: corium bootstate show | get-primary | get-current | mark-good
        corium bootstate get-state A|B | set-primary A|B | set-state A|B good|bad

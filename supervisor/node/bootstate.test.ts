@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { BootFacts } from "../../kit/paths.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
 import { readFacts } from "./bootstate.main.ts";
 
 const facts: BootFacts = {

@@ -1,9 +1,9 @@
 /** The other process: whether it may be disturbed, and how it is set going. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { BootstrapStatus } from "./bootstrap-status.ts";
 import { bootstrapStatusPath, parseBootstrapStatus } from "./bootstrap-status.ts";
 

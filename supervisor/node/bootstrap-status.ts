@@ -3,7 +3,7 @@
  * up yet. The record that lasts is the operation in the database.
  */
 import { z } from "zod";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 export const bootstrapStatusPath = (runDir: string): string => `${runDir}/bootstrap.json`;
 

@@ -1,11 +1,11 @@
 import { beforeAll, describe, expect, test } from "bun:test";
-import type { NodeAnswer } from "../../contract/wire.ts";
-import { metricsOf } from "../../api/metrics.ts";
-import { statusText } from "../../cctl/text/status.ts";
-import { realRandom } from "../../host/random.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { issueClient, mintAuthority } from "../../pki/issue.ts";
-import type { KeyPair } from "../../pki/model.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import { metricsOf } from "../server/metrics.ts";
+import { statusText } from "../../cctl/output/status.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 import { memoryState } from "../../state/open.ts";
 import type { State } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";

@@ -1,9 +1,9 @@
 /** Every certificate that this node lives by, and when it ends: read from their files, nobody is asked. */
 import { readCertificates } from "../../config/certificate.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import type { NodeAnswer } from "../../contract/wire.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
 
 /** Who renews it, and when, decides what somebody has to do about its end. */

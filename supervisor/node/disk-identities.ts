@@ -2,8 +2,8 @@
 import { readTree } from "../../disks/read-inventory.ts";
 import { identityOf, physicalDisks } from "../../disks/inventory.ts";
 import { parseProperties } from "../../disks/parse.ts";
-import type { DiskIdentity } from "../../kit/disk.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { DiskIdentity } from "../../lib/core/disk.ts";
+import type { Host } from "../../lib/core/ports.ts";
 
 type Identities = ReadonlyMap<string, DiskIdentity>;
 export type ReadIdentities = () => Promise<Identities>;

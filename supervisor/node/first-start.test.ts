@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { stringify } from "yaml";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";

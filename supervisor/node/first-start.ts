@@ -6,7 +6,7 @@ import type { Role } from "../../config/document.ts";
 import { askPods, askReadiness } from "../../k0s/membership/ask.ts";
 import type { Readiness } from "../../k0s/membership/parse.ts";
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 

@@ -1,10 +1,12 @@
 /** The files that keep systemd from starting k0s: both of its units have them as conditions (iso/rootfs). */
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { holdPath as restoreHoldPath } from "../../provision/restore/swap.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 
 /** The daemon writes this file, with the reason as its text. */
 export const holdPath = (runDir: string): string => `${runDir}/apply-open`;
+
+/** This file exists while a restore replaces the data, so it is kept across reboots. */
+export const restoreHoldPath = ({ stateDir }: Pick<Paths, "stateDir">): string => `${stateDir}/state/restore-open`;
 
 /** Returns why k0s is held back, or undefined if none of these files exists. */
 export async function readHoldReason({ files }: Pick<Host, "files">, paths: Paths): Promise<string | undefined> {

@@ -2,14 +2,14 @@
  * `corium link vrrp DEVICE [SECONDS]`, `corium link ask DEVICE ADDRESS`: what only raw sockets tell of a link, as JSON.
  * Programs of their own, run by bootstrap and daemon as arping is: whoever calls keeps to the ports it has.
  */
-import { askLink, hearVrrp } from "../../host/raw-link.ts";
-import { realHost } from "../../host/real.ts";
+import { askLink, hearVrrp } from "../../lib/host/raw-link.ts";
+import { realHost } from "../../lib/host/real.ts";
 import { parseAdvertisement, parseNeighbour, solicitation } from "../../k0s/vip/parse.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { formatError } from "../../kit/app-error.ts";
-import type { Command } from "../../kit/command.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Command } from "../../lib/core/command.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 
 const LONGEST_SECONDS = 60;
 

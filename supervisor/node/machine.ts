@@ -1,7 +1,7 @@
 /** Facts about the running system, for showing only. What can't be read is left out. */
 import { callK0s } from "../../k0s/call.ts";
-import type { BootFacts, Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 
 export interface Machine {
   readonly hostname: string;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import type { Disk } from "../../kit/disk.ts";
-import type { BootFacts } from "../../kit/paths.ts";
-import { ok } from "../../kit/result.ts";
+import type { Disk } from "../../lib/core/disk.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import { ok } from "../../lib/core/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { layout, mirrorDisk, systemDisk } from "../../test/support/mirror-disks.ts";

@@ -3,12 +3,12 @@
  * meant something else. A disk with the very partitions of the system's own is a copy, and dangerous.
  */
 import { describeDisk } from "../../disks/describe.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { formatError } from "../../kit/app-error.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
-import type { BootFacts } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { standingOf } from "../../provision/install/standing.ts";
 import type { State } from "../../state/open.ts";
 

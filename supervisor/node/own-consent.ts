@@ -3,10 +3,10 @@
  * the console; used once; both are events, and the request that gave it is in the audit.
  */
 import { z } from "zod";
-import type { Disk, DiskIdentity } from "../../kit/disk.ts";
-import { sameDisk } from "../../kit/disk.ts";
+import type { Disk, DiskIdentity } from "../../lib/core/disk.ts";
+import { sameDisk } from "../../lib/core/disk.ts";
 import type { State } from "../../state/open.ts";
-import { parseJson } from "../../kit/json.ts";
+import { parseJson } from "../../lib/core/json.ts";
 
 type Kept = Pick<State, "meta" | "events">;
 

@@ -2,14 +2,14 @@
  * What the node's own document says of the API: whether there is one, who may call, whether a code is asked for.
  * In service that is the baseline's document; before, the one that bootstrap would find now.
  */
-import type { AppError } from "../../kit/app-error.ts";
-import type { BootFacts, Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { findDocument } from "../../config/find-document.ts";
 import type { SourceContext } from "../../config/source.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { checkAuthority } from "../../pki/authority.ts";
-import { readOperatorCa } from "../../provision/read-operator-ca.ts";
+import { checkAuthority } from "../../lib/pki/authority.ts";
+import { readOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
 import type { Claim } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 

@@ -3,10 +3,10 @@
  * What the node is stays: cluster, disks, documents. The only way round "what is in a cluster can't be claimed", and it
  * takes somebody in front of the machine.
  */
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { State } from "../../state/open.ts";
 
 /** From the re-keying to the next claim. Meanwhile the document's own CA claims nothing: it may be the lost one. */

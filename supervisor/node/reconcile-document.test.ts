@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { reconcileDocument } from "./reconcile-document.ts";

@@ -1,9 +1,9 @@
 /** Source 1 and the record of documents, made one again after a program was killed between writing the two. */
 import { parseDocument } from "../../config/load.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 const MAX_BYTES = 1024 * 1024;
 

@@ -6,12 +6,12 @@ import type { Document } from "../../config/document.ts";
 import { parseUnit } from "../../k0s/parse.ts";
 import { K0S_CONFIG, K0S_MANIFESTS, UNIT_FOLDER } from "../../k0s/paths.ts";
 import { doesAllOf, isSameCommand } from "../../k0s/unit.ts";
-import type { ReplacedDisk } from "../../kit/disk.ts";
-import type { Finding } from "../../kit/finding.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { ReplacedDisk } from "../../lib/core/disk.ts";
+import type { Finding } from "../../lib/core/finding.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { Baseline } from "../../state/model.ts";
-import { sha256Of } from "../../kit/sha256.ts";
-import { type RenderedFile, secretFieldOf } from "../../kit/rendered.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import { type RenderedFile, secretFieldOf } from "../../lib/core/rendered.ts";
 import { passwordsIn } from "../../provision/outbound/passwords.ts";
 
 export interface Recorded {

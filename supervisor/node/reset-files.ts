@@ -1,9 +1,9 @@
 /** The files that a reset is known by outside the database: its intent, and the mark of the point of no return. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { parseIntent, renderIntent } from "../../provision/reset/intent.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { openServerIdentity } from "./server-identity.ts";
 

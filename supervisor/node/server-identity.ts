@@ -1,14 +1,14 @@
 /** The node's own key and certificate: minted once, never again, because clients pin its fingerprint. */
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
-import { mintNode } from "../../pki/issue.ts";
-import { fingerprintOfPem } from "../../pki/fingerprint.ts";
-import type { KeyPair } from "../../pki/model.ts";
-import { isKeyOf } from "../../pki/verify.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
+import { mintNode } from "../../lib/pki/issue.ts";
+import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
+import { isKeyOf } from "../../lib/pki/verify.ts";
 
 export interface ServerIdentity extends KeyPair {
   readonly fingerprint: string;

@@ -1,6 +1,6 @@
 /** Room on the partition with the database: without it nothing is recorded, and no change is taken. */
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { readMounts } from "../../disks/read-inventory.ts";
 
 const LEAST_BYTES = 1024 * 1024;

@@ -6,7 +6,7 @@
  * memory, in their order, and are written as soon as they can be; whoever asks is told of them all the same. All that
  * decides (begin, documents, baseline, claim, audit, transactions) fails as ever.
  */
-import type { Clock } from "../../kit/ports.ts";
+import type { Clock } from "../../lib/core/ports.ts";
 import { isOver, type Operation } from "../../state/model.ts";
 import type { Operations } from "../../state/operations.ts";
 import { isSqliteError } from "../../state/sqlite.ts";

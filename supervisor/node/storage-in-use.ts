@@ -1,4 +1,4 @@
-import type { OwnedStorage } from "../../kit/disk.ts";
+import type { OwnedStorage } from "../../lib/core/disk.ts";
 import type { State } from "../../state/open.ts";
 
 /**

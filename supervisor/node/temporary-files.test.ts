@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { nodePaths } from "../../kit/paths.ts";
-import { temporaryName, temporaryWriter } from "../../kit/temporary.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { temporaryName, temporaryWriter } from "../../lib/core/temporary.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { removeTemporaries } from "./temporary-files.ts";
 

@@ -1,8 +1,8 @@
 /** What a program that was killed in the middle of a write left behind: up to a whole file, with its secrets. */
-import type { Paths } from "../../kit/paths.ts";
-import { STATE_FOLDERS } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { temporaryWriter } from "../../kit/temporary.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import { STATE_FOLDERS } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { temporaryWriter } from "../../lib/core/temporary.ts";
 import { KEPT_ETC } from "../../provision/parts/table.ts";
 
 /** Deeper than anything that we keep. */

@@ -1,15 +1,15 @@
 /** Encrypted volumes of the node as the API has them: which there are, recovery keys, opening one by hand. */
 import type { Document } from "../../config/document.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import type { Secret } from "../../kit/secret.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { Secret } from "../../lib/core/secret.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { VolumeReader } from "../../luks/volumes.ts";
 import { mintRecoveryKey, unlockVolume, volumeReader } from "../../luks/volumes.ts";
 import type { KnownVolume } from "../../luks/model.ts";
 import type { State } from "../../state/open.ts";
-import { escapePath } from "../../kit/unit-escape.ts";
+import { escapePath } from "../../lib/core/unit-escape.ts";
 import { documentReader } from "./known-document.ts";
 
 export interface VolumeOpened {

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CLOUD_INIT_MERGED } from "../../config/find-document.ts";
 import { k0sLock, listedK0sVersions } from "../../k0s/lock.ts";
-import type { Finding } from "../../kit/finding.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { checkDocument } from "./check-document.ts";
 import { readDocument } from "../first-boot/obtain-document.ts";

@@ -5,7 +5,7 @@ import { listedK0sVersions } from "../../k0s/lock.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";
 import { renderK0s } from "../../k0s/render.ts";
 import type { Position } from "../../config/yaml.ts";
-import type { Finding } from "../../kit/finding.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 
 export function checkDocument(
   text: string | Uint8Array,

@@ -1,15 +1,15 @@
 /** `corium diff`: what the gate of a node in service would say of a changed document. Offline, changes nothing. */
-import type { FieldChange } from "../../contract/wire.ts";
+import type { FieldChange } from "../../api/wire.ts";
 import { diffDocuments, type DocumentDiff } from "../../apply/classify.ts";
 import { canonicalJson } from "../../apply/canonical.ts";
 import { readProposal } from "../../apply/service/proposal.ts";
 import { ANY_TIME } from "../../config/load.ts";
-import type { Command } from "../../kit/command.ts";
-import { type Finding, formatFinding } from "../../kit/finding.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { checkDocument } from "./check-document.ts";
 import { loadDocument, toProblem } from "./offline.main.ts";
 import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 const DIFF: OfflineSpec = {
   name: "diff",

@@ -1,6 +1,6 @@
 /** What `corium explain` prints: at most 80 columns, since it is read on serial consoles. Pure. */
 import { stringify } from "yaml";
-import type { FieldClass } from "../../contract/wire.ts";
+import type { FieldClass } from "../../api/wire.ts";
 import type { Explanation } from "../../config/explain.ts";
 
 const COLUMNS = 80;

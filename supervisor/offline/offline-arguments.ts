@@ -1,7 +1,7 @@
 /** How the offline commands read what follows their name, as `corium` and as `cctl` are called. */
 import { parseArgs } from "node:util";
 import { stringify } from "yaml";
-import type { CommandIo } from "../../kit/command.ts";
+import type { CommandIo } from "../../lib/core/command.ts";
 
 export interface OfflineSpec {
   readonly name: "validate" | "render" | "diff" | "schema" | "explain";

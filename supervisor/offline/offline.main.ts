@@ -1,11 +1,11 @@
 /** Commands that work anywhere, with the very code that runs on the node: validate, schema, explain. */
 import { open } from "node:fs/promises";
-import type { Command, CommandIo } from "../../kit/command.ts";
-import type { Finding } from "../../kit/finding.ts";
+import type { Command, CommandIo } from "../../lib/core/command.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 import type { ParsedDocument } from "../../config/load.ts";
 import { MOST_FINDINGS } from "../../config/cap.ts";
 import { decodeSays } from "../../config/messages/decode.ts";
-import { formatFinding, visible } from "../../kit/finding.ts";
+import { formatFinding, visible } from "../../lib/core/finding.ts";
 import { checkDocument } from "./check-document.ts";
 import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
 

@@ -2,11 +2,11 @@
 import { parseIp } from "../../config/ip.ts";
 import { isDnsName } from "../../config/names.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";
-import type { Command } from "../../kit/command.ts";
-import { formatFinding } from "../../kit/finding.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
 import { loadDocument } from "./offline.main.ts";
 import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
-import { renderNode, type RenderedNode } from "../../provision/render.ts";
+import { renderNode, type RenderedNode } from "../../provision/parts/render.ts";
 
 /** A stand-in that is told from a real one at first sight. */
 const NO_MACHINE_ID = "00000000000000000000000000000000";

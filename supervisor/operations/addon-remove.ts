@@ -1,13 +1,13 @@
 /** An add-on is uninstalled as an operation, after its volumes were named. An apply then lets it leave the document. */
-import type { RemoveAddonAnswer } from "../../contract/cluster.ts";
+import type { RemoveAddonAnswer } from "../../api/cluster.ts";
 import { readCharts } from "../../k0s/charts/ask.ts";
 import type { Release } from "../../k0s/charts/parse.ts";
 import { deleteChart, readVolumes, waitUntilGone } from "../../k0s/charts/uninstall.ts";
 import { describeVolume } from "../../k0s/charts/volumes.ts";
-import { type AppError, fail, formatError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import type { Requester } from "../../state/model.ts";
 import { type Begun, beginRun, busyWith, type Run, type RunnerPorts } from "../../state/runner.ts";
 

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { takeSnapshot } from "../../apply/undo/undo.ts";
 import { parseDocument } from "../../config/load.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { openState, type State } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../kit/disk.ts";
-import { ok } from "../../kit/result.ts";
+import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../lib/core/disk.ts";
+import { ok } from "../../lib/core/result.ts";
 import { parseDocument } from "../../config/load.ts";
 import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";

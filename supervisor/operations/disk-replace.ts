@@ -4,29 +4,29 @@
  */
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { fail, formatError } from "../../kit/app-error.ts";
-import type { Inventory } from "../../kit/disk.ts";
-import { sameDisk } from "../../kit/disk.ts";
-import { formatFinding, hasErrors } from "../../kit/finding.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail, formatError } from "../../lib/core/app-error.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
+import { sameDisk } from "../../lib/core/disk.ts";
+import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { describeIdentity } from "../../disks/describe.ts";
 import { readMirror } from "../../boot/mirror/read.ts";
 import { SYSTEM_ARRAY } from "../../boot/mirror/report.ts";
-import { execute } from "../../provision/execute.ts";
-import { planSystemDisk, systemReplaceId } from "../../provision/mirror/request.ts";
-import type { ReplacePlan, ReplaceRequest } from "../../provision/replace-plan.ts";
-import { planReplacement } from "../../provision/replace-plan.ts";
-import { replaceExecutors } from "../../provision/run-storage.ts";
+import { execute } from "../../provision/machine/execute.ts";
+import { planSystemDisk, systemReplaceId } from "../../provision/storage/mirror/request.ts";
+import type { ReplacePlan, ReplaceRequest } from "../../provision/storage/replace-plan.ts";
+import { planReplacement } from "../../provision/storage/replace-plan.ts";
+import { replaceExecutors } from "../../provision/storage/run-steps.ts";
 import { readArrays } from "../../raid/run-steps.ts";
 import type { Requester } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import type { Replacement } from "../../state/replacements.ts";
 import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../state/runner.ts";
 import { isStopped, withAwaitedStart } from "../node/array-stopped.ts";
-import { isStarted, wantedArray } from "../watches/array-watch.ts";
+import { isStarted, wantedArray } from "../node/array-stopped.ts";
 import type { ReadIdentities } from "../node/disk-identities.ts";
 
 export interface DiskReplacing {

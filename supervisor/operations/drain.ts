@@ -1,7 +1,7 @@
 /** A drain as an operation: cordoned first, and it stays so, however it ends. */
-import { formatError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
 import { drainNode, setCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
 import type { Requester } from "../../state/model.ts";

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import type { Disk, Inventory } from "../../kit/disk.ts";
-import type { BootFacts } from "../../kit/paths.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import type { KnownVolume } from "../../luks/model.ts";
 import { PARTITIONS } from "../../boot/layout.ts";
 import { partUuidsOf } from "../../boot/uuids.ts";

@@ -2,20 +2,20 @@
  * What the rescue menu looks at and does. On the system's own rescue boot it works on the state that is mounted; from
  * the medium on each installed disk, mounted only for as long as it takes.
  */
-import type { AppError } from "../../kit/app-error.ts";
-import { appError, fail } from "../../kit/app-error.ts";
-import type { Disk, Inventory, Partition } from "../../kit/disk.ts";
-import type { BootFacts, Paths } from "../../kit/paths.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import type { ExecResult, Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { err, ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { appError, fail } from "../../lib/core/app-error.ts";
+import type { Disk, Inventory, Partition } from "../../lib/core/disk.ts";
+import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { PARTITIONS } from "../../boot/layout.ts";
 import { leaveByHand } from "../../k0s/cluster/members.ts";
-import type { Secret } from "../../kit/secret.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 import type { unlockVolume } from "../../luks/volumes.ts";
-import { globalAddresses, parseLinks } from "../../provision/facts.ts";
+import { globalAddresses, parseLinks } from "../../provision/machine/facts.ts";
 import { standingOf } from "../../provision/install/standing.ts";
 import type { State } from "../../state/open.ts";
 import { readOtherBoard } from "../node/board.ts";

@@ -1,10 +1,10 @@
 /** Reads what a reset is planned from: the records, the machine, the cluster. Changes nothing. */
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Inventory } from "../../kit/disk.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { readMountUnits } from "../../provision/reset/run-steps.ts";
 import { readStanding } from "../../provision/reset/leave.ts";
 import type { ClusterPlace } from "../../provision/reset/model.ts";

@@ -1,9 +1,9 @@
 /** A reset as the API has it: what it would do, and its beginning. The work is another process's (supervisor/operations/reset.ts). */
-import type { AppError } from "../../kit/app-error.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Result } from "../../kit/result.ts";
-import { err, ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import { mayLeave } from "../../provision/reset/standing.ts";
 import { inTheWay, type Requester } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";

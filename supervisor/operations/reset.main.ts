@@ -1,9 +1,9 @@
 /** `corium reset`: carries out the reset that was asked for, or goes on with it; with none asked for it does nothing. */
 import { readInventory } from "../../disks/read-inventory.ts";
-import { realHost } from "../../host/real.ts";
-import type { Command } from "../../kit/command.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { version } from "../../kit/version.ts";
+import { realHost } from "../../lib/host/real.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { version } from "../../lib/core/version.ts";
 import { openErasable } from "../../state/erase.ts";
 import { readBootFacts } from "../node/machine.ts";
 import { carryOutReset } from "./reset.ts";

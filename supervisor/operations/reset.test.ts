@@ -1,8 +1,8 @@
 /** A reset on a machine in memory; test/crash/reset.test.ts cuts one at every call. */
 import { describe, expect, test } from "bun:test";
-import { appError } from "../../kit/app-error.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { err, ok } from "../../kit/result.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
 import { memoryErasable } from "../../state/erase.ts";
 import { recordOverruling } from "../../state/restored.ts";

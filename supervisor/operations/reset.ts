@@ -3,16 +3,16 @@
  * database; how far it is, the machine tells. Until the mark of the point of no return is there the node is what it was,
  * and a failure leaves it so; from then on k0s is not started any more, and there is only forward.
  */
-import type { AppError } from "../../kit/app-error.ts";
-import { fail, formatError } from "../../kit/app-error.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
-import type { Executors, StepBase } from "../../kit/step.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail, formatError } from "../../lib/core/app-error.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
+import type { Executors, StepBase } from "../../lib/core/step.ts";
 import { setCordon } from "../../k0s/nodes/drain.ts";
 import { isUp, service } from "../../k0s/service/control.ts";
-import type { Journal } from "../../provision/execute.ts";
-import { execute } from "../../provision/execute.ts";
+import type { Journal } from "../../provision/machine/execute.ts";
+import { execute } from "../../provision/machine/execute.ts";
 import { eraseExecutors } from "../../provision/reset/run-steps.ts";
 import { leaveExecutors } from "../../provision/reset/leave.ts";
 import type { ResetIntent, ResetPorts, ClusterPlace } from "../../provision/reset/model.ts";

@@ -1,12 +1,12 @@
 /** What a machine that waits for a document gets of a backup, beside the document. Its claim, keys and disks stay its own. */
-import type { NodeFile } from "../../backup/model.ts";
+import type { NodeFile } from "../../lib/archive/model.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { partOf } from "../../provision/parts/table.ts";
-import { givenArchive } from "../../provision/restore/first-boot.ts";
-import { inTurn } from "../../provision/restore/in-turn.ts";
-import { workFolder } from "../../provision/restore/swap.ts";
+import { givenArchive } from "./datastore/first-boot.ts";
+import { inTurn } from "./datastore/in-turn.ts";
+import { workFolder } from "./datastore/swap.ts";
 import { recordRestored } from "../../state/restored.ts";
 import { keyFolder, keyMode, madeMarkPath, owner, privateKeyPath } from "../../wireguard/render.ts";
 import type { PlannedRestore, RestorePorts } from "./model.ts";

@@ -1,8 +1,8 @@
 /** `corium greet`: before k0s starts, a controller asks the others whether its cluster was restored. Composition root. */
-import { realHost } from "../../host/real.ts";
-import { formatError } from "../../kit/app-error.ts";
-import type { Command } from "../../kit/command.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { realHost } from "../../lib/host/real.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { openState } from "../../state/open.ts";
 import { greetPeers } from "./greet.ts";
 

@@ -1,12 +1,12 @@
 /** Both ends of a greeting. Whichever of two controllers begins it, the one from before the other's restore stands down. */
-import { API_PORT } from "../../contract/wire.ts";
+import { API_PORT } from "../../api/wire.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
 import { peerAddressOf } from "../../k0s/cluster/members.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { parseJson } from "../../kit/json.ts";
-import { Secret } from "../../kit/secret.ts";
-import { isSameAddress } from "../../provision/addresses.ts";
-import { readNetwork } from "../../provision/gather.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { readNetwork } from "../../provision/network/read.ts";
 import { readDates, readRestored } from "../../state/restored.ts";
 import { withDeadline } from "../node/deadline.ts";
 import {

@@ -4,8 +4,8 @@
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { z } from "zod";
-import { parseJson } from "../../kit/json.ts";
-import type { Secret } from "../../kit/secret.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 
 export const GREETING_PATH = "/v1/restore/greeting";
 export const GREETING_BYTES = 16 * 1024;

@@ -4,15 +4,15 @@ import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { K0S_CONFIG } from "../../k0s/paths.ts";
 import { waitUntilReady } from "../../k0s/service/control.ts";
-import { type AppError, appError, fail, formatError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { archiveFor } from "../../provision/restore/archive.ts";
-import { forgetFormer } from "../../provision/restore/former.ts";
-import { inTurn } from "../../provision/restore/in-turn.ts";
-import { REPLACED, TIDY, UNPACK } from "../../provision/restore/plan.ts";
-import { ACCEPTED, readStaged, type Staged } from "../../provision/restore/staged.ts";
-import { keepEntries, listEmptyStacks } from "../../provision/restore/stacks.ts";
+import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { archiveFor } from "./datastore/archive.ts";
+import { forgetFormer } from "./datastore/former.ts";
+import { inTurn } from "./datastore/in-turn.ts";
+import { REPLACED, TIDY, UNPACK } from "../../provision/first-boot/restore-plan.ts";
+import { ACCEPTED, readStaged, type Staged } from "./datastore/staged.ts";
+import { keepEntries, listEmptyStacks } from "./datastore/stacks.ts";
 import {
   commit,
   discard,
@@ -24,13 +24,13 @@ import {
   type Swap,
   UNIT,
   unpack,
-} from "../../provision/restore/swap.ts";
+} from "./datastore/swap.ts";
 import type { Requester } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import { dateRestore, recordRestored } from "../../state/restored.ts";
 import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../state/runner.ts";
 import { documentReader } from "../node/known-document.ts";
-import { tell } from "../watches/watch.ts";
+import { tell } from "../node/watch-loop.ts";
 import type { PlannedRestore } from "./model.ts";
 import { dropHoldAside, putHoldBack, setHoldAside } from "./stand-down.ts";
 

@@ -1,14 +1,14 @@
 /** A restore as the API has it. */
-import type { Backup } from "../../backup/model.ts";
+import type { Backup } from "../../lib/archive/model.ts";
 import type { Document } from "../../config/document.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Inventory } from "../../kit/disk.ts";
-import type { Finding } from "../../kit/finding.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host, LargeFiles } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import type { Staged } from "../../provision/restore/staged.ts";
-import type { Removals } from "../../provision/restore/removals.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
+import type { Finding } from "../../lib/core/finding.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host, LargeFiles } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { Staged } from "./datastore/staged.ts";
+import type { Removals } from "./datastore/removals.ts";
 import type { State } from "../../state/open.ts";
 import type { Restored } from "../../state/restored.ts";
 import type { Upload } from "./upload.ts";

@@ -1,9 +1,9 @@
 /** What a restore will do, in words. Pure. */
 import { secretFilesOf } from "../../config/secret-files.ts";
-import type { RestoreAnswer } from "../../contract/restore.ts";
+import type { RestoreAnswer } from "../../api/restore.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { formatFinding } from "../../kit/finding.ts";
-import { isOnDataDisk } from "../../provision/restore/plan.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import { isOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
 import type { PlannedRestore } from "./model.ts";
 import { WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 

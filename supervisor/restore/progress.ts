@@ -1,5 +1,5 @@
 /** How far the last restore has come after its data was put in place. A restore is finished when the workload runs. */
-import type { RestoreProgress } from "../../contract/restore.ts";
+import type { RestoreProgress } from "../../api/restore.ts";
 import type { Meta } from "../../state/meta.ts";
 import { type AwaitedWorkload, readDates, readRestored } from "../../state/restored.ts";
 

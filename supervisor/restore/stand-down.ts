@@ -1,13 +1,13 @@
 /** The hold of a controller whose cluster was restored elsewhere: one file, which /usr/lib/corium/may-start looks for. */
 import { z } from "zod";
-import { type AppError, fail, formatError } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import type { Result } from "../../kit/result.ts";
-import { inTurn } from "../../provision/restore/in-turn.ts";
-import { move, start, type Swap } from "../../provision/restore/swap.ts";
+import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { inTurn } from "./datastore/in-turn.ts";
+import { move, start, type Swap } from "./datastore/swap.ts";
 import type { State } from "../../state/open.ts";
 import { recordOverruling } from "../../state/restored.ts";
-import { tell } from "../watches/watch.ts";
+import { tell } from "../node/watch-loop.ts";
 
 export interface Controller extends Swap {
   readonly state: Pick<State, "meta" | "baseline" | "operations" | "events">;

@@ -1,16 +1,16 @@
 /** The backup on its way to a node. The operator's key has opened it, so it is staged under a key of its own, and not for long. */
 import { createHash, type Hash } from "node:crypto";
-import { unpackBackup } from "../../backup/archive.ts";
-import type { Reader } from "../../backup/judge.ts";
-import { type Backup, MAX_BACKUP_BYTES } from "../../backup/model.ts";
+import { unpackBackup } from "../../lib/archive/archive.ts";
+import type { Reader } from "../../lib/archive/judge.ts";
+import { type Backup, MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { ByteRange, ByteStream } from "../../kit/byte-stream.ts";
-import { type Paths, RESTORE_UPLOADS } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { givenArchive } from "../../provision/restore/first-boot.ts";
-import { ACCEPTED, cipherAt, KEY_BYTES, readStaged, UPLOADING } from "../../provision/restore/staged.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ByteRange, ByteStream } from "../../lib/core/byte-stream.ts";
+import { type Paths, RESTORE_UPLOADS } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { givenArchive } from "./datastore/first-boot.ts";
+import { ACCEPTED, cipherAt, KEY_BYTES, readStaged, UPLOADING } from "./datastore/staged.ts";
 
 /** Time to read a plan and to switch off what it names. */
 const KEPT_MS = 30 * 60_000;

@@ -1,11 +1,11 @@
 import type { Document } from "../../config/document.ts";
 import { upgradeDutyOf } from "../../config/upgrade-duty.ts";
-import type { AutomaticAnswer } from "../../contract/automatic.ts";
-import type { UpgradeAnswer } from "../../contract/upgrade.ts";
-import type { BootFacts } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { AutomaticAnswer } from "../../api/automatic.ts";
+import type { UpgradeAnswer } from "../../api/upgrade.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
-import { reportAutomatic } from "../automatic/report.ts";
+import { reportAutomatic } from "../upgrade/auto/report.ts";
 import { readBooted } from "../upgrade/slots.ts";
 
 /** Undefined where no upgrade timer runs. During a trial the choice is still that of the release that the node keeps to. */

@@ -2,7 +2,7 @@
 import { readRecords } from "../../apply/undo/undo.ts";
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
 
 /** Parsed once per apply; undefined while none waits. */

@@ -1,9 +1,9 @@
 /** What a status says of the cluster-wide part of the document: the same on every controller that says the same. */
 import { clusterDigest } from "../../apply/cluster-content.ts";
 import type { Document } from "../../config/document.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 /** Every controller of a cluster has it, and nobody who may only look. */
 export const CLUSTER_KEY = `${K0S_DATA}/pki/ca.key`;

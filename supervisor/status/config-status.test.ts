@@ -1,13 +1,13 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { ConfigReason } from "../../contract/wire.ts";
+import type { ConfigReason } from "../../api/wire.ts";
 import { expectedNode } from "../../apply/expected.ts";
 import { nodeFingerprintKey } from "../../apply/fingerprint-key.ts";
 import { inputHash, secretFingerprints } from "../../apply/input-hash.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { Secret } from "../../kit/secret.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import type { Baseline } from "../../state/model.ts";
 import { memoryState, type State } from "../../state/open.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
@@ -15,7 +15,7 @@ import { plain, services, world } from "../../test/support/first-boot.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { bootstrap } from "../first-boot/bootstrap.ts";
 import { type ConfigFacts, configReader, type ConfigWorld } from "./config-status.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */
 setDefaultTimeout(120_000);

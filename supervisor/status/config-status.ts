@@ -2,7 +2,7 @@
  * Whether the node is what was last applied: looked at when asked, never acted on. What costs (reading documents,
  * rendering, diffs) is done once per text that is found, for consoles ask every few seconds.
  */
-import type { ConfigReason, ConfigStatusAnswer } from "../../contract/wire.ts";
+import type { ConfigReason, ConfigStatusAnswer } from "../../api/wire.ts";
 import { diffDocuments } from "../../apply/classify.ts";
 import { driftReasons, type FoundNode } from "../../apply/drift.ts";
 import { expectedNode } from "../../apply/expected.ts";
@@ -22,15 +22,15 @@ import {
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import { secretFields } from "../../config/secrets.ts";
-import { last } from "../../kit/last.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { goneAddresses } from "../../provision/addresses.ts";
-import { judgeText } from "../../provision/secrets.ts";
+import { last } from "../../lib/core/last.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { goneAddresses } from "../../provision/machine/addresses.ts";
+import { judgeText } from "../../provision/machine/secrets.ts";
 import type { Baseline, OperationKind } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import { differingFiles, fileReader, ownPaths, type Recorded, readUnits } from "../node/recorded-node.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 export type ConfigStatus = Pick<ConfigStatusAnswer, "state" | "reasons">;
 

@@ -1,5 +1,5 @@
 /** Describes the health of etcd for status and events. Pure. */
-import type { EtcdAnswer } from "../../contract/etcd.ts";
+import type { EtcdAnswer } from "../../api/etcd.ts";
 
 /** The health check that fails when etcd has lost its quorum, which makes the node unhealthy. */
 export const QUORUM_CHECK = "etcd quorum";

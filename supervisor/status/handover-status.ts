@@ -1,5 +1,5 @@
 /** What the node says of the hand-over of its CNI. */
-import type { NodeAnswer } from "../../contract/wire.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
 import { wishOf } from "../../apply/handover/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { State } from "../../state/open.ts";

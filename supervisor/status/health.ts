@@ -1,18 +1,13 @@
 /** What the node's parts say of its health: a check for each of them, and the verdict over all. Pure. */
-import type { NodeAnswer } from "../../contract/wire.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
 import { startAdvice } from "../../raid/start.ts";
 import { describeHold, type OtherBoard, WAYS_ON } from "../node/board-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { countMembers } from "../../raid/report.ts";
 import { QUORUM_CHECK } from "./etcd-health.ts";
+import type { Trouble } from "../node/trouble.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
-
-/** What a watch has found wrong, and not seen mended since. */
-export interface Trouble {
-  readonly name: string;
-  readonly message: string;
-}
 
 export interface Judged {
   readonly problems: readonly string[];

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { K0sStanding } from "../../k0s/standing.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { memoryState } from "../../state/open.ts";
 import type { FakeUnit } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";

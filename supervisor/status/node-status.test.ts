@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 
-import { realRandom } from "../../host/random.ts";
-import { ok } from "../../kit/result.ts";
-import { mintAuthority } from "../../pki/issue.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { ok } from "../../lib/core/result.ts";
+import { mintAuthority } from "../../lib/pki/issue.ts";
 import type { OperationKind } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";

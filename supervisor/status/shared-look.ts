@@ -1,5 +1,5 @@
 /** One look at the machine answers all who ask at about the same time. Nothing is looked at until somebody asks. */
-import type { Clock } from "../../kit/ports.ts";
+import type { Clock } from "../../lib/core/ports.ts";
 
 /** For so long from its beginning a look may answer for the machine, where nothing is known to have happened. */
 export const RECENT_MS = 1_000;

@@ -1,5 +1,5 @@
 /** The releases of a node in words, the same for cctl and the console. */
-import type { ReleaseAnswer, UpgradeAnswer } from "../../contract/upgrade.ts";
+import type { ReleaseAnswer, UpgradeAnswer } from "../../api/upgrade.ts";
 
 /** With the beginning of its digest, which tells two builds of one version apart. */
 export const describeRelease = ({ version, digest }: ReleaseAnswer): string => `${version} (${digest.slice(0, 8)})`;

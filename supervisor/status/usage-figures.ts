@@ -1,6 +1,6 @@
 /** What the files of /proc say of processors, memory and disks. Pure. */
-import type { UsageAnswer } from "../../contract/usage.ts";
-import { parseMemory } from "../../provision/facts.ts";
+import type { UsageAnswer } from "../../api/usage.ts";
+import { parseMemory } from "../../provision/machine/facts.ts";
 
 /** What only grows while the machine runs. */
 export interface Counters {

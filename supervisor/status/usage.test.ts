@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 
-import { realHost } from "../../host/real.ts";
+import { realHost } from "../../lib/host/real.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { machine, paths, statusOf } from "../../test/support/status-of.ts";

@@ -1,7 +1,7 @@
 /** The figures of `top`, from /proc and /sys. No program is started, and nothing is read until somebody asks. */
-import type { UsageAnswer } from "../../contract/usage.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { UsageAnswer } from "../../api/usage.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { readTrimmed } from "../node/machine.ts";
 import { type Counters, parseCounters, parseLoad, parseMemoryUse, sharesBetween } from "./usage-figures.ts";
 

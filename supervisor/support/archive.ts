@@ -1,7 +1,7 @@
 /** One archive of all parts, within a time and a size, whatever is wrong with the node. Everything in it is masked here. */
 import { promisify } from "node:util";
 import { zstdCompress } from "node:zlib";
-import { fitsTar, type Member, packTar } from "../../backup/tar.ts";
+import { fitsTar, type Member, packTar } from "../../lib/archive/tar.ts";
 import type { Mask } from "../logs/mask.ts";
 import { secretMasker } from "../logs/node-secrets.ts";
 import { withDeadline } from "../node/deadline.ts";

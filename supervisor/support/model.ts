@@ -1,6 +1,6 @@
 /** What a support archive is made from, and of. */
-import type { Paths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import type { State } from "../../state/open.ts";
 
 export interface SupportPorts {

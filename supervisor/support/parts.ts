@@ -1,7 +1,7 @@
 /** What a supporter needs of a node: its records, its journal, its files, and what its tools say. */
 import { callK0s } from "../../k0s/call.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "../../k0s/paths.ts";
-import type { ExecResult, Host } from "../../kit/ports.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { keyFolder } from "../../wireguard/render.ts";
 import type { JournalSource } from "../logs/argv.ts";
 import { PAGE_LINES, readPage } from "../logs/journal.ts";

@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { judgeRelease } from "../../backup/judge.ts";
+import { judgeRelease } from "../../lib/archive/judge.ts";
 import { fitBackups } from "../../test/support/fake-backups.ts";
 import { openSample, operatorKey } from "../../test/support/sample-backup.ts";
 import { ASKING, NEW, NEXT_MINOR, OLD, TwoSlots } from "../../test/support/two-slots.ts";

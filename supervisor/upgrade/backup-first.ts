@@ -1,7 +1,7 @@
 /** The backup before a controller tries another minor version of k0s: once that release stays, it is the only way back. */
-import type { TrialBody } from "../../contract/upgrade.ts";
-import { type AppError, appError, fail } from "../../kit/app-error.ts";
-import { err, ok, type Result } from "../../kit/result.ts";
+import type { TrialBody } from "../../api/upgrade.ts";
+import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { Run } from "../../state/runner.ts";
 import { makeBackup, planBackup } from "../backup/make.ts";
 import { ASKED_FOLDER, type BackupOrder } from "../backup/model.ts";

@@ -1,10 +1,10 @@
 /** The old release's share of an upgrade or a rollback: backup, snapshot, record, one boot of the other slot. */
 import { bootState } from "../../boot/run-bootstate.ts";
-import { judgeRelease } from "../../bundle/judge.ts";
-import type { TrialBody } from "../../contract/upgrade.ts";
+import { judgeRelease } from "../../lib/bundle/judge.ts";
+import type { TrialBody } from "../../api/upgrade.ts";
 import { waitForHelm } from "../../k0s/charts/ask.ts";
-import { type AppError, fail, formatError } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { tool } from "../../disks/tool.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import { backUpFirst, checkBackup } from "./backup-first.ts";

@@ -1,8 +1,8 @@
 /** A SQLite datastore, copied while k0s is down, before a k0s of the next minor version opens it. */
 import { K0S_DATA } from "../../k0s/paths.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 
 const DATASTORE = `${K0S_DATA}/db`;

@@ -1,20 +1,20 @@
 /** Fetches a bundle into the inbox: where `URL.pieces` lies beside it, only what the node lacks. */
-import { lengthOf, type Stretch } from "../../bundle/fill.ts";
+import { lengthOf, type Stretch } from "../../lib/bundle/fill.ts";
 import {
   LARGEST_BUNDLE_BYTES,
   MOST_PIECES_BYTES,
   type Piece,
   piecesSchema,
   sizeOfPieces,
-} from "../../bundle/pieces.ts";
-import { readPieces } from "../../bundle/read-pieces.ts";
+} from "../../lib/bundle/pieces.ts";
+import { readPieces } from "../../lib/bundle/read-pieces.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { parseJson } from "../../kit/json.ts";
-import type { HttpRequest } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { shownUrl } from "../../kit/shown-url.ts";
-import { fetchStretch, SILENCE_MS, type Write } from "../../provision/fetch-stretch.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { HttpRequest } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { shownUrl } from "../../lib/core/shown-url.ts";
+import { fetchStretch, SILENCE_MS, type Write } from "../../provision/machine/fetch-stretch.ts";
 import { appendToInbox, emptyInbox, INBOX, prepareInbox } from "./inbox.ts";
 import type { UpgradePorts } from "./model.ts";
 import { readOutbound } from "../../provision/outbound/read.ts";

@@ -7,7 +7,7 @@ import { describe, expect, test } from "bun:test";
 import type { Document } from "../../config/document.ts";
 import { askReadiness } from "../../k0s/membership/ask.ts";
 import k0sStatus from "../../k0s/testdata/status-controller.json";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { beginRun } from "../../state/runner.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";

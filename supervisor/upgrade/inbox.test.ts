@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { cutPieces, listBehind, LONGEST_PIECE_BYTES } from "../../bundle/pieces.ts";
-import type { LargeFiles } from "../../kit/ports.ts";
+import { cutPieces, listBehind, LONGEST_PIECE_BYTES } from "../../lib/bundle/pieces.ts";
+import type { LargeFiles } from "../../lib/core/ports.ts";
 import { bundleOf } from "../../test/support/two-slots-tools.ts";
 import { ASKING, NEW, OLD, TwoSlots } from "../../test/support/two-slots.ts";
 import { INBOX } from "./inbox.ts";

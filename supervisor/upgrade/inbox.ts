@@ -1,16 +1,22 @@
 /** The one bundle that is on its way to this node. Nothing in it is believed before staging has checked it. */
-import { lengthOf, planFill, type Source, type Stretch } from "../../bundle/fill.ts";
-import type { BundleInfo } from "../../bundle/parse.ts";
-import { cutPieces, LARGEST_BUNDLE_BYTES, LONGEST_PIECE_BYTES, type Piece, sizeOfPieces } from "../../bundle/pieces.ts";
-import { checkBundle } from "../../bundle/rauc.ts";
-import { readListedPieces, readPieces } from "../../bundle/read-pieces.ts";
+import { lengthOf, planFill, type Source, type Stretch } from "../../lib/bundle/fill.ts";
+import type { BundleInfo } from "../../lib/bundle/parse.ts";
+import {
+  cutPieces,
+  LARGEST_BUNDLE_BYTES,
+  LONGEST_PIECE_BYTES,
+  type Piece,
+  sizeOfPieces,
+} from "../../lib/bundle/pieces.ts";
+import { checkBundle } from "../../lib/bundle/rauc.ts";
+import { readListedPieces, readPieces } from "../../lib/bundle/read-pieces.ts";
 import { argumentValue, parseCmdline } from "../../config/cmdline.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { withMount } from "../../disks/with-mount.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { UPGRADE_FOLDER } from "../../kit/paths.ts";
-import type { FileStat, LargeFiles } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { UPGRADE_FOLDER } from "../../lib/core/paths.ts";
+import type { FileStat, LargeFiles } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import type { UpgradePorts } from "./model.ts";
 import { findSlots, type SlotDevices } from "./slots.ts";
 

@@ -1,17 +1,18 @@
 /** Looks at the node for the gates of a trial: once before, and again and again afterwards. */
 import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
-import { API_PORT } from "../../contract/wire.ts";
+import { API_PORT } from "../../api/wire.ts";
 import { readMounts } from "../../disks/read-inventory.ts";
 import { askPods, askReadiness } from "../../k0s/membership/ask.ts";
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import { whatIsMissing } from "../../k0s/service/control.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Clock } from "../../kit/ports.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import { goneAddresses } from "../../provision/addresses.ts";
-import { defaultRoute, globalAddresses, isNic, type Link } from "../../provision/facts.ts";
-import { readNameservers, readNetwork } from "../../provision/gather.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Clock } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { goneAddresses } from "../../provision/machine/addresses.ts";
+import { defaultRoute, globalAddresses, isNic, type Link } from "../../provision/machine/facts.ts";
+import { readNameservers } from "../../provision/first-boot/gather.ts";
+import { readNetwork } from "../../provision/network/read.ts";
 import { carriedArguments } from "../../provision/install/plan.ts";
 import { kubeletOf } from "../node/first-start.ts";
 import { readMachine } from "../node/machine.ts";

@@ -1,10 +1,10 @@
 /** What may be asked of a node's upgrades: by the API, and by the timer of `upgrades.automatic`. */
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import type { BootFacts, Paths } from "../../kit/paths.ts";
-import type { Piece } from "../../bundle/pieces.ts";
-import type { Range, StageBody, TrialBody, UpgradeAnswer, UpgradeBegun } from "../../contract/upgrade.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
+import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { Piece } from "../../lib/bundle/pieces.ts";
+import type { Range, StageBody, TrialBody, UpgradeAnswer, UpgradeBegun } from "../../api/upgrade.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { Requester } from "../../state/model.ts";
 import type { BackupPorts } from "../backup/model.ts";
 

@@ -1,7 +1,7 @@
 /** What starting another release does to a node, in the words that its operator is shown beforehand. */
-import { type Installed, k0sStep } from "../../bundle/model.ts";
+import { type Installed, k0sStep } from "../../lib/bundle/model.ts";
 import type { Document } from "../../config/document.ts";
-import type { ReleaseAnswer, UpgradePlan } from "../../contract/upgrade.ts";
+import type { ReleaseAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import { ASKED_FOLDER } from "../backup/model.ts";
 import type { Trial } from "./records.ts";
 

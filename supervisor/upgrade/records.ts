@@ -3,8 +3,8 @@
  * added, and an older release keeps those that it does not know.
  */
 import type { Slot } from "../../boot/bootenv.ts";
-import type { Installed } from "../../bundle/model.ts";
-import type { BootFacts } from "../../kit/paths.ts";
+import type { Installed } from "../../lib/bundle/model.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
 import type { State } from "../../state/open.ts";
 import type { Outlook } from "./judge.ts";
 

@@ -1,6 +1,6 @@
 /** What a node says of its releases. */
 import { otherSlot } from "../../boot/bootenv.ts";
-import type { UpgradeAnswer } from "../../contract/upgrade.ts";
+import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import type { State } from "../../state/open.ts";
 import { answerOf } from "./plan.ts";
 import { readReleases, readTrial, type Side, type Snapshot } from "./records.ts";

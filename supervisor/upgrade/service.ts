@@ -1,6 +1,6 @@
 /** A node's upgrades behind one door. */
-import { fail } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { beginTrial } from "./begin-trial.ts";
 import { appendToInbox, INBOX, prepareInbox, rememberingVerdict, sizeOfInbox } from "./inbox.ts";
 import type { Refusal, UpgradePorts, UpgradeService } from "./model.ts";

@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { cutPieces } from "../../bundle/pieces.ts";
+import { cutPieces } from "../../lib/bundle/pieces.ts";
 import { beginRun } from "../../state/runner.ts";
 import { bundleOf, SLOT_BYTES } from "../../test/support/two-slots-tools.ts";
 import { ASKING, NEW, NEXT_MINOR, OLD, releaseOf, TwoSlots } from "../../test/support/two-slots.ts";

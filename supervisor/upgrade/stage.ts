@@ -2,14 +2,14 @@
  * Staging: a bundle is checked whole, and only then written to the slot that the node does not keep to. RAUC marks that slot
  * bad before its first byte, and it is recorded as staged after its last: a cut in between leaves a slot that nothing starts.
  */
-import { judgeRelease } from "../../bundle/judge.ts";
-import type { Release } from "../../bundle/model.ts";
-import { installBundle, readRootBack } from "../../bundle/rauc.ts";
+import { judgeRelease } from "../../lib/bundle/judge.ts";
+import type { Release } from "../../lib/bundle/model.ts";
+import { installBundle, readRootBack } from "../../lib/bundle/rauc.ts";
 import type { Slot } from "../../boot/bootenv.ts";
-import type { StageBody, UpgradePlan } from "../../contract/upgrade.ts";
+import type { StageBody, UpgradePlan } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { type AppError, fail, formatError } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import { documentRefusals } from "./document-lint.ts";
 import { download } from "./download.ts";

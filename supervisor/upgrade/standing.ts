@@ -1,10 +1,10 @@
 /** Where a node stands when it is asked to stage or start a release, and whether it may now. */
 import { otherSlot, type Slot } from "../../boot/bootenv.ts";
-import { type Installed, k0sStep } from "../../bundle/model.ts";
+import { type Installed, k0sStep } from "../../lib/bundle/model.ts";
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import { err, ok, type Result } from "../../kit/result.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import { type Baseline, inTheWay, type Operation } from "../../state/model.ts";
 import type { NodePorts, Refusal, UpgradePorts } from "./model.ts";
 import { readReleases, readTrial, type Releases, type Side, writeReleases } from "./records.ts";

@@ -1,6 +1,6 @@
 /** The end of a trial whose slot is marked good. */
 import { lt } from "semver";
-import { type AppError, appError } from "../../kit/app-error.ts";
+import { type AppError, appError } from "../../lib/core/app-error.ts";
 import type { Outcome } from "../../state/operations.ts";
 import { cutOff, type Run, takeOver } from "../../state/runner.ts";
 import { dropColdCopy } from "./cold-copy.ts";

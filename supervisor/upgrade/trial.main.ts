@@ -1,16 +1,16 @@
 /** `corium trial`: the one boot of a release on trial. When this program fails, its unit restarts the machine. */
 import { parseDocument } from "../../config/load.ts";
-import { realNotify } from "../../host/notify.ts";
-import { realHost } from "../../host/real.ts";
+import { realNotify } from "../../lib/host/notify.ts";
+import { realHost } from "../../lib/host/real.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
-import { formatError } from "../../kit/app-error.ts";
-import type { Command } from "../../kit/command.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { version } from "../../kit/version.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { version } from "../../lib/core/version.ts";
 import { KEPT_ETC } from "../../provision/parts/table.ts";
 import { openState } from "../../state/open.ts";
 import { readBootFacts } from "../node/machine.ts";
-import { aborted } from "../watches/aborted.ts";
+import { aborted } from "../node/aborted.ts";
 import { trialFlag } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
 import { carryOutTrial } from "./trial.ts";

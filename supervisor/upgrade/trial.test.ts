@@ -1,6 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { newBootEnv } from "../../boot/bootenv.ts";
-import type { Release } from "../../bundle/model.ts";
+import type { Release } from "../../lib/bundle/model.ts";
 import { INSTALLATION } from "../../test/support/fake-mirror.ts";
 import type { Health } from "../../test/support/two-slots-node.ts";
 import { DATASTORE, NEW, NEXT_MINOR, OLD, releaseOf, TwoSlots } from "../../test/support/two-slots.ts";

@@ -4,8 +4,8 @@
  */
 import { renderOnTrial } from "../../apply/rerender/rerender.ts";
 import { bootState } from "../../boot/run-bootstate.ts";
-import { type AppError, formatError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { tool } from "../../disks/tool.ts";
 import { type Run, takeOver } from "../../state/runner.ts";
 import { makeColdCopy } from "./cold-copy.ts";

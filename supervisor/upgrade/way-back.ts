@@ -2,8 +2,8 @@
 import { bootState } from "../../boot/run-bootstate.ts";
 import { unitOf } from "../../k0s/argv.ts";
 import { isUp, service } from "../../k0s/service/control.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { ok, type Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { cutOff, takeOver } from "../../state/runner.ts";
 import { returnToColdCopy, SET_ASIDE } from "./cold-copy.ts";
 import type { NodePorts } from "./model.ts";

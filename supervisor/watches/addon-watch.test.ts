@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { ADMIN_KUBECONFIG } from "../../k0s/paths.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";

@@ -7,7 +7,7 @@ import { freeHeldUp, letGo } from "../../k0s/charts/mend.ts";
 import { type ChartState, isStuckLeaving } from "../../k0s/charts/parse.ts";
 import { isHeldUp } from "../../k0s/charts/pending.ts";
 import { type AddonReport, reportAddons } from "../../k0s/charts/report.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface AddonWatch extends WatchPorts<"operations"> {
   /** In service, and with a control plane to ask. */

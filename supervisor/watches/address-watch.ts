@@ -1,7 +1,7 @@
 /** Says when an address goes that this node was bootstrapped with, and when it is back. Reads of /proc, no program. */
 import { isHeldHere } from "../../k0s/vip/ask.ts";
-import type { RecordedAddresses } from "../../kit/addresses.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface AddressWatch extends WatchPorts {
   /** None before the node is in service. */

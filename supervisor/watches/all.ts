@@ -1,7 +1,7 @@
 /** The table of the daemon's watches: what each one is given, the file it remembers in, and where it runs. */
 import { mayBeSeveral } from "../../apply/cluster-content.ts";
 import { SYSTEM_ARRAY } from "../../boot/mirror/report.ts";
-import type { Paths } from "../../kit/paths.ts";
+import type { Paths } from "../../lib/core/paths.ts";
 import { readCertificateEnds } from "../node/certificates.ts";
 import { kubeletOf } from "../node/first-start.ts";
 import { documentReader } from "../node/known-document.ts";
@@ -26,11 +26,11 @@ import { moveWatcher } from "./move-watch.ts";
 import { overlayWatcher } from "./overlay-watch.ts";
 import { peersWatcher } from "./peers-watch.ts";
 import { pruneWatcher } from "./prune-watch.ts";
-import { restoreWatcher } from "./restore-watch.ts";
-import { standDownWatcher } from "./stand-down-watch.ts";
-import { turnWatcher } from "./turn-watch.ts";
+import { restoreWatcher } from "../restore/workload-watch.ts";
+import { standDownWatcher } from "../restore/fence-watch.ts";
+import { turnWatcher } from "../upgrade/auto/grant-watch.ts";
 import { vipWatcher } from "./vip-watch.ts";
-import { tell } from "./watch.ts";
+import { tell } from "../node/watch-loop.ts";
 
 type Daemon = HandoverWatch &
   DiskAdding &

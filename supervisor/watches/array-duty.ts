@@ -1,8 +1,8 @@
 /** What the daemon does for the arrays beside answering: watches them, and goes on with a replacement or an addition that was cut off. */
 import type { Refused } from "../../apply/service/model.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
-import type { ReplacePlan, ReplaceRequest } from "../../provision/replace-plan.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { ReplacePlan, ReplaceRequest } from "../../provision/storage/replace-plan.ts";
 import { restoreRefusal } from "../../raid/force-start.ts";
 import type { Requester } from "../../state/model.ts";
 import type { Begun } from "../../state/runner.ts";

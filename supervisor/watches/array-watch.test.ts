@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import type { OwnedStorage } from "../../kit/disk.ts";
+import type { OwnedStorage } from "../../lib/core/disk.ts";
 import { memoryState } from "../../state/open.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { glance } from "../../raid/tend.ts";
 import type { Memory } from "../../raid/watch.ts";
 import { arrayWatcher, tendArrays } from "./array-watch.ts";
-import { remembered } from "./watch.ts";
+import { remembered } from "../node/watch-loop.ts";
 
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
 const owned: OwnedStorage = {

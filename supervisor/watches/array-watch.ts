@@ -2,19 +2,19 @@
  * Watches the arrays of this node as long as the daemon runs. Two files of the kernel are read every few seconds; only
  * when they differ is anything else looked at, and now and then without a reason (docs/adr/0303-array-watch.md).
  */
-import type { DiskIdentity, OwnedStorage } from "../../kit/disk.ts";
-import { sameDisk } from "../../kit/disk.ts";
-import { formatError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
+import type { DiskIdentity, OwnedStorage } from "../../lib/core/disk.ts";
+import { sameDisk } from "../../lib/core/disk.ts";
+import { formatError } from "../../lib/core/app-error.ts";
 import type { WantedArray } from "../../raid/report.ts";
 import { startAdvice } from "../../raid/start.ts";
 import type { ArrayAction, Memory } from "../../raid/watch.ts";
 import { decide } from "../../raid/watch.ts";
 import { carryOut, glance, look } from "../../raid/tend.ts";
-import { ARRAYS_UNIT, withAwaitedStart } from "../node/array-stopped.ts";
+import { withAwaitedStart } from "../node/array-stopped.ts";
 import type { ReadIdentities } from "../node/disk-identities.ts";
 import { storageInUse } from "../node/storage-in-use.ts";
-import { type Remembered, remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { type Remembered, remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { isStarted, wantedArray } from "../node/array-stopped.ts";
 
 export interface ArrayWatch extends WatchPorts<"owned" | "meta" | "operations" | "replacements"> {
   readonly identities: ReadIdentities;
@@ -22,8 +22,6 @@ export interface ArrayWatch extends WatchPorts<"owned" | "meta" | "operations" |
 
 const POLL_MS = 3_000;
 const SAFETY_MS = 60_000;
-/** For so long after a boot an array that is not there yet may still be waited for (corium-arrays.service). */
-const BOOT_MS = 150_000;
 
 export function arrayWatcher(watch: ArrayWatch): Watcher {
   const { host } = watch;
@@ -72,8 +70,6 @@ export async function tendArrays(
   for (const action of decided.actions) await act(watch, action);
 }
 
-export const wantedArray = ({ name, uuid, disks }: OwnedStorage): WantedArray => ({ name, uuid, disks });
-
 async function act(watch: ArrayWatch, action: ArrayAction): Promise<void> {
   const done = await carryOut(watch.host, action);
   if (done.ok) return;
@@ -97,10 +93,3 @@ const isBusy = (state: ArrayWatch["state"]): boolean => {
   const kind = state.operations.running()?.kind;
   return kind === "bootstrap" || kind === "install";
 };
-
-/** The boot has started the arrays that it could. */
-export async function isStarted(host: Host): Promise<boolean> {
-  const unit = await host.systemd.status(ARRAYS_UNIT);
-  if (host.clock.monotonicMs() > BOOT_MS) return !unit.ok || unit.value.activeState !== "activating";
-  return unit.ok && (unit.value.activeState === "active" || unit.value.activeState === "failed");
-}

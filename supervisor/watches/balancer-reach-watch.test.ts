@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { stringify } from "yaml";
 import captured from "../../k0s/testdata/worker-config.json";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";

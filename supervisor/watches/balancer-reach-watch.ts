@@ -6,9 +6,9 @@
 import { probeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/ask-balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import { service } from "../../k0s/service/control.ts";
-import { isAnswering } from "../../provision/probe-network.ts";
-import type { Trouble } from "../status/health.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { isAnswering } from "../../provision/first-boot/probe-network.ts";
+import type { Trouble } from "../node/trouble.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface BalancerReachWatch extends WatchPorts<"baseline" | "operations"> {
   /** Absent while it has no kubelet in service. */

@@ -4,8 +4,8 @@
  */
 import { lacksBalancer } from "../../k0s/ask-balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
-import type { Trouble } from "../status/health.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import type { Trouble } from "../node/trouble.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface BalancerWatch extends WatchPorts<"baseline"> {
   /** Absent while it has no kubelet in service. */

@@ -1,7 +1,7 @@
 /** Says 60, 30 and 7 days before a certificate ends, and when it has, once each. */
 import type { NewEvent } from "../../state/model.ts";
 import { type CertificateEnd, DAY_MS, tellEnds } from "../node/certificates.ts";
-import { tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface CertificateWatch extends Omit<WatchPorts<"meta">, "memoryPath"> {
   readonly read: () => Promise<readonly CertificateEnd[]>;

@@ -12,7 +12,7 @@ import {
   planHandover,
 } from "../../apply/handover/look.ts";
 import { publishHandover } from "../../k0s/cluster/handover-record.ts";
-import { type Watcher, watcher } from "./watch.ts";
+import { type Watcher, watcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;
 

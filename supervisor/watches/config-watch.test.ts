@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import type { ConfigReason } from "../../contract/wire.ts";
+import type { ConfigReason } from "../../api/wire.ts";
 import { parseDocument } from "../../config/load.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import type { EventRecord } from "../../state/model.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";

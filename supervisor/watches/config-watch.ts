@@ -2,14 +2,14 @@
  * Says when the node is no longer what was applied, and when it is again: soon after a file of it was touched, and at
  * the end of operations. Looks and tells, and never acts.
  */
-import type { ConfigReason } from "../../contract/wire.ts";
+import type { ConfigReason } from "../../api/wire.ts";
 import { watchedSecrets } from "../../apply/pending.ts";
 import type { Document } from "../../config/document.ts";
 import { secretFields } from "../../config/secrets.ts";
-import type { Paths } from "../../kit/paths.ts";
-import type { WatchPaths } from "../../kit/ports.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { WatchPaths } from "../../lib/core/ports.ts";
 import { type ConfigStatus, WRITING } from "../status/config-status.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface ConfigWatch extends WatchPorts<"baseline" | "operations"> {
   readonly paths: Pick<Paths, "config" | "marker">;

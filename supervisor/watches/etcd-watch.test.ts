@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { metricsOf } from "../../api/metrics.ts";
+import { metricsOf } from "../server/metrics.ts";
 import { readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { beginRun } from "../../state/runner.ts";
 import { createAuthority, issue } from "../../test/qemu/k0s-sim/certificates.ts";

@@ -2,11 +2,11 @@
  * Watches the members of etcd from a controller. The result is only reported: upgrades, applies and replacements make their own
  * checks, and must go on while a controller restarts.
  */
-import type { EtcdAnswer } from "../../contract/etcd.ts";
+import type { EtcdAnswer } from "../../api/etcd.ts";
 import { type PeerProbe, probePeers, readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { describeLostMember, describeQuorum, QUORUM_CHECK } from "../status/etcd-health.ts";
-import type { Trouble } from "../status/health.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import type { Trouble } from "../node/trouble.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface EtcdWatch extends WatchPorts<"operations"> {
   /** Returns whether this is a controller in service that keeps its cluster in etcd. */

@@ -5,14 +5,14 @@
 import { readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
 import { peerAddressOf } from "../../k0s/cluster/members.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { Secret } from "../../kit/secret.ts";
-import { isSameAddress } from "../../provision/addresses.ts";
-import { doorOf } from "../../provision/restore/former.ts";
-import type { Swap } from "../../provision/restore/swap.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { doorOf } from "../restore/datastore/former.ts";
+import type { Swap } from "../restore/datastore/swap.ts";
 import { readRestored, recordRestored, type Restored } from "../../state/restored.ts";
 import { readStoodDown } from "../restore/stand-down.ts";
-import type { Trouble } from "../status/health.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import type { Trouble } from "../node/trouble.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 type Former = Restored["former"];
 

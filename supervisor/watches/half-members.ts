@@ -4,10 +4,10 @@
  */
 import { freeUnfinished, readUnfinished } from "../../k0s/cluster/ask.ts";
 import { readLocalMembers } from "../../k0s/cluster/etcd-peers.ts";
-import { type AppError, fail } from "../../kit/app-error.ts";
-import type { Result } from "../../kit/result.ts";
-import type { Trouble } from "../status/health.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { Trouble } from "../node/trouble.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface HalfMemberWatch extends WatchPorts {
   /** A controller in service that keeps its cluster in etcd. */

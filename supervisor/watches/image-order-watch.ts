@@ -1,7 +1,7 @@
 /** Orders the image bundles of an earlier release where k0s's disk was not mounted yet when the daemon started. */
-import { formatError } from "../../kit/app-error.ts";
+import { formatError } from "../../lib/core/app-error.ts";
 import { repairOrder } from "../../provision/images/order.ts";
-import { type Watcher, type WatchPorts, watcher } from "./watch.ts";
+import { type Watcher, type WatchPorts, watcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 300_000;
 

@@ -8,8 +8,8 @@ import { tellRefusal } from "../../k0s/manifests/refusals.ts";
 import { isDue, nextOf, noteRefusal, type RefusedStack } from "../../k0s/manifests/standing.ts";
 import { findObjects } from "../../k0s/objects/ask.ts";
 import { copyOf, kindsNotFound } from "../../k0s/objects/wanted.ts";
-import type { Trouble } from "../status/health.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import type { Trouble } from "../node/trouble.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface ManifestWatch extends WatchPorts<"operations"> {
   readonly stateDir: string;

@@ -1,13 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { stringify } from "yaml";
 import { askMembership, askReadiness } from "../../k0s/membership/ask.ts";
-import { appError } from "../../kit/app-error.ts";
-import type { HttpRequest } from "../../kit/ports.ts";
-import { err, ok } from "../../kit/result.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import type { HttpRequest } from "../../lib/core/ports.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type Seen, seenOf } from "../node/first-start.ts";
-import { membershipWatcher, tellLost } from "./membership-watch.ts";
+import { membershipWatcher } from "./membership-watch.ts";
+import { tellLost } from "../status/membership-status.ts";
 
 const PEM = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem";
 const part = (label: string): string => `-----BEGIN ${label}-----\n${label}\n-----END ${label}-----`;

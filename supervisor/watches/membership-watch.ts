@@ -5,19 +5,12 @@
 import { askMembership } from "../../k0s/membership/ask.ts";
 import type { Membership } from "../../k0s/membership/parse.ts";
 import { type kubeletOf, noteSeen, readReadiness, seenOf } from "../node/first-start.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type Lost, SAID } from "../status/membership-status.ts";
 
 export interface MembershipWatch extends WatchPorts<"meta" | "bootId"> {
   /** As Kubernetes calls it; absent while it has no kubelet in service. */
   readonly node: () => ReturnType<typeof kubeletOf>;
-}
-
-/** What two looks agree on; empty while nothing is wrong. */
-export interface Lost {
-  readonly is?: Exclude<Membership, "known">;
-  readonly sinceMs?: number;
-  /** The way back. */
-  readonly cure?: string;
 }
 
 export interface MembershipWatcher extends Watcher {
@@ -25,12 +18,6 @@ export interface MembershipWatcher extends Watcher {
 }
 
 const POLL_MS = 60_000;
-
-const SAID: Readonly<Record<Exclude<Membership, "known">, string>> = {
-  deleted: "the cluster does not know this node any more: its Node object was deleted",
-  refused: "the cluster refuses this node: the kubelet's certificate has ended, or counts no more",
-  foreign: "who answers as the API server can't prove to be of the cluster that this node joined",
-};
 
 /** k0s takes no new token while it has the kubelet's kubeconfig. */
 const JOIN_ANEW =
@@ -40,10 +27,6 @@ function cureOf(is: Exclude<Membership, "known">, unit: string): string {
   if (is === "deleted") return `the kubelet registers when it starts: \`cctl restart NODE ${unit}\``;
   return is === "refused" ? JOIN_ANEW : `look where its address leads; if the cluster was made anew, ${JOIN_ANEW}`;
 }
-
-/** Also for a status: with the way back. */
-export const tellLost = ({ is, sinceMs, cure }: Lost): string | undefined =>
-  is === undefined ? undefined : `${SAID[is]} (since ${new Date(sinceMs ?? 0).toISOString()}); ${cure ?? ""}`;
 
 export function membershipWatcher(watch: MembershipWatch): MembershipWatcher {
   const { host, state } = watch;

@@ -3,7 +3,7 @@ import { decodeBootEnv, encodeBootEnv, FIRST_GENERATION, newBootEnv } from "../.
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { bootState } from "../../boot/run-bootstate.ts";
 import { partUuidsOf, twinOf } from "../../boot/uuids.ts";
-import type { BootFacts } from "../../kit/paths.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import type { FakeDisk, FakeMirror } from "../../test/support/fake-mirror.ts";
 import { fakeMirror, INSTALLATION } from "../../test/support/fake-mirror.ts";

@@ -9,12 +9,12 @@ import { copyLoader } from "../../boot/mirror/loader.ts";
 import type { Mirror, MirrorArray, MirrorDisk } from "../../boot/mirror/model.ts";
 import { espOf, isWhole } from "../../boot/mirror/parse.ts";
 import { rejoin } from "../../boot/mirror/rejoin.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import { fail, formatError } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { ok } from "../../kit/result.ts";
-import { type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail, formatError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
+import { type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface MirrorWatch {
   readonly host: Pick<Host, "exec" | "files" | "clock">;

@@ -1,6 +1,6 @@
 /** Tells etcd of a move whose operation could not, or was cut off before it had. */
 import { tellEtcd } from "../../apply/move/arrive.ts";
-import { tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;
 

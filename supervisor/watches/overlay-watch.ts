@@ -5,7 +5,7 @@
 import type { OverlayMemory, WatchedOverlay } from "../../wireguard/watch.ts";
 import { decide, withAnswer } from "../../wireguard/watch.ts";
 import { ask, readInterfaces, refreshEndpoints } from "../../wireguard/ask-peers.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 import type { State } from "../../state/open.ts";
 
 export interface OverlayWatch extends WatchPorts {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { servePeerPort } from "../../test/support/fake-peer-port.ts";
 import { peersPath } from "../restore/stand-down.ts";

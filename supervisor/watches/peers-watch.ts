@@ -4,11 +4,11 @@ import type { Document } from "../../config/document.ts";
 import { readMembers } from "../../k0s/cluster/ask.ts";
 import { readLocalMembers } from "../../k0s/cluster/etcd-peers.ts";
 import { type Member, peerAddressOf } from "../../k0s/cluster/members.ts";
-import { formatError } from "../../kit/app-error.ts";
-import { virtualAddressOf } from "../../provision/addresses.ts";
-import type { Swap } from "../../provision/restore/swap.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import { virtualAddressOf } from "../../provision/machine/addresses.ts";
+import type { Swap } from "../restore/datastore/swap.ts";
 import { peersPath } from "../restore/stand-down.ts";
-import { type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import { type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 const POLL_MS = 120_000;
 /** Until etcd has answered once. */

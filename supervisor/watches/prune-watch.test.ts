@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { recordPath } from "../../apply/undo/model.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { memoryState } from "../../state/open.ts";
 import { BOUNDS } from "../../state/prune.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";

@@ -1,7 +1,7 @@
 /** Keeps events, audit and operations within their bounds (state/prune.ts). */
 import { readRecords } from "../../apply/undo/undo.ts";
-import type { Paths } from "../../kit/paths.ts";
-import { type Watcher, type WatchPorts, watcher } from "./watch.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import { type Watcher, type WatchPorts, watcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 3_600_000;
 /** While more is to go. */

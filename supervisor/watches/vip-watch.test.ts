@@ -4,7 +4,8 @@ import { memoryState } from "../../state/open.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
-import { readHa, vipWatcher } from "./vip-watch.ts";
+import { vipWatcher } from "./vip-watch.ts";
+import { readHa } from "../status/vip-status.ts";
 
 const vip = "10.0.0.50";
 const other = "52:54:00:00:00:02";

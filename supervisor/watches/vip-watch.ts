@@ -2,15 +2,14 @@
  * Watches the virtual address as long as the daemon runs: whether it comes or goes here is two reads every three seconds;
  * who else answers for it, the link is asked once a minute, and soon after a change (docs/adr/0307-virtual-address.md).
  */
-import type { NodeAnswer } from "../../contract/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { announce, isHeldHere, whoAnswers } from "../../k0s/vip/ask.ts";
 import type { VipDecision, VipMemory } from "../../k0s/vip/watch.ts";
 import { askAgainMs, noteAnswers, noteHolding } from "../../k0s/vip/watch.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ownAddressOn, virtualAddressOf, vrrpLink } from "../../provision/addresses.ts";
-import { readNetwork } from "../../provision/gather.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "./watch.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ownAddressOn, virtualAddressOf, vrrpLink } from "../../provision/machine/addresses.ts";
+import { readNetwork } from "../../provision/network/read.ts";
+import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface VipWatch extends WatchPorts {
   /** The document, once the node is in service: until then it cannot hold the address, and others may. */
@@ -56,25 +55,6 @@ export function vipWatcher(watch: VipWatch): VipWatcher {
   return {
     memory: () => memory.value,
     ...watcher(watch, { look, memory, pollMs: POLL_MS, failure: "the virtual address could not be watched" }),
-  };
-}
-
-/** `NodeAnswer.ha`: whether it is here is looked at now, who else has it was asked at most a minute ago. */
-export async function readHa(
-  host: Host,
-  document: Document | undefined,
-  { isHeld, others, told }: VipMemory,
-): Promise<NodeAnswer["ha"]> {
-  const vip = virtualAddressOf(document?.ha);
-  if (vip === undefined) return undefined;
-  const holder = await isHeldHere(host, vip);
-  // The address may just have come or gone: what is remembered is of the time before.
-  const isOfNow = holder !== undefined && holder === isHeld;
-  return {
-    vip,
-    ...(holder === undefined ? {} : { holder }),
-    ...(isOfNow && others !== undefined ? { others } : {}),
-    ...(isOfNow && told !== undefined ? { state: told } : {}),
   };
 }
 

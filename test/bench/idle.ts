@@ -1,9 +1,9 @@
 /** Measures the CPU time and memory of Corium on nodes that are in service and left alone. */
-import { foundCluster, IN_SERVICE_MS, type Member } from "../container/harness/cluster.ts";
-import type { Lab } from "../container/harness/lab.ts";
-import type { ContainerNode } from "../container/harness/node.ts";
+import { foundCluster, IN_SERVICE_MS, type Member } from "../../sandbox/container/cluster.ts";
+import type { Lab } from "../../sandbox/container/lab.ts";
+import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { serveCharts } from "../qemu/harness/chart-repository.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type Bench, median, verdict } from "./model.ts";
 import { withRealK0s } from "./real-k0s.ts";
 import { type ProcessUsage, readEndedUnitsCpuMs, readProcesses } from "./usage.ts";

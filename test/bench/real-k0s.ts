@@ -1,5 +1,5 @@
-import { chooseTestK0s } from "../container/harness/k0s.ts";
-import { type Lab, openLab } from "../container/harness/lab.ts";
+import { chooseTestK0s } from "../../sandbox/container/k0s.ts";
+import { type Lab, openLab } from "../../sandbox/container/lab.ts";
 
 /** Runs a benchmark on container nodes. Figures from the simulator would say nothing about a real node. */
 export async function withRealK0s(measure: (lab: Lab) => Promise<readonly string[]>): Promise<readonly string[]> {

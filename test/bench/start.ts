@@ -2,11 +2,11 @@
 import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readNodeReport } from "../../k0s/membership/parse.ts";
-import { IN_SERVICE_MS } from "../container/harness/cluster.ts";
-import type { Lab } from "../container/harness/lab.ts";
-import type { ContainerNode } from "../container/harness/node.ts";
-import { readIfPresent } from "../container/harness/process.ts";
-import { until } from "../support/until.ts";
+import { IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
+import type { Lab } from "../../sandbox/container/lab.ts";
+import type { ContainerNode } from "../../sandbox/container/node.ts";
+import { readIfPresent } from "../../sandbox/container/process.ts";
+import { until } from "../../sandbox/until.ts";
 import { type Bench, median, verdict } from "./model.ts";
 import { withRealK0s } from "./real-k0s.ts";
 

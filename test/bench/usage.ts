@@ -1,7 +1,7 @@
 /** Reads from the host's /proc what the processes of Corium's units use on a container node. */
 import { readdirSync } from "node:fs";
-import type { ContainerNode } from "../container/harness/node.ts";
-import { readIfPresent } from "../container/harness/process.ts";
+import type { ContainerNode } from "../../sandbox/container/node.ts";
+import { readIfPresent } from "../../sandbox/container/process.ts";
 
 const TICK_MS = 10;
 

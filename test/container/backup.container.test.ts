@@ -1,10 +1,10 @@
 // budget: 900 s
 /** The backup's units on a real systemd, with each datastore: what k0s archives is restored, and no plaintext stays behind. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { until } from "../support/until.ts";
-import { foundCluster, IN_SERVICE_MS } from "./harness/cluster.ts";
-import { openLab } from "./harness/lab.ts";
-import type { ContainerNode } from "./harness/node.ts";
+import { until } from "../../sandbox/until.ts";
+import { foundCluster, IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
+import { openLab } from "../../sandbox/container/lab.ts";
+import type { ContainerNode } from "../../sandbox/container/node.ts";
 
 setDefaultTimeout(IN_SERVICE_MS);
 

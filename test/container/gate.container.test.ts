@@ -7,10 +7,10 @@ import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import type { Cluster } from "../../supervisor/upgrade/judge.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
-import { foundCluster, IN_SERVICE_MS } from "./harness/cluster.ts";
-import { openLab } from "./harness/lab.ts";
-import type { ContainerNode } from "./harness/node.ts";
+import { until } from "../../sandbox/until.ts";
+import { foundCluster, IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
+import { openLab } from "../../sandbox/container/lab.ts";
+import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { fetchPage, REAL_PODS, webServer, WORKLOAD_IMAGE } from "./harness/workload.ts";
 
 setDefaultTimeout(IN_SERVICE_MS);

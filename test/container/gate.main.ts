@@ -5,10 +5,10 @@
  *   check SETTLE_SECONDS STEADY_SECONDS       after it: prints the gate's outcome for each format of that record
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import { realHost } from "../../host/real.ts";
-import { type AppError, formatError } from "../../kit/app-error.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import type { Result } from "../../kit/result.ts";
+import { realHost } from "../../lib/host/real.ts";
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { openState } from "../../state/open.ts";
 import { beginRun } from "../../state/runner.ts";
 import { documentReader } from "../../supervisor/node/known-document.ts";

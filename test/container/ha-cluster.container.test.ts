@@ -8,7 +8,7 @@ import { type Fleet, openFleet } from "./ha-cluster/fleet.ts";
 import * as founding from "./ha-cluster/founding.ts";
 import * as membership from "./ha-cluster/membership.ts";
 import * as virtualIp from "./ha-cluster/virtual-ip.ts";
-import { IN_SERVICE_MS } from "./harness/cluster.ts";
+import { IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
 
 const fleet = await openFleet();
 afterAll(() => fleet.close(), IN_SERVICE_MS);

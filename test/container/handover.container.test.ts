@@ -3,17 +3,17 @@
 import { afterAll, expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { NodeAnswer } from "../../contract/wire.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
 import type { Operation } from "../../state/model.ts";
 import { serveCharts } from "../qemu/harness/chart-repository.ts";
 import { HANDED_OVER_FOLDER, HANDOVER_BLOCKS, helloAddonFrom, STACK_FOLDER } from "../qemu/harness/documents.ts";
 import { setFault } from "../qemu/harness/inside.ts";
 import { sequence } from "../support/sequence.ts";
-import { until } from "../support/until.ts";
-import { documentOf, IN_SERVICE_MS } from "./harness/cluster.ts";
+import { until } from "../../sandbox/until.ts";
+import { documentOf, IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
 import { eventually } from "./harness/eventually.ts";
 import { installArgoCd, installCni, readCniObject, setApplication, takeOverCniObject } from "./harness/gitops.ts";
-import { openLab } from "./harness/lab.ts";
+import { openLab } from "../../sandbox/container/lab.ts";
 
 type Handover = NonNullable<NodeAnswer["handover"]>;
 

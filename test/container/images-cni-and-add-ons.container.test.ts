@@ -2,13 +2,13 @@
 /** What an HA cluster keeps over a reboot, a join and a failed add-on. Each test continues from the previous one. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { serveCharts } from "../qemu/harness/chart-repository.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
-import { documentOf, IN_SERVICE_MS, joinTokenArguments, type Member } from "./harness/cluster.ts";
-import { openLab } from "./harness/lab.ts";
-import type { ContainerNode } from "./harness/node.ts";
+import { until } from "../../sandbox/until.ts";
+import { documentOf, IN_SERVICE_MS, joinTokenArguments, type Member } from "../../sandbox/container/cluster.ts";
+import { openLab } from "../../sandbox/container/lab.ts";
+import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { REAL_PODS } from "./harness/workload.ts";
 
 setDefaultTimeout(IN_SERVICE_MS);

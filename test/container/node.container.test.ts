@@ -3,10 +3,10 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, readlinkSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
-import { foundCluster, IN_SERVICE_MS } from "./harness/cluster.ts";
-import { openLab } from "./harness/lab.ts";
-import type { ContainerNode } from "./harness/node.ts";
-import { mustRun } from "./harness/process.ts";
+import { foundCluster, IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
+import { openLab } from "../../sandbox/container/lab.ts";
+import type { ContainerNode } from "../../sandbox/container/node.ts";
+import { mustRun } from "../../sandbox/container/process.ts";
 import { fetchPage, REAL_PODS, webServer } from "./harness/workload.ts";
 
 setDefaultTimeout(IN_SERVICE_MS);

@@ -9,10 +9,10 @@ import { join } from "node:path";
 import { serveCharts } from "../qemu/harness/chart-repository.ts";
 import { setFault } from "../qemu/harness/inside.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
-import { documentOf, foundCluster, IN_SERVICE_MS, type Member, VIRTUAL_IP } from "./harness/cluster.ts";
-import { type Lab, openLab } from "./harness/lab.ts";
-import type { ContainerNode } from "./harness/node.ts";
+import { until } from "../../sandbox/until.ts";
+import { documentOf, foundCluster, IN_SERVICE_MS, type Member, VIRTUAL_IP } from "../../sandbox/container/cluster.ts";
+import { type Lab, openLab } from "../../sandbox/container/lab.ts";
+import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { listObjects } from "./harness/objects.ts";
 import { fetchPage, REAL_PODS, volumeChart, webServer } from "./harness/workload.ts";
 

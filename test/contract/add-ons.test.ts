@@ -10,9 +10,9 @@ import type { ChartState } from "../../k0s/charts/parse.ts";
 import { beginRemoval, planRemoval } from "../../supervisor/operations/addon-remove.ts";
 import { addonWatcher } from "../../supervisor/watches/addon-watch.ts";
 import { serveCharts } from "../qemu/harness/chart-repository.ts";
-import { freePort } from "../qemu/harness/vm.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type ContractNode, openNode } from "./node.ts";
 import { openProgram, type Program } from "./program.ts";
 

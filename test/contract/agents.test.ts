@@ -3,9 +3,9 @@
 import { afterEach, describe, expect } from "bun:test";
 import { stringify } from "yaml";
 import { parseDocument } from "../../config/load.ts";
-import { renderNode } from "../../provision/render.ts";
+import { renderNode } from "../../provision/parts/render.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type Controller, openControllers } from "./controllers.ts";
 import type { Ran } from "./program.ts";
 

@@ -3,7 +3,7 @@
 import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type Controller, openControllers } from "./controllers.ts";
 import type { Program } from "./program.ts";
 

@@ -3,7 +3,7 @@
 import { afterEach, describe, expect } from "bun:test";
 import { parseLeader } from "../../k0s/cluster/parse.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type Controller, openControllers } from "./controllers.ts";
 import type { Running } from "./program.ts";
 

@@ -4,11 +4,11 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { recordPath } from "../../apply/undo/model.ts";
-import { realRandom } from "../../host/random.ts";
-import { issueClient, mintAuthority } from "../../pki/issue.ts";
-import { fingerprintOfPem } from "../../pki/fingerprint.ts";
-import type { KeyPair } from "../../pki/model.ts";
-import { signProof } from "../../pki/proof.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
+import { signProof } from "../../lib/pki/proof.ts";
 import { type Daemon, daemonProgram, putInService } from "../support/daemon.ts";
 import { askAs, openOperator } from "../support/operator-connection.ts";
 

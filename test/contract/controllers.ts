@@ -1,8 +1,8 @@
 /** Several controllers of the stand-in on the loopback. */
 import { stringify } from "yaml";
-import { realHost } from "../../host/real.ts";
-import type { Host } from "../../kit/ports.ts";
-import { until } from "../support/until.ts";
+import { realHost } from "../../lib/host/real.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { until } from "../../sandbox/until.ts";
 import { run } from "./node.ts";
 import { openProgram, type Program, type Running } from "./program.ts";
 

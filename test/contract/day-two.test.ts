@@ -7,11 +7,11 @@ import { serveApply } from "../../apply/service/serve.ts";
 import { tidyUndone } from "../../apply/undo/remove-stacks.ts";
 import { lookAtHandover, planHandover } from "../../apply/handover/look.ts";
 import { hasKindsNow, readRefusals, readStack, tryAgain } from "../../k0s/manifests/ask.ts";
-import { freePort } from "../qemu/harness/vm.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { APPLICATION_KIND, applicationObject } from "../support/argo-cd.ts";
 import { type ContractNode, openNode } from "./node.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { openProgram, type Program } from "./program.ts";
 
 // Starts of k0s, beside whatever else this machine does.

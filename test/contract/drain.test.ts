@@ -3,9 +3,9 @@
 import { afterEach, describe, expect } from "bun:test";
 import { parse, stringify } from "yaml";
 import { parseBudgets, parseDrain, parseNodes } from "../../k0s/nodes/parse.ts";
-import { freePort } from "../qemu/harness/vm.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { openProgram, type Program, type Ran } from "./program.ts";
 
 const CONFIG = "/etc/k0s/k0s.yaml";

@@ -2,14 +2,14 @@
 /** Joins that are cut, refused or have to wait, as a real k0s was seen to treat them. */
 import { afterEach, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
-import { realHost } from "../../host/real.ts";
+import { realHost } from "../../lib/host/real.ts";
 import { freeUnfinished, readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
 import { probePeers, readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { joinProblem } from "../../k0s/join-problem.ts";
-import type { ExecRequest } from "../../kit/ports.ts";
+import type { ExecRequest } from "../../lib/core/ports.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type Controller, openControllers } from "./controllers.ts";
 import { run } from "./node.ts";
 

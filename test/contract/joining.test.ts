@@ -1,16 +1,16 @@
 // budget: 180 s
-/** What a join token may ask before anything of this machine is changed, over the real wire; see provision/join/. */
+/** What a join token may ask before anything of this machine is changed, over the real wire; see provision/first-boot/join/. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
 import { readJoinToken } from "../../config/token.ts";
-import { realHost } from "../../host/real.ts";
-import { formatError } from "../../kit/app-error.ts";
-import { Secret } from "../../kit/secret.ts";
+import { realHost } from "../../lib/host/real.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { askMembership } from "../../k0s/membership/ask.ts";
-import { askCluster } from "../../provision/join/ask.ts";
-import type { Joining } from "../../provision/join/judge.ts";
+import { askCluster } from "../../provision/first-boot/join/ask.ts";
+import type { Joining } from "../../provision/first-boot/join/judge.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { isReal, openProgram, type Program, type Running } from "./program.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

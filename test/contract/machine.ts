@@ -4,14 +4,14 @@
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { findDocument } from "../../config/find-document.ts";
-import { realHost } from "../../host/real.ts";
+import { realHost } from "../../lib/host/real.ts";
 import { K0S_BINARY, unitFile } from "../../k0s/paths.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
-import { storageExecutors } from "../../provision/run-storage.ts";
-import { nodeExecutors } from "../../provision/steps.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
+import { storageExecutors } from "../../provision/storage/run-steps.ts";
+import { nodeExecutors } from "../../provision/first-boot/steps.ts";
 import { memoryState, type State } from "../../state/open.ts";
 import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { createReporter } from "../../supervisor/first-boot/reporter.ts";

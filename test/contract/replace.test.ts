@@ -3,7 +3,7 @@
 import { afterEach, expect } from "bun:test";
 import { findRemains, removeRemains } from "../../k0s/cluster/remove.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { hostOf, openControllers } from "./controllers.ts";
 
 const controllers = openControllers(47);

@@ -4,9 +4,9 @@ import { afterEach, beforeEach, describe, expect } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { parse, stringify } from "yaml";
-import { freePort } from "../qemu/harness/vm.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { isReal, openProgram, realNeeds, type Program, type Running } from "./program.ts";
 
 let k0s: Program;

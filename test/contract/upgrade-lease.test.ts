@@ -4,7 +4,7 @@ import { afterEach, expect } from "bun:test";
 import { releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
 import { maySpareController } from "../../k0s/cluster/spare.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { hostOf, openControllers } from "./controllers.ts";
 
 const controllers = openControllers(31);

@@ -8,7 +8,7 @@ import { parse } from "yaml";
 import { rerender } from "../../apply/rerender/rerender.ts";
 import { switchOn } from "../released/node.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type Config, type Controller, openControllers } from "./controllers.ts";
 import type { Running } from "./program.ts";
 

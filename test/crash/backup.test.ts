@@ -1,9 +1,9 @@
 /** A scheduled backup is cut off at every call of the machine: a good one is always there, and nothing readable stays on the disk. */
 import { expect, test } from "bun:test";
-import { collect } from "../../backup/stream.ts";
-import type { Files } from "../../kit/ports.ts";
+import { collect } from "../../lib/archive/stream.ts";
+import type { Files } from "../../lib/core/ports.ts";
 import { STAGING_DIRECTORIES } from "../../k0s/paths.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { runScheduled } from "../../supervisor/backup/operation.ts";
 import { backupNode, CLEAR, DAY_MS } from "../support/fake-backups.ts";
 import { openSample, operatorKey } from "../support/sample-backup.ts";

@@ -3,9 +3,9 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { expectedNode } from "../../apply/expected.ts";
 import { serveApply } from "../../apply/service/serve.ts";
-import type { AddStorageAnswer } from "../../contract/arrays.ts";
+import type { AddStorageAnswer } from "../../api/arrays.ts";
 import { readInventory } from "../../disks/read-inventory.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { beginAddition, resumeAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
 import { lookAtAddition } from "../../supervisor/operations/disk-add/look.ts";
 import type { DiskAdding } from "../../supervisor/operations/disk-add/model.ts";

@@ -1,5 +1,5 @@
 /** util-linux, udev and mkfs on a block machine: what the steps of disks/ and their inventory call. */
-import type { ExecResult } from "../../kit/ports.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
 import type { BlockMachine, Device, Tools } from "./block-machine.ts";
 import { flush, MD_OFFSET, memberOf, read, superOf, tableOn, write } from "./block-machine.ts";

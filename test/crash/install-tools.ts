@@ -1,5 +1,5 @@
 /** sfdisk, dd, cp, mount and the like on a block machine: what an installation calls beside the tools of disks/. */
-import type { ExecRequest, ExecResult } from "../../kit/ports.ts";
+import type { ExecRequest, ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeNode, FakeProgram } from "../support/fake-host.ts";
 import type { BlockMachine, Device, Mount, Table, Tools } from "./block-machine.ts";
 import { filesOf, flush, isWhole, read, superOf, tableOn, TORN, write } from "./block-machine.ts";

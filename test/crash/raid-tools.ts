@@ -1,5 +1,5 @@
 /** mdadm on a block machine. Superblocks are written member by member, each flushed by itself. */
-import type { ExecResult } from "../../kit/ports.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
 import type { BlockMachine, Device, Member, Tools } from "./block-machine.ts";
 import { flush, MD_OFFSET, memberOf } from "./block-machine.ts";

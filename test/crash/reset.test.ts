@@ -3,9 +3,9 @@
 import { describe, expect, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { readInventory } from "../../disks/read-inventory.ts";
-import { appError } from "../../kit/app-error.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { err, ok } from "../../kit/result.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import { parseIntent, renderIntent } from "../../provision/reset/intent.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
 import { memoryErasable } from "../../state/erase.ts";

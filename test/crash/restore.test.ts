@@ -3,9 +3,9 @@
  * whole; the next start of the daemon leaves the one that the operation names; and asked again it ends as without.
  */
 import { expect, test } from "bun:test";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
-import { holdPath } from "../../provision/restore/swap.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
+import { restoreHoldPath } from "../../supervisor/node/k0s-hold.ts";
 import { memoryState, type State } from "../../state/open.ts";
 import { beginRestore, recoverRestore } from "../../supervisor/restore/in-service.ts";
 import { fakeHost } from "../support/fake-host.ts";
@@ -35,7 +35,8 @@ function subject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold")
     [...host.paths("/var/lib/k0s/db/"), ...host.paths("/var/lib/k0s/pki/")].map((path) => host.text(path)).join();
   // As the condition in its unit has it. At a boot it does not wait for the daemon here, which may never come.
   const onStart = () => {
-    if (flaw !== "no-hold" && host.node(holdPath(paths)) !== undefined) return fail("condition", "it is held back");
+    if (flaw !== "no-hold" && host.node(restoreHoldPath(paths)) !== undefined)
+      return fail("condition", "it is held back");
     if (data() !== BEFORE && data() !== AFTER) violations.push(`k0s started with ${data()}`);
     return ok(undefined);
   };

@@ -1,6 +1,6 @@
 /** Data disks of a machine in memory, and what systemd does with them. */
-import { appError } from "../../kit/app-error.ts";
-import { err, ok } from "../../kit/result.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import type { FakeHost } from "../support/fake-host.ts";
 import { type BlockMachine, filesOf, isWhole, superOf, write } from "./block-machine.ts";
 import { assemble } from "./raid-tools.ts";

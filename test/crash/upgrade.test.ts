@@ -4,7 +4,7 @@
  * is then on the new release and has marked it good, or on the old one as it was; and it takes the upgrade afterwards.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import type { Release } from "../../bundle/model.ts";
+import type { Release } from "../../lib/bundle/model.ts";
 import { readTrial } from "../../supervisor/upgrade/records.ts";
 import type { Fate } from "../support/fake-call.ts";
 import { DATASTORE, NEXT_MINOR, OLD, TwoSlots, type TwoSlotsOptions } from "../support/two-slots.ts";

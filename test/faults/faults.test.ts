@@ -2,7 +2,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { interpret } from "../../cctl/commands.ts";
+import { interpret } from "../../cctl/command-table.ts";
 import { blocksOf, commandsOf, root } from "../support/guides.ts";
 import { PROVOKED } from "./provoke.ts";
 

@@ -2,11 +2,11 @@
  * Each fault of docs/faults.md, by its heading: brought about on a machine in memory, with all that Corium then says.
  * The disks, links, k0s and cluster are stand-ins; first boot, gates, status, API, TLS and cctl are the product's.
  */
-import { realRandom } from "../../host/random.ts";
-import { formatError } from "../../kit/app-error.ts";
-import { formatFinding } from "../../kit/finding.ts";
-import { ok } from "../../kit/result.ts";
-import { mintAuthority } from "../../pki/issue.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import { ok } from "../../lib/core/result.ts";
+import { mintAuthority } from "../../lib/pki/issue.ts";
 import { planInstall } from "../../provision/install/plan.ts";
 import type { ArrayReport } from "../../raid/report.ts";
 import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";

@@ -4,11 +4,11 @@ import { connect } from "node:tls";
 
 import * as fc from "fast-check";
 
-import { createDoor } from "../../api/caller.ts";
-import type { Listener } from "../../api/listener.ts";
-import { listenOnTls } from "../../api/listener.ts";
-import { createApi } from "../../api/app.ts";
-import { realRandom } from "../../host/random.ts";
+import { createDoor } from "../../supervisor/server/caller.ts";
+import type { Listener } from "../../supervisor/server/listener.ts";
+import { listenOnTls } from "../../supervisor/server/listener.ts";
+import { createApi } from "../../supervisor/server/app.ts";
+import { realRandom } from "../../lib/host/random.ts";
 import { mintServer } from "../support/mint-server.ts";
 import { fakeApi } from "../support/fake-api.ts";
 

@@ -11,9 +11,9 @@ import { join } from "node:path";
 import { createServer } from "node:tls";
 
 import { compile } from "../../iso/compile.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { parseAuthority } from "../../pki/authority.ts";
-import { readClient } from "../../pki/verify.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { parseAuthority } from "../../lib/pki/authority.ts";
+import { readClient } from "../../lib/pki/verify.ts";
 import type { State } from "../../state/open.ts";
 import { openState } from "../../state/open.ts";
 import type { Cast } from "./rogues.ts";

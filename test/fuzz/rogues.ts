@@ -1,9 +1,9 @@
 /** Clients that must never be let in, and good ones, each with what the node must answer. */
-import { realRandom } from "../../host/random.ts";
-import type { OperatorRole } from "../../kit/operator-role.ts";
-import { issueClient, mintAuthority } from "../../pki/issue.ts";
-import type { KeyPair } from "../../pki/model.ts";
-import { x509 } from "../../pki/x509.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import type { OperatorRole } from "../../lib/core/operator-role.ts";
+import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
+import { x509 } from "../../lib/pki/x509.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const MALLORY = "CN=mallory, O=corium:admin";

@@ -1,7 +1,7 @@
 /** One HTTPS request over a connection of its own, with everything of TLS in the caller's hand. */
 import { connect } from "node:tls";
 
-import type { KeyPair } from "../../pki/model.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 
 export interface Answer {
   readonly status: number;

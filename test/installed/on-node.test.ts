@@ -29,7 +29,7 @@ let node: StoryNode;
 beforeAll(async () => {
   node = await startStoryNode();
   if (!isMet(NODE_22)) return;
-  run([process.execPath, join(root, "packaging/package.main.ts"), "npm", "--out", machine.home]);
+  run([process.execPath, join(root, "cctl/packaging/package.main.ts"), "npm", "--out", machine.home]);
   await succeeded(machine.install("npm install -g --offline ./corium-*.tgz"));
   await type("cctl pki init");
   await type(`cctl enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name n1`);

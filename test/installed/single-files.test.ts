@@ -6,9 +6,9 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { run } from "../../iso/build/run.ts";
-import { withoutSignature } from "../../packaging/mach-o.ts";
-import type { Platform } from "../../packaging/model.ts";
-import { singleFile } from "../../packaging/single-file.ts";
+import { withoutSignature } from "../../cctl/packaging/mach-o.ts";
+import type { Platform } from "../../cctl/packaging/model.ts";
+import { singleFile } from "../../cctl/packaging/single-file.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { root } from "../support/guides.ts";
 
@@ -18,7 +18,7 @@ setDefaultTimeout(200_000);
 const out = mkdtempSync(join(tmpdir(), "corium-package-"));
 afterAll(() => rmSync(out, { recursive: true }));
 
-const command = [process.execPath, join(root, "packaging/package.main.ts"), "--out", out];
+const command = [process.execPath, join(root, "cctl/packaging/package.main.ts"), "--out", out];
 const built = (platform: Platform): Buffer => readFileSync(singleFile(platform, { version: "1.2.3", out, work: out }));
 
 /** The load commands of a Mach-O file, each with its bytes. */

@@ -9,10 +9,10 @@ import { freeHeldUp, letGo, readPending } from "../../k0s/charts/mend.ts";
 import { type ChartState, isStuckLeaving } from "../../k0s/charts/parse.ts";
 import { findObjects, readChartStandings, readObject } from "../../k0s/objects/ask.ts";
 import { copyOf, objectsIn, shownName } from "../../k0s/objects/wanted.ts";
-import type { Host } from "../../kit/ports.ts";
-import { freePort } from "../qemu/harness/vm.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
 import { chart, chartKind, CHARTS } from "./kinds.ts";
 

@@ -6,13 +6,13 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { stringify } from "yaml";
-import { realHost } from "../../host/real.ts";
+import { realHost } from "../../lib/host/real.ts";
 import { K0S_BINARY } from "../../k0s/paths.ts";
-import type { ExecResult, Host } from "../../kit/ports.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { createAuthority, issue, type Pair, type Subject } from "../qemu/k0s-sim/certificates.ts";
-import { freePort } from "../qemu/harness/vm.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 import { kubernetesPath } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 
 /** What `./dev test` installs; etcdctl comes with etcd. */
 export const KUBERNETES = ["kube-apiserver", "kube-controller-manager", "kubectl", "etcd"] as const;

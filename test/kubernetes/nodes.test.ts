@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { drainNode, readNodes, setCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
 import { budget, namespace, NAMESPACE, node, runPod } from "./objects.ts";
 

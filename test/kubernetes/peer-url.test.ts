@@ -4,13 +4,13 @@ import { afterAll, expect } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { realHost } from "../../host/real.ts";
+import { realHost } from "../../lib/host/real.ts";
 import { ETCD_FILES, ETCD_URL, readOwnMember, setPeerAddress } from "../../k0s/cluster/peer-url.ts";
-import type { Host } from "../../kit/ports.ts";
-import { freePort } from "../qemu/harness/vm.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
 import { kubernetesPath, testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "corium-etcd-"));
 const env = { PATH: kubernetesPath };

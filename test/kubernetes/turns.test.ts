@@ -8,17 +8,17 @@ import { readLease, readLeaseRecord, takeLease } from "../../k0s/cluster/lease.t
 import { postRequest, readAnswer, readAskers, withdrawRequest } from "../../k0s/cluster/requests.ts";
 import { readNodes } from "../../k0s/nodes/drain.ts";
 import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../../k0s/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
-import { askForTurn } from "../../supervisor/automatic/ask-for-turn.ts";
-import type { Automatic } from "../../supervisor/automatic/model.ts";
-import { grantTurns } from "../../supervisor/automatic/grant.ts";
-import { finishTurn, takeTurn } from "../../supervisor/automatic/turn.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
+import { askForTurn } from "../../supervisor/upgrade/auto/ask-for-turn.ts";
+import type { Automatic } from "../../supervisor/upgrade/auto/model.ts";
+import { grantTurns } from "../../supervisor/upgrade/auto/grant.ts";
+import { finishTurn, takeTurn } from "../../supervisor/upgrade/auto/turn.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
 import { makeDocument } from "../support/document-fixture.ts";
 import { listed } from "../support/releases.ts";
 import { documentWith, timerNode } from "../support/timer-node.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
 import { namespace, NAMESPACE, node, runPod } from "./objects.ts";
 

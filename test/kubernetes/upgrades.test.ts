@@ -3,10 +3,10 @@
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { readLease, releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
 import { maySpareController } from "../../k0s/cluster/spare.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
 
 let cluster: Kubernetes;

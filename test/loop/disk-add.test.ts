@@ -5,9 +5,9 @@
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Host } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
-import { readWrittenMount } from "../../provision/mount-plan.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
+import { readWrittenMount } from "../../provision/storage/mount-plan.ts";
 import { resumeAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { addStorage, BARE, growingNode } from "../support/growing-node.ts";

@@ -1,9 +1,9 @@
 import { readInventory } from "../../disks/read-inventory.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { Inventory } from "../../kit/disk.ts";
-import type { BootFacts } from "../../kit/paths.ts";
-import type { Host } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
 
 /**
  * The inventory of these loop devices alone. Test files run side by side, and while a probe has another file's partition

@@ -4,9 +4,9 @@
  */
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { diskExecutors } from "../../disks/run-steps.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
 import { installExecutors } from "../../provision/install/run-steps.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
 import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";

@@ -11,8 +11,8 @@ import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { inlineSecrets } from "../../config/secrets.ts";
 import { K0S_IMAGES } from "../../k0s/paths.ts";
-import { WAITING_IMAGES } from "../../kit/paths.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { WAITING_IMAGES } from "../../lib/core/paths.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { pathIn } from "../../provision/images/model.ts";
 import { renderImages } from "../../provision/images/render.ts";
 import { DROP_IN, renderOutbound } from "../../provision/outbound/render.ts";
@@ -21,7 +21,7 @@ import { changeParts, fillFiles } from "../../provision/parts/change.ts";
 import { isMet, testNeeding } from "../runner/needs.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { imagePrograms } from "../support/fake-images.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { IMAGE, LOGINS, must, PLAIN_ENVIRONMENT, ProxiedSite, PROXY, REGISTRY } from "./proxied-site.ts";
 
 setDefaultTimeout(120_000);
@@ -206,7 +206,7 @@ function tryLoginWith(blocks: object): unknown {
   writeFiles(blocks);
   const source = (path: string): string => JSON.stringify(join(import.meta.dir, "../..", path));
   const script = `
-    const { files, http } = (await import(${source("host/real.ts")})).realHost();
+    const { files, http } = (await import(${source("lib/host/real.ts")})).realHost();
     const { tryLogin } = await import(${source("provision/outbound/try-login.ts")});
     const below = { readText: (path) => files.readText(${JSON.stringify(site.folder)} + path) };
     const registry = ${JSON.stringify(registry({ password: undefined }))};

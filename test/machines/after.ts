@@ -1,6 +1,6 @@
 /** The machine after a step, as the next inventory would show it: whole, or broken off when the power went. */
-import type { Disk, Inventory, MdArray, Signature } from "../../kit/disk.ts";
-import type { StorageStep } from "../../provision/storage.ts";
+import type { Disk, Inventory, MdArray, Signature } from "../../lib/core/disk.ts";
+import type { StorageStep } from "../../provision/storage/plan.ts";
 
 const dashed = (uuid: string): string => {
   const hex = uuid.replace(/[^0-9a-f]/g, "");

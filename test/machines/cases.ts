@@ -1,9 +1,9 @@
 /** A machine, a document and what an earlier run left: in the journal, in the records and on the disks. */
 import fc from "fast-check";
-import type { Inventory } from "../../kit/disk.ts";
-import type { StepBase } from "../../kit/step.ts";
-import type { StorageInput, StoragePlan } from "../../provision/storage.ts";
-import { planStorage } from "../../provision/storage.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
+import type { StepBase } from "../../lib/core/step.ts";
+import type { StorageInput, StoragePlan } from "../../provision/storage/plan.ts";
+import { planStorage } from "../../provision/storage/plan.ts";
 import type { Intent } from "../../state/model.ts";
 import { afterStep } from "./after.ts";
 import type { Memory } from "./consent.ts";

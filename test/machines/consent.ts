@@ -4,7 +4,7 @@
  */
 import { parseSize } from "../../config/device.ts";
 import type { DeviceRef, DeviceSelector, Document } from "../../config/document.ts";
-import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../kit/disk.ts";
+import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../lib/core/disk.ts";
 import type { Intent } from "../../state/model.ts";
 
 export interface Consent {

@@ -1,8 +1,8 @@
 /** Documents for a machine: sound, loose, greedy and mistaken ones, and what a node remembers of earlier runs. */
 import type fc from "fast-check";
 import type { DeviceRef, DeviceSelector, DiskSpec, Document, LuksSpec, RaidSpec } from "../../config/document.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
-import { NOT_IN_RELEASE } from "../../provision/storage.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import { NOT_IN_RELEASE } from "../../provision/storage/plan.ts";
 import { storageDocument } from "./machines.ts";
 
 export type Draw = fc.GeneratorValue;

@@ -2,11 +2,11 @@
 import type { DeviceRef, DeviceSelector } from "../../config/document.ts";
 import { describeContent, describeDisk } from "../../disks/describe.ts";
 import { judgeDisk, resolveDevice } from "../../disks/select.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
-import type { Finding } from "../../kit/finding.ts";
-import type { StepBase } from "../../kit/step.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Finding } from "../../lib/core/finding.ts";
+import type { StepBase } from "../../lib/core/step.ts";
 import { planInstall } from "../../provision/install/plan.ts";
-import { planStorage } from "../../provision/storage.ts";
+import { planStorage } from "../../provision/storage/plan.ts";
 import { countedUuids, mirror, plainDisk, storageDocument } from "./machines.ts";
 
 const image = { directory: "/run/medium/corium", rootBytes: 200 << 20, rootHash: "ab".repeat(32), hashOffsetBytes: 1 };

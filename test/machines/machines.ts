@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { DiskSpec, Document, RaidSpec } from "../../config/document.ts";
-import type { Inventory } from "../../kit/disk.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
 import type { RecordedMachine } from "./recorded.ts";
 import { replay } from "./recorded.ts";
 import { threeHundredDisks } from "./three-hundred-disks.ts";

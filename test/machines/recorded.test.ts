@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { readInventory } from "../../disks/read-inventory.ts";
-import type { Disk } from "../../kit/disk.ts";
-import type { Exec } from "../../kit/ports.ts";
+import type { Disk } from "../../lib/core/disk.ts";
+import type { Exec } from "../../lib/core/ports.ts";
 import { machine, machineNames, recordedMachine } from "./machines.ts";
 import { replay, replayHost } from "./recorded.ts";
 

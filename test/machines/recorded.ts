@@ -3,9 +3,9 @@
  * they would make of the machine, so that nothing stands between a capture and the planner.
  */
 import { readInventory } from "../../disks/read-inventory.ts";
-import type { Inventory } from "../../kit/disk.ts";
-import type { BootFacts } from "../../kit/paths.ts";
-import type { ExecRequest, ExecResult } from "../../kit/ports.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import type { ExecRequest, ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
 

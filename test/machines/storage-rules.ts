@@ -1,10 +1,10 @@
 /** What must hold for every plan, as complaints: an empty list is a plan that keeps to its document. */
 import type { Document } from "../../config/document.ts";
-import type { Inventory } from "../../kit/disk.ts";
-import type { StepBase, StepExecutor } from "../../kit/step.ts";
+import type { Inventory } from "../../lib/core/disk.ts";
+import type { StepBase, StepExecutor } from "../../lib/core/step.ts";
 import type { InstallStep } from "../../provision/install/model.ts";
-import type { StorageStep } from "../../provision/storage.ts";
-import { storageExecutors } from "../../provision/run-storage.ts";
+import type { StorageStep } from "../../provision/storage/plan.ts";
+import { storageExecutors } from "../../provision/storage/run-steps.ts";
 import { installExecutors } from "../../provision/install/run-steps.ts";
 import type { Memory } from "./consent.ts";
 import { consentOf, isNever } from "./consent.ts";

@@ -1,6 +1,6 @@
 /** Steps → the disks that they have to do with: whatever device a program is given is followed down to its disks. */
-import type { Disk, DiskIdentity, Inventory } from "../../kit/disk.ts";
-import type { StepBase } from "../../kit/step.ts";
+import type { Disk, DiskIdentity, Inventory } from "../../lib/core/disk.ts";
+import type { StepBase } from "../../lib/core/step.ts";
 
 export interface Touched {
   readonly step: StepBase;

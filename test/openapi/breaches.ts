@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Ajv2020 } from "ajv/dist/2020.js";
-import type { Handle } from "../../api/http-server.ts";
+import type { Handle } from "../../supervisor/server/http-server.ts";
 
 export interface Answered {
   readonly status: number;

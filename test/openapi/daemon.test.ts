@@ -4,7 +4,7 @@ import { symlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import committed from "../../api/openapi.json";
-import { ROUTES } from "../../api/routes/all.ts";
+import { ROUTES } from "../../supervisor/server/routes/all.ts";
 import { type Daemon, daemonProgram, putInService } from "../support/daemon.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { readGuide, root } from "../support/guides.ts";

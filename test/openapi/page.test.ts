@@ -1,7 +1,7 @@
 /** The page and the check of answers against it are each shown a fault that they must find. */
 import { describe, expect, test } from "bun:test";
-import { json } from "../../api/problem.ts";
-import type { Route } from "../../api/route.ts";
+import { json } from "../../supervisor/server/problem.ts";
+import type { Route } from "../../supervisor/server/route.ts";
 import { breachesOf, operationAt, page } from "./breaches.ts";
 import { DESCRIBED, type Described, openApi } from "./page.ts";
 

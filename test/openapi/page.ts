@@ -1,12 +1,12 @@
 /** The OpenAPI page, made from the table of routes and the types of their answers: what it says is what is enforced. */
 import { z } from "zod";
-import { hasDryRun } from "../../api/dry-run.ts";
-import { LIMITS } from "../../api/listener.ts";
-import { METRICS_TYPE } from "../../api/metrics.ts";
-import { DOCUMENT_BODY_BYTES, type Route, type RouteFacts, type SenderRoute } from "../../api/route.ts";
-import { ALL_ROUTES } from "../../api/routes/all.ts";
-import { ENROLL_PATH, enrollSchema } from "../../api/routes/enroll.ts";
-import { API_PORT } from "../../contract/wire.ts";
+import { hasDryRun } from "../../supervisor/server/dry-run.ts";
+import { LIMITS } from "../../supervisor/server/listener.ts";
+import { METRICS_TYPE } from "../../supervisor/server/metrics.ts";
+import { DOCUMENT_BODY_BYTES, type Route, type RouteFacts, type SenderRoute } from "../../supervisor/server/route.ts";
+import { ALL_ROUTES } from "../../supervisor/server/routes/all.ts";
+import { ENROLL_PATH, enrollSchema } from "../../supervisor/server/routes/enroll.ts";
+import { API_PORT } from "../../api/wire.ts";
 import { GREETING_BYTES, GREETING_PATH, sealedSchema } from "../../supervisor/restore/greeting.ts";
 import type { Schema, WireTypes } from "./types.ts";
 
@@ -86,13 +86,13 @@ export function openApi(routes: readonly Described[], { answers, schemas }: Wire
   const ids = new Set<string>();
   for (const route of routes) {
     const answer = answers[route.id];
-    if (answer === undefined) throw new Error(`${route.method} ${route.path}: its id is no row of contract/answers.ts`);
+    if (answer === undefined) throw new Error(`${route.method} ${route.path}: its id is no row of api/answers.ts`);
     if (ids.has(route.id)) throw new Error(`${route.method} ${route.path}: another route has the id ${route.id}`);
     ids.add(route.id);
     (paths[route.path.replaceAll(/:(\w+)/g, "{$1}")] ??= {})[route.method.toLowerCase()] = operationOf(route, answer);
   }
   const unused = Object.keys(answers).filter((id) => !ids.has(id));
-  if (unused.length > 0) throw new Error(`contract/answers.ts: no route has the id ${unused.join(", ")}`);
+  if (unused.length > 0) throw new Error(`api/answers.ts: no route has the id ${unused.join(", ")}`);
   return {
     openapi: "3.1.0",
     info: {

@@ -1,4 +1,4 @@
-/** The types of contract/, with their doc comments, as JSON Schema. */
+/** The types of api/, with their doc comments, as JSON Schema. */
 import { join } from "node:path";
 import { createFormatter, createParser, DEFAULT_CONFIG, SchemaGenerator } from "ts-json-schema-generator";
 import ts from "typescript";
@@ -34,7 +34,7 @@ function program(): ts.Program {
     if (file === join(root, "config/document.ts")) return standIns.join("\n");
     return /\/node_modules\/(?!typescript\/)/.test(file) ? undefined : ts.sys.readFile(file);
   };
-  return ts.createProgram([join(root, "contract/answers.ts")], options, host);
+  return ts.createProgram([join(root, "api/answers.ts")], options, host);
 }
 
 export function wireTypes(): WireTypes {

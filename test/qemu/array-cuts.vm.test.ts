@@ -11,9 +11,9 @@ import { createRaw, readAt, sha256 } from "./harness/disk.ts";
 import { testImage } from "./harness/image.ts";
 import { synchronizeClock } from "./harness/inside.ts";
 import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "./harness/node.ts";
-import type { DiskOptions } from "./harness/options.ts";
-import { freePort, startVm, type Vm } from "./harness/vm.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
+import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import { freePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 /** A hang limit. */
 const LIMIT_MS = 700_000;

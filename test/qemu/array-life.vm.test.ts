@@ -8,7 +8,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { arrayMachine, isWhole, stateOf } from "./harness/arrays.ts";
 import { testImage } from "./harness/image.ts";
-import { openOperator } from "./harness/node.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
 
 const operator = await openOperator();
 const machine = await arrayMachine(await testImage(), operator);

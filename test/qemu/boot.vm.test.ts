@@ -4,10 +4,11 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { HOST_ADDRESS, startServer } from "./harness/http.ts";
+import { startServer } from "./harness/http.ts";
+import { HOST_ADDRESS } from "../../sandbox/qemu/options.ts";
 import { imageFacts, liveBoot, testImage } from "./harness/image.ts";
-import type { VmOptions } from "./harness/options.ts";
-import { withVm, type Vm } from "./harness/vm.ts";
+import type { VmOptions } from "../../sandbox/qemu/options.ts";
+import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const image = await testImage();
 const facts = imageFacts(image);

@@ -8,8 +8,8 @@ import { K0S_UNIT } from "./harness/documents.ts";
 import { testImage } from "./harness/image.ts";
 import { synchronizeClock } from "./harness/inside.ts";
 import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "./harness/node.ts";
-import { startVm, type Vm } from "./harness/vm.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
+import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 /** The peer is an unused address of QEMU's own network: the node asks who has it as soon as the overlay sends. */
 const DOCUMENT = `role: single

@@ -5,12 +5,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { sequence } from "../support/sequence.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type Member, prepareMember, type Site } from "./harness/cluster.ts";
 import { testImage } from "./harness/image.ts";
-import { openOperator } from "./harness/node.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
 import { buildRelease, type Bundle, NEXT } from "./harness/releases.ts";
-import { freePort } from "./harness/vm.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 import { openWire } from "./harness/wire.ts";
 
 const NETWORK = "192.168.77";

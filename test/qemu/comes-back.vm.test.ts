@@ -2,7 +2,7 @@
 /** What ends or hangs comes back by itself: a live system without a driver for its hardware watchdog. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { liveBoot, testImage } from "./harness/image.ts";
-import { startVm, type Vm } from "./harness/vm.ts";
+import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const SLOW_MS = 400_000;
 const image = await testImage();

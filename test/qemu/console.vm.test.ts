@@ -6,10 +6,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createRaw } from "./harness/disk.ts";
 import { testImage } from "./harness/image.ts";
-import { openOperator } from "./harness/node.ts";
-import type { DiskOptions } from "./harness/options.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
+import type { DiskOptions } from "../../sandbox/qemu/options.ts";
 import { READ_MS, typist } from "./harness/typist.ts";
-import { withVm, type Vm } from "./harness/vm.ts";
+import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const image = await testImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-console-"));

@@ -14,9 +14,9 @@ import { createRaw, readAt } from "./harness/disk.ts";
 import { testImage } from "./harness/image.ts";
 import { contentOfFiles, readDatabase, setFault, synchronizeClock, unitRun } from "./harness/inside.ts";
 import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "./harness/node.ts";
-import type { DiskOptions } from "./harness/options.ts";
-import { freePort, type Vm, withVm } from "./harness/vm.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
+import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import { freePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
 /** For what hangs; no measure of an emulated machine that runs beside another. */
 const WAIT_MS = 500_000;

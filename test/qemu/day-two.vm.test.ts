@@ -4,7 +4,7 @@
  * what k0s does not survive, until it is reset. One machine; each test goes on with what the one before left.
  */
 import { afterAll, describe, expect, test } from "bun:test";
-import { unpackTar } from "../../backup/tar.ts";
+import { unpackTar } from "../../lib/archive/tar.ts";
 import { serveCharts } from "./harness/chart-repository.ts";
 import { HELLO_ADDON, K0S_UNIT, MIRRORED_NODE } from "./harness/documents.ts";
 import { testImage } from "./harness/image.ts";

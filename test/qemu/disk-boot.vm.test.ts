@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { makeDisk } from "../../iso/build/disk.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { FIXED_ADDRESSES, imageFacts, testImage } from "./harness/image.ts";
-import type { DiskOptions } from "./harness/options.ts";
-import { withVm, type Vm } from "./harness/vm.ts";
+import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const image = await testImage();
 const facts = imageFacts(image);

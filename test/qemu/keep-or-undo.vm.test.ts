@@ -6,13 +6,13 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { ConfigStatusAnswer } from "../../contract/wire.ts";
+import type { ConfigStatusAnswer } from "../../api/wire.ts";
 import type { Operation } from "../../state/model.ts";
 import { HELLO_ADDON, K0S_UNIT } from "./harness/documents.ts";
 import { askGate } from "./harness/gate-cases.ts";
 import { testImage } from "./harness/image.ts";
 import { contentOfFiles, readDatabase, unitRun } from "./harness/inside.ts";
-import { openOperator } from "./harness/node.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
 import { openOneNode } from "./harness/one-node.ts";
 import { readDiffCases, verdictOf, wantedOf } from "../support/diff-cases.ts";
 

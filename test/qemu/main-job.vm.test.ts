@@ -9,12 +9,12 @@ import { sequence } from "../support/sequence.ts";
 import { createQcow2 } from "./harness/disk.ts";
 import { buildTestImage, FIXED_ADDRESSES } from "./harness/image.ts";
 import { INSTALL_DOCUMENT } from "./harness/installed.ts";
-import { openOperator } from "./harness/node.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
 import { openNodeOn } from "./harness/one-node.ts";
-import type { DiskOptions } from "./harness/options.ts";
+import type { DiskOptions } from "../../sandbox/qemu/options.ts";
 import { buildRelease, NEXT, NEXT_RENDERER } from "./harness/releases.ts";
 import { dataDisks, SLOW_MS, SYSCTLS, upgradedNode } from "./harness/upgraded-node.ts";
-import { withVm } from "./harness/vm.ts";
+import { withVm } from "../../sandbox/qemu/vm.ts";
 
 const image = await buildTestImage(INSTALL_DOCUMENT, FIXED_ADDRESSES);
 const operator = await openOperator();

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { createRaw } from "./harness/disk.ts";
 import { testImage } from "./harness/image.ts";
 import { installedPair } from "./harness/installed.ts";
-import { openOperator } from "./harness/node.ts";
-import { withVm } from "./harness/vm.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
+import { withVm } from "../../sandbox/qemu/vm.ts";
 
 const image = await testImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-mirror-"));

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { testImage } from "./harness/image.ts";
 import { installedPair } from "./harness/installed.ts";
-import { withVm, type Vm } from "./harness/vm.ts";
+import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const image = await testImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-mirror-"));

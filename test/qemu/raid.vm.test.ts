@@ -6,7 +6,7 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { ARRAYS, arrayMachine, isWhole } from "./harness/arrays.ts";
 import { testImage } from "./harness/image.ts";
-import { openOperator } from "./harness/node.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
 
 const operator = await openOperator();
 const machine = await arrayMachine(await testImage(), operator);

@@ -8,7 +8,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { NodeAnswer, OperationsAnswer } from "../../contract/wire.ts";
+import type { NodeAnswer, OperationsAnswer } from "../../api/wire.ts";
 import { PARTITIONS } from "../../boot/layout.ts";
 import type { Operation } from "../../state/model.ts";
 import type { Imprint } from "../loop/imprint.ts";
@@ -25,13 +25,13 @@ import {
   ntfs,
   zfsLabels,
 } from "../loop/imprint.ts";
-import { diskDeviceId } from "./harness/argv.ts";
+import { diskDeviceId } from "../../sandbox/qemu/argv.ts";
 import { createRaw, makeFilesystemInPartition, makeForeignArray, runTool, writeAt } from "./harness/disk.ts";
 import { liveBoot, testImage } from "./harness/image.ts";
 import { synchronizeClock } from "./harness/inside.ts";
-import { openOperator } from "./harness/node.ts";
-import type { DiskOptions } from "./harness/options.ts";
-import { type Vm, withVm } from "./harness/vm.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
+import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
 const image = await testImage();
 const operator = await openOperator();

@@ -7,13 +7,13 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { NodeAnswer, OperationsAnswer } from "../../contract/wire.ts";
+import type { NodeAnswer, OperationsAnswer } from "../../api/wire.ts";
 import { K0S_UNIT } from "./harness/documents.ts";
 import { testImage } from "./harness/image.ts";
 import { installedSystem } from "./harness/installed.ts";
-import { startVm, type Vm } from "./harness/vm.ts";
+import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 import { releasedDatabase, releasedFiles } from "../released/node.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 
 const BOOT_MS = 600_000;
 const LIMIT = { limitMs: 600_000, everyMs: 1000 };

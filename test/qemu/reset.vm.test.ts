@@ -12,9 +12,9 @@ import { K0S_UNIT, MIRRORED_NODE } from "./harness/documents.ts";
 import { testImage } from "./harness/image.ts";
 import { keptFiles, readDatabase, setFault, synchronizeClock, unitRun } from "./harness/inside.ts";
 import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "./harness/node.ts";
-import type { DiskOptions } from "./harness/options.ts";
-import { startVm, type Vm } from "./harness/vm.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
+import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 /** `wipe: true` would take the kept array, were it not known as this node's. */
 const document = `${MIRRORED_NODE.replace("/var/lib/k0s", "/srv/data\n    wipe: true")}wireguard:

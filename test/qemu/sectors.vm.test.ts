@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createRaw } from "./harness/disk.ts";
 import { liveBoot, testImage } from "./harness/image.ts";
-import { withVm } from "./harness/vm.ts";
+import { withVm } from "../../sandbox/qemu/vm.ts";
 
 const BOOT_MS = 900_000;
 const image = await testImage();

@@ -4,13 +4,13 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { createRaw, runTool } from "./harness/disk.ts";
 import { createTestCa, startServer } from "./harness/http.ts";
 import { liveBoot, testImage } from "./harness/image.ts";
 import { synchronizeClock } from "./harness/inside.ts";
-import type { DiskOptions } from "./harness/options.ts";
-import { freePort, withVm } from "./harness/vm.ts";
+import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import { freePort, withVm } from "../../sandbox/qemu/vm.ts";
 import { openWire } from "./harness/wire.ts";
 
 const LONG_MS = 900_000;

@@ -13,9 +13,9 @@ import { RECENT_MS } from "../../supervisor/status/shared-look.ts";
 import { prepareMember, type Member, type Site } from "./harness/cluster.ts";
 import { createTestCa, startServer } from "./harness/http.ts";
 import { testImage } from "./harness/image.ts";
-import { openOperator } from "./harness/node.ts";
+import { openOperator } from "../../sandbox/qemu/node.ts";
 import { openRouter } from "./harness/router.ts";
-import { freePort } from "./harness/vm.ts";
+import { freePort } from "../../sandbox/qemu/vm.ts";
 
 const LONG_MS = 1_800_000;
 const SLOW_MS = 180_000;

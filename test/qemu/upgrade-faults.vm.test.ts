@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { publish } from "../../iso/publish.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { testSeed } from "../support/seed.ts";
 import { createTestCa, startServer } from "./harness/http.ts";
 import { bootCuts, chooseBoots } from "./harness/boot-upgrade-cut.ts";
@@ -58,7 +58,13 @@ const FAULTS: readonly Fault[] = [
   },
   {
     name: "the daemon dies at its start",
-    edits: [["api/serve.main.ts", "const options = parseOptions(argv);", 'const options = JSON.parse("no options");']],
+    edits: [
+      [
+        "supervisor/server/serve.main.ts",
+        "const options = parseOptions(argv);",
+        'const options = JSON.parse("no options");',
+      ],
+    ],
     says: /the API ends and is started again and again: corium: internal error/,
   },
   {

@@ -7,7 +7,7 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Release } from "../../bundle/model.ts";
+import type { Release } from "../../lib/bundle/model.ts";
 import { bareDocumentSchema } from "../../config/json-schema.ts";
 import { developmentSigner } from "../../iso/build/signing.ts";
 import { buildRelease, hollowBundle, NEXT, NEXT_RENDERER } from "./harness/releases.ts";

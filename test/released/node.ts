@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { parseDocument } from "../../config/load.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { openState, type State } from "../../state/open.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";

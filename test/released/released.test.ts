@@ -7,7 +7,7 @@ import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { rerender } from "../../apply/rerender/rerender.ts";
 import { takeSnapshot } from "../../apply/undo/undo.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { type ConfigStatus, configReader } from "../../supervisor/status/config-status.ts";
 import { recoverCutApplies } from "../../supervisor/operations/cut-apply.ts";
 import { type ReleasedNode, switchOn } from "./node.ts";

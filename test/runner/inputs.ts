@@ -22,7 +22,7 @@ const READS_NO_SOURCES = ["test/runner/needs.ts"];
 const TOUCHES_FILES = /\bimport\.meta\.(?!main)|"node:(fs|child_process)|\bBun\.(file|spawn|build|Glob|\$)/;
 
 const isCode = (path: string): boolean => /\.tsx?$/.test(path);
-const isTestCode = (path: string): boolean => path.startsWith("test/") || path.endsWith(".test.ts");
+const isTestCode = (path: string): boolean => /^(test|sandbox)\//.test(path) || path.endsWith(".test.ts");
 const isInImage = (path: string): boolean =>
   path.startsWith(SIMULATOR) || !(isTestCode(path) || /^docs\/|^README\.md$|(^|\/)testdata\//.test(path));
 

@@ -4,7 +4,7 @@ import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { DEFAULT_SEED, givenSeed } from "../support/seed.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { choose } from "./choose.ts";
 import { createFixture } from "./fixture.ts";
 import { testNeeding } from "./needs.ts";

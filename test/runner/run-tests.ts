@@ -2,8 +2,8 @@
 import { createHash } from "node:crypto";
 import { mkdirSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { onAnotherMachine } from "../qemu/harness/qemu.ts";
-import { EMULATOR_FLAW_SAID } from "../qemu/harness/serial.ts";
+import { onAnotherMachine } from "../../sandbox/qemu/qemu.ts";
+import { EMULATOR_FLAW_SAID } from "../../sandbox/qemu/serial.ts";
 import { DEFAULT_SEED, seedsIn } from "../support/seed.ts";
 import type { Choice } from "./choose.ts";
 import type { TestFile } from "./files.ts";

@@ -1,24 +1,24 @@
 /** A controller sends its backups to a worker of another cluster: two listeners, APIs and databases, and TLS between them. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { connect } from "node:tls";
-import { localCaller } from "../../api/caller.ts";
-import { listenOnTls } from "../../api/listener.ts";
-import { problem } from "../../api/problem.ts";
-import { ROUTES } from "../../api/routes/all.ts";
-import { MAX_BACKUP_BYTES } from "../../backup/model.ts";
-import { type HttpCall, openConnection } from "../../client/connection.ts";
-import { STORE_PATH } from "../../contract/backup.ts";
-import { realRandom } from "../../host/random.ts";
-import { Secret } from "../../kit/secret.ts";
-import { temporaryName } from "../../kit/temporary.ts";
-import { fingerprintOfPem } from "../../pki/fingerprint.ts";
+import { localCaller } from "../../supervisor/server/caller.ts";
+import { listenOnTls } from "../../supervisor/server/listener.ts";
+import { problem } from "../../supervisor/server/problem.ts";
+import { ROUTES } from "../../supervisor/server/routes/all.ts";
+import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
+import { type HttpCall, openConnection } from "../../lib/client/connection.ts";
+import { STORE_PATH } from "../../api/backup.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { temporaryName } from "../../lib/core/temporary.ts";
+import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { mintServer } from "../support/mint-server.ts";
-import type { KeyPair } from "../../pki/model.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 import { CLEAR, DAY_MS, type FakeBackups, fitBackups } from "../support/fake-backups.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, runCctl } from "../support/run-cctl.ts";
 import { scriptedNode } from "../support/scripted-node.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

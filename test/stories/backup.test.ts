@@ -1,9 +1,9 @@
 /** Backups as an operator meets them: real client, wire, API, gate and database, over a machine in memory. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { BACKUP_TIMER } from "../../provision/backup-timer.ts";
-import { exitStatus } from "../../cctl/context.ts";
+import { BACKUP_TIMER } from "../../provision/parts/backup-timer.ts";
+import { exitStatus } from "../../cctl/cli/context.ts";
 import { beginRun } from "../../state/runner.ts";
-import { metricsOf } from "../../api/metrics.ts";
+import { metricsOf } from "../../supervisor/server/metrics.ts";
 import { CLEAR, type FakeBackups, fitBackups } from "../support/fake-backups.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, runCctl } from "../support/run-cctl.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { fakeApi } from "../support/fake-api.ts";
 import { plain, services, statusOf, world } from "../support/first-boot.ts";
-import { localCaller } from "../../api/caller.ts";
+import { localCaller } from "../../supervisor/server/caller.ts";
 
 test("a first boot without battery and time server waited for ever: it goes on once somebody sets the clock", async () => {
   const of = world(plain);

@@ -1,7 +1,7 @@
 /** The CNI goes from the bootstrap manifest to GitOps: by cctl, on one controller and on three. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { NodeAnswer } from "../../contract/wire.ts";
-import { ok } from "../../kit/result.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import { ok } from "../../lib/core/result.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";

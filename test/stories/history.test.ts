@@ -3,12 +3,12 @@ import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createApi } from "../../api/app.ts";
-import { type Listener, listenOnSocket } from "../../api/listener.ts";
-import type { Answer } from "../../console/dialogue.ts";
-import { beginPrevious, stepPrevious } from "../../console/previous-dialogue.ts";
-import type { ApiRequest } from "../../console/request.ts";
-import { readTyped } from "../../console/typed.ts";
+import { createApi } from "../../supervisor/server/app.ts";
+import { type Listener, listenOnSocket } from "../../supervisor/server/listener.ts";
+import type { Answer } from "../../supervisor/console/dialogue.ts";
+import { beginPrevious, stepPrevious } from "../../supervisor/console/previous-dialogue.ts";
+import type { ApiRequest } from "../../supervisor/console/request.ts";
+import { readTyped } from "../../supervisor/console/typed.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { fakeHost, type FakeHost } from "../support/fake-host.ts";
 import { linksAt, makeMovable, type Moving, NEW } from "../support/moving-node.ts";
 import { runCctl } from "../support/run-cctl.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 setDefaultTimeout(180_000);

@@ -1,6 +1,6 @@
 /** Two nodes get another password for their registry: one has it in a file, the other in its document. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { hostsFile, storedPassword } from "../../provision/outbound/passwords.ts";
 import { openSharing, type Sharing } from "./sharing-controllers.ts";
 

@@ -1,7 +1,7 @@
 /** A controller or a worker is dead, and another machine takes its place. The new one's first boot is played by the story. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { gunzipSync, gzipSync } from "node:zlib";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { controllerText, openSharing, type Sharing } from "./sharing-controllers.ts";
 
 setDefaultTimeout(60_000);

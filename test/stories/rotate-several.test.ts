@@ -1,6 +1,6 @@
 /** Another CA for three nodes. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { signProof } from "../../pki/proof.ts";
+import { signProof } from "../../lib/pki/proof.ts";
 import { type Fleet, startFleet } from "./fleet.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

@@ -1,6 +1,6 @@
 /** Three controllers of one cluster, and what is theirs together. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { CLUSTER_KEY } from "../../supervisor/status/cluster-digest.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";

@@ -1,5 +1,5 @@
 /** Controllers for stories that share an address, with as much of keepalived as decides who holds it. */
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";

@@ -1,7 +1,7 @@
 /** SSH keys come and go by changes of the nodes' documents. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { isCalled, keysIn, parseKeys, withKeys, withoutKeys } from "../../cctl/ssh/keys.ts";
-import { SSH_KEYS_FILE } from "../../provision/host-files.ts";
+import { isCalled, keysIn, parseKeys, withKeys, withoutKeys } from "../../cctl/commands/ssh/keys.ts";
+import { SSH_KEYS_FILE } from "../../provision/parts/host-files.ts";
 import { SSH_UNIT } from "../../provision/parts/set-services.ts";
 import { scriptedNode } from "../support/scripted-node.ts";
 import { documentOf, type Fleet, startFleet } from "./fleet.ts";

@@ -2,11 +2,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { nameOfPiece, sizeOfPieces } from "../../bundle/pieces.ts";
-import type { Range, ReleaseAnswer, TrialBody, UpgradeAnswer, UpgradePlan } from "../../contract/upgrade.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { ExecResult } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
+import { nameOfPiece, sizeOfPieces } from "../../lib/bundle/pieces.ts";
+import type { Range, ReleaseAnswer, TrialBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
 import { inTheWay } from "../../state/model.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
 import type { Asking, Started, UpgradeService } from "../../supervisor/upgrade/model.ts";

@@ -1,6 +1,6 @@
 /** The STAND-INS that the browser looks at: real daemons, but their machines, disks, peers and logs are made up. */
-import type { NodeAnswer } from "../../contract/wire.ts";
-import { ok } from "../../kit/result.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import { ok } from "../../lib/core/result.ts";
 import { blankDisk } from "../support/disks.ts";
 import { fakeJournal } from "../support/fake-journal.ts";
 import type { Site } from "../support/ui.ts";

@@ -8,7 +8,7 @@ import { pathToFileURL } from "node:url";
 import { type Browser, type Locator, type Page, chromium } from "playwright-core";
 import { testNeeding } from "../runner/needs.ts";
 import { type Site, type Ui, documentOf, openSite } from "../support/ui.ts";
-import { until } from "../support/until.ts";
+import { until } from "../../sandbox/until.ts";
 import { standIns } from "./ui-site.ts";
 
 /** For what hangs; no measure of a loaded machine, which is many times slower. */

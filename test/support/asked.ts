@@ -1,4 +1,4 @@
-import { type Asked, askedOf } from "../../api/asked.ts";
+import { type Asked, askedOf } from "../../supervisor/server/asked.ts";
 
 export function asked(method: string, target: string, headers: Readonly<Record<string, string>> = {}): Asked {
   const head = askedOf(method, target, Object.entries(headers).flat());

@@ -4,7 +4,7 @@ import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { compile } from "../../iso/compile.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import type { Baseline } from "../../state/model.ts";
 import { openState, type State } from "../../state/open.ts";
 import { recordBaseline } from "./in-service.ts";

@@ -3,7 +3,7 @@
  * the plan, or a refusal that names only what it refuses.
  */
 import { parseDocument } from "../../config/load.ts";
-import type { ApplyAnswer, ErrorBody } from "../../contract/wire.ts";
+import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
 import { readCases } from "./cases.ts";
 
 export interface DiffCase {

@@ -1,5 +1,5 @@
 /** A disk as the inventory shows it, for planners: blank and free, but for what is said. */
-import type { Disk, DiskIdentity } from "../../kit/disk.ts";
+import type { Disk, DiskIdentity } from "../../lib/core/disk.ts";
 
 export const blankDisk = (path: string, identity: DiskIdentity, more: Partial<Disk> = {}): Disk => ({
   path,

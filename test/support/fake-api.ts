@@ -1,17 +1,17 @@
 /** The real API and a real (in-memory) state on a fake host: what is called is what a node would answer. Each answer is held to the OpenAPI page. */
-import type { Caller } from "../../api/caller.ts";
-import { localCaller } from "../../api/caller.ts";
-import { caChallenge } from "../../api/ca-challenge.ts";
-import { createApi } from "../../api/app.ts";
-import type { Enrolment } from "../../api/enrolment.ts";
-import { openEnrolment } from "../../api/enrolment.ts";
-import type { ApiServices, OwnDocument } from "../../api/services.ts";
+import type { Caller } from "../../supervisor/server/caller.ts";
+import { localCaller } from "../../supervisor/server/caller.ts";
+import { caChallenge } from "../../supervisor/server/ca-challenge.ts";
+import { createApi } from "../../supervisor/server/app.ts";
+import type { Enrolment } from "../../supervisor/server/enrolment.ts";
+import { openEnrolment } from "../../supervisor/server/enrolment.ts";
+import type { ApiServices, OwnDocument } from "../../supervisor/server/services.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import { parseDocument } from "../../config/load.ts";
 import { nodeVolumes } from "../../supervisor/node/volumes.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import type { OperatorRole } from "../../kit/operator-role.ts";
-import { err, ok } from "../../kit/result.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { OperatorRole } from "../../lib/core/operator-role.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import type { State } from "../../state/open.ts";
 import { memoryState } from "../../state/open.ts";
 import { breachesOf } from "../openapi/breaches.ts";

@@ -1,11 +1,11 @@
 /** What a backup needs of a fake machine: k0s's unit, disks with room, systemd's calendar. */
 import { gzipSync } from "node:zlib";
-import { packTar } from "../../backup/tar.ts";
-import { realBucket } from "../../host/s3.ts";
+import { packTar } from "../../lib/archive/tar.ts";
+import { realBucket } from "../../lib/host/s3.ts";
 import { BACKUP_UNIT, K0S_ARCHIVE_NAME, STAGING_LINK } from "../../k0s/backup.ts";
-import { fail } from "../../kit/app-error.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { ok } from "../../lib/core/result.ts";
 import { memoryState, type State } from "../../state/open.ts";
 import type { BackupPorts } from "../../supervisor/backup/model.ts";
 import { type FakeHost, fakeHost, type FakeHostOptions, type FakeUnit } from "./fake-host.ts";

@@ -3,8 +3,8 @@
  * further and further apart, and what it never gets out of by itself.
  */
 import { parse } from "yaml";
-import { sha256Of } from "../../kit/sha256.ts";
-import type { ExecResult } from "../../kit/ports.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost } from "./fake-host.ts";
 
 interface Spec {

@@ -1,8 +1,8 @@
 /** A cluster as a machine that wants to join hears it: the join API on 9443, and the API server on 6443. */
-import { appError } from "../../kit/app-error.ts";
-import type { Http, HttpRequest } from "../../kit/ports.ts";
-import { err, ok } from "../../kit/result.ts";
-import type { KeyPair } from "../../pki/model.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import type { Http, HttpRequest } from "../../lib/core/ports.ts";
+import { err, ok } from "../../lib/core/result.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 
 export interface FakeCluster {
   /** What the Kubernetes API holds: Node objects by name, members of etcd as k0s lists them. */

@@ -2,14 +2,14 @@
  * The files of a fake machine: what the Files port wrote is durable, what programs put there only after a sync; /etc and
  * /run are made anew at each boot.
  */
-import type { AppError } from "../../kit/app-error.ts";
-import { appError } from "../../kit/app-error.ts";
-import { collect } from "../../backup/stream.ts";
-import { StreamError, streamFailure } from "../../kit/byte-stream.ts";
-import { isKept } from "../../kit/paths.ts";
-import type { Files, FileStat, WriteOptions } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { err, ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import { collect } from "../../lib/archive/stream.ts";
+import { StreamError, streamFailure } from "../../lib/core/byte-stream.ts";
+import { isKept } from "../../lib/core/paths.ts";
+import type { Files, FileStat, WriteOptions } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import type { Call } from "./fake-call.ts";
 import type { FakeNode } from "./fake-host-model.ts";
 import { KEPT_ETC } from "../../provision/parts/table.ts";

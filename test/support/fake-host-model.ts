@@ -1,7 +1,7 @@
 /** What a fake machine is made of; fake-host.ts says how it behaves. */
-import type { AppError } from "../../kit/app-error.ts";
-import type { ExecRequest, ExecResult, FileStat, Host, Http } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { ExecRequest, ExecResult, FileStat, Host, Http } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { Fate } from "./fake-call.ts";
 
 export interface FakeNode {

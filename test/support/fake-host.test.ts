@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { MachineDied, fakeHost } from "./fake-host.ts";
 
 test("what a program wrote without sync is gone after a power cut, what the port wrote is there", async () => {

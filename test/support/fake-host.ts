@@ -7,11 +7,11 @@
  *     fake.dieAt(7, "before");     // the 7th call of any port throws MachineDied; so does each one after it
  *     fake.boot();                 // power comes back: what was not durable is gone
  */
-import { collect } from "../../backup/stream.ts";
-import { appError } from "../../kit/app-error.ts";
-import type { ExecRequest, ExecResult, Http } from "../../kit/ports.ts";
-import { err } from "../../kit/result.ts";
-import { Secret } from "../../kit/secret.ts";
+import { collect } from "../../lib/archive/stream.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import type { ExecRequest, ExecResult, Http } from "../../lib/core/ports.ts";
+import { err } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
 import { countCalls, MachineDied } from "./fake-call.ts";
 import { fakeFiles } from "./fake-files.ts";
 import type { FakeHost, FakeHostOptions, FakeProgram } from "./fake-host-model.ts";

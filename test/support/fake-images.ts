@@ -1,5 +1,5 @@
 /** Image bundles on a fake host: small files that begin like a tar, and the programs that copy, hash and sync them. */
-import { sha256Of } from "../../kit/sha256.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import type { FakeProgram } from "./fake-host.ts";
 
 export function sampleBundle(name: string, layers = `layers of ${name}`) {

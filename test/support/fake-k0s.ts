@@ -3,7 +3,7 @@
  * started, and refuses or loops over a config when told to. The stand-in of the VM tests is another, larger thing.
  */
 import { parse } from "yaml";
-import type { ExecResult } from "../../kit/ports.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
 import { type FakeCharts, fakeCharts } from "./fake-charts.ts";
 import { objectsIn, shownName } from "../../k0s/objects/wanted.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";

@@ -1,5 +1,5 @@
 /** `k0s kubectl` on a controller with a few nodes, pods and budgets: what cordon and drain need, in kubectl's words. */
-import type { ExecResult } from "../../kit/ports.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
 import type { FakeProgram } from "./fake-host.ts";
 
 export interface FakePod {

@@ -1,7 +1,7 @@
 /** The large files of a fake host, which are small. */
-import { fail } from "../../kit/app-error.ts";
-import type { LargeFiles } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { LargeFiles } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { FakeHost } from "./fake-host-model.ts";
 
 /** What is written is not durable. Each write is a call of the machine, and so a place to die at. */

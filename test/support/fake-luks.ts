@@ -3,10 +3,10 @@
  * long as the TPM opens a volume, every key passes unless `--disable-external-tokens` is given. And so is another: a slot
  * bound to the same measurement, even if by another TPM, makes enrolling do nothing and succeed.
  */
-import type { Disk, Inventory, Signature } from "../../kit/disk.ts";
-import type { ExecResult } from "../../kit/ports.ts";
-import { fail } from "../../kit/app-error.ts";
-import { ok } from "../../kit/result.ts";
+import type { Disk, Inventory, Signature } from "../../lib/core/disk.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { FakeHost, FakeProgram } from "./fake-host-model.ts";
 
 export interface FakeSlot {

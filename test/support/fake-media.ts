@@ -1,5 +1,5 @@
 /** Programs of a fake host that has media: what lsblk says is captured, mounting and reading are as the tools do it. */
-import type { ExecRequest } from "../../kit/ports.ts";
+import type { ExecRequest } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 
 export interface FakeMedium {

@@ -1,7 +1,7 @@
 /** The Nodes of a fake cluster over HTTP: read, listed by a label, and patched. Who may do what is tested in test/kubernetes. */
-import { fail } from "../../kit/app-error.ts";
-import type { Http } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Http } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { FakeKube } from "./fake-kube.ts";
 
 const pem = (label: string): string => btoa(`-----BEGIN ${label}-----\nfake\n-----END ${label}-----\n`);

@@ -1,5 +1,5 @@
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { ok } from "../../kit/result.ts";
+import { ok } from "../../lib/core/result.ts";
 import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
 import type { FakeHost } from "./fake-host.ts";
 

@@ -1,9 +1,9 @@
 /** The units of a fake machine. */
-import type { AppError } from "../../kit/app-error.ts";
-import { appError } from "../../kit/app-error.ts";
-import type { Systemd, UnitStatus } from "../../kit/ports.ts";
-import type { Result } from "../../kit/result.ts";
-import { err, ok } from "../../kit/result.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import type { Systemd, UnitStatus } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import type { Call } from "./fake-call.ts";
 import type { FakeHost, FakeUnit } from "./fake-host-model.ts";
 

@@ -1,19 +1,19 @@
 /** A machine before its first boot, for tests of the whole of it: disks in a few words, k0s and files as on a node. */
 import type { Source } from "../../config/source.ts";
-import type { Disk, Inventory } from "../../kit/disk.ts";
-import type { BootFacts } from "../../kit/paths.ts";
-import type { Executors, StepContext } from "../../kit/step.ts";
-import type { StorageStep } from "../../provision/storage.ts";
+import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import type { Executors, StepContext } from "../../lib/core/step.ts";
+import type { StorageStep } from "../../provision/storage/plan.ts";
 import type { State } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
 import { gzipSync } from "node:zlib";
 import { findDocument } from "../../config/find-document.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { ok } from "../../kit/result.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { ok } from "../../lib/core/result.ts";
 import { luksExecutors } from "../../luks/run-steps.ts";
-import { nodeExecutors } from "../../provision/steps.ts";
+import { nodeExecutors } from "../../provision/first-boot/steps.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
 import { memoryState } from "../../state/open.ts";
 import { fakeHost } from "./fake-host.ts";
@@ -21,7 +21,7 @@ import { fakeK0s } from "./fake-k0s.ts";
 import { machine } from "../machines/machines.ts";
 import { parseBootstrapStatus } from "../../supervisor/node/bootstrap-status.ts";
 import { createReporter } from "../../supervisor/first-boot/reporter.ts";
-import { checkFiles, writeFiles } from "../../files/write.ts";
+import { checkFiles, writeFiles } from "../../lib/files/write.ts";
 
 /** Disks as far as first boot goes: members of an array, and the filesystem on it. */
 export interface World {

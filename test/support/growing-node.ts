@@ -1,7 +1,7 @@
 /** A node in service that is given storage: its records, and what its operator and its daemon do. */
 import { parseDocument } from "../../config/load.ts";
-import { formatFinding } from "../../kit/finding.ts";
-import { nodePaths } from "../../kit/paths.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
 import { memoryState } from "../../state/open.ts";
 import { beginAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
 import { lookAtAddition } from "../../supervisor/operations/disk-add/look.ts";

@@ -1,5 +1,5 @@
-import { type ServerRequest, selfSigned } from "../../pki/issue.ts";
-import type { KeyPair } from "../../pki/model.ts";
+import { type ServerRequest, selfSigned } from "../../lib/pki/issue.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 
 /** Called by its host name alone and valid from a day before, as the nodes of the first release are. */
 export const mintServer = (input: ServerRequest): Promise<KeyPair> =>

@@ -1,7 +1,7 @@
 /** Disks of a mirrored system as the inventory shows them, for planners. */
 import { PARTITIONS, planLayout } from "../../boot/layout.ts";
 import { guidOf, partUuidsOf } from "../../boot/uuids.ts";
-import type { Disk } from "../../kit/disk.ts";
+import type { Disk } from "../../lib/core/disk.ts";
 import { blankDisk } from "./disks.ts";
 
 const MIB = 1024 ** 2;

@@ -1,9 +1,9 @@
 /** What texts name: commands, fields of the document, pages. Found in messages of the program and in pages. */
-import { ALL_ROUTES } from "../../api/routes/all.ts";
-import { ENROLL_PATH } from "../../api/routes/enroll.ts";
+import { ALL_ROUTES } from "../../supervisor/server/routes/all.ts";
+import { ENROLL_PATH } from "../../supervisor/server/routes/enroll.ts";
 import { GREETING_PATH } from "../../supervisor/restore/greeting.ts";
-import { globalFlags } from "../../cctl/context.ts";
-import { commands } from "../../cctl/commands.ts";
+import { globalFlags } from "../../cctl/cli/context.ts";
+import { commands } from "../../cctl/command-table.ts";
 import { explain, explainAll } from "../../config/explain.ts";
 
 /** A string or template of a program; what a template puts in is one word. Good enough for formatted code. */

@@ -1,6 +1,6 @@
 /** One TLS connection of an operator, kept open: which connection a request comes over is what some answers depend on. */
 import { connect } from "node:tls";
-import type { KeyPair } from "../../pki/model.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 
 export interface OperatorAnswer {
   readonly status: number;

@@ -1,9 +1,9 @@
 /** Releases and indexes for tests. */
-import type { Listed, ReleaseIndex } from "../../bundle/index-model.ts";
-import { realRandom } from "../../host/random.ts";
-import { sha256Of } from "../../kit/sha256.ts";
-import { mintAuthority } from "../../pki/issue.ts";
-import type { KeyPair } from "../../pki/model.ts";
+import type { Listed, ReleaseIndex } from "../../lib/bundle/index-model.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import { mintAuthority } from "../../lib/pki/issue.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 
 export const DAY_MS = 86_400_000;
 

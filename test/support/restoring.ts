@@ -1,16 +1,16 @@
 /** A machine in memory with the API that restores it, and backups whose datastore is a line of text. */
 import { gunzipSync } from "node:zlib";
-import { decrypt } from "../../backup/age.ts";
-import { clusterIdOf } from "../../backup/archive.ts";
-import type { BackupFacts } from "../../backup/model.ts";
-import { collect, streamOf } from "../../backup/stream.ts";
-import { unpackTar } from "../../backup/tar.ts";
+import { decrypt } from "../../lib/archive/age.ts";
+import { clusterIdOf } from "../../lib/archive/archive.ts";
+import type { BackupFacts } from "../../lib/archive/model.ts";
+import { collect, streamOf } from "../../lib/archive/stream.ts";
+import { unpackTar } from "../../lib/archive/tar.ts";
 import { parseDocument } from "../../config/load.ts";
-import type { RestoreAnswer, RestoreBody } from "../../contract/restore.ts";
-import type { Host } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
-import { sha256Of } from "../../kit/sha256.ts";
-import { ACCEPTED, cipherAt, type Staged } from "../../provision/restore/staged.ts";
+import type { RestoreAnswer, RestoreBody } from "../../api/restore.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import { ACCEPTED, cipherAt, type Staged } from "../../supervisor/restore/datastore/staged.ts";
 import { migrate } from "../../state/migrate.ts";
 import { type State, stateIn } from "../../state/open.ts";
 import { openDatabase } from "../../state/sqlite.ts";

@@ -1,8 +1,8 @@
 /** The whole client in this process: real TLS, a store and documents in memory. Large files are real ones. */
 import { run } from "../../cctl/cctl.main.ts";
-import { realLargeFiles } from "../../host/large-files.ts";
-import { realRandom } from "../../host/random.ts";
-import type { CommandIo } from "../../kit/command.ts";
+import { realLargeFiles } from "../../lib/host/large-files.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import type { CommandIo } from "../../lib/core/command.ts";
 import type { FakeHost } from "./fake-host.ts";
 
 export interface Ran {

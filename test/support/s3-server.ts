@@ -1,7 +1,7 @@
 /** An S3-compatible store on loopback, in memory: one bucket and one key, with signatures checked as Signature Version 4 has them. */
 import { createHmac } from "node:crypto";
-import { sha256Of } from "../../kit/sha256.ts";
-import type { KeyPair } from "../../pki/model.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import type { KeyPair } from "../../lib/pki/model.ts";
 
 export const S3_KEY = { id: "corium", secret: "s3-secret-of-the-test" };
 const BUCKET = "shop";

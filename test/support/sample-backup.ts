@@ -1,15 +1,15 @@
 /** A backup that no node made, for tests of what opens and restores one. */
 import { gzipSync } from "node:zlib";
-import { decrypt, makeIdentity, type Opener, recipientsOf } from "../../backup/age.ts";
-import { openBackup, payloadOf, sealBackup } from "../../backup/archive.ts";
-import type { Reader } from "../../backup/judge.ts";
-import type { BackupContent, BackupFacts, Manifest } from "../../backup/model.ts";
-import { collect, streamOf } from "../../backup/stream.ts";
-import { packTar } from "../../backup/tar.ts";
-import type { AppError } from "../../kit/app-error.ts";
-import type { ByteRange } from "../../kit/byte-stream.ts";
-import { ok, type Result } from "../../kit/result.ts";
-import type { Secret } from "../../kit/secret.ts";
+import { decrypt, makeIdentity, type Opener, recipientsOf } from "../../lib/archive/age.ts";
+import { openBackup, payloadOf, sealBackup } from "../../lib/archive/archive.ts";
+import type { Reader } from "../../lib/archive/judge.ts";
+import type { BackupContent, BackupFacts, Manifest } from "../../lib/archive/model.ts";
+import { collect, streamOf } from "../../lib/archive/stream.ts";
+import { packTar } from "../../lib/archive/tar.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { ByteRange } from "../../lib/core/byte-stream.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 
 /** The content of a backup that is small enough for memory. */
 export type SampleContent = Omit<BackupContent, "k0s" | "database"> & Readonly<Record<"k0s" | "database", Uint8Array>>;

@@ -1,6 +1,6 @@
 /** A node that answers an apply by a script, and an operator who is enrolled with it. */
-import type { ApplyAnswer } from "../../contract/wire.ts";
-import { fingerprintOfPem } from "../../pki/fingerprint.ts";
+import type { ApplyAnswer } from "../../api/wire.ts";
+import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { Operation } from "../../state/model.ts";
 import { type FakeHost, fakeHost } from "./fake-host.ts";
 import { runCctl } from "./run-cctl.ts";

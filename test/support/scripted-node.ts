@@ -1,9 +1,9 @@
 /** A TLS peer that answers requests as a test says, and remembers them: for what a real node would rarely do. */
 import { type Server, createServer } from "node:tls";
 import type { AddressInfo } from "node:net";
-import { realRandom } from "../../host/random.ts";
+import { realRandom } from "../../lib/host/random.ts";
 import { mintServer } from "./mint-server.ts";
-import { fingerprintOfPem } from "../../pki/fingerprint.ts";
+import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 
 export interface Received {
   readonly method: string;

@@ -1,7 +1,7 @@
 /** What a node in memory says of itself; each part of it that a test does not give is well. */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import { sha256Of } from "../../kit/sha256.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import type { Baseline } from "../../state/model.ts";
 import type { State } from "../../state/open.ts";
 import { bootstrapControl } from "../../supervisor/node/bootstrap-control.ts";

@@ -1,17 +1,17 @@
 /** A node with an upgrade timer, in memory: its source, its cluster, and a stand-in for staging and the trial. */
-import type { Listed } from "../../bundle/index-model.ts";
-import { signIndex } from "../../bundle/index-signature.ts";
-import { KEYRING_FILE } from "../../bundle/model.ts";
-import type { AutomaticAnswer } from "../../contract/automatic.ts";
-import type { UpgradeAnswer } from "../../contract/upgrade.ts";
+import type { Listed } from "../../lib/bundle/index-model.ts";
+import { signIndex } from "../../lib/bundle/index-signature.ts";
+import { KEYRING_FILE } from "../../lib/bundle/model.ts";
+import type { AutomaticAnswer } from "../../api/automatic.ts";
+import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../../k0s/paths.ts";
-import { fail } from "../../kit/app-error.ts";
-import type { ExecResult } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { ExecResult } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
 import { memoryState } from "../../state/open.ts";
 import { beginRun, type Run } from "../../state/runner.ts";
-import type { Automatic } from "../../supervisor/automatic/model.ts";
-import { reportAutomatic } from "../../supervisor/automatic/report.ts";
+import type { Automatic } from "../../supervisor/upgrade/auto/model.ts";
+import { reportAutomatic } from "../../supervisor/upgrade/auto/report.ts";
 import { documentReader } from "../../supervisor/node/known-document.ts";
 import { fakeHost, type FakeProgram } from "./fake-host.ts";
 import { fakeKube } from "./fake-kube.ts";

@@ -1,12 +1,12 @@
 /** The node on a machine with two slots (two-slots.ts): what it runs, and all that the gates of a trial look at. */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { ANY_TIME, parseDocument, type ParsedDocument } from "../../config/load.ts";
-import { fail } from "../../kit/app-error.ts";
-import { nodePaths } from "../../kit/paths.ts";
-import type { Http } from "../../kit/ports.ts";
-import { ok } from "../../kit/result.ts";
-import { sha256Of } from "../../kit/sha256.ts";
-import { renderNode } from "../../provision/render.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { Http } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import { renderNode } from "../../provision/parts/render.ts";
 import type { State } from "../../state/open.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 import { fakeK0s } from "./fake-k0s.ts";

@@ -4,9 +4,9 @@ import { decide } from "../../boot/bootstate.ts";
 import { PARTITIONS } from "../../boot/layout.ts";
 import { slotLink } from "../../boot/slot-links.ts";
 import { arrayUuidOf, MIRRORED_ROLES } from "../../boot/uuids.ts";
-import type { Manifest, Release } from "../../bundle/model.ts";
-import { encodeManifest } from "../../bundle/parse.ts";
-import { parseJson } from "../../kit/json.ts";
+import type { Manifest, Release } from "../../lib/bundle/model.ts";
+import { encodeManifest } from "../../lib/bundle/parse.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 import { INSTALLATION } from "./fake-mirror.ts";
 

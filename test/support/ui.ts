@@ -4,14 +4,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { run } from "../../cctl/cctl.main.ts";
 import { type Calls, KEY_HEADER, type NodeRow, type Problem } from "../../cctl/ui/model.ts";
-import { realClock } from "../../host/clock.ts";
-import { realFiles } from "../../host/files.ts";
-import { realLargeFiles } from "../../host/large-files.ts";
-import { realRandom } from "../../host/random.ts";
-import type { Clock } from "../../kit/ports.ts";
+import { realClock } from "../../lib/host/clock.ts";
+import { realFiles } from "../../lib/host/files.ts";
+import { realLargeFiles } from "../../lib/host/large-files.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import type { Clock } from "../../lib/core/ports.ts";
 import type { Collectors } from "../../supervisor/status/status.ts";
 import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
-import { until } from "./until.ts";
+import { until } from "../../sandbox/until.ts";
 
 export const documentOf = (name: string): string => `role: single\ncluster: { name: shop }\nnode: { name: ${name} }\n`;
 

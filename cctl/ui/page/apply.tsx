@@ -1,6 +1,6 @@
 /** A document, its plan, and the apply of that plan. */
 import { useRef } from "preact/hooks";
-import { err, ok } from "../../../kit/result.ts";
+import { err, ok } from "../../../lib/core/result.ts";
 import type { NodeRow } from "../model.ts";
 import { Consent } from "./consent.tsx";
 import { type Draft, useDraft } from "./draft.ts";

@@ -1,5 +1,5 @@
 /** What was typed for a node outlives its tab, in memory only: a document may hold secrets. */
-import type { Result } from "../../../kit/result.ts";
+import type { Result } from "../../../lib/core/result.ts";
 import type { Plan } from "../model.ts";
 import { useEvent } from "./hooks.ts";
 

@@ -1,6 +1,6 @@
 /** What the nodes are doing, on every page: a change that waits must not be overlooked. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import { type Result, err, ok } from "../../../kit/result.ts";
+import { type Result, err, ok } from "../../../lib/core/result.ts";
 import type { NodeRow, Running } from "../model.ts";
 import { Consent } from "./consent.tsx";
 import { useDraft } from "./draft.ts";

@@ -1,5 +1,5 @@
 /** The page's only way out: to the `cctl ui` that served it. */
-import { type Result, err, ok } from "../../../kit/result.ts";
+import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { type Calls, type FeedLine, type FeedWish, KEY_HEADER, type Problem } from "../model.ts";
 
 const KEY = "key";

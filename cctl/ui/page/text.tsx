@@ -1,5 +1,5 @@
 /** The small pieces that show text. */
-import type { Result } from "../../../kit/result.ts";
+import type { Result } from "../../../lib/core/result.ts";
 import type { Line, Standing } from "../model.ts";
 import { useFocus } from "./hooks.ts";
 

@@ -1,6 +1,6 @@
 /** Sections as cctl has laid them out. */
 import { useState } from "preact/hooks";
-import type { Result } from "../../../kit/result.ts";
+import type { Result } from "../../../lib/core/result.ts";
 import type { Section, View } from "../model.ts";
 import { useWhileSeen } from "./hooks.ts";
 import { call } from "./server.ts";

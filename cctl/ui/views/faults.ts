@@ -1,10 +1,10 @@
 /** What is wrong with a node, each with its cure: the node's own where it names one, else where to look next. */
-import type { NodeAnswer } from "../../../contract/wire.ts";
-import type { AppError } from "../../../kit/app-error.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Operation } from "../../../state/model.ts";
-import { printable } from "../../printable.ts";
-import { cureOf, memberLines, withLevel } from "../../text/arrays.ts";
-import { awaitsDocument, unsaidReasons } from "../../text/status.ts";
+import { printable } from "../../output/printable.ts";
+import { cureOf, memberLines, withLevel } from "../../output/arrays.ts";
+import { awaitsDocument, unsaidReasons } from "../../output/status.ts";
 import type { Fault, Tab } from "../model.ts";
 import { line, withCommands } from "./lines.ts";
 

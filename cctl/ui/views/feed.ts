@@ -1,8 +1,8 @@
 /** Lines of logs and events. */
-import type { EventsLine, LogLine } from "../../../contract/wire.ts";
+import type { EventsLine, LogLine } from "../../../api/wire.ts";
 import { foldLine } from "../../../k0s/fold-line.ts";
-import type { AppError } from "../../../kit/app-error.ts";
-import { printable } from "../../printable.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import { printable } from "../../output/printable.ts";
 import type { FeedLine } from "../model.ts";
 
 function feedLine(at: string, source: string, level: string, text: string): FeedLine {

@@ -1,5 +1,5 @@
-import { type Finding, formatFinding } from "../../../kit/finding.ts";
-import { printable } from "../../printable.ts";
+import { type Finding, formatFinding } from "../../../lib/core/finding.ts";
+import { printable } from "../../output/printable.ts";
 import type { PlacedFinding } from "../model.ts";
 
 /** Each with the line of the document that it is about. */

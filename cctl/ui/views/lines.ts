@@ -1,6 +1,6 @@
 /** Text for the page. Everything that a node said passes here, and has its control characters made visible. */
-import { withOwnName } from "../../own-name.ts";
-import { printable } from "../../printable.ts";
+import { withOwnName } from "../../client/own-name.ts";
+import { printable } from "../../output/printable.ts";
 import type { Line, Span, Tone } from "../model.ts";
 
 export const span = (text: string, tone?: Tone): Span => ({ text: printable(text), ...(tone && { tone }) });
@@ -15,7 +15,7 @@ const TONES = new Map<string, Tone>([
   ["33", "warn"],
 ]);
 
-/** What cctl/text/ made with the paint `coloured`: the page says the same as the terminal. */
+/** What cctl/output/ made with the paint `coloured`: the page says the same as the terminal. */
 export function linesOf(painted: string): readonly Line[] {
   return painted
     .trimEnd()

@@ -1,6 +1,6 @@
-import type { NodeAnswer, OperationAnswer } from "../../../contract/wire.ts";
-import type { AppError } from "../../../kit/app-error.ts";
-import type { Result } from "../../../kit/result.ts";
+import type { NodeAnswer, OperationAnswer } from "../../../api/wire.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import type { Result } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../state/model.ts";
 
 /** The last operation that was seen under way, as it was seen last: the node may be silent by now, or through with it. */

@@ -1,7 +1,7 @@
 /** The shared address and the overlays of a node. It knows the others by key and link address; here they have names. */
-import type { NodeAnswer } from "../../../contract/wire.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
 import { formatSize } from "../../../disks/describe.ts";
-import { isQuiet } from "../../text/status.ts";
+import { isQuiet } from "../../output/status.ts";
 import type { Line, Section } from "../model.ts";
 import { line } from "./lines.ts";
 import type { Seen } from "./look.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import type { NodeAnswer } from "../../../contract/wire.ts";
-import { fail } from "../../../kit/app-error.ts";
-import { ok } from "../../../kit/result.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
+import { fail } from "../../../lib/core/app-error.ts";
+import { ok } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../state/model.ts";
 import type { Line } from "../model.ts";
 import type { Look, Seen, Watched } from "./look.ts";

@@ -1,11 +1,11 @@
 /** One row for each node, and one sentence for all. */
-import type { NodeAnswer } from "../../../contract/wire.ts";
-import { type AppError, appError } from "../../../kit/app-error.ts";
-import type { OperatorRole } from "../../../kit/operator-role.ts";
-import { version } from "../../../kit/version.ts";
-import { duration, printable } from "../../printable.ts";
-import { skewOf } from "../../skew.ts";
-import { clusterDifferences, isAsWished } from "../../text/status.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
+import { type AppError, appError } from "../../../lib/core/app-error.ts";
+import type { OperatorRole } from "../../../lib/core/operator-role.ts";
+import { version } from "../../../lib/core/version.ts";
+import { duration, printable } from "../../output/printable.ts";
+import { skewOf } from "../../client/skew.ts";
+import { clusterDifferences, isAsWished } from "../../output/status.ts";
 import type { Fault, NodeRow, Overview, Standing } from "../model.ts";
 import { endedFault, errorFault, faultsOf } from "./faults.ts";
 import { line } from "./lines.ts";

@@ -1,6 +1,6 @@
 /** The operation that a node is in the middle of, and what may be said to it. */
 import { isOver } from "../../../state/model.ts";
-import { printable } from "../../printable.ts";
+import { printable } from "../../output/printable.ts";
 import type { Running } from "../model.ts";
 import type { Seen } from "./look.ts";
 

@@ -1,11 +1,11 @@
 /** The tabs of a node. */
-import type { ConfigStatusAnswer, DiskAnswer, NodeAnswer } from "../../../contract/wire.ts";
+import type { ConfigStatusAnswer, DiskAnswer, NodeAnswer } from "../../../api/wire.ts";
 import { countMembers } from "../../../raid/report.ts";
 import { type Operation, isOver } from "../../../state/model.ts";
-import { coloured } from "../../printable.ts";
-import { DISK_COLUMNS, diskCells, operationText, requesterText, time } from "../../text/lists.ts";
-import { configStatusText } from "../../text/plan.ts";
-import { statusRows } from "../../text/status.ts";
+import { coloured } from "../../output/printable.ts";
+import { DISK_COLUMNS, diskCells, operationText, requesterText, time } from "../../output/lists.ts";
+import { configStatusText } from "../../output/plan.ts";
+import { statusRows } from "../../output/status.ts";
 import type { Fact, Line, Section, Tone } from "../model.ts";
 import { line, linesOf } from "./lines.ts";
 import { hasFailed } from "./look.ts";

@@ -1,8 +1,8 @@
 /** Encrypted volumes that are added in service; disks and arrays are in test/crash/disk-add.test.ts. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { fail } from "../../../kit/app-error.ts";
-import { ok } from "../../../kit/result.ts";
-import { sha256Of } from "../../../kit/sha256.ts";
+import { fail } from "../../../lib/core/app-error.ts";
+import { ok } from "../../../lib/core/result.ts";
+import { sha256Of } from "../../../lib/core/sha256.ts";
 import { fakeHost, MachineDied } from "../../../test/support/fake-host.ts";
 import { fakeLuks } from "../../../test/support/fake-luks.ts";
 import { addStorage, BARE, growingNode } from "../../../test/support/growing-node.ts";

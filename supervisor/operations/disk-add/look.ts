@@ -8,14 +8,14 @@ import type { Document } from "../../../config/document.ts";
 import { ANY_TIME } from "../../../config/load.ts";
 import { mountPointsOf } from "../../../config/mount-points.ts";
 import { inlineSecrets, secretFields } from "../../../config/secrets.ts";
-import type { AddStorageAnswer } from "../../../contract/arrays.ts";
+import type { AddStorageAnswer } from "../../../api/arrays.ts";
 import { findMounts } from "../../../disks/read-inventory.ts";
-import { type AppError, formatError } from "../../../kit/app-error.ts";
-import { hasErrors } from "../../../kit/finding.ts";
-import type { Host } from "../../../kit/ports.ts";
-import { ok, type Result } from "../../../kit/result.ts";
-import type { Secret } from "../../../kit/secret.ts";
-import { sha256Of } from "../../../kit/sha256.ts";
+import { type AppError, formatError } from "../../../lib/core/app-error.ts";
+import { hasErrors } from "../../../lib/core/finding.ts";
+import type { Host } from "../../../lib/core/ports.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import type { Secret } from "../../../lib/core/secret.ts";
+import { sha256Of } from "../../../lib/core/sha256.ts";
 import {
   addedTo,
   type AdditionPlan,
@@ -23,9 +23,9 @@ import {
   entriesOf,
   isStepOf,
   planAddition,
-} from "../../../provision/add/plan.ts";
-import { resolveSecrets, type SecretSourceField } from "../../../provision/gather.ts";
-import { readHidden, readVolumeFacts, readWritten } from "../../../provision/run-storage.ts";
+} from "../../../provision/storage/add/plan.ts";
+import { resolveSecrets, type SecretSourceField } from "../../../provision/first-boot/gather.ts";
+import { readHidden, readVolumeFacts, readWritten } from "../../../provision/storage/run-steps.ts";
 import type { AddRequest, DiskAdding, PlannedAddition } from "./model.ts";
 
 export async function lookAtAddition(adding: DiskAdding, request: AddRequest): Promise<PlannedAddition | Refused> {

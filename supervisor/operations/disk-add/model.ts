@@ -1,10 +1,10 @@
 /** Storage that is added to a node in service: what is asked for, what it takes, and what is remembered of it. */
 import type { ApplyDependencies } from "../../../apply/service/model.ts";
 import type { Document } from "../../../config/document.ts";
-import type { AppError } from "../../../kit/app-error.ts";
-import type { Inventory, OwnedStorage } from "../../../kit/disk.ts";
-import type { Result } from "../../../kit/result.ts";
-import type { AdditionPlan } from "../../../provision/add/plan.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import type { Inventory, OwnedStorage } from "../../../lib/core/disk.ts";
+import type { Result } from "../../../lib/core/result.ts";
+import type { AdditionPlan } from "../../../provision/storage/add/plan.ts";
 import type { Baseline, Requester } from "../../../state/model.ts";
 
 export interface DiskAdding extends ApplyDependencies {

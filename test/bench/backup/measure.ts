@@ -1,7 +1,7 @@
 /** Runs one command, and records what it and the nodes' daemons use meanwhile. */
 import { statfsSync, writeFileSync } from "node:fs";
-import type { ContainerNode } from "../../container/harness/node.ts";
-import { childrenOf, readIfPresent } from "../../container/harness/process.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
+import { childrenOf, readIfPresent } from "../../../sandbox/container/process.ts";
 
 const SAMPLE_MS = 100;
 const TICK_MS = 10;

@@ -1,5 +1,5 @@
 /** The document that the bench's node runs, and the largest that a node takes. */
-import { DOCUMENT_BODY_BYTES } from "../../../api/route.ts";
+import { DOCUMENT_BODY_BYTES } from "../../../supervisor/server/route.ts";
 
 const HEAD = `role: single
 cluster: { name: shop }

@@ -1,9 +1,9 @@
 /** `measure.main.ts FOLDER`, inside the namespaces: a line for each figure. docs/benchmarks.md says what they are. */
 import { join } from "node:path";
-import { API_PORT, type NodeAnswer } from "../../../contract/wire.ts";
-import { HEAP_ENVIRONMENT } from "../../../kit/heap-environment.ts";
-import { nodePaths } from "../../../kit/paths.ts";
-import type { KeyPair } from "../../../pki/model.ts";
+import { API_PORT, type NodeAnswer } from "../../../api/wire.ts";
+import { HEAP_ENVIRONMENT } from "../../../lib/core/heap-environment.ts";
+import { nodePaths } from "../../../lib/core/paths.ts";
+import type { KeyPair } from "../../../lib/pki/model.ts";
 import { LARGEST_DOCUMENTS } from "./documents.ts";
 import { EVENTS, layNode, LOG_LINES } from "./node.ts";
 import { startServer } from "./server.ts";

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { HANDED_OVER_FOLDER, helloAddonFrom, STACK_FOLDER } from "../../qemu/harness/documents.ts";
 import { eventually } from "../harness/eventually.ts";
 import { installArgoCd, readCniObject, setApplication, takeOverCniObject } from "../harness/gitops.ts";
-import type { ContainerNode } from "../harness/node.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { CONTROLLERS, type Fleet, type NodeName, statusOf, waitForApi, waitForLeader } from "./fleet.ts";
 
 /** A new leader applies its manifests and add-ons within this time. */

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { VIRTUAL_IP } from "../harness/cluster.ts";
+import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { WORKLOAD_IMAGE } from "../harness/workload.ts";
 import { type Fleet, statusOf, WORKER } from "./fleet.ts";

@@ -1,18 +1,18 @@
 /** The cluster that the cases in this directory share: three controllers with a virtual IP, a worker, and a CNI of its own. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { NodeAnswer } from "../../../contract/wire.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
 import { parseLeader } from "../../../k0s/cluster/parse.ts";
 import { serveCharts } from "../../qemu/harness/chart-repository.ts";
 import { HANDOVER_BLOCKS } from "../../qemu/harness/documents.ts";
 import { createTestCa, startServer } from "../../qemu/harness/http.ts";
-import type { Operator, Ran } from "../../qemu/harness/node.ts";
-import { IN_SERVICE_MS, type Role, VIRTUAL_IP } from "../harness/cluster.ts";
+import type { Operator, Ran } from "../../../sandbox/qemu/node.ts";
+import { IN_SERVICE_MS, type Role, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { installCni } from "../harness/gitops.ts";
-import { type Lab, openLab } from "../harness/lab.ts";
-import { addressOf } from "../harness/network.ts";
-import type { ContainerNode } from "../harness/node.ts";
+import { type Lab, openLab } from "../../../sandbox/container/lab.ts";
+import { addressOf } from "../../../sandbox/container/network.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 /** A node's name holds the last part of its address. */
 export const ROLES = { n11: "controller+worker", n12: "controller+worker", n13: "controller", n14: "worker" } as const;

@@ -1,10 +1,10 @@
 /** Two controllers and a worker form a cluster, and a third controller joins it while it loses power. */
 import { expect } from "bun:test";
 import { cutMoments } from "../../qemu/harness/cut-moments.ts";
-import { IN_SERVICE_MS, VIRTUAL_IP } from "../harness/cluster.ts";
+import { IN_SERVICE_MS, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
-import { addressOf } from "../harness/network.ts";
-import type { ContainerNode } from "../harness/node.ts";
+import { addressOf } from "../../../sandbox/container/network.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import {
   CONTROLLERS,
   etcdMembersOf,

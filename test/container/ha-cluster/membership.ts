@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { IN_SERVICE_MS } from "../harness/cluster.ts";
+import { IN_SERVICE_MS } from "../../../sandbox/container/cluster.ts";
 import {
   CONTROLLERS,
   etcdMembersOf,

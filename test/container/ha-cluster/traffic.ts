@@ -3,9 +3,9 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Count, describeCounts, layPod, withoutLoss } from "../../qemu/harness/pings.ts";
-import { until } from "../../support/until.ts";
-import { VIRTUAL_IP } from "../harness/cluster.ts";
-import { startBackground } from "../harness/process.ts";
+import { until } from "../../../sandbox/until.ts";
+import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
+import { startBackground } from "../../../sandbox/container/process.ts";
 import type { Fleet } from "./fleet.ts";
 
 const CONNECTIONS_AT_REST = 10;

@@ -1,11 +1,11 @@
 /** The virtual IP has one holder, moves when that one fails, and stays usable while the VRRP password changes. */
 import { expect } from "bun:test";
-import { until } from "../../support/until.ts";
-import { VIRTUAL_IP } from "../harness/cluster.ts";
+import { until } from "../../../sandbox/until.ts";
+import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
-import { BRIDGE } from "../harness/network.ts";
-import type { ContainerNode } from "../harness/node.ts";
-import { mustRun, runProgram } from "../harness/process.ts";
+import { BRIDGE } from "../../../sandbox/container/network.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
+import { mustRun, runProgram } from "../../../sandbox/container/process.ts";
 import { CONTROLLERS, type Fleet, powerOn, statusOf, waitForApi } from "./fleet.ts";
 import { whileClientConnects, whilePodsPing } from "./traffic.ts";
 

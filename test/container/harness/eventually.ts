@@ -1,5 +1,5 @@
 /** Waits for something in a cluster whose API may be down meanwhile. */
-import { until } from "../../support/until.ts";
+import { until } from "../../../sandbox/until.ts";
 
 const LIMIT_MS = 240_000;
 

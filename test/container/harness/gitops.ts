@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { APPLICATION_KIND, applicationObject } from "../../support/argo-cd.ts";
 import { eventually } from "./eventually.ts";
-import type { ContainerNode } from "./node.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
-const PLUGIN = readFileSync(join(import.meta.dir, "site-cni.sh"), "utf8");
+const PLUGIN = readFileSync(join(import.meta.dir, "./site-cni.sh"), "utf8");
 const CONFIGURATION = JSON.stringify({ cniVersion: "1.0.0", name: "site", plugins: [{ type: "site" }] });
 
 /** Does what the pod of a CNI does when it first starts. Until then the Node is not Ready. */

@@ -1,7 +1,7 @@
 /** Lists the objects of a cluster, to compare two moments of it. */
 import { BUILT_IN, fullName, type KubeObject } from "../../qemu/k0s-sim/resources.ts";
-import type { TestK0s } from "./k0s.ts";
-import type { ContainerNode } from "./node.ts";
+import type { TestK0s } from "../../../sandbox/container/k0s.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 /** Kubernetes creates and deletes these by itself as Nodes and pods come and go. */
 const TRANSIENT =

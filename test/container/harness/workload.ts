@@ -1,6 +1,6 @@
 /** A small web server as a workload. Only the real k0s runs it, so its tests need `REAL_PODS`. */
-import { until } from "../../support/until.ts";
-import type { ContainerNode } from "./node.ts";
+import { until } from "../../../sandbox/until.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 /** An image bundle for the tests has to contain this image. */
 export const WORKLOAD_IMAGE = "docker.io/library/busybox:1.37";

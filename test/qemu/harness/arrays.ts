@@ -3,15 +3,15 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "bun:test";
-import type { NodeAnswer } from "../../../contract/wire.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
 import type { EventRecord } from "../../../state/model.ts";
 import { createRaw } from "./disk.ts";
 import type { TestImage } from "./image.ts";
 import { synchronizeClock } from "./inside.ts";
 import { installedSystem } from "./installed.ts";
-import type { Operator } from "./node.ts";
-import type { DiskOptions } from "./options.ts";
-import { freePort, startVm, type Vm } from "./vm.ts";
+import type { Operator } from "../../../sandbox/qemu/node.ts";
+import type { DiskOptions } from "../../../sandbox/qemu/options.ts";
+import { freePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
 export type ArrayAnswer = NodeAnswer["storage"]["arrays"][number];
 

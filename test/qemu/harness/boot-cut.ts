@@ -8,7 +8,7 @@ import { liveBoot, type TestImage } from "./image.ts";
 import { type GptPartition, readGpt } from "./gpt.ts";
 import { ReplayedImage } from "./replayed-image.ts";
 import { INSTALL_DOCUMENT } from "./installed.ts";
-import { withVm } from "./vm.ts";
+import { withVm } from "../../../sandbox/qemu/vm.ts";
 import type { Cut, WriteLog } from "./write-log.ts";
 
 export interface CutBoot {

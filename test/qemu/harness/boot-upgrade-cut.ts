@@ -6,7 +6,7 @@ import { isOver } from "../../../state/model.ts";
 import { INBOX } from "../../../supervisor/upgrade/inbox.ts";
 import type { JudgedCut } from "./cut-upgrade.ts";
 import type { LoggedUpgrade } from "./logged-upgrade.ts";
-import { openOperator } from "./node.ts";
+import { openOperator } from "../../../sandbox/qemu/node.ts";
 import { type OneNode, openNodeOn } from "./one-node.ts";
 import { ReplayedImage } from "./replayed-image.ts";
 import { SYSCTLS, type UpgradedNode, upgradedNode } from "./upgraded-node.ts";

@@ -9,8 +9,8 @@ import { dirname, join } from "node:path";
 import type { TestImage } from "./image.ts";
 import { synchronizeClock } from "./inside.ts";
 import { installedSystem } from "./installed.ts";
-import type { VmOptions } from "./options.ts";
-import { freePort, startVm, type Vm } from "./vm.ts";
+import type { VmOptions } from "../../../sandbox/qemu/options.ts";
+import { freePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
 const READY_MS = 1_200_000;
 

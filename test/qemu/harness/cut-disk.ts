@@ -8,7 +8,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type PartitionRole, PARTITIONS } from "../../../boot/layout.ts";
 import { readInventory } from "../../../disks/read-inventory.ts";
-import type { Inventory } from "../../../kit/disk.ts";
+import type { Inventory } from "../../../lib/core/disk.ts";
 import type { FakeHost, FakeProgram } from "../../support/fake-host.ts";
 import { fakeHost } from "../../support/fake-host.ts";
 import { readAt } from "./disk.ts";

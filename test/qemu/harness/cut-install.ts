@@ -1,6 +1,6 @@
 /** What may be found after power was lost during an installation, and what may not. */
 import { join } from "node:path";
-import { formatFinding } from "../../../kit/finding.ts";
+import { formatFinding } from "../../../lib/core/finding.ts";
 import { planInstall } from "../../../provision/install/plan.ts";
 import { readMarks } from "../../../provision/install/clear-remains.ts";
 import { checkDatabase, checkExt4, ext4Label, fileIn, inventoryOf, machineOf, sh } from "./cut-disk.ts";

@@ -2,8 +2,8 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Document } from "../../../config/document.ts";
-import { formatFinding } from "../../../kit/finding.ts";
-import { planStorage } from "../../../provision/storage.ts";
+import { formatFinding } from "../../../lib/core/finding.ts";
+import { planStorage } from "../../../provision/storage/plan.ts";
 import type { Intent } from "../../../state/model.ts";
 import { openState } from "../../../state/open.ts";
 import {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { type BootEnv, decodeBootEnv, decodeSlotEnv, type Slot } from "../../../boot/bootenv.ts";
 import { primarySlot } from "../../../boot/bootstate.ts";
 import { SLOT_ROLES } from "../../../boot/layout.ts";
-import { sha256Of } from "../../../kit/sha256.ts";
+import { sha256Of } from "../../../lib/core/sha256.ts";
 import type { Operation } from "../../../state/model.ts";
 import { openState } from "../../../state/open.ts";
 import { readTrial, type Releases, type Trial, trialFlag } from "../../../supervisor/upgrade/records.ts";

@@ -1,6 +1,6 @@
 /** Ethernet frames on a private segment: QEMU's `-netdev socket,mcast=` carries one of them in each datagram. */
 import { createSocket, type Socket } from "node:dgram";
-import { GROUP } from "./argv.ts";
+import { GROUP } from "../../../sandbox/qemu/argv.ts";
 
 const HOST = "127.0.0.1";
 export const ETHERTYPE_IPV4 = 0x0800;

@@ -2,7 +2,7 @@
 import { parseDocument } from "../../../config/load.ts";
 import { mayBeSeveral } from "../../../apply/cluster-content.ts";
 import { type DiffCase, k0sOf } from "../../support/diff-cases.ts";
-import type { Shell } from "./shell.ts";
+import type { Shell } from "../../../sandbox/qemu/shell.ts";
 
 export interface Answered {
   readonly status: number;

@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { Socket } from "node:net";
 import { join } from "node:path";
 import { testNeeding } from "../../runner/needs.ts";
-import { qemuArgv, type Wiring } from "./argv.ts";
+import { qemuArgv, type Wiring } from "../../../sandbox/qemu/argv.ts";
 import { createRaw, makeFilesystem, makeForeignArray, runTool, sha256, writeAt } from "./disk.ts";
 import { createTestCa, startServer } from "./http.ts";
-import { BrokenMachine, launchQemu, onAnotherMachine } from "./qemu.ts";
-import { attachSerial, stripTerminal } from "./serial.ts";
+import { BrokenMachine, launchQemu, onAnotherMachine } from "../../../sandbox/qemu/qemu.ts";
+import { attachSerial, stripTerminal } from "../../../sandbox/qemu/serial.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-harness-"));
 afterAll(() => {

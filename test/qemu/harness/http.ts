@@ -1,8 +1,6 @@
 /** Servers of a test that the guest reaches at 10.0.2.2, and a certificate authority for them. */
 import { createAuthority, issue, type Pair } from "../k0s-sim/certificates.ts";
-
-/** This host, as a guest on the user network sees it. */
-export const HOST_ADDRESS = "10.0.2.2";
+import { HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
 
 export interface TestServer {
   readonly port: number;

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { bakedSegment } from "../../../iso/baked.ts";
-import type { VmOptions } from "./options.ts";
+import type { VmOptions } from "../../../sandbox/qemu/options.ts";
 
 export interface TestImage {
   readonly iso: string;

@@ -1,5 +1,5 @@
 /** A node seen from inside, through the root shell of a test image: what it keeps, and when it was written. */
-import type { Shell } from "./shell.ts";
+import type { Shell } from "../../../sandbox/qemu/shell.ts";
 
 /**
  * Every file and folder that an apply could touch, with mode, size, times and content's hash. A file that was replaced by

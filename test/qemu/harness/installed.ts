@@ -16,8 +16,8 @@ import {
 import { dirname, join } from "node:path";
 import { createQcow2, runTool } from "./disk.ts";
 import { FIXED_ADDRESSES, liveBoot, type TestImage } from "./image.ts";
-import type { DiskOptions } from "./options.ts";
-import { withVm } from "./vm.ts";
+import type { DiskOptions } from "../../../sandbox/qemu/options.ts";
+import { withVm } from "../../../sandbox/qemu/vm.ts";
 
 const awaiting = (install: string): string => `api: { enabled: true, awaitConfig: true }\ninstall: ${install}\n`;
 /** The document of the disk that most tests start from; it wipes nothing. */

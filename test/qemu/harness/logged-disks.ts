@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { createQcow2, runTool } from "./disk.ts";
 import type { TestImage } from "./image.ts";
 import { installedDisk } from "./installed.ts";
-import type { VmOptions } from "./options.ts";
+import type { VmOptions } from "../../../sandbox/qemu/options.ts";
 
 const MIB = 1024 * 1024;
 

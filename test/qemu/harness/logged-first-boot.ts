@@ -3,8 +3,8 @@ import { MIRRORED_NODE } from "./documents.ts";
 import type { TestImage } from "./image.ts";
 import { synchronizeClock } from "./inside.ts";
 import { logDisks, type LoggedDisks } from "./logged-disks.ts";
-import { openOperator } from "./node.ts";
-import { withVm } from "./vm.ts";
+import { openOperator } from "../../../sandbox/qemu/node.ts";
+import { withVm } from "../../../sandbox/qemu/vm.ts";
 
 /** In the order of their places in the image, behind the system. */
 const DISKS = [

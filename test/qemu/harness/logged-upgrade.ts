@@ -6,7 +6,7 @@ import type { Operation } from "../../../state/model.ts";
 import { sha256 } from "./disk.ts";
 import { imageFacts, type TestImage, testImage } from "./image.ts";
 import { logDisks, type LoggedDisks } from "./logged-disks.ts";
-import { openOperator } from "./node.ts";
+import { openOperator } from "../../../sandbox/qemu/node.ts";
 import { openNodeOn } from "./one-node.ts";
 import { buildRelease, NEXT } from "./releases.ts";
 import { DATA_DISKS, SYSCTLS, upgradedNode } from "./upgraded-node.ts";

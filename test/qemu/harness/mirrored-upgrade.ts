@@ -3,11 +3,11 @@ import { expect } from "bun:test";
 import { join } from "node:path";
 import { testImage } from "./image.ts";
 import { installedPair } from "./installed.ts";
-import { openOperator } from "./node.ts";
+import { openOperator } from "../../../sandbox/qemu/node.ts";
 import { openNodeOn } from "./one-node.ts";
 import { buildRelease, NEXT, NEXT_K0S } from "./releases.ts";
 import { dataDisks, SLOW_MS, upgradedNode } from "./upgraded-node.ts";
-import { withVm } from "./vm.ts";
+import { withVm } from "../../../sandbox/qemu/vm.ts";
 
 export async function mirroredToNextMinor(directory: string): Promise<void> {
   const name = "upgrade-mirrored";

@@ -4,17 +4,17 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { NodeAnswer } from "../../../contract/wire.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
 import type { Operation } from "../../../state/model.ts";
-import { until } from "../../support/until.ts";
+import { until } from "../../../sandbox/until.ts";
 import type { TestImage } from "./image.ts";
 import { synchronizeClock } from "./inside.ts";
 import { installedSystem } from "./installed.ts";
-import { openOperator, type Operator } from "./node.ts";
-import type { VmOptions } from "./options.ts";
-import type { Serial } from "./serial.ts";
-import type { Shell } from "./shell.ts";
-import { freePort, startVm, type Vm } from "./vm.ts";
+import { openOperator, type Operator } from "../../../sandbox/qemu/node.ts";
+import type { VmOptions } from "../../../sandbox/qemu/options.ts";
+import type { Serial } from "../../../sandbox/qemu/serial.ts";
+import type { Shell } from "../../../sandbox/qemu/shell.ts";
+import { freePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
 const BOOT_MS = 600_000;
 const SERVICE_MS = 900_000;

@@ -1,5 +1,5 @@
 /** What stands for a workload, since the stand-in runs no pods: a network namespace on a machine that pings five times a second. */
-import type { Shell } from "./shell.ts";
+import type { Shell } from "../../../sandbox/qemu/shell.ts";
 
 const SLOW_MS = 300_000;
 const LOG = "/run/pings";

@@ -2,8 +2,8 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { RENDER_VERSION } from "../../../apply/render-version.ts";
-import type { Manifest, Release } from "../../../bundle/model.ts";
-import { encodeManifest } from "../../../bundle/parse.ts";
+import type { Manifest, Release } from "../../../lib/bundle/model.ts";
+import { encodeManifest } from "../../../lib/bundle/parse.ts";
 import { bareDocumentSchema } from "../../../config/json-schema.ts";
 import { buildTime } from "../../../iso/build.ts";
 import { developmentSigner, type Signer } from "../../../iso/build/signing.ts";
@@ -38,7 +38,7 @@ export const NEXT_RENDERER = "Rendered by the next release";
 
 /** A release that renders the file of `node.sysctls` otherwise, and adds to the database. */
 export const NEXT = [
-  ["provision/sysctls.ts", "Written by corium", NEXT_RENDERER],
+  ["provision/parts/sysctls.ts", "Written by corium", NEXT_RENDERER],
   ["apply/render-version.ts", `= ${RENDER_VERSION};`, `= ${RENDER_VERSION + 1};`],
   withMigrations(),
 ] as const;

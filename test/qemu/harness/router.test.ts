@@ -1,8 +1,8 @@
 import { createSocket } from "node:dgram";
 import { expect, test } from "bun:test";
-import { GROUP } from "./argv.ts";
+import { GROUP } from "../../../sandbox/qemu/argv.ts";
 import { forward, openRouter, readIpv4 } from "./router.ts";
-import { freePort } from "./vm.ts";
+import { freePort } from "../../../sandbox/qemu/vm.ts";
 
 const NEAR = { address: "192.168.77.11", mac: "52:54:00:20:00:11" };
 const FAR = { address: "10.88.0.14", mac: "52:54:00:20:00:14" };

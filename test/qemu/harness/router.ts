@@ -3,7 +3,7 @@
  * behind NAT: its packets come from addresses of the carrier, and nobody reaches it who was not called from there.
  */
 import type { Socket } from "node:dgram";
-import { GROUP } from "./argv.ts";
+import { GROUP } from "../../../sandbox/qemu/argv.ts";
 import {
   arpFrame,
   checksum,

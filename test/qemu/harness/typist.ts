@@ -1,4 +1,4 @@
-import type { Vm } from "./vm.ts";
+import type { Vm } from "../../../sandbox/qemu/vm.ts";
 
 /** What is typed before the whole question stands there is no answer to it, so a person reads first. */
 export const READ_MS = 3000;

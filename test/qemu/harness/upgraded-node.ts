@@ -1,13 +1,13 @@
 /** A node with something to lose in an upgrade: its cluster on an array, an object in it, an overlay and sysctls. */
-import type { UpgradeAnswer } from "../../../contract/upgrade.ts";
+import type { UpgradeAnswer } from "../../../api/upgrade.ts";
 import { privateKeyFrom, publicKeyOf } from "../../../wireguard/key.ts";
 import { seededBytes } from "../../support/seed.ts";
 import { MIRRORED_NODE } from "./documents.ts";
 import { testImage } from "./image.ts";
 import { contentOfFiles } from "./inside.ts";
-import type { Ran } from "./node.ts";
+import type { Ran } from "../../../sandbox/qemu/node.ts";
 import { type OneNode, openOneNode } from "./one-node.ts";
-import type { DiskOptions } from "./options.ts";
+import type { DiskOptions } from "../../../sandbox/qemu/options.ts";
 import { join } from "node:path";
 import { createQcow2 } from "./disk.ts";
 

@@ -4,10 +4,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createQcow2, createRaw, sha256 } from "./disk.ts";
-import { HOST_ADDRESS, startServer } from "./http.ts";
+import { startServer } from "./http.ts";
+import { HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
 import { miniGuest } from "./mini-guest.ts";
-import { EMULATOR_FLAW_SAID } from "./serial.ts";
-import { withVm } from "./vm.ts";
+import { EMULATOR_FLAW_SAID } from "../../../sandbox/qemu/serial.ts";
+import { withVm } from "../../../sandbox/qemu/vm.ts";
 import { readWriteLog, replay, survivors } from "./write-log.ts";
 
 const mini = await miniGuest();

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { arpRequest, openWire, readClaim } from "./wire.ts";
-import { freePort } from "./vm.ts";
+import { freePort } from "../../../sandbox/qemu/vm.ts";
 
 const GRATUITOUS = arpRequest("192.168.77.100", "192.168.77.100");
 

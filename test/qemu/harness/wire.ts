@@ -1,5 +1,5 @@
 /** Shows who answers ARP (RFC 826) for an address on the private segment of several machines. */
-import { GROUP } from "./argv.ts";
+import { GROUP } from "../../../sandbox/qemu/argv.ts";
 import { arpFrame, ETHERTYPE_ARP, ipOf, joinSegment, macOf } from "./frames.ts";
 
 /** The MAC address that sends the requests; no machine has it. */

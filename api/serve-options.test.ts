@@ -1,8 +1,0 @@
-import { expect, test } from "bun:test";
-import { HEAP_ENVIRONMENT } from "../kit/heap-environment.ts";
-import { forbiddenIn } from "./serve-options.ts";
-
-test("of Bun's variables only those that choose its interpreter and size its heap are taken", () => {
-  const refused = { BUN_JSC_useJIT: "0", BUN_JSC_useBaselineJITCodeSharing: "0", BUN_OPTIONS: "" };
-  expect(forbiddenIn({ ...refused, ...HEAP_ENVIRONMENT, BUN_JSC_useBaselineJIT: "0" })).toEqual(Object.keys(refused));
-});

@@ -1,0 +1,84 @@
+/** What every command of cctl works with, and what a command is. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { CommandIo } from "../../lib/core/command.ts";
+import type { Clock, Files, LargeFiles, Random } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { Arguments, FlagSpec } from "./arguments.ts";
+import type { Paint } from "../output/printable.ts";
+import type { Store } from "../store/store.ts";
+
+/** The word by which a shell asks what may follow. */
+export const COMPLETE = "__complete";
+
+export type Output = "text" | "json" | "yaml";
+
+export interface Context {
+  readonly io: CommandIo;
+  readonly files: Files;
+  readonly largeFiles: LargeFiles;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly store: Store;
+  readonly output: Output;
+  /** `--yes`: questions are answered beforehand. */
+  readonly isAgreed: boolean;
+  readonly paint: Paint;
+}
+
+/** What a script branches on: docs/cctl.md. */
+export const exitStatus = {
+  done: 0,
+  failed: 1,
+  usage: 2,
+  unreachable: 3,
+  notAuthorised: 4,
+  notWished: 5,
+  interrupted: 130,
+} as const;
+
+/** What help and completion know of a command. */
+export interface Usage {
+  /** `["pki", "init"]` */
+  readonly words: readonly string[];
+  /** As in the help: `ADDR [ID]`. The brackets say what may be left out. */
+  readonly operands: string;
+  readonly summary: string;
+  readonly flags: readonly FlagSpec[];
+  /** What Tab offers for operands and values that are this command's own. */
+  readonly values?: (store: Store | undefined) => Values | Promise<Values>;
+}
+
+/** By what the help calls them. */
+export type Values = Readonly<Record<string, readonly string[]>>;
+
+export interface CctlCommand extends Usage {
+  readonly run: (context: Context, given: Arguments) => Promise<Result<number, AppError>>;
+}
+
+export const globalFlags: readonly FlagSpec[] = [
+  { name: "dir", value: "FOLDER", help: "the store; default $CORIUM_DIR, else ~/.corium" },
+  { name: "output", short: "o", value: "text|json|yaml", help: "json is the node's answer verbatim" },
+  { name: "yes", short: "y", help: "don't ask" },
+  { name: "help", short: "h", help: "this text" },
+  { name: "version", help: "of this program" },
+];
+
+/** How many operands a command takes. */
+export function operandRange(operands: string): { readonly min: number; readonly max: number } {
+  const all = operands.split(" ").filter((word) => word !== "");
+  const min = all.filter((word) => !word.startsWith("[")).length;
+  return { min, max: all.some((word) => word.includes("…")) ? Number.POSITIVE_INFINITY : all.length };
+}
+
+export function statusOf(error: AppError): number {
+  switch (error.code) {
+    case "usage":
+      return exitStatus.usage;
+    case "unreachable":
+      return exitStatus.unreachable;
+    case "not-authorised":
+      return exitStatus.notAuthorised;
+    default:
+      return exitStatus.failed;
+  }
+}

@@ -1,0 +1,47 @@
+/** A person compares the fingerprint that a node shows with its console, before anything is sent to it. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { formatAddress } from "../../lib/core/node-address.ts";
+import { connectTimeoutMs } from "./client.ts";
+import { openConnection } from "../../lib/client/connection.ts";
+import type { Context } from "../cli/context.ts";
+import type { Target } from "../store/pins.ts";
+import { printable } from "../output/printable.ts";
+
+/**
+ * Nothing has been written to the connection when this returns. Who shows one of the `known` fingerprints is that node,
+ * at whatever address: nobody has to compare it again.
+ */
+export async function learnFingerprint(
+  context: Context,
+  { address, pinned }: Target,
+  wanted: string | undefined,
+  known: readonly string[] = [],
+): Promise<Result<string, AppError>> {
+  if (wanted !== undefined) return ok(wanted);
+  const { ask } = context.io;
+  if (ask === undefined && known.length === 0) return nobodyHere();
+  const opened = await openConnection({ address, timeoutMs: connectTimeoutMs, signal: context.io.signal });
+  if (!opened.ok) return opened;
+  opened.value.close();
+  const { fingerprint } = opened.value;
+  if (known.includes(fingerprint)) return ok(fingerprint);
+  if (ask === undefined) return nobodyHere();
+  context.io.err(`${formatAddress(address)} shows the fingerprint\n\n  ${fingerprint}\n\n`);
+  if (pinned !== undefined && pinned.fingerprint !== fingerprint) {
+    const was = printable(pinned.name ?? "the node at this address");
+    context.io.err(`That is ANOTHER one than ${was} had: it was reset or reinstalled, or somebody else answers.\n`);
+  }
+  const answer = await ask("Does its console show the same? [y/N] ");
+  if (isYes(answer)) return ok(fingerprint);
+  return fail("wrong-peer", "the fingerprint was not confirmed, so nothing was sent", {
+    hint: "if it differs, somebody else answers at this address",
+  });
+}
+
+const nobodyHere = (): Result<never, AppError> =>
+  fail("usage", "nobody is here to compare the fingerprint, so nothing was sent", {
+    hint: "give --fingerprint SHA256:… as the node's console shows it",
+  });
+
+export const isYes = (answer: string | undefined): boolean => /^y(es)?$/i.test(answer?.trim() ?? "");

@@ -1,0 +1,40 @@
+/** An upload that shows how far it is, and is taken up again when the node was away for a while. */
+import { formatSize } from "../../disks/describe.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { Client } from "./client.ts";
+import type { Context } from "../cli/context.ts";
+import { lostForMs, progress, retryEveryMs } from "./follow.ts";
+
+export type OnTaken = (bytes: number, leftBytes: number) => void;
+
+/** `send` asks the node what it lacks, and sends that. Returns how many bytes the node took. */
+export async function keepSending(
+  context: Context,
+  client: Client,
+  send: (onTaken: OnTaken) => Promise<Result<void, AppError>>,
+): Promise<Result<number, AppError>> {
+  const { clock, io } = context;
+  const show = progress(context);
+  let sentBytes = 0;
+  let takenAtMs = clock.monotonicMs();
+  for (;;) {
+    const sent = await send((bytes, leftBytes) => {
+      sentBytes += bytes;
+      takenAtMs = clock.monotonicMs();
+      show(`sending to ${client.label}: ${formatSize(sentBytes)} of ${formatSize(sentBytes + leftBytes)}`);
+    });
+    const isLost = !sent.ok && sent.error.code === "unreachable" && clock.monotonicMs() - takenAtMs <= lostForMs;
+    if (isLost) {
+      show(`waiting for ${client.label} to answer again`);
+      await clock.sleep(retryEveryMs, io.signal);
+      if (!io.signal.aborted) continue;
+    }
+    show(undefined);
+    if (sent.ok) return ok(sentBytes);
+    if (!io.signal.aborted) return sent;
+    return fail("interrupted", `the upload was interrupted; ${client.name} keeps what it has got`, {
+      hint: "the same command goes on where it was",
+    });
+  }
+}

@@ -1,0 +1,76 @@
+import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
+import { type Socket, createServer } from "node:net";
+import { realLargeFiles } from "../../lib/host/large-files.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { enrollScripted } from "../../test/support/scripted-apply.ts";
+import type { Context } from "../cli/context.ts";
+import { plain } from "../output/printable.ts";
+import { openStore } from "../store/store.ts";
+import { survey } from "./survey.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const closing: (() => unknown)[] = [];
+afterEach(() => {
+  for (const close of closing.splice(0)) close();
+});
+
+/** Two ports that take a call and say nothing, and hang up only when both are called. */
+async function silentPair(): Promise<readonly string[]> {
+  const callers: Socket[] = [];
+  const listen = async (): Promise<string> => {
+    const server = createServer((socket) => {
+      if (callers.push(socket) === 2) for (const caller of callers) caller.destroy();
+    });
+    closing.push(() => server.close());
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    return `127.0.0.1:${(server.address() as { port: number }).port}`;
+  };
+  return [await listen(), await listen()];
+}
+
+test("all known nodes are asked at once, each is there once, and nothing is printed", async () => {
+  const { host, node } = await enrollScripted(
+    () => ({ body: { hostname: "node1" } }),
+    () => ({}),
+  );
+  closing.push(() => node.close());
+  const store = openStore(host.files, "/home/ann/.corium");
+  const [first = "", second = ""] = await silentPair();
+  const fingerprint = (letter: string): string => `SHA256:${letter.repeat(43)}`;
+  await store.pin({ address: "127.0.0.1:1", fingerprint: fingerprint("A"), name: "node10" }, host.clock);
+  await store.pin({ address: first, fingerprint: fingerprint("A") }, host.clock);
+  await store.pin({ address: second, fingerprint: fingerprint("B"), name: "node2" }, host.clock);
+  const printed: string[] = [];
+  const print = (text: string): void => void printed.push(text);
+  const { signal } = new AbortController();
+  const context: Context = {
+    io: { out: print, err: print, readStdin: async () => "", env: {}, isTerminal: false, columns: 80, signal },
+    files: host.files,
+    largeFiles: realLargeFiles,
+    clock: host.clock,
+    random: realRandom,
+    store,
+    output: "json",
+    isAgreed: false,
+    paint: plain,
+  };
+  const seen = await survey(context);
+  if (!seen.ok) throw new Error(seen.error.message);
+  const said = seen.value.map(({ name, status }) => [
+    name,
+    status.ok ? status.value.node.hostname : status.error.message,
+  ]);
+  expect(said).toEqual([
+    ["node1", "node1"],
+    ["node2", expect.stringContaining("closed the connection")],
+    ["node10", expect.stringContaining("closed the connection")],
+  ]);
+  expect(printed).toEqual([]);
+
+  const late = await survey(context, { names: ["node2"], withinMs: 50 });
+  expect(late).toMatchObject({
+    value: [{ status: { error: { code: "unreachable", message: expect.stringMatching(/in time$/) } } }],
+  });
+});

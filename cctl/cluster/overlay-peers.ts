@@ -1,0 +1,127 @@
+/** A peer comes into an overlay, gets another endpoint or leaves, on each node that talks to it. */
+import { isSame } from "../../apply/canonical.ts";
+import type { WireguardSpec } from "../../config/document.ts";
+import type { Path } from "../../config/path.ts";
+import { isKey32 } from "../../config/schema/wireguard.ts";
+import { withField } from "../../config/with-field.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { Arguments, FlagSpec } from "../cli/arguments.ts";
+import type { CctlCommand, Context } from "../cli/context.ts";
+import { type Member, openMembers, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
+
+export const overlayFlag: FlagSpec = { name: "overlay", value: "NAME", help: "which one, where a node has several" };
+const keyFlag: FlagSpec = { name: "key", value: "KEY", help: "the peer's public key" };
+const endpointFlag: FlagSpec = { name: "endpoint", value: "HOST:PORT", help: "where it is called" };
+
+export const peerCommands: readonly CctlCommand[] = [
+  {
+    words: ["peer", "add"],
+    operands: "ADDR…",
+    summary: "give the overlay of these nodes another peer",
+    flags: [
+      keyFlag,
+      { name: "allowed-ip", value: "CIDR", help: "what is routed to it; may be repeated", isRepeatable: true },
+      endpointFlag,
+      { name: "keepalive", value: "SECONDS", help: "for a node behind NAT" },
+      overlayFlag,
+      ...TURN_FLAGS,
+    ],
+    run: addPeer,
+  },
+  {
+    words: ["peer", "endpoint"],
+    operands: "ADDR…",
+    summary: "have these nodes call a peer of their overlay at another endpoint",
+    flags: [keyFlag, endpointFlag, overlayFlag, ...TURN_FLAGS],
+    async run(context, given) {
+      const endpoint = given.flags.get("endpoint");
+      if (endpoint === undefined) return fail("usage", "peer endpoint needs --endpoint HOST:PORT");
+      return changePeer(context, given, ({ member, key, path }) =>
+        path === undefined ? noPeer(member, key) : withField(member.text, [...path, "endpoint"], endpoint),
+      );
+    },
+  },
+  {
+    words: ["peer", "remove"],
+    operands: "ADDR…",
+    summary: "take a peer out of the overlay of these nodes",
+    flags: [keyFlag, overlayFlag, ...TURN_FLAGS],
+    run: (context, given) =>
+      changePeer(context, given, ({ member, key, path }) =>
+        path === undefined ? noPeer(member, key) : withField(member.text, path, undefined),
+      ),
+  },
+];
+
+interface Overlay {
+  readonly spec: WireguardSpec;
+  /** Its place in the document. */
+  readonly at: number;
+}
+
+export function chooseOverlay({ document, label }: Member, { flags }: Arguments): Result<Overlay, AppError> {
+  const name = flags.get("overlay");
+  const all = document.wireguard.map((spec, at) => ({ spec, at }));
+  const [chosen, ...more] = all.filter(({ spec }) => name === undefined || spec.name === name);
+  if (chosen !== undefined && more.length === 0) return ok(chosen);
+  const has = all.map(({ spec }) => spec.name).join(", ");
+  return fail("usage", has === "" ? `${label} has no overlay` : `--overlay names one of ${has}, on ${label}`);
+}
+
+export const noPeer = ({ label }: Member, key: string | undefined): Result<never, AppError> =>
+  fail("no-peer", `${label} has no peer with the key ${key}; nothing was changed on any node`);
+
+interface Place extends Overlay {
+  readonly member: Member;
+  readonly key: string;
+  /** The place of the peer in the document, where the node has it. */
+  readonly path: Path | undefined;
+}
+
+/** `edit` gives a node's new document, which that node judges. */
+async function changePeer(
+  context: Context,
+  given: Arguments,
+  edit: (place: Place) => Result<string, AppError>,
+): Promise<Result<number, AppError>> {
+  const key = given.flags.get("key") ?? "";
+  if (!isKey32(key))
+    return fail("usage", "--key takes the peer's public key, as `cctl status` or `wg pubkey` prints it");
+  const members = await openMembers(context, given.positionals);
+  if (!members.ok) return members;
+  const turns: Turn[] = [];
+  for (const member of members.value) {
+    const overlay = chooseOverlay(member, given);
+    if (!overlay.ok) return overlay;
+    const peerAt = overlay.value.spec.peers.findIndex(({ publicKey }) => publicKey === key);
+    const path = peerAt === -1 ? undefined : ["wireguard", overlay.value.at, "peers", peerAt];
+    const text = edit({ ...overlay.value, member, key, path });
+    if (!text.ok) return text;
+    turns.push({ member, body: { document: text.value } });
+  }
+  return takeTurns(context, given, turns, { notes: [] });
+}
+
+async function addPeer(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const allowedIPs = given.repeated?.get("allowed-ip") ?? [];
+  if (allowedIPs.length === 0) return fail("usage", "peer add needs --allowed-ip CIDR");
+  const [endpoint, keepalive] = [given.flags.get("endpoint"), given.flags.get("keepalive")];
+  const persistentKeepalive = /^\d+$/.test(keepalive ?? "") ? Number(keepalive) : keepalive;
+  return changePeer(context, given, ({ member, key, spec: { peers }, at }) => {
+    const peer = { publicKey: key, endpoint, allowedIPs, persistentKeepalive };
+    const known = peers.find(({ publicKey }) => publicKey === key);
+    const list = ["wireguard", at, "peers"];
+    if (peers.length === 0) return withField(member.text, list, [peer]);
+    if (known === undefined) return withField(member.text, [...list, peers.length], peer);
+    // So the same command goes on where it was cut off.
+    if (isSame(known, peer)) return ok(member.text);
+    return fail(
+      "peer-exists",
+      `${member.label} has that peer already, with other fields; nothing was changed on any node`,
+      {
+        hint: "`cctl peer endpoint` changes its endpoint, `cctl apply --confirm-within` all else",
+      },
+    );
+  });
+}

@@ -1,0 +1,204 @@
+/** Another machine in the place of one that is gone for good: out of the cluster, a token, the join, and the VRRP peers. */
+import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import type { ApplyAnswer, JoinTokenAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isOver } from "../../state/model.ts";
+import { agree } from "../client/agree.ts";
+import { printValue } from "../client/answers.ts";
+import type { Arguments } from "../cli/arguments.ts";
+import { type Client, clientFor } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { type DocumentFile, readDocument } from "../cli/document-file.ts";
+import { followOperation, listOperations, lostForMs, retryEveryMs } from "../client/follow.ts";
+import { saidOf } from "../store/pins.ts";
+import { printable } from "../output/printable.ts";
+import { givenSecrets, secretFlag, type Secrets } from "../client/secrets.ts";
+import { checkRoles } from "./controllers.ts";
+import { openControllers } from "./restarts.ts";
+import { fileFlag, givePeers } from "./shared.ts";
+import { type Member, openMembers, TURN_FLAGS } from "./turns.ts";
+
+export const replaceCommand: CctlCommand = {
+  words: ["cluster", "replace"],
+  operands: "OLD NEW",
+  summary: "take the dead controller or worker of the name OLD out of its cluster, and let the claimed node NEW join",
+  flags: [
+    fileFlag("the document of NEW, with join.tokenFrom"),
+    {
+      name: "via",
+      value: "ADDR",
+      help: "a controller at work; each of them where there are unicast peers",
+      isRepeatable: true,
+    },
+    secretFlag,
+    ...TURN_FLAGS,
+  ],
+  run: replace,
+};
+
+interface Replacement {
+  readonly old: string;
+  readonly client: Client;
+  readonly via: Member;
+  readonly document: DocumentFile;
+  readonly secrets: Secrets;
+  /** The secret that the document reads its token from. */
+  readonly tokenName: string;
+  readonly role: "controller" | "worker";
+  readonly hasPeers: boolean;
+  /** In words. */
+  readonly steps: readonly string[];
+}
+
+async function replace(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const planned = await plan(context, given);
+  if (!planned.ok) return planned;
+  const { old, client, steps, hasPeers } = planned.value;
+  const isDry = given.flags.has("dry-run");
+  const text = `plan\n${steps.map((step) => `  ${printable(step)}\n`).join("")}`;
+  if (context.output === "text") context.io.out(text);
+  else if (!isDry && !context.isAgreed) context.io.err(text);
+  if (!isDry) {
+    const agreed = await agree(context, `Replace ${old}, which must never start again as it is, by ${client.label}`);
+    const joined = agreed.ok ? await join(context, planned.value) : agreed;
+    if (!joined.ok) return joined;
+    if (context.output === "text") context.io.out(`${client.label} is in service\n`);
+    if (hasPeers) return mendPeers(context, given);
+  }
+  if (context.output !== "text") printValue(context, { steps, status: isDry ? "planned" : "replaced" });
+  return ok(exitStatus.done);
+}
+
+/** All that can be refused is refused here, before the old one is taken out. */
+async function plan(context: Context, given: Arguments): Promise<Result<Replacement, AppError>> {
+  const [old = "", next = ""] = given.positionals;
+  const [file, addresses] = [given.flags.get("file"), given.repeated?.get("via") ?? []];
+  if (file === undefined || addresses.length === 0) return fail("usage", "replace needs --file FILE and --via ADDR");
+  const document = await readDocument(context, file, "new node");
+  if (!document.ok) return document;
+  const tokenName = document.value.secretFiles.find(({ field }) => field.startsWith("join.token"))?.name;
+  if (tokenName === undefined) {
+    return fail("document", `${file} names no file for its join token; nothing was sent`, {
+      hint: "join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
+    });
+  }
+  const secrets = await givenSecrets(context, given, document.value);
+  if (!secrets.ok) return secrets;
+  const members = await openMembers(context, addresses);
+  if (!members.ok) return members;
+  const roles = checkRoles(members.value, document.value.cluster);
+  if (!roles.ok) return roles;
+  const [via] = members.value;
+  if (via === undefined) throw new Error("no controller was opened");
+  const client = await clientFor(context, next);
+  if (!client.ok) return client;
+  const role = await checkNew(client.value, document.value, [tokenName, ...Object.keys(secrets.value)]);
+  if (!role.ok) return role;
+  const found = await via.client.post("/v1/lifecycle/remove-node?dryRun=true", { node: old });
+  if (!found.ok) return found;
+  const { isMember, hasNode, controllers } = found.value.json as RemoveNodeAnswer;
+  if ((isMember || hasNode) && isMember !== (role.value === "controller")) {
+    return fail("other-role", `${old} was a ${isMember ? "controller" : "worker"}, and ${file} is of a ${role.value}`);
+  }
+  const hasPeers = role.value === "controller" && via.document.ha.unicastPeers.length > 0;
+  if (hasPeers && members.value.length !== controllers.length) {
+    return fail(
+      "not-all",
+      `all controllers get other unicast peers: name each of ${controllers.join(", ")} with --via`,
+    );
+  }
+  if (hasPeers && parseDocument(document.value.text, { nowMs: ANY_TIME }).document?.ha.unicastPeers.length === 0) {
+    return fail("no-peers", `the controllers talk by unicast, and ${file} names none of them in ha.unicastPeers`, {
+      hint: "a node that has joined without can't be given peers, and holds the shared address beside the others",
+    });
+  }
+  const steps = [
+    ...(hasNode ? [`the Node ${old} is deleted, and its pods are made anew elsewhere`] : []),
+    ...(isMember ? [`${old} is taken out of etcd, which can't be undone`] : []),
+    ...(hasNode || isMember ? [] : [`the cluster knows no ${old}: nothing is taken out`]),
+    `${client.value.label} gets its document and a token, and joins as a ${role.value}`,
+    ...(hasPeers ? ["the controllers get each other as unicast peers, with a plan of its own"] : []),
+  ];
+  const common = { old, via, tokenName, hasPeers, steps };
+  return ok({ ...common, client: client.value, document: document.value, secrets: secrets.value, role: role.value });
+}
+
+/** The role of its token. `given`: names of the secrets that go along. */
+async function checkNew(
+  client: Client,
+  { text }: DocumentFile,
+  given: readonly string[],
+): Promise<Result<Replacement["role"], AppError>> {
+  const status = await client.get("/v1/node");
+  if (!status.ok) return status;
+  const { bootstrapped, phase } = status.value.json as NodeAnswer;
+  if (bootstrapped || phase === "live") {
+    return fail("not-new", `${client.label} is ${bootstrapped ? "in service already" : "not installed yet"}`, {
+      hint: "the new one is installed and claimed, and has joined nothing; if only the peers are left: `cctl cluster peers`",
+    });
+  }
+  const planned = await client.post("/v1/config?dryRun=true", { document: text });
+  if (!planned.ok) return planned;
+  const { role, missingSecrets = [] } = planned.value.json as ApplyAnswer;
+  const missing = missingSecrets.filter((name) => !given.includes(name));
+  if (missing.length === 0) return ok(role === "worker" ? "worker" : "controller");
+  return fail("secret", `${client.label} lacks the secrets ${missing.join(", ")}`, { hint: "--secret NAME=FILE" });
+}
+
+async function join(context: Context, replacement: Replacement): Promise<Result<unknown, AppError>> {
+  const { old, client, via, document, secrets, tokenName, role } = replacement;
+  const removed = await via.client.post("/v1/lifecycle/remove-node", { node: old });
+  if (!removed.ok) return removed;
+  const stopped = (cause: AppError): Result<never, AppError> =>
+    fail(cause.code, `${old} is out of the cluster, but ${client.label} is not in service`, {
+      cause: saidOf(client.label, cause),
+      hint: "the same command goes on from here",
+    });
+  const [minted, before] = [await via.client.post("/v1/join-token", { role }), await listOperations(client)];
+  if (!minted.ok) return stopped(minted.error);
+  if (!before.ok) return stopped(before.error);
+  const { token } = minted.value.json as JoinTokenAnswer;
+  const taken = await client.post("/v1/config", {
+    document: document.text,
+    secrets: { ...secrets, [tokenName]: token },
+  });
+  const over = before.value.filter(({ phase }) => isOver(phase)).map(({ id }) => id);
+  const joined = taken.ok ? await followBootstrap(context, client, over) : taken;
+  return joined.ok ? joined : stopped(joined.error);
+}
+
+/** `over`: operations that had ended before it was given its document. */
+async function followBootstrap(
+  context: Context,
+  client: Client,
+  over: readonly string[],
+): Promise<Result<unknown, AppError>> {
+  const { clock, io } = context;
+  const untilMs = clock.monotonicMs() + lostForMs;
+  while (clock.monotonicMs() < untilMs && !io.signal.aborted) {
+    const listed = await listOperations(client);
+    const begun = listed.ok
+      ? listed.value.find(({ kind, id }) => kind === "bootstrap" && !over.includes(id))
+      : undefined;
+    if (begun !== undefined) return followOperation(context, client, begun.id);
+    await clock.sleep(retryEveryMs, io.signal);
+  }
+  return fail("no-bootstrap", "it was not seen to begin its bootstrap", { hint: `cctl status ${client.name}` });
+}
+
+/** After the join: with three at work again, each restart leaves a quorum. */
+async function mendPeers(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const members = await openControllers(context, [...(given.repeated?.get("via") ?? []), given.positionals[1] ?? ""]);
+  const all = members.ok ? members.value : [];
+  const add = all.flatMap(({ unicastSourceIp }) => unicastSourceIp ?? []);
+  const listed = all.flatMap(({ document }) => document.ha.unicastPeers);
+  const remove = listed.filter((peer) => !add.some((own) => isSameAddress(own, peer)));
+  const done = members.ok ? await givePeers(context, given, all, { add, remove }) : members;
+  if (done.ok) return done;
+  return fail(done.error.code, "the new controller is in service, but the others do not have it as a peer", {
+    cause: done.error,
+    hint: "two may hold the shared address until `cctl cluster peers` adds its address and removes the old one",
+  });
+}

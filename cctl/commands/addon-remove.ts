@@ -1,0 +1,20 @@
+/** Uninstalls an add-on, after saying what becomes of its volumes. */
+import type { RemoveAddonAnswer } from "../../api/cluster.ts";
+import { planFlags, runAgreedPlan } from "../client/agreed-plan.ts";
+import type { CctlCommand } from "../cli/context.ts";
+
+export const addonRemoveCommand: CctlCommand = {
+  words: ["addon", "remove"],
+  operands: "ADDR NAME",
+  summary: "through a controller: uninstall an add-on, so that it may leave the document; names its volumes, and asks",
+  flags: planFlags,
+  async run(context, given) {
+    const name = given.positionals[1] ?? "";
+    return runAgreedPlan<RemoveAddonAnswer>(context, given, {
+      path: `/v1/addons/${encodeURIComponent(name)}/remove`,
+      body: {},
+      question: `uninstall add-on ${name} through`,
+      head: ({ volumes }) => (volumes.length === 0 ? ["no volume claim carries the name of its release"] : volumes),
+    });
+  },
+};

@@ -1,0 +1,207 @@
+/** Day two: what an apply would do, asked for, done, and followed to its end. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../../api/wire.ts";
+import { agree } from "../client/agree.ts";
+import { printAnswer, printValue } from "../client/answers.ts";
+import type { Arguments, FlagSpec } from "../cli/arguments.ts";
+import { type ApiAnswer, type Client, clientFor } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { readDocument } from "../cli/document-file.ts";
+import { askToKeep, refuseWhileWaiting, settledOperation } from "../client/confirm.ts";
+import { followOperation, runWrite } from "../client/follow.ts";
+import { jsonPrintable } from "../output/printable.ts";
+import { asTooOld, givenSecrets, secretFlag, type Secrets, secretsBeside } from "../client/secrets.ts";
+import { applyToSeveral } from "../cluster/apply.ts";
+import { operationText } from "../output/lists.ts";
+import { appliedText, configStatusText, guardedPaths, planText, secretsLeftOut } from "../output/plan.ts";
+import { waitingIn } from "../client/confirm.ts";
+
+const ownPatch: FlagSpec = {
+  name: "own-patch",
+  help: "a k0s patch that overrides what Corium models is meant",
+};
+
+export const applyCommands: readonly CctlCommand[] = [
+  {
+    words: ["apply"],
+    operands: "ADDR…",
+    summary: "make a document's safe difference true on a node; of several controllers, what is their cluster's",
+    flags: [
+      { name: "file", short: "f", value: "FILE", help: "the document; - is standard input" },
+      { name: "previous", short: "p", help: "instead of a file: what the node was given before what it runs" },
+      { name: "dry-run", help: "show the plan and stop" },
+      { name: "if-match", value: "ETAG", help: "only if nobody applied since; default what the plan was made against" },
+      {
+        name: "confirm-within",
+        value: "DURATION",
+        help: "from 5s to 1h: once it is made the node takes it back, unless it is confirmed in that time",
+      },
+      secretFlag,
+      ownPatch,
+    ],
+    run: (context, given) => (given.positionals.length > 1 ? applyToSeveral(context, given) : apply(context, given)),
+  },
+  {
+    words: ["diff"],
+    operands: "ADDR",
+    summary: "what an apply would do; without --file, whether the node is what was applied, and what differs",
+    flags: [{ name: "file", short: "f", value: "FILE", help: "the document; - is standard input" }, ownPatch],
+    run: diff,
+  },
+];
+
+async function apply(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const file = given.flags.get("file");
+  const isPrevious = given.flags.has("previous");
+  if (file === undefined && !isPrevious && given.flags.has("secret")) return applySecrets(context, given);
+  if ((file === undefined) !== isPrevious) return fail("usage", "apply needs either --file FILE or --previous");
+  const own = file === undefined ? undefined : await readDocument(context, file, "node in service");
+  if (own !== undefined && !own.ok) return own;
+  const explicit = await givenSecrets(context, given, own?.value);
+  if (!explicit.ok) return explicit;
+  const client = await clientFor(context, given.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const text = own === undefined ? await previousText(client.value) : ok(own.value.text);
+  if (!text.ok) return text;
+  const confirmWithin = given.flags.get("confirm-within");
+  const body: ApplyBody = {
+    document: text.value,
+    ...(confirmWithin === undefined ? {} : { confirmWithin }),
+    ...(given.flags.has("own-patch") ? { acknowledge: true } : {}),
+  };
+  const { label } = client.value;
+  // The node plans as if it had the secrets, and keeps none of them.
+  const withSecrets = (secrets: Secrets): ApplyBody =>
+    Object.keys(secrets).length === 0 ? body : { ...body, secrets };
+  const planWith = (secrets: Secrets) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
+  const first = await planWith(explicit.value);
+  if (!first.ok) return { ok: false, error: asTooOld(first.error, label) };
+  const { status, missingSecrets = [] } = first.value.json as ApplyAnswer;
+  const isDry = given.flags.has("dry-run");
+  if (!isDry && status === "unchanged") {
+    const settled = await refuseWhileWaiting(client.value);
+    if (!settled.ok) return settled;
+  }
+  // Only what the document here names: a node may not ask for any other file.
+  const missing = (own?.value.secretFiles ?? [])
+    .map(({ name }) => name)
+    .filter((name) => missingSecrets.includes(name) && !Object.hasOwn(explicit.value, name));
+  const beside = own === undefined || isDry ? ok({}) : await secretsBeside(context, own.value, missing);
+  if (!beside.ok) return beside;
+  const secrets: Secrets = { ...explicit.value, ...beside.value };
+  const names = Object.keys(secrets);
+  const planned = Object.keys(beside.value).length === 0 ? first : await planWith(secrets);
+  if (!planned.ok) return planned;
+  const plan = planned.value.json as ApplyAnswer;
+  if (isDry || (plan.status === "unchanged" && names.length === 0)) {
+    printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, label, context.paint));
+    return ok(exitStatus.done);
+  }
+  const guarded = guardedPaths(plan);
+  if (guarded.length > 0 && confirmWithin === undefined) {
+    const hint =
+      "--confirm-within 2m: the node takes it back unless you confirm it in that time, over a new connection";
+    return fail("needs-confirmation", `a change of ${guarded.join(", ")} could lock you out; nothing was changed`, {
+      hint,
+    });
+  }
+  // With json, standard output holds the one answer of the apply; the plan is for the person who is asked.
+  if (context.output === "text") context.io.out(planText(plan, label, context.paint));
+  else if (context.io.ask !== undefined && !context.isAgreed) {
+    context.io.err(planText(plan, label, context.paint));
+  }
+  const along = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
+  const agreed = await agree(context, `Apply this${along} to ${label}`);
+  if (!agreed.ok) return agreed;
+  const etag = quoted(given.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
+  const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
+  const write = () => client.value.post("/v1/config", withSecrets(secrets), headers);
+  const follow = confirmWithin === undefined ? followOperation : settledOperation;
+  const done = await runWrite(context, client.value, { kind: "apply", write, follow });
+  if (!done.ok) return done;
+  const waiting = waitingIn(done.value, plan);
+  if (waiting !== undefined && confirmWithin !== undefined) {
+    if (context.output !== "text") printValue(context, waiting.answer);
+    return askToKeep(context, {
+      client: client.value,
+      node: given.positionals[0] ?? "",
+      within: confirmWithin,
+      ...waiting,
+    });
+  }
+  if (done.value.kind === "answer") return finish(context, client.value, done.value.answer);
+  const { operation } = done.value;
+  context.io.err("cctl: the answer was lost on the way; the operation has succeeded\n");
+  context.io.out(
+    context.output === "text" ? operationText(operation) : `${jsonPrintable(JSON.stringify(operation))}\n`,
+  );
+  return ok(exitStatus.done);
+}
+
+/** A shell takes the double quotes of an ETag away. */
+const quoted = (etag: string | undefined): string | undefined =>
+  etag === undefined || etag === "*" || etag.includes('"') ? etag : `"${etag}"`;
+
+/** No document: the one that is there names them. */
+async function applySecrets(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const other = ["if-match", "confirm-within", "own-patch"].find((flag) => given.flags.has(flag));
+  if (other !== undefined) return fail("usage", `--${other} is of a document: give --file FILE too`);
+  const secrets = await givenSecrets(context, given);
+  if (!secrets.ok) return secrets;
+  const client = await clientFor(context, given.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const { label } = client.value;
+  const names = Object.keys(secrets.value).join(", ");
+  if (given.flags.has("dry-run")) {
+    context.io.out(`${label} would get: ${names}\n`);
+    return ok(exitStatus.done);
+  }
+  const agreed = await agree(context, `Give ${names} to ${label}`);
+  if (!agreed.ok) return agreed;
+  const body: ApplyBody = { secrets: secrets.value };
+  const done = await client.value.post("/v1/config", body);
+  if (!done.ok) return { ok: false, error: asTooOld(done.error, label) };
+  printAnswer<ApplyAnswer>(context, done.value, ({ status }) =>
+    status === "applied" ? `taken: ${names}; the node goes on with it\n` : `taken: ${names}\n`,
+  );
+  return ok(exitStatus.done);
+}
+
+async function previousText(client: Client): Promise<Result<string, AppError>> {
+  const answer = await client.get("/v1/config/previous");
+  return answer.ok ? ok((answer.value.json as PreviousAnswer).document) : answer;
+}
+
+async function finish(context: Context, client: Client, done: ApiAnswer): Promise<Result<number, AppError>> {
+  const { operation } = done.json as ApplyAnswer;
+  const outcome = operation === undefined ? undefined : await followOperation(context, client, operation);
+  if (outcome !== undefined && !outcome.ok) return outcome;
+  printAnswer(context, done, appliedText);
+  return ok(exitStatus.done);
+}
+
+async function diff(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const file = given.flags.get("file");
+  const document = file === undefined ? undefined : await readDocument(context, file, "node in service");
+  if (document !== undefined && !document.ok) return document;
+  const client = await clientFor(context, given.positionals[0] ?? "");
+  if (!client.ok) return client;
+  if (document === undefined) {
+    const status = await client.value.get("/v1/config/status");
+    if (!status.ok) return status;
+    printAnswer<ConfigStatusAnswer>(context, status.value, (answer) => configStatusText(answer, context.paint));
+    const isInSync = (status.value.json as ConfigStatusAnswer).state === "in-sync";
+    return ok(isInSync ? exitStatus.done : exitStatus.notWished);
+  }
+  const body: ApplyBody = {
+    document: document.value.text,
+    ...(given.flags.has("own-patch") ? { acknowledge: true } : {}),
+  };
+  const planned = await client.value.post("/v1/config?dryRun=true", body);
+  if (!planned.ok) return planned;
+  printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, client.value.label, context.paint));
+  const plan = planned.value.json as ApplyAnswer;
+  const isSame = plan.status === "unchanged" && secretsLeftOut(plan).length === 0;
+  return ok(isSame ? exitStatus.done : exitStatus.notWished);
+}

@@ -1,0 +1,29 @@
+/** Adds disks, arrays and volumes to a node in service, after saying what becomes of each disk. */
+import type { AddStorageAnswer } from "../../api/arrays.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { planFlags, runAgreedPlan } from "../client/agreed-plan.ts";
+import type { CctlCommand } from "../cli/context.ts";
+import { readDocument } from "../cli/document-file.ts";
+
+export const diskAddCommand: CctlCommand = {
+  words: ["disk", "add"],
+  operands: "ADDR",
+  summary: "give a node in service the new disks, arrays and volumes of its document; shows each disk, and asks",
+  flags: [
+    { name: "file", short: "f", value: "FILE", help: "its document with the new entries; - is standard input" },
+    ...planFlags,
+    { name: "wipe-own", help: "what a Corium made on the new disks may be lost too, where their entry says wipe" },
+  ],
+  async run(context, given) {
+    const file = given.flags.get("file");
+    if (file === undefined) return fail("usage", "disk add needs --file FILE");
+    const document = await readDocument(context, file, "node in service");
+    if (!document.ok) return document;
+    return runAgreedPlan<AddStorageAnswer>(context, given, {
+      path: "/v1/disks/add",
+      body: { document: document.value.text, ...(given.flags.has("wipe-own") ? { wipeOwn: true } : {}) },
+      question: "add this storage to",
+      head: ({ warnings, disks }) => [...warnings.map(({ path, message }) => `warning: ${path}: ${message}`), ...disks],
+    });
+  },
+};

@@ -1,0 +1,116 @@
+/** A node's certificate as a file, so that programs which know no fingerprints can verify the node: docs/monitoring.md. */
+import { X509Certificate } from "node:crypto";
+import { stringify } from "yaml";
+import { openConnection } from "../../lib/client/connection.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { printValue } from "../client/answers.ts";
+import type { Arguments } from "../cli/arguments.ts";
+import { connectTimeoutMs } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { printable } from "../output/printable.ts";
+import { ownEntry } from "../store/revocation-ledger.ts";
+import { askEach, nodesOf, unlessAway } from "../cluster/each-node.ts";
+import type { Store } from "../store/store.ts";
+
+export const exportCommand: CctlCommand = {
+  words: ["pki", "export"],
+  operands: "[ADDR…]",
+  summary: "write the certificates of these nodes, or of all known here, and show how curl and Prometheus verify them",
+  flags: [],
+  run: exportNodes,
+};
+
+interface Exported {
+  /** What it is called here, fit for a file and a job. */
+  readonly node: string;
+  readonly address: string;
+  /** The name in its certificate. */
+  readonly serverName: string;
+  readonly file: string;
+}
+
+async function exportNodes(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const { store, io } = context;
+  const own = await ownEntry(store);
+  if (!own.ok) return own;
+  const nodes = await nodesOf(context, given.positionals);
+  if (!nodes.ok) return nodes;
+  const asked = await askEach(nodes.value, (address) => fetchCertificate(context, address));
+  if (!asked.ok) return asked;
+  const exported: Exported[] = [];
+  for (const { found } of asked.value.there) {
+    const { pem, ...node } = found;
+    const file = `${store.dir}/nodes/${node.node}.crt`;
+    const written = await context.files.write(file, pem, { mode: 0o644 });
+    if (!written.ok) return written;
+    exported.push({ ...node, file });
+  }
+  if (own.value.role !== "readonly") {
+    io.err(
+      `cctl: warning: the certificate in ${store.dir} may do more than look\n` +
+        "  hint: give Prometheus a store of its own: cctl pki issue --to FOLDER --name prometheus --role readonly\n",
+    );
+  }
+  const curl = exported.map((node) => curlLine(store, node));
+  const prometheus = { scrape_configs: exported.map((node) => scrapeJob(store, node)) };
+  if (context.output === "text") {
+    const files = exported.map(({ file, serverName }) => `# ${file} names ${serverName}\n`).join("");
+    const yaml = stringify(prometheus, { lineWidth: 0 });
+    io.out(printable(`${files}\n# curl\n${curl.join("\n")}\n\n# Prometheus\n${yaml}`, "line-feeds"));
+  } else printValue(context, { nodes: exported.map((node, at) => ({ ...node, curl: curl[at] })), prometheus });
+  const all = unlessAway(asked.value, "left out");
+  return all.ok ? ok(exitStatus.done) : all;
+}
+
+/** Only the handshake: the certificate is the pinned one, or there is no connection. */
+async function fetchCertificate(
+  { store, io, clock }: Context,
+  at: string,
+): Promise<Result<Omit<Exported, "file"> & { readonly pem: string }, AppError>> {
+  const [target, pins] = [await store.resolve(at), await store.nodes()];
+  if (!target.ok) return target;
+  if (!pins.ok) return pins;
+  const { address, pinned } = target.value;
+  if (pinned === undefined) return fail("not-enrolled", `${at} was not enrolled from here`);
+  const { fingerprint, name } = pinned;
+  const opened = await openConnection({ address, fingerprint, timeoutMs: connectTimeoutMs, signal: io.signal });
+  if (!opened.ok) return opened;
+  opened.value.close();
+  const certificate = new X509Certificate(opened.value.certificate);
+  const serverName = /^DNS:([\w.-]+)(?:,|$)/.exec(certificate.subjectAltName ?? "")?.[1];
+  const hint = "it keeps its certificate until a reset; curl can hold it by --pinnedpubkey, Prometheus can't verify it";
+  if (serverName === undefined)
+    return fail("no-name", `the certificate of ${at} has no name that can be called`, { hint });
+  const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)];
+  if (clock.nowMs() < from.getTime() || clock.nowMs() > to.getTime()) {
+    const dates = `from ${from.toISOString()} to ${to.toISOString()}`;
+    return fail("not-valid", `the certificate of ${at} was made by a wrong clock: it is valid ${dates}`, { hint });
+  }
+  const isOwnName =
+    name !== undefined && pins.value.filter((pin) => plain(pin.name ?? "") === plain(name)).length === 1;
+  return ok({ node: plain(isOwnName ? name : at), address: at, serverName, pem: certificate.toString() });
+}
+
+const plain = (text: string): string => text.replace(/^\.|[^\w.-]/g, "_");
+
+const quoted = (word: string): string => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
+function curlLine(store: Store, { file, address, serverName }: Exported): string {
+  const identity = ["--cert", store.path("certificate"), "--key", store.path("key")];
+  const way = ["--connect-to", `::${address}`, `https://${serverName}/metrics`];
+  return ["curl", "--cacert", file, ...identity, ...way].map(quoted).join(" ");
+}
+
+/** One for each node: a job has one certificate to trust, and one name. */
+const scrapeJob = (store: Store, { node, file, address, serverName }: Exported): object => ({
+  job_name: `corium-${node}`,
+  scheme: "https",
+  tls_config: {
+    ca_file: file,
+    server_name: serverName,
+    cert_file: store.path("certificate"),
+    key_file: store.path("key"),
+  },
+  static_configs: [{ targets: [address] }],
+});

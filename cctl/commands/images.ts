@@ -1,0 +1,149 @@
+/** Image bundles of a node: sent, listed, removed. */
+import { createHash } from "node:crypto";
+import { isLabel } from "../../config/names.ts";
+import type { ImagesAnswer, PushAnswer } from "../../api/images.ts";
+import { formatSize } from "../../disks/describe.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { type Bundle, isTar, LARGEST_IMAGES_BYTES, notTar } from "../../provision/images/model.ts";
+import { agree } from "../client/agree.ts";
+import { printAnswer, printValue } from "../client/answers.ts";
+import type { Arguments } from "../cli/arguments.ts";
+import { type Client, clientFor } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { keepSending, type OnTaken } from "../client/keep-sending.ts";
+import { table } from "../output/printable.ts";
+import { SLICE_BYTES } from "../upgrade/slices.ts";
+
+export const imagesCommands: readonly CctlCommand[] = [
+  {
+    words: ["images", "push"],
+    operands: "ADDR FILE",
+    summary: "send a bundle of container images, which k0s imports",
+    flags: [{ name: "name", value: "NAME", help: "what the node calls it; default: after the file" }],
+    run: push,
+  },
+  { words: ["images", "list"], operands: "ADDR", summary: "the image bundles on a node", flags: [], run: list },
+  {
+    words: ["images", "remove"],
+    operands: "ADDR NAME",
+    summary: "remove the bundles of this name that the document does not name",
+    flags: [],
+    run: remove,
+  },
+];
+
+interface BundleFile extends Bundle {
+  readonly path: string;
+  readonly sizeBytes: number;
+}
+
+const nameAfter = (path: string): string =>
+  path
+    .toLowerCase()
+    .replace(/^.*\/|\.tar$/g, "")
+    .replace(/[^a-z0-9]+/g, "-");
+
+async function push(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+  const [node = "", path = ""] = positionals;
+  const name = flags.get("name") ?? nameAfter(path);
+  if (!isLabel(name))
+    return fail("usage", `'${name}' is no name for a bundle`, {
+      hint: "--name NAME, of a-z, 0-9 and hyphens, at most 63",
+    });
+  const client = await clientFor(context, node);
+  if (!client.ok) return client;
+  const file = await hashFile(context, name, path);
+  if (!file.ok) return file;
+  const { sha256, sizeBytes } = file.value;
+  const last: { state?: PushAnswer["state"] } = {};
+  const sent = await keepSending(context, client.value, async (onTaken) => {
+    const done = await sendRest(context, client.value, file.value, onTaken);
+    if (done.ok) last.state = done.value;
+    return done.ok ? ok(undefined) : done;
+  });
+  if (!sent.ok) return sent;
+  const { state } = last;
+  const now = state === "waiting" ? "it waits for a document that names it under images" : "it is where k0s imports it";
+  if (context.output === "text")
+    context.io.out(`${client.value.label} has the bundle ${name}; ${now}\nsha256: ${sha256}\n`);
+  else printValue(context, { name, sha256, sizeBytes, state, sentBytes: sent.value });
+  return ok(exitStatus.done);
+}
+
+async function hashFile({ largeFiles }: Context, name: string, path: string): Promise<Result<BundleFile, AppError>> {
+  const hash = createHash("sha256");
+  let sizeBytes = 0;
+  for (let isOver = false; !isOver && sizeBytes <= LARGEST_IMAGES_BYTES;) {
+    const read = await largeFiles.readAt(path, sizeBytes, SLICE_BYTES);
+    if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
+    if (sizeBytes === 0 && !isTar(read.value)) return notTar(path);
+    hash.update(read.value);
+    sizeBytes += read.value.length;
+    isOver = read.value.length < SLICE_BYTES;
+  }
+  if (sizeBytes > LARGEST_IMAGES_BYTES)
+    return fail("bundle", `${path} is larger than ${formatSize(LARGEST_IMAGES_BYTES)}`);
+  return ok({ name, path, sizeBytes, sha256: hash.digest("hex") });
+}
+
+async function sendRest(
+  context: Context,
+  client: Client,
+  { name, path, sha256, sizeBytes }: BundleFile,
+  onTaken: OnTaken,
+): Promise<Result<PushAnswer["state"], AppError>> {
+  let answer = await client.post(`/v1/images/${name}/offer`, { sha256, sizeBytes });
+  for (let sentTo = 0; answer.ok;) {
+    const { reached, state } = answer.value.json as PushAnswer;
+    if (state !== "partial") return ok(state);
+    if (!(reached >= sentTo && reached < sizeBytes))
+      return fail("protocol", `${client.label} has lost what it was sent`, { hint: "send one bundle at a time" });
+    const length = Math.min(SLICE_BYTES, sizeBytes - reached);
+    const read = await context.largeFiles.readAt(path, reached, length);
+    if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
+    if (read.value.length < length) return fail("bundle", `${path} has become shorter while it was sent`);
+    answer = await client.put(
+      `/v1/images/${name}?sha256=${sha256}&sizeBytes=${sizeBytes}&offset=${reached}`,
+      read.value,
+    );
+    sentTo = reached + length;
+    if (answer.ok) onTaken(length, sizeBytes - sentTo);
+  }
+  return answer;
+}
+
+const bundlesText = ({ bundles }: ImagesAnswer): string =>
+  table(
+    ["NAME", "SHA256", "SIZE", "STATE", "IN DOCUMENT"],
+    bundles.map((each) => [
+      each.name,
+      each.sha256.slice(0, 12),
+      formatSize(each.sizeBytes),
+      each.state,
+      each.isNamed ? "yes" : "no",
+    ]),
+  );
+
+async function list(context: Context, { positionals: [node = ""] }: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, node);
+  const answer = client.ok ? await client.value.get("/v1/images") : client;
+  if (!answer.ok) return answer;
+  printAnswer<ImagesAnswer>(context, answer.value, (body) =>
+    body.bundles.length === 0 ? "no image bundles\n" : bundlesText(body),
+  );
+  return ok(exitStatus.done);
+}
+
+async function remove(
+  context: Context,
+  { positionals: [node = "", name = ""] }: Arguments,
+): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, node);
+  if (!client.ok) return client;
+  const agreed = await agree(context, `remove the image bundle ${name} from ${client.value.label}`);
+  const answer = agreed.ok ? await client.value.post(`/v1/images/${encodeURIComponent(name)}/remove`, {}) : agreed;
+  if (!answer.ok) return answer;
+  printAnswer<ImagesAnswer>(context, answer.value, (body) => `removed:\n${bundlesText(body)}`);
+  return ok(exitStatus.done);
+}

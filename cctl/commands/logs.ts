@@ -1,0 +1,138 @@
+/** The commands that read what a node wrote down, line by line: its events, its audit and its journal. */
+import { LEVELS, levelNamed } from "../../k0s/fold-line.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import type { AuditLine, EventsLine, LogLine } from "../../api/wire.ts";
+import { printLine } from "../client/answers.ts";
+import type { Arguments, FlagSpec } from "../cli/arguments.ts";
+import { clientFor } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { printable } from "../output/printable.ts";
+import { readStream, type StreamOrder } from "../client/read-stream.ts";
+import { auditLine, eventLine } from "../output/lists.ts";
+import { foldedLine, rawLine } from "../output/log-line.ts";
+import { K0S_UNITS, OTHER_LOGS, withNearLog } from "../client/units.ts";
+
+const follow: FlagSpec = { name: "follow", short: "f", help: "go on as more comes, also over a restart of the node" };
+const since: FlagSpec = {
+  name: "since",
+  value: "WHEN",
+  help: "all from then on: 15m, 2h, a time as 2026-01-31T12:00:00Z; for events and audit also the number of an entry",
+};
+
+export const logCommands: readonly CctlCommand[] = [
+  {
+    words: ["events"],
+    operands: "ADDR",
+    summary: "what happened on the node",
+    flags: [follow, since],
+    run: (context, given) => lines<EventsLine>(context, given, { path: "/v1/events", query: {} }, eventLine),
+  },
+  {
+    words: ["audit"],
+    operands: "ADDR",
+    summary: "who did what",
+    flags: [follow, since],
+    run: (context, given) => lines<AuditLine>(context, given, { path: "/v1/audit", query: {} }, auditLine),
+  },
+  {
+    words: ["logs"],
+    operands: "ADDR [UNIT]",
+    summary: "the journal of its services, of any unit, of the kernel or of a boot",
+    flags: [
+      { name: "unit", short: "u", value: "UNIT", help: "of this one only: one of cctl services, or any other" },
+      { name: "kernel", short: "k", help: "of the kernel" },
+      { name: "boot", short: "b", help: "of this boot; without a unit, all of it" },
+      { name: "previous", short: "p", help: "the same of the boot before, as after a crash" },
+      { name: "level", value: "LEVEL", help: `only this and graver: ${LEVELS.join(", ")}` },
+      { name: "grep", value: "PATTERN", help: "only what matches; a pattern without capitals matches any case" },
+      { name: "lines", short: "n", value: "N", help: "the last N that match; without --since 200" },
+      { name: "raw", help: "the lines of k0s as it wrote them" },
+      since,
+      follow,
+    ],
+    values: () => ({ LEVEL: LEVELS, UNIT: [...K0S_UNITS, ...OTHER_LOGS] }),
+    run: logs,
+  },
+];
+
+async function logs(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const query = logQuery(given);
+  if (!query.ok) return query;
+  const toText = given.flags.has("raw") ? rawLine : (line: LogLine) => foldedLine(line, context.paint);
+  const read = await lines(context, given, { path: "/v1/logs", query: query.value }, toText);
+  if (read.ok) return read;
+  // A line that the first release took ends as it did there: `--lines 0` with 1.
+  if (read.error.code === "invalid-query" && given.flags.has("grep")) return err({ ...read.error, code: "usage" });
+  // The words of the first release.
+  if (!read.error.message.includes("is not one of this node's services")) return read;
+  return {
+    ok: false,
+    error: {
+      ...read.error,
+      hint: read.error.hint ?? "it runs an earlier release: the kernel and other units need an upgrade",
+    },
+  };
+}
+
+function logQuery({ positionals, flags }: Arguments): Result<StreamOrder["query"], AppError> {
+  const named = [positionals[1], flags.get("unit"), flags.has("kernel") ? "kernel" : undefined];
+  const [unit, other] = new Set(named.filter((name) => name !== undefined));
+  if (other !== undefined) return fail("usage", `logs shows one unit, not both ${unit} and ${other}`);
+  if (flags.has("previous") && flags.has("follow"))
+    return fail("usage", "the boot before is over: it can't be followed");
+  const level = flags.get("level");
+  if (level !== undefined && levelNamed(level) === undefined) {
+    return fail("usage", `'${level}' is no level: wanted one of ${LEVELS.join(", ")}`);
+  }
+  const isBoot = flags.has("boot") || unit === "boot";
+  const query = {
+    unit: unit === "boot" ? undefined : unit,
+    boot: flags.has("previous") ? "previous" : isBoot ? "current" : undefined,
+    level,
+    grep: flags.get("grep"),
+    lines: flags.get("lines"),
+  };
+  return ok(
+    Object.fromEntries(Object.entries(query).filter((pair): pair is [string, string] => pair[1] !== undefined)),
+  );
+}
+
+async function lines<T>(
+  context: Context,
+  given: Arguments,
+  { path, query }: Pick<StreamOrder, "path" | "query">,
+  toText: (row: T) => string,
+): Promise<Result<number, AppError>> {
+  const when = given.flags.get("since");
+  const at = when === undefined ? undefined : sinceQuery(when);
+  if (when !== undefined && at === undefined) {
+    return fail("usage", `'${when}' is no time: wanted 15m, 2h, or 2026-01-31T12:00:00Z`);
+  }
+  const client = await clientFor(context, given.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const read = await readStream(
+    { client: client.value, clock: context.clock, signal: context.io.signal },
+    {
+      path,
+      query: { ...query, ...(at !== undefined && { since: at }) },
+      isFollowing: given.flags.has("follow"),
+      onLine: (line) => printLine<T>(context, line, toText),
+      onContact(lost) {
+        const said = lost === undefined ? `${client.value.label} answers again` : `${lost.message}; waiting for it`;
+        context.io.err(`cctl: ${printable(said)}\n`);
+      },
+    },
+  );
+  if (read.ok) return ok(exitStatus.done);
+  if (read.error.code === "unknown-unit") return err(await withNearLog(client.value, query["unit"] ?? "", read.error));
+  // Ctrl-C is how one stops following.
+  return read.error.code === "interrupted" ? ok(exitStatus.done) : read;
+}
+
+/** Ages are counted by the node's clock, which wrote the entries; times go as ISO 8601 in UTC. */
+export function sinceQuery(text: string): string | undefined {
+  if (/^\d{1,6}[smhd]$/.test(text) || /^\d{1,15}$/.test(text)) return text;
+  const at = /^\d{4}-\d{2}-\d{2}(T[\d:.]+(Z|[+-]\d{2}:\d{2}))?$/.test(text) ? Date.parse(text) : Number.NaN;
+  return Number.isNaN(at) ? undefined : new Date(at).toISOString();
+}

@@ -1,0 +1,199 @@
+/** A node moves to another address: an apply that cctl follows there, by the node's fingerprint, and confirms there. */
+import { API_PORT, type ApplyAnswer, type ApplyBody, type ConfigAnswer } from "../../api/wire.ts";
+import { parseIp } from "../../config/ip.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { formatAddress, type NodeAddress, parseAddress } from "../../lib/core/node-address.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isOver, type Operation } from "../../state/model.ts";
+import { agree } from "../client/agree.ts";
+import { printValue } from "../client/answers.ts";
+import type { Arguments } from "../cli/arguments.ts";
+import { type ApiAnswer, type Client, clientFor } from "../client/client.ts";
+import { refuseWhileWaiting } from "../client/confirm.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { readDocument } from "../cli/document-file.ts";
+import { describe, judge, listOperations, lostForMs, progress, retryEveryMs, runConfirm } from "../client/follow.ts";
+import { printable } from "../output/printable.ts";
+import type { Target } from "../store/pins.ts";
+import { planText } from "../output/plan.ts";
+
+export const moveCommand: CctlCommand = {
+  words: ["cluster", "move"],
+  operands: "ADDR",
+  summary: "move a worker, a single node or a lone controller to another address, in service",
+  flags: [
+    { name: "file", short: "f", value: "FILE", help: "the document with the new links; default the one that it runs" },
+    { name: "address", value: "IP", help: "which of its addresses the cluster is to know it by" },
+    { name: "to", value: "ADDR", help: "where it is reached afterwards, if not at that address or as before" },
+    { name: "dry-run", help: "show the plan and stop" },
+    {
+      name: "confirm-within",
+      value: "DURATION",
+      help: "up to 1h, default 5m: the node goes back unless it is reached in that time",
+    },
+  ],
+  run: move,
+};
+
+async function move(
+  context: Context,
+  { positionals: [node = ""], flags }: Arguments,
+): Promise<Result<number, AppError>> {
+  const [address, to] = [flags.get("address"), flags.get("to")];
+  if (address !== undefined && parseIp(address) === undefined) {
+    return fail("usage", `--address: '${address}' is no IP address without a prefix`);
+  }
+  const named = to === undefined ? undefined : parseAddress(to, API_PORT);
+  if (named?.ok === false) return fail("usage", `--to: ${named.error}`);
+  const target = await context.store.resolve(node);
+  if (!target.ok) return target;
+  const client = await clientFor(context, node);
+  if (!client.ok) return client;
+  const document = await documentOf(context, client.value, flags.get("file"));
+  if (!document.ok) return document;
+  const confirmWithin = flags.get("confirm-within") ?? "5m";
+  const body: ApplyBody = { document: document.value, move: address === undefined ? {} : { address }, confirmWithin };
+  const planned = await client.value.post("/v1/config?dryRun=true", body);
+  if (!planned.ok) return planned;
+  const plan = planned.value.json as ApplyAnswer;
+  const place = named?.value ?? placeAfter(target.value.address, plan);
+  const isChanged = plan.status !== "unchanged";
+  const note = `it is confirmed at ${formatAddress(place)}; unless it answers there within ${confirmWithin}, the node goes back`;
+  const text = planText({ ...plan, consequences: [...plan.consequences, note] }, client.value.label, context.paint);
+  const isCarriedOut = isChanged && !flags.has("dry-run");
+  if (context.output === "text") context.io.out(text);
+  else if (!isCarriedOut) printValue(context, plan);
+  else if (!context.isAgreed) context.io.err(text);
+  if (!isCarriedOut) return ok(exitStatus.done);
+  const agreed = await agree(context, `Move ${client.value.label} to ${plan.move?.to}`);
+  if (!agreed.ok) return agreed;
+  const moved = await carryOut(context, { target: target.value, place, here: client.value, body, plan });
+  if (!moved.ok) return moved;
+  const name = await remember(context, target.value, place, plan);
+  if (!name.ok) return name;
+  const reached = `${name.value === undefined ? "it" : name.value} is reached at ${formatAddress(place)}`;
+  if (context.output === "text") context.io.out(`${printable(`moved to ${plan.move?.to}; ${reached}`)}\n`);
+  else printValue(context, { ...plan, status: "reconciled", operation: moved.value });
+  return ok(exitStatus.done);
+}
+
+async function documentOf(context: Context, client: Client, file?: string): Promise<Result<string, AppError>> {
+  const settled = await refuseWhileWaiting(client);
+  if (!settled.ok) return settled;
+  if (file === undefined) {
+    const config = await client.get("/v1/config");
+    return config.ok ? ok((config.value.json as ConfigAnswer).document) : config;
+  }
+  const read = await readDocument(context, file, "node in service");
+  return read.ok ? ok(read.value.text) : read;
+}
+
+const isOldAddress = ({ host }: NodeAddress, { move }: ApplyAnswer): boolean =>
+  move?.from !== undefined && parseIp(host) !== undefined && isSameAddress(host, move.from);
+
+/** A name, a forwarded port or another card is taken to lead to the node as before. */
+const placeAfter = (before: NodeAddress, plan: ApplyAnswer): NodeAddress =>
+  isOldAddress(before, plan) ? { ...before, host: plan.move?.to ?? before.host } : before;
+
+/** The name goes with the fingerprint. The old address may be another machine's soon. */
+async function remember(
+  { store, clock }: Context,
+  { address, pinned }: Target,
+  place: NodeAddress,
+  plan: ApplyAnswer,
+): Promise<Result<string | undefined, AppError>> {
+  if (pinned === undefined || formatAddress(place) === pinned.address) return ok(pinned?.name);
+  const name = await store.pin({ ...pinned, address: formatAddress(place) }, clock);
+  if (!name.ok || !isOldAddress(address, plan)) return name;
+  const forgotten = await store.forget(pinned.address, clock);
+  return forgotten.ok ? name : forgotten;
+}
+
+interface Order {
+  readonly target: Target;
+  readonly place: NodeAddress;
+  readonly here: Client;
+  readonly body: ApplyBody;
+  readonly plan: ApplyAnswer;
+}
+
+/** Nothing is stored until the move is confirmed. */
+const clientAt = (context: Context, target: Target, signal = context.io.signal): Promise<Result<Client, AppError>> =>
+  clientFor(
+    { ...context, io: { ...context.io, signal }, store: { ...context.store, resolve: async () => ok(target) } },
+    formatAddress(target.address),
+  );
+
+/** The id of the operation. */
+async function carryOut(context: Context, order: Order): Promise<Result<string, AppError>> {
+  const { target, place, here, body, plan } = order;
+  // The request's connection goes with the old address and nobody says so, so its answer is not waited for.
+  const given = new AbortController();
+  const sender = await clientAt(context, target, AbortSignal.any([context.io.signal, given.signal]));
+  if (!sender.ok) return sender;
+  const there = await clientAt(context, { ...target, address: place });
+  if (!there.ok) return there;
+  const before = await listOperations(here);
+  if (!before.ok) return before;
+  const isOwn = ({ id, kind, requester }: Operation): boolean =>
+    kind === "apply" &&
+    requester.kind === "operator" &&
+    requester.fingerprint === here.own &&
+    !before.value.some((known) => known.id === id);
+  let answer: Result<ApiAnswer, AppError> | undefined;
+  const sent = sender.value
+    .post("/v1/config", body, { "If-Match": plan.etag ?? "*" })
+    .then((result) => void (answer = result));
+  const id = await findAgain(context, { here, there: there.value, isOwn, answer: () => answer });
+  given.abort();
+  await sent;
+  if (!id.ok) return id;
+  const path = `/v1/operations/${encodeURIComponent(id.value)}/confirm`;
+  const kept = await runConfirm(context, there.value, id.value, () => there.value.post(path, {}));
+  if (kept.ok) return id;
+  const hint = `if it has moved all the same: cctl trust ${formatAddress(place)}`;
+  return { ok: false, error: { hint, ...kept.error } };
+}
+
+interface Search {
+  readonly here: Client;
+  readonly there: Client;
+  readonly isOwn: (operation: Operation) => boolean;
+  /** To the request, once there is one. */
+  readonly answer: () => Result<ApiAnswer, AppError> | undefined;
+}
+
+/** Until the operation waits to be confirmed, and says so at the new place. At the old one only its failure can be learnt. */
+async function findAgain(context: Context, search: Search): Promise<Result<string, AppError>> {
+  const { here, there, isOwn } = search;
+  const { clock, io } = context;
+  const show = progress(context);
+  const end = <T>(result: T): T => (show(undefined), result);
+  let heardMs = clock.monotonicMs();
+  for (;;) {
+    const answer = search.answer();
+    if (answer?.ok === false && answer.error.code !== "unreachable" && !io.signal.aborted) return end(answer);
+    const atNew = await listOperations(there);
+    const listed = atNew.ok ? atNew : await listOperations(here);
+    const operation = listed.ok ? listed.value.find(isOwn) : undefined;
+    if (listed.ok) heardMs = clock.monotonicMs();
+    if (listed.ok && operation === undefined && answer !== undefined) {
+      return end(answer.ok ? fail("protocol", "the node has not begun the move") : answer);
+    }
+    if (operation !== undefined && isOver(operation.phase)) {
+      const judged = judge(operation);
+      if (judged.ok)
+        return end(fail("protocol", "somebody else has confirmed the move", { hint: "cctl trust NEW-ADDRESS" }));
+      return end(atNew.ok ? judged : { ok: false, error: { ...judged.error, details: [atNew.error.message] } });
+    }
+    if (atNew.ok && operation?.phase === "awaiting-confirmation") return end(ok(operation.id));
+    const hint = "unless it is confirmed it goes back by itself, at the latest at its next start";
+    if (!atNew.ok && clock.monotonicMs() - heardMs > lostForMs) {
+      return end(fail("unreachable", "the node answers at neither address", { cause: atNew.error, hint }));
+    }
+    show(atNew.ok ? describe(operation) : `waiting for ${there.label} to answer`);
+    await clock.sleep(retryEveryMs, io.signal);
+    if (io.signal.aborted) return end(fail("interrupted", "no longer following the node", { hint }));
+  }
+}

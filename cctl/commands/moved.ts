@@ -1,0 +1,34 @@
+/** `cctl moved`: a node that is held back on another board is the node itself, and no clone. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { agree } from "../client/agree.ts";
+import { printAnswer } from "../client/answers.ts";
+import type { Arguments } from "../cli/arguments.ts";
+import { clientFor } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+
+export const movedCommand: CctlCommand = {
+  words: ["moved"],
+  operands: "ADDR",
+  summary: "say that a node held back on another board moved there and is no clone; it restarts",
+  flags: [],
+  run: moved,
+};
+
+async function moved(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, given.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const agreed = await agree(
+    context,
+    `No other machine may ever run a copy of its disk. Restart ${client.value.label} as the node itself`,
+  );
+  if (!agreed.ok) return agreed;
+  const answer = await client.value.post("/v1/lifecycle/moved", {});
+  if (!answer.ok) return answer;
+  printAnswer(
+    context,
+    answer.value,
+    () => "moved: this board is recorded; the node restarts with k0s and the overlay\n",
+  );
+  return ok(exitStatus.done);
+}

@@ -1,0 +1,280 @@
+/** Several nodes by their names: status of all, `nodes`, `rename`, and who keeps a name. */
+import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { type RunOptions, runCctl } from "../../test/support/run-cctl.ts";
+import { type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const started: ScriptedNode[] = [];
+afterEach(() => {
+  for (const node of started.splice(0)) node.close();
+});
+
+const statusOf = (hostname: string) => ({
+  hostname,
+  phase: "in-service",
+  role: "worker",
+  cluster: "shop",
+  os: { name: "Debian", kernel: "6.12", booted: { version: "0.1.0" } },
+  health: { verdict: "healthy", uptimeSeconds: 1, checks: [] },
+  management: { claimedBy: "SHA256:abc" },
+  storage: { arrays: [], mounts: [] },
+  overlay: [],
+  config: { state: "in-sync", reasons: [] },
+});
+
+async function start(hostname: string, refusal?: object): Promise<ScriptedNode> {
+  const node = await scriptedNode(({ path }) => {
+    if (refusal !== undefined) return { status: 403, body: refusal };
+    return { body: path === "/v1/node" ? statusOf(hostname) : {} };
+  });
+  started.push(node);
+  return node;
+}
+
+type Pin = Pick<ScriptedNode, "address" | "fingerprint">;
+const OLD = `SHA256:${"A".repeat(43)}`;
+const dead: Pin = { address: "127.0.0.1:1", fingerprint: OLD };
+
+async function knowing(nodes: Readonly<Record<string, Pin>>) {
+  const host = fakeHost({ nowMs: Date.now() });
+  const cctl = (line: string, options?: RunOptions) => runCctl(host, line.split(" "), options);
+  await cctl("pki init");
+  for (const [name, { address, fingerprint }] of Object.entries(nodes)) {
+    await cctl(`trust ${address} --fingerprint ${fingerprint} --name ${name}`);
+  }
+  host.put("/n1.yaml", "role: single\nnode:\n  name: n1\n");
+  const pins = async (): Promise<unknown> => JSON.parse((await cctl("nodes --offline -ojson")).out).nodes;
+  return { cctl, pins };
+}
+
+const pin = ({ address, fingerprint }: Pin, name?: string) => ({ address, fingerprint, ...(name && { name }) });
+
+describe("status of several", () => {
+  test("a dead node hid those behind it", async () => {
+    const { cctl } = await knowing({ n1: await start("n1"), n2: dead, n3: await start("shop-3") });
+    const ran = await cctl("status n1 n2 n3");
+    expect(ran.out.match(/^(node|health) .*/gm)).toEqual([
+      "node         n1, worker, cluster shop, in-service",
+      "health       healthy, up 1s",
+      "node         n2",
+      "health       not known: n2 (127.0.0.1:1) refuses the connection",
+      "node         shop-3, called n3 here, worker, cluster shop, in-service",
+      "health       healthy, up 1s",
+    ]);
+    expect([ran.status, ran.err]).toEqual([3, "cctl: no status of n2 (1 of 3 nodes)\n"]);
+    expect(await cctl("status")).toEqual(ran);
+    expect((await cctl("status n1 n3 --check")).status).toBe(0);
+  });
+
+  test("JSON is each node's answer on a line, and the first without a status decides the exit status", async () => {
+    const refusal = { error: "not for you" };
+    const { cctl } = await knowing({ n1: await start("n1", refusal), n2: dead, n3: await start("n3") });
+    const ran = await cctl("status -ojson");
+    expect(ran.out).toBe(`${JSON.stringify(refusal)}\n${JSON.stringify(statusOf("n3"))}\n`);
+    expect(ran.err).toContain("\n  n1: not for you\n  n2 (127.0.0.1:1) refuses the connection\n");
+    expect(ran.status).toBe(4);
+  });
+
+  test("control characters in a node's role, phase and verdict reached the terminal", async () => {
+    const red = "\u001b[31m";
+    const { health, config, ...rest } = statusOf("n1");
+    const body = {
+      ...rest,
+      role: red,
+      phase: red,
+      health: { ...health, verdict: red },
+      config: { ...config, state: red },
+    };
+    const node = await scriptedNode(() => ({ body }));
+    started.push(node);
+    const { out } = await (await knowing({ n1: node })).cctl("status");
+    expect(out.match(/\\x1b\[31m/g)).toHaveLength(4);
+  });
+
+  test("so did those in an event's severity, an audited status and the state of a diff", async () => {
+    const red = "\u001b[31m";
+    const row = { seq: 1, atMs: 0, kind: "", message: "", route: "", outcome: "", requester: { kind: "local" } };
+    const body = `${JSON.stringify({ ...row, severity: red, status: red, state: red, reasons: [] })}\n`;
+    const node = await scriptedNode(() => ({ body }));
+    started.push(node);
+    const { cctl } = await knowing({ n1: node });
+    for (const verb of ["events", "audit", "diff"]) expect((await cctl(`${verb} n1`)).out).toContain("\\x1b[31m");
+  });
+
+  test("YAML of two nodes was one document with every key twice", async () => {
+    const { cctl } = await knowing({ n1: await start("n1"), n2: await start("n2") });
+    expect((await cctl("status -oyaml")).out.match(/^(---|hostname.*)/gm)).toEqual([
+      "hostname: n1",
+      "---",
+      "hostname: n2",
+    ]);
+  });
+
+  test("--watch goes on past a dead one until Ctrl-C", async () => {
+    const stop = new AbortController();
+    let asked = 0;
+    const node = await scriptedNode(() => {
+      if ((asked += 1) === 3) stop.abort();
+      return { body: statusOf("n1") };
+    });
+    started.push(node);
+    const ran = await (await knowing({ n1: node, n2: dead })).cctl("status -w", { signal: stop.signal });
+    expect([ran.status, ran.out.match(/not known: n2/g)?.length]).toEqual([130, 2]);
+  });
+});
+
+describe("names", () => {
+  test("nodes has a line for each, a dead one with its reason", async () => {
+    const n1 = await start("n1");
+    const { cctl } = await knowing({ n1, n2: dead });
+    const ran = await cctl("nodes");
+    expect([ran.status, ...ran.out.replace(/ +/g, " ").split("\n")]).toEqual([
+      0,
+      "NAME ADDRESS ROLE CLUSTER PHASE RELEASE CONFIG HEALTH",
+      `n1 ${n1.address} worker shop in-service 0.1.0 in-sync healthy`,
+      "n2 127.0.0.1:1 - - - - - unreachable",
+      "",
+    ]);
+    expect(ran.err).toBe("cctl: n2 (127.0.0.1:1) refuses the connection\n");
+    expect(JSON.parse((await cctl("nodes -ojson")).out).nodes).toMatchObject([
+      { ...pin(n1, "n1"), status: statusOf("n1") },
+      { ...pin(dead, "n2"), error: { code: "unreachable" } },
+    ]);
+  });
+
+  test("a whole refusal stood in the column HEALTH", async () => {
+    const { cctl } = await knowing({ n1: await start("n1", { error: "the client certificate was revoked" }) });
+    const ran = await cctl("nodes");
+    expect([ran.out, ran.err]).toEqual([
+      expect.stringMatching(/- +not-authorised\n$/),
+      "cctl: n1: the client certificate was revoked\n",
+    ]);
+  });
+
+  test("trust did not say that a known node has moved", async () => {
+    const n1 = await start("n1");
+    const { cctl } = await knowing({ n1: { ...n1, address: dead.address } });
+    expect((await cctl(`trust ${n1.address}`)).err).toBe(
+      `cctl: note: n1 has moved from ${dead.address} to ${n1.address}\n`,
+    );
+    expect((await cctl(`trust ${n1.address}`)).err).toBe("");
+  });
+
+  test("enroll took a name that rename refuses in silence, and did not say that it sent the document", async () => {
+    const { address, fingerprint } = await start("n1");
+    const { cctl } = await knowing({});
+    const ran = await cctl(`enroll ${address} --fingerprint ${fingerprint} --name a;b -f /n1.yaml`);
+    expect([ran.status, ran.err]).toEqual([0, expect.stringContaining("'a;b' is hard to use as a name")]);
+    expect(ran.out).toEndWith(`it has taken the document of /n1.yaml\nNext: cctl status ${address}\n`);
+  });
+
+  test.each(["status", "pki export", "access ssh list"])("%s had its own words for no node known", async (line) => {
+    const { cctl } = await knowing({});
+    expect(await cctl(line)).toMatchObject({ status: 2, err: expect.stringContaining("no node is known here yet") });
+  });
+
+  test("a mistyped name was taken for an address to enroll", async () => {
+    const { cctl } = await knowing({ harbour: await start("n1") });
+    for (const line of ["status harbor", "reboot harbor -y", "forget harbor", "rename harbor x"]) {
+      expect(await cctl(line)).toMatchObject({ status: 1, err: expect.stringContaining("did you mean harbour?") });
+    }
+    const numbered = await knowing({ n1: dead, n2: await start("n2") });
+    expect((await numbered.cctl("status n4")).err).toContain("did you mean n1 or n2?");
+    expect((await cctl("status Harbour")).status).toBe(0);
+  });
+
+  test("rename refuses a name that is taken, or is none", async () => {
+    const other = { address: "127.0.0.1:2", fingerprint: `SHA256:${"B".repeat(43)}` };
+    const { cctl, pins } = await knowing({ n1: dead, n2: other });
+    expect(await cctl("rename n1 n2")).toMatchObject({ status: 1, err: expect.stringContaining("is called n2") });
+    for (const name of ["10.0.0.5", "a;b", "a:1", ""]) expect((await cctl(`rename n1 ${name}`)).status).toBe(2);
+    expect((await cctl("rename n1 n3")).out).toBe("n1 (127.0.0.1:1) is called n3 now\n");
+    expect(await pins()).toEqual([pin(other, "n2"), pin(dead, "n3")]);
+  });
+
+  test.each(["enroll", "trust"])(
+    "a reinstalled node lost its name by %s; its fingerprint is compared anew",
+    async (verb) => {
+      const anew = await start("corium");
+      const before = { address: anew.address, fingerprint: OLD };
+      const { cctl, pins } = await knowing({ n1: dead });
+      await cctl(`trust ${anew.address} --fingerprint ${OLD}`);
+      expect((await cctl("status n1")).err).toContain(`n1 (${anew.address}) shows another fingerprint`);
+      expect((await cctl(`${verb} n1 --yes`)).status).toBe(2);
+      const declined = await cctl(`${verb} n1`, { answers: ["n"] });
+      expect([declined.status, declined.err]).toEqual([1, expect.stringContaining("ANOTHER one than n1 had")]);
+      expect([await pins(), anew.requests]).toEqual([[pin(before, "n1")], []]);
+
+      const ran = await cctl(`${verb} ${anew.address}`, { answers: ["y", "CODE"] });
+      expect([ran.status, ran.err]).toEqual([0, expect.stringContaining("it keeps the name n1")]);
+      expect(await pins()).toEqual([pin(anew, "n1")]);
+    },
+  );
+
+  test("reinstalled at another address it was a second node of its name, which then named neither", async () => {
+    const anew = await start("n1");
+    const { cctl, pins } = await knowing({ n1: dead });
+    const ran = await cctl(`enroll ${anew.address} --fingerprint ${anew.fingerprint} -f /n1.yaml`);
+    expect(ran.err).toContain("if that one is gone: cctl forget 127.0.0.1:1\n");
+    expect(await pins()).toEqual([pin(dead), pin(anew, "n1")]);
+  });
+
+  test("a document takes no name from a node that answers", async () => {
+    const [first, second] = [await start("n1"), await start("n1")];
+    const { cctl, pins } = await knowing({ n1: first });
+    const ran = await cctl(`enroll ${second.address} --fingerprint ${second.fingerprint} -f /n1.yaml`);
+    expect(ran.err).toContain(`n1 stays the node that answers at ${first.address}`);
+    expect(await pins()).toEqual([pin(second), pin(first, "n1")]);
+  });
+
+  test("another machine at the address of a node does not get its name where its document has one", async () => {
+    const other = await start("n1");
+    const { cctl, pins } = await knowing({ vault: { address: other.address, fingerprint: OLD } });
+    const ran = await cctl(`enroll ${other.address} --fingerprint ${other.fingerprint} -f /n1.yaml`);
+    expect(ran.err).toContain(`cctl trust ADDR --name vault --fingerprint ${OLD}\n`);
+    expect(await pins()).toEqual([pin(other, "n1")]);
+  });
+
+  test("trust of a name gave it, unasked, to another known node that had got its address", async () => {
+    const other = await start("other");
+    const { cctl, pins } = await knowing({ n1: { address: other.address, fingerprint: OLD } });
+    await cctl(`trust ${dead.address} --fingerprint ${other.fingerprint}`);
+    const before = await pins();
+    expect((await cctl("trust n1 --yes")).status).toBe(2);
+    expect((await cctl("trust n1", { answers: ["n"] })).err).toContain("ANOTHER one than n1 had");
+    expect(await pins()).toEqual(before);
+    // By the address it is the node that has moved, and that one was never n1.
+    expect((await cctl(`trust ${other.address}`)).err).toContain(`--name n1 --fingerprint ${OLD}\n`);
+    expect((await cctl("reboot n1 --yes")).status).toBe(1);
+    expect(other.requests).toEqual([]);
+  });
+
+  test("rename made another node's host name, or its name in capitals, lead here", async () => {
+    const host = { address: "db.example.net:7443", fingerprint: `SHA256:${"B".repeat(43)}` };
+    const { cctl } = await knowing({ n1: dead, n2: host });
+    for (const name of ["DB.example.net", "N2"]) {
+      expect(await cctl(`rename n1 ${name}`)).toMatchObject({ status: 1, err: expect.stringContaining(host.address) });
+    }
+    for (const line of ["n2 db.example.net", "n1 N1"]) expect((await cctl(`rename ${line}`)).status).toBe(0);
+  });
+
+  test("a node without a name that had moved was dead at its old address, and nothing said why", async () => {
+    const moved = await start("moved");
+    const { cctl } = await knowing({});
+    await cctl(`trust ${dead.address} --fingerprint ${moved.fingerprint}`);
+    expect((await cctl(`trust ${moved.address}`)).err).toContain(`cctl forget ${dead.address}\n`);
+    await cctl(`forget ${dead.address}`);
+    expect((await cctl("status")).status).toBe(0);
+  });
+
+  test("restart takes its unit as an operand or as a flag", async () => {
+    const n1 = await start("n1");
+    const { cctl } = await knowing({ n1 });
+    for (const unit of ["k0sworker", "--unit k0sworker"]) expect((await cctl(`restart n1 ${unit} -y`)).status).toBe(0);
+    const posted = n1.requests.filter(({ method }) => method === "POST").map(({ path }) => path);
+    expect(posted).toEqual(["/v1/services/k0sworker/restart", "/v1/services/k0sworker/restart"]);
+  });
+});

@@ -1,0 +1,122 @@
+/** The nodes that are known here: listing, renaming and forgetting them. No node is changed by it. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { printValue } from "../client/answers.ts";
+import type { Arguments } from "../cli/arguments.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { NAME_WANTED, NONE_KNOWN, type PinnedNode, eachOnce, isName, labelOf, notKnown } from "../store/pins.ts";
+import { printable, table } from "../output/printable.ts";
+import { type Sighting, survey } from "../client/survey.ts";
+
+const ANSWER_WITHIN_MS = 5_000;
+
+export const nodeCommands: readonly CctlCommand[] = [
+  {
+    words: ["nodes"],
+    operands: "",
+    summary: "the nodes that are known here, a line each",
+    flags: [{ name: "offline", help: "ask none of them: names, addresses and fingerprints" }],
+    run: (context, given) => (given.flags.has("offline") ? listPins(context) : list(context)),
+  },
+  {
+    words: ["rename"],
+    operands: "ADDR NAME",
+    summary: "call a node otherwise here; its host name stays",
+    flags: [],
+    run: rename,
+  },
+  {
+    words: ["forget"],
+    operands: "ADDR",
+    summary: "know a node no more, by name or address; nothing happens to the node",
+    flags: [],
+    run: forget,
+  },
+];
+
+async function listPins(context: Context): Promise<Result<number, AppError>> {
+  const known = await context.store.nodes();
+  if (!known.ok) return known;
+  const nodes = eachOnce(known.value);
+  const rows = nodes.map(({ name = "-", address, fingerprint }) => [name, address, fingerprint]);
+  return show(context, nodes, ["NAME", "ADDRESS", "FINGERPRINT"], rows);
+}
+
+async function list(context: Context): Promise<Result<number, AppError>> {
+  const seen = await survey(context, { withinMs: ANSWER_WITHIN_MS, onWarning: context.io.err });
+  if (!seen.ok) return seen;
+  if (context.io.signal.aborted) return fail("interrupted", "interrupted");
+  const nodes = seen.value.map(({ pinned, status }) => ({
+    ...pinned,
+    ...(status.ok ? { status: status.value.node } : { error: status.error }),
+  }));
+  const head = ["NAME", "ADDRESS", "ROLE", "CLUSTER", "PHASE", "RELEASE", "CONFIG", "HEALTH"];
+  const shown = show(context, nodes, head, seen.value.map(rowOf));
+  for (const { status } of context.output === "text" ? seen.value : []) {
+    if (!status.ok) context.io.err(`cctl: ${printable(status.error.message, "line-feeds")}\n`);
+  }
+  return shown;
+}
+
+/** By the code of its error, in place of a node's health. The sentence follows the table. */
+const ABSENCES: ReadonlyMap<string, string> = new Map([
+  ["unreachable", "unreachable"],
+  ["not-authorised", "not-authorised"],
+  ["wrong-peer", "other-fingerprint"],
+]);
+
+function rowOf({ pinned, status }: Sighting): readonly string[] {
+  const who = [pinned?.name ?? "-", pinned?.address ?? "-"];
+  if (!status.ok) return [...who, "-", "-", "-", "-", "-", ABSENCES.get(status.error.code) ?? "unknown"];
+  const { role = "-", cluster = "-", phase, os, config, health } = status.value.node;
+  return [...who, role, cluster, phase, os.booted.version, config.state, health.verdict];
+}
+
+function show(
+  context: Context,
+  nodes: readonly object[],
+  head: readonly string[],
+  rows: readonly (readonly string[])[],
+): Result<number, AppError> {
+  if (context.output !== "text") printValue(context, { nodes });
+  else if (rows.length > 0) context.io.out(table(head, rows));
+  else context.io.err(`${NONE_KNOWN.message}; ${NONE_KNOWN.hint}\n`);
+  return ok(exitStatus.done);
+}
+
+async function find({ store }: Context, text: string): Promise<Result<PinnedNode, AppError>> {
+  const target = await store.resolve(text);
+  if (!target.ok) return target;
+  if (target.value.pinned !== undefined) return ok(target.value.pinned);
+  const known = await store.nodes();
+  return known.ok ? err(notKnown(known.value, text, `'${text}' is not known here`, "cctl nodes lists them")) : known;
+}
+
+async function rename(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const [text = "", name = ""] = given.positionals;
+  if (!isName(name)) {
+    return fail("usage", `'${name}' is no name: wanted ${NAME_WANTED}`);
+  }
+  const node = await find(context, text);
+  if (!node.ok) return node;
+  const { address, fingerprint } = node.value;
+  const renamed = await context.store.rename(address, name, context.clock);
+  if (!renamed.ok) return renamed;
+  if (context.output !== "text") printValue(context, { address, fingerprint, name });
+  else context.io.out(`${printable(labelOf(node.value))} is called ${name} now\n`);
+  return ok(exitStatus.done);
+}
+
+async function forget(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const [text = ""] = given.positionals;
+  const node = await find(context, text);
+  if (!node.ok) return node;
+  const forgotten = await context.store.forget(text, context.clock);
+  if (!forgotten.ok) return forgotten;
+  const { address, name, fingerprint } = node.value;
+  const named = name !== undefined && isName(name) ? ` --name ${name}` : "";
+  // The way back needs no look at its console.
+  const back = `cctl trust ${address} --fingerprint ${fingerprint}${named}`;
+  context.io.out(`${printable(labelOf(node.value))} is forgotten\nBack: ${printable(back)}\n`);
+  return ok(exitStatus.done);
+}

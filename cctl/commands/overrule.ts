@@ -1,0 +1,30 @@
+/** `cctl overrule`: a controller that stood down for a restore elsewhere goes on with its own data. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { agree } from "../client/agree.ts";
+import { printAnswer } from "../client/answers.ts";
+import type { Arguments } from "../cli/arguments.ts";
+import { clientFor } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+
+export const overruleCommand: CctlCommand = {
+  words: ["overrule"],
+  operands: "ADDR",
+  summary: "have a controller that stood down for a restore elsewhere go on with its old data",
+  flags: [],
+  run: overrule,
+};
+
+async function overrule(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, given.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const agreed = await agree(
+    context,
+    `Unless the restored cluster is off for good there will be two. Start ${client.value.label} with its old data`,
+  );
+  if (!agreed.ok) return agreed;
+  const answer = await client.value.post("/v1/restore/overrule", {});
+  if (!answer.ok) return answer;
+  printAnswer(context, answer.value, () => "overruled: k0s starts; its cluster answers once most controllers run\n");
+  return ok(exitStatus.done);
+}

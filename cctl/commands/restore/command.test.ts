@@ -1,0 +1,160 @@
+/** `cctl restore` against a scripted node. */
+import { afterEach, expect, test } from "bun:test";
+import type { RestoreAnswer, RestoreProgress } from "../../../api/restore.ts";
+import { fakeHost } from "../../../test/support/fake-host.ts";
+import { runCctl } from "../../../test/support/run-cctl.ts";
+import { sealSample, operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "../../../test/support/sample-backup.ts";
+import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../../../test/support/scripted-node.ts";
+
+let node: ScriptedNode | undefined;
+afterEach(() => node?.close());
+
+const NOW_MS = Date.now();
+const AT = new Date(NOW_MS - 3.5 * 3_600_000).toISOString();
+const PLAN: RestoreAnswer = {
+  status: "planned",
+  onto: "in-service",
+  hostname: "n1",
+  backup: { at: AT, hostname: "n1", cluster: "shop" },
+  lost: ["every change since"],
+  kept: ["the node's document"],
+  warnings: [],
+  former: [{ name: "n2", address: "192.0.2.12", isAnswering: false }],
+  isJoinable: true,
+  isOnDataDisk: false,
+};
+
+async function operator(plan: RestoreAnswer | Scripted = PLAN, phase = "succeeded", progress: RestoreProgress[] = []) {
+  const { key, recipient } = await operatorKey();
+  const sealed = await sealSample(SAMPLE_FACTS, SAMPLE_CONTENT, [recipient]);
+  if (!sealed.ok) throw new Error(sealed.error.message);
+  const earlier = { id: "op0", kind: "bootstrap", phase: "failed", steps: [] };
+  const operation = { id: "op1", kind: "bootstrap", phase, steps: [], failureReason: "kine fails" };
+  const begun = () => peer.requests.filter(({ method, path }) => method === "POST" && path === "/v1/restore");
+  const answer = ({ method, path }: Received): Scripted => {
+    if (!("onto" in plan)) return path.includes("dryRun") ? plan : {};
+    if (path.includes("dryRun")) return { body: plan };
+    if (path === "/v1/restore" && method === "GET")
+      return { body: progress.length > 1 ? progress.shift() : progress[0] };
+    if (path === "/v1/restore") return { body: { ...plan, ...(plan.onto === "in-service" && { operation: "op1" }) } };
+    if (path === "/v1/operations")
+      return { body: { operations: begun().length > 0 ? [earlier, operation] : [earlier] } };
+    return path.startsWith("/v1/operations/op1") ? { body: `${JSON.stringify(operation)}\n` } : {};
+  };
+  const peer = (node = await scriptedNode(answer));
+  const host = fakeHost({ nowMs: NOW_MS });
+  await runCctl(host, ["pki", "init"]);
+  host.put(
+    "/home/ann/.corium/config.yaml",
+    `nodes:\n  ${peer.address}:\n    fingerprint: ${peer.fingerprint}\n    name: n1\n`,
+  );
+  host.put("/home/ann/.corium/backups.key", key.reveal(), { mode: 0o600 });
+  host.put("/b.age", sealed.value.bytes);
+  const restore = (flags: readonly string[], answers?: readonly string[]) =>
+    runCctl(host, ["restore", "n1", "/b.age", ...flags], answers === undefined ? {} : { answers });
+  return { host, peer, begun, restore, bytes: sealed.value.bytes };
+}
+
+test("it says what is lost, asks, follows, and says how the others join anew; the key is not sent", async () => {
+  const { peer, begun, restore } = await operator();
+  const ran = await restore([], ["y"]);
+  expect(ran.out).toBe(`restore of n1 (${peer.address}), over its data
+  from the backup of cluster shop that n1 made ${AT}, 3h30m ago
+  lost:
+    - every change since
+  kept:
+    - the node's document
+  to be switched off first:
+    - n2 (192.0.2.12) does not answer; make sure that it is off, not cut off
+restored: the cluster answers
+The former controllers still have the old cluster. Each stands down as soon as it and this node reach each other.
+Keep this node on, switch them on, and reset them; ONE at a time if the network between them is in doubt.
+Each one's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }
+  cctl join-token n1 --role controller --expiry 24h --output-file join-token
+  cctl reset 192.0.2.12 --destroy-cluster
+  cctl enroll 192.0.2.12 --config n2.yaml --secret join-token=join-token
+`);
+  expect(ran.err).toStartWith(`take cluster shop back to ${AT}? [y/N] y`);
+  expect([ran.status, begun().length]).toEqual([0, 1]);
+  expect(peer.requests.map(({ body }) => body).join()).not.toContain("AGE-SECRET-KEY");
+});
+
+const CHECKING: RestoreAnswer = { ...PLAN, secrets: ["vrrp"], workloadTimeoutSeconds: 600 };
+const WAITING: RestoreProgress = {
+  state: "waiting",
+  missing: ["Node w1: its kubelet has not reported"],
+  hints: ["cctl restart 192.0.2.21 k0sworker"],
+};
+
+test("it ends only when the workload runs, and the printed commands pass the document's secrets", async () => {
+  const progress: RestoreProgress[] = [WAITING, WAITING, { state: "finished", missing: [], hints: [] }];
+  const { peer, restore } = await operator(CHECKING, "succeeded", progress);
+  const ran = await restore(["--yes"]);
+  expect(ran.out).toContain("--config n2.yaml --secret join-token=join-token --secret vrrp=vrrp\n");
+  expect(ran.out).toEndWith(
+    "waiting up to 10m0s for the Nodes and pods of the backup\nfinished: the workload is running\n",
+  );
+  expect([
+    ran.status,
+    peer.requests.filter(({ method, path }) => method === "GET" && path === "/v1/restore").length,
+  ]).toEqual([0, 3]);
+});
+
+test("after the timeout it fails, and prints what is missing and the commands for it", async () => {
+  const { restore } = await operator(CHECKING, "succeeded", [WAITING]);
+  const ran = await restore(["--yes", "--timeout", "5s"]);
+  expect(ran.status).toBe(1);
+  expect(ran.err).toMatch(/not running after 5s[^]*Node w1: its kubelet[^]*cctl restart 192\.0\.2\.21 k0sworker/);
+});
+
+test("an invalid timeout is refused before the node is contacted", async () => {
+  const { peer, restore } = await operator(CHECKING);
+  expect([(await restore(["--yes", "--timeout", "10"])).err, peer.requests]).toEqual([
+    expect.stringContaining("--timeout expects"),
+    [],
+  ]);
+});
+
+test("a no, nobody there and a dry run restore nothing", async () => {
+  const { begun, restore } = await operator();
+  const ran = [await restore([], ["n"]), await restore([]), await restore(["--dry-run", "--yes"])];
+  expect([ran.map(({ status }) => status), begun()]).toEqual([[1, 1, 0], []]);
+});
+
+test("nobody is asked while a former controller answers", async () => {
+  const { begun, restore } = await operator({
+    ...PLAN,
+    former: [{ name: "n2", address: "192.0.2.12", isAnswering: true }],
+  });
+  const ran = await restore(["--yes"]);
+  expect([ran.status, ran.err, begun()]).toEqual([1, expect.stringContaining("cctl shutdown 192.0.2.12"), []]);
+});
+
+test("a file that was cut, changed or is for another key is refused by name, and no node hears of it", async () => {
+  const { host, peer, restore, bytes } = await operator();
+  host.put("/other.key", (await operatorKey()).key.reveal());
+  expect((await restore(["--yes", "--key", "/other.key"])).err).toContain("/b.age was not encrypted to this key");
+  host.put("/b.age", bytes.subarray(0, -100));
+  expect((await restore(["--yes"])).err).toContain("/b.age was cut");
+  host.put(
+    "/b.age",
+    bytes.map((byte, at) => (at === bytes.length - 100 ? byte ^ 1 : byte)),
+  );
+  expect((await restore(["--yes"])).err).toContain("/b.age was changed");
+  expect(peer.requests).toEqual([]);
+});
+
+test("what the node refuses is told with the file's name", async () => {
+  const error = "the backup was made by a newer release, 9.0.0";
+  const { restore } = await operator({ status: 400, body: { error, reason: "backup-newer" } });
+  expect((await restore(["--yes"])).err).toMatch(/\/b\.age is not restored: .* newer release, 9\.0\.0/);
+});
+
+test("on a machine that waits the document goes along, and the first boot that begins is followed to its end", async () => {
+  const { host, begun, restore } = await operator({ ...PLAN, onto: "first-boot" }, "failed");
+  host.put("/n4.yaml", "role: controller\n");
+  const ran = await restore(["--yes", "--config", "/n4.yaml"]);
+  expect(JSON.parse(begun()[0]?.body ?? "")).toMatchObject({ document: "role: controller\n" });
+  expect([ran.status, ran.err]).toEqual([1, expect.stringContaining("bootstrap op1 failed: kine fails")]);
+  expect(ran.out).not.toContain("restored:");
+});

@@ -1,0 +1,151 @@
+/** `cctl restore`: opens a backup here, says what it costs, asks, and follows until the restored workload runs. */
+import { createHash } from "node:crypto";
+import { decrypt } from "../../../lib/archive/age.ts";
+import { openBackup, withFileName } from "../../../lib/archive/archive.ts";
+import { rechunk } from "../../../lib/archive/stream.ts";
+import { parseDuration } from "../../../config/duration.ts";
+import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import { type ByteStream, streamFailure } from "../../../lib/core/byte-stream.ts";
+import { err, ok, type Result } from "../../../lib/core/result.ts";
+import { refuseAnswering } from "../../../supervisor/restore/datastore/former.ts";
+import { agree } from "../../client/agree.ts";
+import type { Arguments } from "../../cli/arguments.ts";
+import { readBackupKey } from "../../cli/backup-key.ts";
+import { type Client, clientFor } from "../../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../../cli/context.ts";
+import { readDocument } from "../../cli/document-file.ts";
+import { followOperation, listOperations, retryEveryMs } from "../../client/follow.ts";
+import { duration, jsonPrintable } from "../../output/printable.ts";
+import { formatRejoining, formatRestore } from "./output.ts";
+import { waitForWorkload } from "./wait.ts";
+
+/** Each chunk is copied several times on its way. With 4 MiB, cctl peaks at over 200 MiB. */
+const PIECE_BYTES = 1024 * 1024;
+/** From the document to the first word of a first boot, on a slow machine. */
+const BEGINS_WITHIN_MS = 5 * 60_000;
+
+export const restoreCommand: CctlCommand = {
+  words: ["restore"],
+  operands: "ADDR FILE",
+  summary: "take the cluster back to a backup, on its own node or on a machine that waits for a document",
+  flags: [
+    { name: "config", value: "FILE", help: "for a machine that waits: its document, instead of the backup's" },
+    { name: "key", value: "FILE", help: "the age key that opens it; default: the store's" },
+    { name: "timeout", value: "DURATION", help: "how long to wait for the workload to run again; default 10m" },
+    { name: "dry-run", help: "show what would be lost, and what has to be switched off" },
+  ],
+  run: restore,
+};
+
+async function restore(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+  const [node = "", file = ""] = positionals;
+  const timeout = flags.get("timeout");
+  const timeoutMs = timeout === undefined ? undefined : parseDuration(timeout);
+  if (timeout !== undefined && timeoutMs === undefined) {
+    return fail("usage", `--timeout expects a duration such as 90s or 15m, got ${JSON.stringify(timeout)}`);
+  }
+  const plain = await open(context, file, flags.get("key"));
+  if (!plain.ok) return plain;
+  const config = flags.get("config");
+  const document = config === undefined ? undefined : await readDocument(context, config, "new node");
+  if (document?.ok === false) return document;
+  const client = await clientFor(context, node);
+  if (!client.ok) return client;
+  const sent = await send(client.value, file, plain.value);
+  if (!sent.ok) return sent;
+
+  const body: RestoreBody = {
+    sha256: sent.value,
+    ...(document === undefined ? {} : { document: document.value.text }),
+  };
+  const planned = await client.value.post("/v1/restore?dryRun=true", body);
+  if (!planned.ok) return fail(planned.error.code, `${file} is not restored`, { cause: planned.error });
+  const plan = planned.value.json as RestoreAnswer;
+  const isText = context.output === "text";
+  if (isText) context.io.out(formatRestore(client.value.label, plan, context.clock.nowMs()));
+  if (flags.has("dry-run")) {
+    context.io.out(isText ? formatRejoining(node, plan) : `${jsonPrintable(planned.value.body.trimEnd())}\n`);
+    return ok(exitStatus.done);
+  }
+  const alone = refuseAnswering(plan.former.filter(({ isAnswering }) => isAnswering));
+  if (!alone.ok) return alone;
+  const agreed = await agree(context, `take cluster ${plan.backup.cluster} back to ${plan.backup.at}`);
+  if (!agreed.ok) return agreed;
+
+  const before = await listOperations(client.value);
+  if (!before.ok) return before;
+  const begun = await client.value.post("/v1/restore", body);
+  if (!begun.ok) return begun;
+  if (!isText) context.io.out(`${jsonPrintable(begun.value.body.trimEnd())}\n`);
+  const answer = begun.value.json as RestoreAnswer;
+  const known = before.value.map(({ id }) => id);
+  const id = answer.operation === undefined ? await firstBoot(context, client.value, known) : ok(answer.operation);
+  const followed = id.ok ? await followOperation(context, client.value, id.value) : id;
+  if (!followed.ok) return followed;
+  if (isText) context.io.out(`restored: the cluster answers\n${formatRejoining(node, answer)}`);
+  // A node with an earlier release does not check the workload.
+  if (answer.workloadTimeoutSeconds === undefined) return ok(exitStatus.done);
+  const waitMs = timeoutMs ?? answer.workloadTimeoutSeconds * 1000;
+  if (isText) context.io.out(`waiting up to ${duration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
+  const running = await waitForWorkload(context, client.value, waitMs);
+  if (!running.ok) return running;
+  if (isText) context.io.out("finished: the workload is running\n");
+  return ok(exitStatus.done);
+}
+
+/**
+ * Checks the file, and returns a stream that decrypts it again. The key stays here. A pipe can be read only once, so only the
+ * node checks what is in it. Whether the backup is too new is for the node to say.
+ */
+async function open(context: Context, file: string, keyFile?: string): Promise<Result<ByteStream, AppError>> {
+  const { files } = context;
+  const found = await files.stat(file);
+  if (!found.ok) return found;
+  if (found.value === null) return fail("ENOENT", `${file} is not there`);
+  const key = await readBackupKey(context, keyFile);
+  if (!key.ok) return key;
+  if (found.value.kind !== "other") {
+    const opened = await openBackup({ name: file, chunks: files.readChunks(file) }, key.value);
+    if (!opened.ok) return opened;
+  }
+  return ok(decrypt(files.readChunks(file), key.value));
+}
+
+/** Returns the SHA-256 of what was sent. */
+async function send(client: Client, file: string, plain: ByteStream): Promise<Result<string, AppError>> {
+  const hash = createHash("sha256");
+  let offset = 0;
+  try {
+    for await (const chunk of rechunk(plain, PIECE_BYTES)) {
+      const sent = await client.put(`/v1/restore/backup?offset=${offset}`, chunk);
+      if (!sent.ok) return sent;
+      hash.update(chunk);
+      offset += chunk.length;
+    }
+  } catch (thrown) {
+    return err(withFileName(file, streamFailure(thrown).error));
+  }
+  return ok(hash.digest("hex"));
+}
+
+/** The operation of the first boot, which another process of the node begins. */
+async function firstBoot(
+  context: Context,
+  client: Client,
+  known: readonly string[],
+): Promise<Result<string, AppError>> {
+  const { clock, io } = context;
+  const untilMs = clock.monotonicMs() + BEGINS_WITHIN_MS;
+  while (clock.monotonicMs() < untilMs && !io.signal.aborted) {
+    const listed = await listOperations(client);
+    const begun = listed.ok
+      ? listed.value.find(({ id, kind }) => kind === "bootstrap" && !known.includes(id))
+      : undefined;
+    if (begun !== undefined) return ok(begun.id);
+    await clock.sleep(retryEveryMs, io.signal);
+  }
+  return fail("not-begun", `${client.label} has the backup, and its first boot was not seen to begin`, {
+    hint: `cctl status ${client.name} says what it waits for`,
+  });
+}

@@ -1,0 +1,61 @@
+/** What `cctl restore` says before it asks, and what is left to do after it. */
+import type { RestoreAnswer } from "../../../api/restore.ts";
+import { duration, printable } from "../../output/printable.ts";
+import { listed } from "../../output/listed.ts";
+
+const formatAge = (ms: number): string => (ms < 0 ? "ahead of this machine's clock" : `${duration(ms / 1000)} ago`);
+
+export function formatRestore(label: string, plan: RestoreAnswer, nowMs: number): string {
+  const { backup, former } = plan;
+  const made = `${backup.hostname} made ${backup.at}, ${formatAge(nowMs - Date.parse(backup.at))}`;
+  const off = former.map(
+    ({ name, address, isAnswering }) =>
+      `${name} (${address}) ${isAnswering ? `answers: cctl shutdown ${address}` : "does not answer; make sure that it is off, not cut off"}`,
+  );
+  return [
+    `restore of ${label}, ${plan.onto === "in-service" ? "over its data" : `as the first boot of ${printable(plan.hostname)}`}`,
+    printable(`  from the backup of cluster ${backup.cluster} that ${made}`),
+    ...listed("lost", plan.lost),
+    ...listed("kept", plan.kept),
+    ...listed("to be switched off first", off),
+    ...listed(
+      "mind",
+      plan.warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")),
+    ),
+    "",
+  ].join("\n");
+}
+
+/** `node`: as the operator calls the restored one. Empty where there are no former controllers. */
+export function formatRejoining(node: string, plan: RestoreAnswer): string {
+  const { former, hostname, isJoinable, isOnDataDisk, secrets = [] } = plan;
+  if (former.length === 0) return "";
+  const reset = (address: string): string =>
+    [`  cctl reset ${address} --destroy-cluster`, ...(isOnDataDisk ? ["--wipe-disks"] : [])].join(" ");
+  const secretFlags = [...new Set(["join-token", ...secrets])].map((name) => `--secret ${name}=${name}`).join(" ");
+  const disks = isOnDataDisk
+    ? ["The old data is on a data disk, and --wipe-disks wipes ALL data disks of a node."]
+    : [];
+  const lines = isJoinable
+    ? [
+        "The former controllers still have the old cluster. Each stands down as soon as it and this node reach each other.",
+        "Keep this node on, switch them on, and reset them; ONE at a time if the network between them is in doubt.",
+        ...disks,
+        "Each one's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
+        ...(former.some(({ name }) => name === hostname)
+          ? [`That of the former ${hostname} needs another node.name.`]
+          : []),
+        ...secrets.map((name) => `The file ${name} must hold the secret ${name}, as on the other controllers.`),
+        `  cctl join-token ${node} --role controller --expiry 24h --output-file join-token`,
+        ...former.flatMap(({ name, address }) => [
+          reset(address),
+          `  cctl enroll ${address} --config ${name}.yaml ${secretFlags}`,
+        ]),
+      ]
+    : [
+        "The former node still has the old cluster, with the same keys. Reset it if it is ever switched on again.",
+        ...disks,
+        ...former.map(({ address }) => reset(address)),
+      ];
+  return lines.map((line) => `${printable(line)}\n`).join("");
+}

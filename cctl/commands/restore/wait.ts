@@ -1,0 +1,34 @@
+/** The last part of `cctl restore`: waits until the restored node reports that the workload runs. */
+import type { RestoreProgress } from "../../../api/restore.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import type { Client } from "../../client/client.ts";
+import type { Context } from "../../cli/context.ts";
+import { progress, retryEveryMs } from "../../client/follow.ts";
+import { duration } from "../../output/printable.ts";
+
+export async function waitForWorkload(
+  context: Context,
+  client: Client,
+  timeoutMs: number,
+): Promise<Result<void, AppError>> {
+  const { clock, io } = context;
+  const show = progress(context);
+  const untilMs = clock.monotonicMs() + timeoutMs;
+  const hint = `the node goes on checking, and \`cctl status ${client.name}\` is degraded until the workload runs`;
+  for (;;) {
+    const response = await client.get("/v1/restore");
+    const { state, missing, hints }: RestoreProgress = response.ok
+      ? (response.value.json as RestoreProgress)
+      : { state: "waiting", missing: [response.error.message], hints: [] };
+    const isOver = state === "finished" || io.signal.aborted || clock.monotonicMs() >= untilMs;
+    show(isOver ? undefined : ["waiting for the workload", ...missing].join("; "));
+    if (state === "finished") return ok(undefined);
+    if (io.signal.aborted) return fail("interrupted", "no longer waiting; the data is restored", { hint });
+    if (isOver) {
+      const message = `the data is restored, but the workload is not running after ${duration(timeoutMs / 1000)}`;
+      return fail("workload-missing", message, { details: [...missing, ...hints], hint });
+    }
+    await clock.sleep(retryEveryMs, io.signal);
+  }
+}

@@ -1,0 +1,79 @@
+/** Which certificates `cctl pki revoke` means: by name, by file or by serial number, and never the one it comes with. */
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import { spellSerial } from "../../../lib/pki/serial.ts";
+import type { Arguments } from "../../cli/arguments.ts";
+import type { Context } from "../../cli/context.ts";
+import { printable } from "../../output/printable.ts";
+import { entryOf } from "../../store/revocation-entry.ts";
+import { type Entry, isSameEntry, type Ledger, whoseText } from "../../store/revocation-model.ts";
+import { NOT_WHOLE } from "./report.ts";
+
+export interface Revoker {
+  readonly operatorCA: string;
+  /** The certificate of this store. */
+  readonly own: Entry;
+  readonly ledger: Ledger;
+}
+
+const BY_OTHER_MEANS = "--file FILE or --serial HEX revokes one that is not listed; without either, cctl ca rotate";
+
+/** None: nothing was named. Each is as the list has it, where it does. */
+export async function choose(
+  context: Context,
+  { positionals: [name], flags }: Arguments,
+  revoker: Revoker,
+): Promise<Result<readonly Entry[], AppError>> {
+  const [file, serial] = [flags.get("file"), flags.get("serial")];
+  if ([name, file, serial].filter((given) => given !== undefined).length > 1) {
+    return fail("usage", "pki revoke takes one of NAME, --file FILE and --serial HEX");
+  }
+  let found: Result<readonly Entry[], AppError> = ok([]);
+  if (name !== undefined) found = byName(context, name, revoker);
+  if (file !== undefined) found = await byFile(context, file, revoker);
+  if (serial !== undefined) found = bySerial(serial, revoker);
+  if (!found.ok) return found;
+  const others = found.value.filter((entry) => !isSameEntry(entry, revoker.own));
+  if (others.length < found.value.length) {
+    const mine = "the certificate that you come with";
+    if (others.length === 0) {
+      return fail("own-certificate", `that is ${mine}; nothing was revoked`, {
+        hint: "cctl pki issue makes you another one, and then this one can be revoked",
+      });
+    }
+    context.io.err(`cctl: ${mine} stays: ${revoker.own.serial}\n`);
+  }
+  return ok(others.map((entry) => revoker.ledger.certificates.find((one) => isSameEntry(one, entry)) ?? entry));
+}
+
+function byName({ io }: Context, name: string, { ledger, own }: Revoker): Result<readonly Entry[], AppError> {
+  const all = [...ledger.certificates.filter((entry) => !isSameEntry(entry, own)), own];
+  const exact = all.filter((entry) => entry.name === name);
+  const named = exact.length > 0 ? exact : all.filter((entry) => entry.name?.toLowerCase() === name.toLowerCase());
+  if (named.length === 0) {
+    return fail("no-such-name", `no certificate of '${name}' is known here; nothing was revoked`, {
+      details: [`known: ${whoseText(all)}`, ...(ledger.isWhole ? [] : [NOT_WHOLE])],
+      hint: BY_OTHER_MEANS,
+    });
+  }
+  if (!ledger.isWhole) {
+    io.err(`cctl: warning: ${printable(name)} may have more: ${NOT_WHOLE}\n  hint: ${BY_OTHER_MEANS}\n`);
+  }
+  return ok(named);
+}
+
+async function byFile(context: Context, file: string, revoker: Revoker): Promise<Result<readonly Entry[], AppError>> {
+  const text = file === "-" ? ok(await context.io.readStdin()) : await context.files.readText(file);
+  const entry = text.ok ? entryOf(text.value, revoker.operatorCA) : text;
+  if (entry.ok) return ok([entry.value]);
+  return fail("certificate", `${file} can't be revoked`, {
+    cause: entry.error,
+    hint: "wanted the client.crt of the other one's store",
+  });
+}
+
+function bySerial(text: string, { own }: Revoker): Result<readonly Entry[], AppError> {
+  const serial = spellSerial(text);
+  if (serial !== undefined) return ok([{ issuer: own.issuer, serial }]);
+  return fail("usage", `'${text}' is no serial number: wanted hex, as cctl pki show or openssl x509 -serial prints it`);
+}

@@ -1,0 +1,70 @@
+/** One file with all that a supporter needs to know of a node. */
+import { collect } from "../../lib/archive/stream.ts";
+import { streamFailure } from "../../lib/core/byte-stream.ts";
+import { formatSize } from "../../disks/describe.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { printValue } from "../client/answers.ts";
+import type { Arguments } from "../cli/arguments.ts";
+import { clientFor } from "../client/client.ts";
+import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { progress } from "../client/follow.ts";
+import { needFolderOf } from "../cli/new-file.ts";
+import { printable } from "../output/printable.ts";
+
+/** Twice what a node puts into one before it is compressed. */
+const MAX_BYTES = 64 * 1024 * 1024;
+
+export const supportCommand: CctlCommand = {
+  words: ["support"],
+  operands: "ADDR",
+  summary: "one archive for whoever helps you: status, records, journals and files, without secrets",
+  flags: [
+    { name: "file", short: "f", value: "FILE", help: "where it is put; default: support-NODE-TIME.tar.zst, here" },
+    { name: "force", help: "replace that file if it is there" },
+  ],
+  run: support,
+};
+
+async function support(
+  context: Context,
+  { positionals: [node = ""], flags }: Arguments,
+): Promise<Result<number, AppError>> {
+  const { files, clock, io } = context;
+  const time = new Date(clock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, "");
+  const file = flags.get("file") ?? `support-${node.replace(/[^\w.-]+/g, "_")}-${time}.tar.zst`;
+  if (file === "" || file === "-") return fail("usage", "--file needs the name of a file");
+  const folder = await needFolderOf(context, file);
+  if (!folder.ok) return folder;
+  const isForced = flags.has("force");
+  const taken = fail("exists", `${file} is there already`, { hint: "give another --file, or --force to replace it" });
+  const there = await files.stat(file, { noFollow: true });
+  if (!there.ok) return there;
+  if (there.value !== null && there.value.kind !== "file") {
+    return fail("exists", `${file} is there, and is no plain file`, { hint: "give --file the name of a new one" });
+  }
+  if (there.value !== null && !isForced) return taken;
+  const client = await clientFor(context, node);
+  if (!client.ok) return client;
+  const show = progress(context);
+  show(`${client.value.label} gathers it, for two minutes at most`);
+  const bytes = await collect(client.value.download("/v1/support", MAX_BYTES)).then(ok, streamFailure);
+  show(undefined);
+  if (!bytes.ok && bytes.error.code === "http-404") {
+    return fail("too-old", `${client.value.label} runs an earlier release, which makes no support archive`, {
+      hint: "cctl status, operations, events and logs show most of it; or upgrade the node",
+    });
+  }
+  if (!bytes.ok) return bytes;
+  const written = await files.write(file, bytes.value, { mode: 0o600, ...(!isForced && { isNew: true }) });
+  if (!written.ok) return written.error.code === "EEXIST" ? taken : written;
+  const sizeBytes = bytes.value.length;
+  if (context.output !== "text") printValue(context, { file, sizeBytes });
+  else {
+    io.out(`${printable(file)}\n`);
+    io.err(
+      `${formatSize(sizeBytes)}, without secrets, with names and addresses; CONTENTS.txt in it says what could not be read\n`,
+    );
+  }
+  return ok(exitStatus.done);
+}

@@ -1,0 +1,14 @@
+import { expect, test } from "bun:test";
+import { plain } from "./printable.ts";
+import { planText } from "./plan.ts";
+
+test("a changed map or list was shown as an arrow from nothing to nothing", () => {
+  const fields = [
+    { path: "node.sysctls", class: "guarded", old: { "vm.a": "1" }, new: { "vm.a": "2" } },
+    { path: "api.enabled", class: "guarded", old: true, new: false },
+  ] as const;
+  const rest = { files: [], restarted: [], consequences: [], warnings: [] };
+  expect(planText({ status: "planned", fields, ...rest }, "n1", plain)).toContain(
+    "  ~ node.sysctls (guarded)\n  ~ api.enabled (guarded) true → false\n",
+  );
+});

@@ -1,0 +1,219 @@
+import { describe, expect, test } from "bun:test";
+import type { NodeAnswer } from "../../api/wire.ts";
+import { coloured, plain } from "./printable.ts";
+import { isAsWished, statusText } from "./status.ts";
+
+const node: NodeAnswer = {
+  hostname: "node1",
+  machineID: "0".repeat(32),
+  bootstrapped: true,
+  phase: "in-service",
+  role: "single",
+  cluster: "shop",
+  endpoint: "k8s.example",
+  os: { name: "Debian GNU/Linux 13", kernel: "6.12.1", booted: { slot: "A", version: "0.1.0" } },
+  kubernetes: { version: "v1.36.4+k0s.1", service: "k0scontroller", active: true, nodeReady: true },
+  health: { verdict: "healthy", uptimeSeconds: 7265, checks: [{ name: "state", ok: true }] },
+  management: { claimedBy: "SHA256:abc" },
+  storage: {
+    arrays: [{ name: "data", level: "raid1", state: "clean", active: 2, expected: 2 }],
+    mounts: [
+      {
+        path: "/var/lib/k0s",
+        source: "/dev/md/data",
+        filesystem: "ext4",
+        mounted: true,
+        sizeBytes: 1_000_000_000,
+        availableBytes: 900_000_000,
+      },
+    ],
+  },
+  overlay: [
+    {
+      name: "wg0",
+      up: true,
+      addresses: ["10.9.0.1/24"],
+      publicKey: "PUB=",
+      listenPort: 51820,
+      peers: [{ publicKey: "PEER=", endpoint: "1.2.3.4:51820" }],
+    },
+  ],
+  config: { state: "in-sync", reasons: [] },
+};
+
+describe("statusText", () => {
+  test("a healthy node", () => {
+    expect(statusText(node, plain)).toBe(`node         node1, single, cluster shop, in-service
+health       healthy, up 2h1m
+kubernetes   v1.36.4+k0s.1, k0scontroller active, node ready
+endpoint     k8s.example
+system       Debian GNU/Linux 13, kernel 6.12.1, 0.1.0, slot A
+managed by   SHA256:abc
+config       in-sync
+array        data raid1 clean, 2 of 2 members
+mount        /var/lib/k0s from /dev/md/data ext4, 858.3 MiB of 953.7 MiB free
+overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
+             peer PEER=, at 1.2.3.4:51820, no handshake yet
+`);
+  });
+
+  test("a node that starts for the first time is starting, not degraded; one with more than that is", () => {
+    const message = "starting for the first time: waiting for the network plug-in";
+    const starting = {
+      version: "v1",
+      service: "k0scontroller",
+      active: true,
+      nodeReady: false,
+      nodeStarting: true,
+    } as const;
+    const check = { name: "node", ok: false, message };
+    const health = { ...node.health, verdict: "degraded" } as const;
+    const text = statusText({ ...node, kubernetes: starting, health: { ...health, checks: [check] } }, plain);
+    expect(text).toContain("health       starting, up 2h1m\n             node: starting for the first time: waiting");
+    expect(text).toContain("k0scontroller active, node starting\n");
+    const more = { ...health, checks: [check, { name: "array data", ok: false }] };
+    expect(statusText({ ...node, kubernetes: starting, health: more }, plain)).toContain("health       degraded");
+  });
+
+  test("a peer that is not heard: why, as far as the node can tell", () => {
+    const silent = { publicKey: "PEER=", endpoint: "1.2.3.4:51820", receivedBytes: 0, sentBytes: 296 } as const;
+    const peers = [{ ...silent, state: "silent", cause: "no handshake ever with 1.2.3.4:51820" } as const];
+    const text = statusText({ ...node, overlay: node.overlay.map((link) => ({ ...link, peers })) }, plain);
+    expect(text.slice(text.indexOf("             peer")))
+      .toBe(`             peer PEER=, at 1.2.3.4:51820, no handshake yet, received 0 B, sent 296 B
+               silent: no handshake ever with 1.2.3.4:51820
+`);
+  });
+
+  test("a stand-in for k0s is never taken for Kubernetes", () => {
+    const kubernetes = { version: "v1.36.4+k0s.1-sim", service: "k0scontroller", active: true, standIn: true } as const;
+    expect(statusText({ ...node, kubernetes }, plain)).toContain("active, STAND-IN for tests, not Kubernetes\n");
+  });
+
+  test("what is wrong is said where it is", () => {
+    const text = statusText(
+      {
+        ...node,
+        health: {
+          verdict: "degraded",
+          uptimeSeconds: 1,
+          checks: [{ name: "state", ok: false, message: "not mounted" }],
+        },
+        management: { claimedBy: "SHA256:abc", unauthenticated: true },
+        storage: {
+          arrays: [
+            {
+              name: "data",
+              level: "raid1",
+              state: "degraded",
+              active: 1,
+              expected: 2,
+              progressPercent: 41.6,
+              members: [
+                { device: "/dev/vdb", serial: "A", role: 0, state: "active" },
+                { device: "/dev/vdd", serial: "S", role: 1, state: "rebuilding" },
+                { serial: "B", state: "missing" },
+              ],
+            },
+          ],
+          mounts: [{ path: "/srv", source: "x", filesystem: "xfs", mounted: false }],
+        },
+        config: { state: "drifted", reasons: ["/etc/hosts differs\u001b[2J"] },
+        handover: { status: "False", reason: "Manual", message: "by hand", since: "x", warning: "again" },
+        addons: [
+          { name: "db", state: "released", namespace: "data", version: "1.2.0" },
+          { name: "web", state: "failing", problem: "no such chart" },
+        ],
+        operation: { id: "op1", kind: "apply", message: "waiting for k0s" },
+      },
+      plain,
+    );
+    for (const line of [
+      "health       degraded, up 1s\n             state: not mounted\n",
+      "managed by   SHA256:abc, claimed without a code\n",
+      "config       drifted\n             /etc/hosts differs\\x1b[2J\n",
+      "hand-over    Manual: by hand\n             again\n",
+      "add-on       db 1.2.0, in data, released\nadd-on       web, failing\n",
+      "operation    apply, waiting for k0s, op1\n",
+      "array        data raid1 degraded, 1 of 2 members, 42 %\n" +
+        "             serial S /dev/vdd: rebuilding\n             serial B: missing\n",
+      "mount        /srv from x xfs, not mounted\n",
+    ]) {
+      expect(text).toContain(line);
+    }
+  });
+
+  test("colour changes nothing but colour", () => {
+    // oxlint-disable-next-line no-control-regex
+    expect(statusText(node, coloured).replace(/\u001b\[\d+m/g, "")).toBe(statusText(node, plain));
+    expect(statusText(node, coloured)).not.toBe(statusText(node, plain));
+  });
+});
+
+test("--check wants a node in service, healthy and in-sync", () => {
+  expect(isAsWished(node)).toBe(true);
+  expect(isAsWished({ ...node, phase: "maintenance" })).toBe(false);
+  expect(isAsWished({ ...node, health: { ...node.health, verdict: "degraded" } })).toBe(false);
+  expect(isAsWished({ ...node, config: { state: "pending", reasons: [] } })).toBe(false);
+});
+
+test("the running, previous and failed releases are shown, and a reason is not obeyed", () => {
+  const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
+  const failed = [{ ...release("1.2.0"), at: "TIME", reason: "k0s\u001b[2J looped" }];
+  const upgrade = { running: release("1.1.0"), previous: release("1.0.0"), failed, snapshots: [] };
+  expect(statusText({ ...node, upgrade }, plain)).toContain(`running      1.1.0 (01234567), k0s v1.36.3+k0s.2
+previous     1.0.0 (01234567), k0s v1.36.3+k0s.2
+failed       1.2.0 (01234567), TIME: k0s\\x1b[2J looped
+`);
+});
+
+describe("what is to be done", () => {
+  const members = [
+    { device: "/dev/vdb", serial: "A", state: "active" },
+    { device: "/dev/vdc", serial: "B", state: "failed" },
+  ] as const;
+  const withArray = (more: Partial<NodeAnswer["storage"]["arrays"][number]>, message: string): string => {
+    const array = { name: "data", level: "raid1", state: "degraded", active: 1, expected: 2, members, ...more };
+    const checks = [{ name: "array data", ok: false, message }];
+    const health = { verdict: "degraded", uptimeSeconds: 1, checks } as const;
+    const config = { state: "drifted", reasons: ["array data is degraded with 1 of 2 members"] } as const;
+    return statusText({ ...node, health, config, storage: { arrays: [array], mounts: [] } }, plain, "n1");
+  };
+
+  test("a degraded array was said three times, and its cure never", () => {
+    const text = withArray({}, "degraded, 1 of 2 members");
+    expect(text).toContain(
+      "health       degraded, up 1s\n" +
+        "             array data: degraded, 1 of 2 members, raid1\n" +
+        "               serial B /dev/vdc: failed\n" +
+        "               put in a new disk, then: cctl disk replace n1 data --old B --new SERIAL",
+    );
+    expect(text.match(/1 of 2/g)).toHaveLength(1);
+    expect(text).toContain("config       drifted, see health\n");
+  });
+
+  test("no disk is to be replaced while an array rebuilds, or waits for its start", () => {
+    const rebuilding = withArray({ state: "rebuilding", progressPercent: 41.6 }, "rebuilding, 1 of 2 members");
+    expect(rebuilding).toContain("array data: rebuilding, 1 of 2 members, raid1, 42 %\n");
+    const waiting = withArray({ state: "inactive", awaitsStart: "safe" }, "inactive, no active member; start it");
+    expect(waiting).toContain("array data: inactive, no active member, raid1; start it\n");
+    expect(rebuilding + waiting).not.toContain("cctl disk");
+  });
+
+  test("a claimed node without a document did not say what comes next", () => {
+    const { role: _, ...rest } = node;
+    const empty: NodeAnswer = { ...rest, phase: "provisioning", config: { state: "unconfigured", reasons: [] } };
+    expect(statusText(empty, plain, "n1")).toEndWith(
+      "next         it has no document yet: cctl apply n1 --file FILE\n",
+    );
+    const failed = { ...empty.health, checks: [{ name: "bootstrap", ok: false }] };
+    for (const other of [
+      node,
+      { ...empty, operation: { id: "op1", kind: "bootstrap" } },
+      { ...empty, health: failed },
+      { ...empty, config: { ...empty.config, givenRole: "single" as const } },
+    ]) {
+      expect(statusText(other, plain, "n1")).not.toContain("no document");
+    }
+  });
+});

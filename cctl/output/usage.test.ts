@@ -1,0 +1,28 @@
+import { expect, test } from "bun:test";
+
+import type { Paint } from "./printable.ts";
+import { usageRows } from "./usage.ts";
+
+const paint: Paint = (text) => `<${text}>`;
+
+test("what is nearly full or nearly too warm stands out, and an earlier node has no rows", () => {
+  const usage = {
+    overSeconds: 5,
+    processor: { count: 8, busyPercent: 12.4, busySeconds: 9, load: [0.5, 1, 2] },
+    memory: { totalBytes: 2 ** 34, availableBytes: 2 ** 33 },
+    filesystems: [{ path: "/var", sizeBytes: 2 ** 35, availableBytes: 2 ** 30 }],
+    disks: [{ device: "/dev/sda", busyPercent: 3, readBytes: 1, writtenBytes: 2 }],
+    temperatures: [
+      { sensor: "coretemp", celsius: 95, criticalCelsius: 100 },
+      { sensor: "acpitz", celsius: 27.8 },
+    ],
+  };
+  expect(usageRows(usage, paint)).toEqual([
+    ["processor", "8 threads, 12 % busy over the last 5s, load 0.50 1.00 2.00"],
+    ["memory", "8 GiB of 16 GiB free"],
+    ["space", "</var 1 GiB of 32 GiB free>"],
+    ["disk load", "/dev/sda 3 % busy"],
+    ["temperature", "<coretemp 95 °C (critical at 100)>, acpitz 28 °C"],
+  ]);
+  expect(usageRows(undefined, paint)).toEqual([]);
+});

@@ -1,0 +1,48 @@
+/** The rows of `cctl status` about how busy, how full and how warm the machine is. */
+import type { UsageAnswer } from "../../api/usage.ts";
+import { formatSize } from "../../disks/describe.ts";
+import { type Paint, duration, printable } from "./printable.ts";
+
+/** With less than this part free, memory and filesystems stand out. */
+const LOW = 0.1;
+/** So does a sensor this close to what its maker calls critical. */
+const NEAR_CELSIUS = 10;
+
+export function usageRows(usage: UsageAnswer | undefined, paint: Paint): [label: string, text: string][] {
+  const { overSeconds, processor, memory, filesystems = [], disks = [], temperatures = [] } = usage ?? {};
+  const mark = (text: string, isNotable: boolean): string =>
+    isNotable ? paint(printable(text), "yellow") : printable(text);
+  const free = (what: string, available: number, size: number): string =>
+    mark(`${what}${formatSize(available)} of ${formatSize(size)} free`, available < size * LOW);
+  const percent = (value: number): string => `${Math.round(value)} % busy`;
+  const rows: [string, readonly (string | undefined | false)[]][] = [
+    [
+      "processor",
+      [
+        processor && printable(`${processor.count} ${processor.count === 1 ? "thread" : "threads"}`),
+        processor?.busyPercent !== undefined &&
+          `${percent(processor.busyPercent)} over the last ${duration(overSeconds ?? 0)}`,
+        processor?.load && `load ${processor.load.map((each) => each.toFixed(2)).join(" ")}`,
+      ],
+    ],
+    ["memory", [memory && free("", memory.availableBytes, memory.totalBytes)]],
+    ["space", filesystems.map(({ path, availableBytes, sizeBytes }) => free(`${path} `, availableBytes, sizeBytes))],
+    [
+      "disk load",
+      disks.map(
+        ({ device, busyPercent }) => busyPercent !== undefined && `${printable(device)} ${percent(busyPercent)}`,
+      ),
+    ],
+    [
+      "temperature",
+      temperatures.map(({ sensor, celsius, criticalCelsius = Number.POSITIVE_INFINITY }) => {
+        const isNear = celsius >= criticalCelsius - NEAR_CELSIUS;
+        return mark(`${sensor} ${Math.round(celsius)} °C${isNear ? ` (critical at ${criticalCelsius})` : ""}`, isNear);
+      }),
+    ],
+  ];
+  return rows.flatMap(([label, parts]): [string, string][] => {
+    const text = parts.filter((part) => typeof part === "string").join(", ");
+    return text === "" ? [] : [[label, text]];
+  });
+}

@@ -1,0 +1,56 @@
+/** The single file as a Debian package, with the completions where the shells look for them. */
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { run } from "../../iso/build/run.ts";
+import { type Build, ENTRY, SUMMARY } from "./model.ts";
+
+const COMPLETIONS = {
+  bash: "usr/share/bash-completion/completions/cctl",
+  zsh: "usr/share/zsh/vendor-completions/_cctl",
+  fish: "usr/share/fish/vendor_completions.d/cctl.fish",
+};
+
+export interface Contents {
+  readonly program: string;
+  readonly architecture: string;
+  readonly notices: string;
+}
+
+export function debianPackage({ program, architecture, notices }: Contents, build: Build): string {
+  const root = join(build.work, architecture);
+  const put = (path: string, content: string | Uint8Array): void => {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), content);
+  };
+  const bytes = readFileSync(program);
+  put("usr/bin/cctl", bytes);
+  chmodSync(join(root, "usr/bin/cctl"), 0o755);
+  put("usr/share/doc/cctl/copyright", notices);
+  for (const [shell, path] of Object.entries(COMPLETIONS)) {
+    put(path, run([process.execPath, ENTRY, "completion", shell], { env: { CORIUM_DIR: build.work } }));
+  }
+  // To dpkg 1.0~dev comes before 1.0, and 1.0-dev after it.
+  const version = build.version.replace("-", "~");
+  const control = {
+    Package: "cctl",
+    Version: version,
+    Architecture: architecture,
+    Maintainer: "The Corium authors",
+    "Installed-Size": Math.ceil(bytes.length / 1024),
+    Depends: "libc6",
+    Section: "admin",
+    Priority: "optional",
+    Description: SUMMARY,
+  };
+  put(
+    "DEBIAN/control",
+    Object.entries(control)
+      .map(([field, value]) => `${field}: ${value}\n`)
+      .join(""),
+  );
+  // Whatever the umask is.
+  run(["chmod", "-R", "u=rwX,go=rX", root]);
+  const path = join(build.out, `cctl_${version}_${architecture}.deb`);
+  run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", root, path]);
+  return path;
+}

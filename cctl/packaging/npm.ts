@@ -1,0 +1,23 @@
+/** The bundle for Node as a file for `npm install -g`: no dependencies and no scripts. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { run } from "../../iso/build/run.ts";
+import own from "../../package.json" with { type: "json" };
+import { type Build, SUMMARY } from "./model.ts";
+
+export function npmPackage(bundle: string, { version, out }: Build): string {
+  // Called as the repository is, so that this and an installation from git replace each other.
+  const { name, license, type, engines } = own;
+  const manifest = {
+    name,
+    version,
+    private: true,
+    description: SUMMARY,
+    license,
+    type,
+    engines,
+    bin: { cctl: "cctl.js" },
+  };
+  writeFileSync(join(bundle, "package.json"), `${JSON.stringify(manifest, undefined, 2)}\n`);
+  return join(out, run(["npm", "pack", "--loglevel=error", "--pack-destination", out], { cwd: bundle }).trim());
+}

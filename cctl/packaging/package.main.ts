@@ -1,0 +1,87 @@
+/** `./dev package`: cctl for the operator's machine, in every form that docs/install.md names. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { BuildError, say, sha256File } from "../../iso/build/run.ts";
+import { versionOf } from "../../iso/compile.ts";
+import { debianPackage } from "./debian.ts";
+import { type Build, isPlatform, PLATFORMS, REPOSITORY } from "./model.ts";
+import { writeNodeBundle } from "./node-bundle.ts";
+import { npmPackage } from "./npm.ts";
+import { singleFile } from "./single-file.ts";
+
+const KINDS = ["npm", ...Object.keys(PLATFORMS)];
+
+const USAGE = `usage: ./dev package [--release] [--out FOLDER] [KIND…]
+
+  KIND           ${KINDS.join(", ")}; default: all
+  --release      the version of package.json, without -dev
+  --out FOLDER   default: out/package
+`;
+
+function make(kinds: readonly string[], build: Build): void {
+  const bundle = join(build.work, "npm");
+  const notices = writeNodeBundle(bundle, build.version);
+  const made: string[] = [];
+  const keep = (path: string): string => {
+    say(path);
+    made.push(path);
+    return path;
+  };
+  if (kinds.includes("npm")) keep(npmPackage(bundle, build));
+  for (const platform of kinds.filter(isPlatform)) {
+    const program = keep(singleFile(platform, build));
+    const { debian } = PLATFORMS[platform];
+    if (debian === undefined) continue;
+    if (Bun.which("dpkg-deb") === null) say(`no Debian package for ${debian}: dpkg-deb is not installed`);
+    else keep(debianPackage({ program, architecture: debian, notices }, build));
+  }
+  writeFileSync(join(build.out, "LICENSES"), notices);
+  keep(join(build.out, "LICENSES"));
+  writeFileSync(join(build.out, "SHA256SUMS"), made.map((path) => `${sha256File(path)}  ${basename(path)}\n`).join(""));
+  say(join(build.out, "SHA256SUMS"));
+}
+
+function readArguments(args: readonly string[]) {
+  const options = {
+    release: { type: "boolean" },
+    out: { type: "string" },
+    help: { type: "boolean", short: "h" },
+  } as const;
+  try {
+    const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
+    const unknown = positionals.find((kind) => !KINDS.includes(kind));
+    if (unknown !== undefined) return `no kind '${unknown}'`;
+    return { ...values, kinds: positionals.length === 0 ? KINDS : [...new Set(positionals)] };
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+async function main(args: readonly string[]): Promise<number> {
+  const given = readArguments(args);
+  if (typeof given === "string") {
+    process.stderr.write(`package: ${given}\n${USAGE}`);
+    return 2;
+  }
+  if (given.help === true) {
+    process.stdout.write(USAGE);
+    return 0;
+  }
+  const out = resolve(given.out ?? join(REPOSITORY, "out/package"));
+  const work = mkdtempSync(join(tmpdir(), "corium-package-"));
+  try {
+    mkdirSync(out, { recursive: true });
+    make(given.kinds, { version: await versionOf(given.release === true), out, work });
+    return 0;
+  } catch (error) {
+    if (!(error instanceof BuildError || (error instanceof Error && "syscall" in error))) throw error;
+    process.stderr.write(`package: ${error.message}\n`);
+    return 1;
+  } finally {
+    rmSync(work, { recursive: true, force: true });
+  }
+}
+
+process.exitCode = await main(process.argv.slice(2));

@@ -1,0 +1,63 @@
+/** The store's list of certificates, as a file. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { type Store, takeLock } from "./store.ts";
+import { entryOf } from "./revocation-entry.ts";
+import type { Entry, Ledger } from "./revocation-model.ts";
+
+/** A store of an earlier cctl has none. */
+export async function readLedger(store: Store): Promise<Result<Ledger, AppError>> {
+  const text = await store.readText("ledger");
+  if (!text.ok) return text;
+  if (text.value === undefined) return ok({ isWhole: false, certificates: [] });
+  const ledger = parseJson(text.value.trim());
+  if (isLedger(ledger)) return ok(ledger);
+  return fail("store", `${store.path("ledger")} is no list of certificates`, {
+    hint: "repair it, or move it away: nodes keep what they were told",
+  });
+}
+
+/** The certificate that this store comes with. */
+export async function ownEntry(store: Store): Promise<Result<Entry, AppError>> {
+  const [ca, certificate] = [await store.readText("ca"), await store.readText("certificate")];
+  if (!ca.ok) return ca;
+  if (!certificate.ok) return certificate;
+  const own = entryOf(certificate.value ?? "", ca.value ?? "");
+  if (own.ok) return own;
+  return fail("not-authorised", `there is no CA with a client certificate of its own in ${store.dir}`, {
+    hint: "cctl pki init makes both; cctl pki issue makes a certificate from the CA that is there",
+  });
+}
+
+/** One cctl at a time, so that none loses what another has revoked. */
+export async function updateLedger(
+  { store, files, clock }: { readonly store: Store } & Pick<Host, "files" | "clock">,
+  change: (ledger: Ledger) => Ledger,
+): Promise<Result<void, AppError>> {
+  const lock = `${store.path("ledger")}.lock`;
+  const taken = await takeLock(files, lock, clock);
+  if (!taken.ok) return taken;
+  try {
+    const ledger = await readLedger(store);
+    return ledger.ok ? await store.write("ledger", `${JSON.stringify(change(ledger.value), undefined, 2)}\n`) : ledger;
+  } finally {
+    await files.remove(lock);
+  }
+}
+
+const fieldsOf = (value: unknown): Readonly<Record<string, unknown>> =>
+  typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};
+
+const isText = (value: unknown): boolean => typeof value === "string";
+
+function isEntry(value: unknown): boolean {
+  const { issuer, serial, name = "", role = "", expires = "", revoked = "", heardBy = [] } = fieldsOf(value);
+  return Array.isArray(heardBy) && [issuer, serial, name, role, expires, revoked, ...heardBy].every(isText);
+}
+
+function isLedger(value: unknown): value is Ledger {
+  const { isWhole, certificates } = fieldsOf(value);
+  return typeof isWhole === "boolean" && Array.isArray(certificates) && certificates.every(isEntry);
+}

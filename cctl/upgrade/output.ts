@@ -1,0 +1,84 @@
+/** Plans of upgrades, and which releases a node has. Everything in them came from a node. */
+import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
+import type { UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
+import { describeRelease, releaseLines } from "../../supervisor/status/upgrade-lines.ts";
+import { type Paint, printable } from "../output/printable.ts";
+import { isLeader } from "../cluster/controllers.ts";
+import type { Planned, Wish } from "./model.ts";
+import { drainOf, isClustered, isController } from "./plan.ts";
+
+/** `order`: as they have their turns. `makers`: of backups. The same plan is shown once, with the names of all whose it is. */
+export function rolloutText(
+  order: readonly Planned[],
+  {
+    wish,
+    makers,
+    cluster,
+    paint,
+  }: {
+    readonly wish: Wish;
+    readonly makers: readonly Planned[];
+    readonly cluster: UpgradeClusterAnswer | undefined;
+    readonly paint: Paint;
+  },
+): string {
+  const groups = Map.groupBy(order, (one) =>
+    planText(one.plan, wish.isStageOnly ? [] : clusterLines(one, cluster, wish), paint),
+  );
+  const plans = [...groups].map(
+    ([text, nodes]) => `plan for ${printable(nodes.map(({ client }) => client.label).join(", "))}\n${text}`,
+  );
+  if (wish.isStageOnly) return `${plans.join("")}it is only staged now: nothing restarts until it is started\n`;
+  const names = order.map(({ node: { hostname } }) =>
+    isLeader(hostname, cluster?.controlPlane.leader) ? `${hostname} (leads)` : hostname,
+  );
+  const backups = makers.map(
+    ({ node, plan }) =>
+      `${node.hostname} makes a backup first, into ${plan.backupFolder}, for your key and the document's`,
+  );
+  if (makers.length === 0 && order.some(({ plan }) => plan.backupFolder !== undefined)) {
+    const why = wish.trial.skipBackup === true ? "as was asked for" : "a controller has that minor version already";
+    backups.push(`no backup is made: ${why}`);
+  }
+  const lines = [...plans, ...backups.map((line) => `${printable(line)}\n`)];
+  return `${lines.join("")}${order.length === 1 ? "" : `one at a time: ${printable(names.join(", "))}\n`}`;
+}
+
+function planText({ from, to, k0s, effects, oneWay }: UpgradePlan, more: readonly string[], paint: Paint): string {
+  const versions =
+    k0s === "same" ? `${to.k0sVersion}, as before` : `${from.k0sVersion} → ${to.k0sVersion}, another ${k0s} version`;
+  const lines = [`release ${describeRelease(from)} → ${describeRelease(to)}`, `k0s ${versions}`, ...effects, ...more];
+  return [
+    ...lines.map((line) => `  ${printable(line)}\n`),
+    ...oneWay.map((line) => `  ${paint(`can't be taken back: ${printable(line)}`, "yellow")}\n`),
+  ].join("");
+}
+
+function clusterLines(one: Planned, cluster: UpgradeClusterAnswer | undefined, wish: Wish): readonly string[] {
+  const lines: string[] = [];
+  const drain = drainOf(one, cluster, wish);
+  if (drain !== undefined) lines.push(drain === true ? "it is drained first" : `it is not drained: ${drain}`);
+  if (isClustered(one) && cluster === undefined)
+    lines.push("no Lease keeps others from upgrading its cluster meanwhile");
+  const count = cluster?.controlPlane.members.length;
+  if (isController(one) && count !== undefined && count < 3) {
+    lines.push(
+      `the cluster has no API while it reboots: it has ${count === 1 ? "one controller" : "two controllers, and needs both"}`,
+    );
+  }
+  return lines;
+}
+
+export function upgradeStatusText(answer: UpgradeAnswer, label: string): string {
+  const { operation, snapshots, backup } = answer;
+  const rows = [
+    ["node", label],
+    ...releaseLines(answer),
+    ...snapshots.map(({ path, at, version }) => ["snapshot", `of ${version}, ${at}: ${path}`]),
+    ...(backup === undefined ? [] : [["backup", `of ${backup.version}, ${backup.at}: ${backup.path}`]]),
+    ...(operation === undefined
+      ? []
+      : [["operation", [operation.kind, operation.message, operation.id].filter(Boolean).join(", ")]]),
+  ];
+  return rows.map(([name = "", text = ""]) => `${name.padEnd(13)}${printable(text)}\n`).join("");
+}

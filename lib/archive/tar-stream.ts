@@ -1,0 +1,68 @@
+/** Reads and writes tar archives as streams. */
+import { appError } from "../core/app-error.ts";
+import { type ByteStream, StreamError } from "../core/byte-stream.ts";
+import { ByteReader } from "./stream.ts";
+import { BLOCK, type Header, paddingOf, parseHeader, parsePax, renderHeader } from "./tar.ts";
+
+export interface Entry extends Header {
+  /** Valid until the next entry is requested. Whatever is left unread is skipped. */
+  readonly content: ByteStream;
+}
+
+export interface ReadEntry extends Entry {
+  /** Where the content begins in the archive. */
+  readonly offset: number;
+}
+
+const MAX_EXTENSION_BYTES = 16 * 1024;
+/** The entry types that describe the next entry: a pax header, and GNU tar's long name. */
+const [PAX, LONG_NAME] = ["x", "L"];
+
+const invalid = (why: string): StreamError => new StreamError(appError("tar", why));
+
+/** A malformed archive fails with the code `tar`. The source is read to its end, so that its own checksums are verified. */
+export async function* readTar(source: ByteStream): AsyncIterable<ReadEntry> {
+  const reader = new ByteReader(source);
+  const upTo = (end: number): ByteStream => ({
+    async *[Symbol.asyncIterator]() {
+      while (reader.position < end) {
+        if (await reader.isAtEnd()) throw invalid(`it is truncated at byte ${reader.position}`);
+        yield await reader.take(end - reader.position);
+      }
+    },
+  });
+  try {
+    for (let extension: Partial<Header> = {}; ;) {
+      const block = await reader.read(BLOCK);
+      if (block.length < BLOCK) throw invalid(`it is truncated at byte ${reader.position}`);
+      if (block.every((byte) => byte === 0)) break;
+      const parsed = parseHeader(block);
+      if (parsed === undefined) throw invalid(`it has no valid tar header at byte ${reader.position - BLOCK}`);
+      const [header, offset] = [{ ...parsed, ...extension }, reader.position];
+      extension = {};
+      if (header.type === PAX || header.type === LONG_NAME) {
+        if (header.sizeBytes > MAX_EXTENSION_BYTES) throw invalid(`its extended header at byte ${offset} is too long`);
+        const text = Buffer.from(await reader.read(header.sizeBytes)).toString();
+        extension = header.type === PAX ? parsePax(text) : { name: text.replace(/\0+$/, "") };
+      } else yield { ...header, offset, content: upTo(offset + header.sizeBytes) };
+      for await (const _ of upTo(offset + header.sizeBytes + paddingOf(header.sizeBytes).length));
+    }
+    while (!(await reader.isAtEnd())) await reader.take(Number.POSITIVE_INFINITY);
+  } finally {
+    await reader.close();
+  }
+}
+
+export async function* writeTar(entries: AsyncIterable<Entry> | Iterable<Entry>, mtimeMs: number): ByteStream {
+  for await (const entry of entries) {
+    yield renderHeader(entry, mtimeMs);
+    let written = 0;
+    for await (const chunk of entry.content) {
+      written += chunk.length;
+      yield chunk;
+    }
+    if (written !== entry.sizeBytes) throw invalid(`${entry.name} has ${written} bytes, expected ${entry.sizeBytes}`);
+    yield paddingOf(written);
+  }
+  yield new Uint8Array(2 * BLOCK);
+}

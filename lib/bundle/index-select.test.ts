@@ -1,0 +1,78 @@
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { gt, gte } from "semver";
+import { listed } from "../../test/support/releases.ts";
+import { testSeed } from "../../test/support/seed.ts";
+import type { Listed } from "./index-model.ts";
+import { selectRelease } from "./index-select.ts";
+
+const SEEDED = { seed: testSeed(20), numRuns: 300 };
+
+const version = fc.tuple(fc.nat(3), fc.nat(11), fc.constantFrom("", "", "-rc.1")).map(([a, b, c]) => `1.${a}.${b}${c}`);
+const release = fc
+  .record({
+    version,
+    minFrom: fc.oneof(fc.constant("0.1.0"), version),
+    k0sVersion: fc.constantFrom("v1.35.8+k0s.1", "v1.36.3+k0s.2", "v1.36.10+k0s.0", "v1.37.0+k0s.0"),
+    architecture: fc.constantFrom("amd64", "amd64", "amd64", "arm64"),
+    compatible: fc.constantFrom("corium-amd64", "corium-amd64", "corium-amd64", "corium-development-amd64"),
+  })
+  .map((more) => listed(more.version, more));
+const index = fc.array(release, { maxLength: 25, size: "max" });
+const standing = fc.record({
+  running: version.map((name) => listed(name)),
+  failed: fc.array(version.map((name) => ({ version: name, reason: "k0s loops" }))),
+});
+type Standing = typeof standing extends fc.Arbitrary<infer T> ? T : never;
+
+/** The rules as docs/automatic-upgrades.md states them, written without the judge. */
+const mayTake = (one: Listed, { running, failed }: Standing): boolean =>
+  one.architecture === "amd64" &&
+  one.compatible === "corium-amd64" &&
+  gt(one.version, running.version) &&
+  gte(running.version, one.minFrom) &&
+  one.k0sVersion.startsWith("v1.36.") &&
+  failed.every((tried) => tried.version !== one.version);
+
+test("the choice may be taken, and nothing newer may", () => {
+  let chosen = 0;
+  const property = fc.property(index, standing, (releases, node) => {
+    const { release: choice, withheld } = selectRelease(releases, node);
+    const allowed = releases.filter((one) => mayTake(one, node));
+    if (choice === undefined) return expect(allowed).toEqual([]);
+    chosen += 1;
+    expect(allowed).toContain(choice);
+    expect(allowed.filter((one) => gt(one.version, choice.version))).toEqual([]);
+    expect(gte(withheld?.version ?? choice.version, choice.version)).toBe(true);
+  });
+  fc.assert(property, SEEDED);
+  expect(chosen).toBeGreaterThan(50);
+});
+
+test("the order of the index does not matter", () => {
+  const property = fc.property(index, standing, (releases, node) =>
+    expect(selectRelease(releases.toReversed(), node)).toEqual(selectRelease(releases, node)),
+  );
+  fc.assert(property, SEEDED);
+});
+
+test("step by step a node gets as far as any way leads", () => {
+  const property = fc.property(index, standing, (releases, node) => {
+    const reachable = new Set([node.running]);
+    for (const running of reachable) {
+      for (const one of releases) if (mayTake(one, { ...node, running })) reachable.add(one);
+    }
+    let { running } = node;
+    for (let next; (next = selectRelease(releases, { ...node, running }).release);) running = next;
+    expect([...reachable].filter((one) => gt(one.version, running.version))).toEqual([]);
+  });
+  fc.assert(property, SEEDED);
+});
+
+test("a release that is too far ahead is named beside the step towards it", () => {
+  const [step, far] = [listed("1.4.0"), listed("2.0.0", { minFrom: "1.3.0" })];
+  expect(selectRelease([step, far], { running: listed("1.0.0"), failed: [] })).toEqual({
+    release: step,
+    withheld: { version: "2.0.0", reason: "release 2.0.0 upgrades from 1.3.0 on, and 1.0.0 runs" },
+  });
+});

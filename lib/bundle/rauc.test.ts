@@ -1,0 +1,72 @@
+/** testdata/small.raucb was made by RAUC 1.8; what is said of it, and of changed copies, was captured from 1.13. */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { realLargeFiles } from "../host/large-files.ts";
+import { realHost } from "../host/real.ts";
+import type { Exec } from "../core/ports.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { parseInfo, refusalOf } from "./parse.ts";
+import { checkBundle } from "./rauc.ts";
+
+/** For what hangs; no measure of a loaded machine, which is many times slower. */
+setDefaultTimeout(120_000);
+
+const captured = (name: string): Buffer => readFileSync(join(import.meta.dir, "testdata", name));
+const [BUNDLE, INFO] = [captured("small.raucb"), captured("rauc-1.13-info.txt").toString()];
+const folder = mkdtempSync(join(tmpdir(), "corium-bundle-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+test("what a bundle says of its release is read", () => {
+  expect(parseInfo(INFO)).toMatchObject({
+    value: {
+      release: { version: "1.1.0", rootBytes: 5000 },
+      documentSchema: { type: "object" },
+      tree: { sizeBytes: 4096 },
+    },
+  });
+  for (const other of [captured("rauc-1.13-info-of-another.txt").toString(), INFO.replace("H4sI", "AAAA"), ""])
+    expect(parseInfo(other)).toMatchObject({ error: { code: "no-release" } });
+});
+
+test("each refusal has its name; a changed signature was taken for another key", () => {
+  const cases = captured("rauc-1.13-refusals.txt").toString().split(/^== /m).slice(1);
+  expect(Object.fromEntries(cases.map((text) => [text.split("\n")[0], refusalOf(text).code]))).toEqual({
+    unsigned: "unsigned",
+    cut: "truncated",
+    "three-bytes": "truncated",
+    "web-page": "truncated",
+    "bit-in-length": "truncated",
+    "bit-in-envelope": "truncated",
+    "bit-in-manifest": "damaged",
+    "bit-in-signature": "damaged",
+    "other-key": "signature",
+  });
+});
+
+async function checked(bytes: Buffer, veritysetup: Exec): Promise<string> {
+  const [path, rauc] = [join(folder, "bundle"), fakeHost({ programs: { rauc: () => INFO } }).exec];
+  writeFileSync(path, bytes);
+  const exec: Exec = (request) => (request.argv[0] === "rauc" ? rauc : veritysetup)(request);
+  const found = await checkBundle({ exec }, realLargeFiles, { path, sizeBytes: bytes.length });
+  return found.ok ? "whole" : found.error.code;
+}
+
+test.skipIf(Bun.which("veritysetup") === null)(
+  "one bit anywhere before the signature is found [needs veritysetup]",
+  async () => {
+    const { exec } = realHost();
+    expect(await checked(BUNDLE, exec)).toBe("whole");
+    // Two blocks of payload, the second mostly padding; then the tree: two hashes and zeros.
+    for (const at of [0, 4095, 4096, 8191, 8192, 8255, 8256, 12_287]) {
+      const changed = Buffer.from(BUNDLE);
+      changed.writeUInt8(BUNDLE.readUInt8(at) ^ 1, at);
+      expect([at, await checked(changed, exec)]).toEqual([at, "damaged"]);
+    }
+  },
+);
+
+test("a veritysetup that could not be run had the bundle called damaged", async () => {
+  expect(await checked(BUNDLE, fakeHost().exec)).toBe("veritysetup");
+});

@@ -1,0 +1,41 @@
+/** The pieces of a file or a device of any size, with a few MiB of it in memory. */
+import type { AppError } from "../core/app-error.ts";
+import { parseJson } from "../core/json.ts";
+import type { LargeFiles } from "../core/ports.ts";
+import { ok, type Result } from "../core/result.ts";
+import { cutPieces, LIST_LENGTH_BYTES, MOST_PIECES_BYTES, type Piece, piecesSchema, sizeOfPieces } from "./pieces.ts";
+
+const READ_BYTES = 4 * 1024 * 1024;
+
+/** `limitBytes`: where a device's content ends. */
+export async function readPieces(
+  files: LargeFiles,
+  path: string,
+  limitBytes = Number.POSITIVE_INFINITY,
+): Promise<Result<readonly Piece[], AppError>> {
+  const pieces: Piece[] = [];
+  for (let offset = 0; ;) {
+    const read = await files.readAt(path, offset, Math.min(READ_BYTES, limitBytes - offset));
+    if (!read.ok) return read;
+    const isEnd = read.value.length < READ_BYTES;
+    const cut = cutPieces(read.value, isEnd);
+    pieces.push(...cut);
+    if (isEnd) return ok(pieces);
+    offset += sizeOfPieces(cut);
+  }
+}
+
+/** Those that the build of a root image has listed in it (`listBehind`). Whether the disk still holds them is not looked at. */
+export async function readListedPieces(
+  files: LargeFiles,
+  path: string,
+  hashOffsetBytes: number,
+): Promise<readonly Piece[] | undefined> {
+  const end = hashOffsetBytes - LIST_LENGTH_BYTES;
+  const tail = await files.readAt(path, end, LIST_LENGTH_BYTES);
+  if (!tail.ok || tail.value.length < LIST_LENGTH_BYTES) return undefined;
+  const length = Buffer.from(tail.value).readUInt32BE();
+  if (length > Math.min(end, MOST_PIECES_BYTES)) return undefined;
+  const list = await files.readAt(path, end - length, length);
+  return list.ok ? piecesSchema.safeParse(parseJson(new TextDecoder().decode(list.value))).data : undefined;
+}

@@ -1,0 +1,314 @@
+/**
+ * One TLS connection to a node. Its certificate is compared with the pinned fingerprint before a single byte of
+ * a request is written, and the request then goes over that very socket. Names, dates and chains are not
+ * consulted: the fingerprint is the identity of a node (docs/cctl.md).
+ */
+import { type ClientRequest, type IncomingMessage, request } from "node:http";
+import { isIP } from "node:net";
+import { type TLSSocket, connect } from "node:tls";
+import { type AppError, appError, fail } from "../core/app-error.ts";
+import { type ByteStream, type SizedStream, StreamError } from "../core/byte-stream.ts";
+import { type Result, err, ok } from "../core/result.ts";
+import type { Secret } from "../core/secret.ts";
+import { fingerprintOfDer } from "../pki/fingerprint.ts";
+import { type NodeAddress, formatAddress } from "../core/node-address.ts";
+
+export interface ConnectOptions {
+  readonly address: NodeAddress;
+  /** What messages call the node; default its address. */
+  readonly label?: string;
+  /** `SHA256:…`; absent only at enrolment, where a person compares before anything is sent. */
+  readonly fingerprint?: string;
+  readonly credentials?: { readonly certificate: string; readonly key: Secret };
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
+}
+
+export interface HttpCall {
+  readonly method: "GET" | "POST" | "PUT" | "DELETE";
+  readonly path: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array | SizedStream;
+  /** Each whole line of the body as it arrives; the body is then not collected. */
+  readonly onLine?: (line: string) => void;
+  /** Is given the body of a success, which is then not collected and arrives no faster than it is read. */
+  readonly onStream?: (body: ByteStream) => void;
+  /** Without an answer, or in the middle of one, for this long. */
+  readonly idleTimeoutMs: number;
+}
+
+export interface HttpAnswer {
+  readonly status: number;
+  /** Names in lower case. */
+  readonly headers: ReadonlyMap<string, string>;
+  readonly body: string;
+}
+
+export interface Connection {
+  /** The fingerprint of the certificate that the peer has shown. */
+  readonly fingerprint: string;
+  /** That certificate, as DER. */
+  readonly certificate: Uint8Array;
+  /** One call; the connection is closed by it. */
+  readonly call: (call: HttpCall) => Promise<Result<HttpAnswer, AppError>>;
+  readonly close: () => void;
+}
+
+const maxHeadBytes = 64 * 1024;
+const maxBodyBytes = 64 * 1024 * 1024;
+/** The longest line of a stream; the journal itself cuts messages long before. */
+const maxLineLength = 4 * 1024 * 1024;
+
+/** `code`: `unreachable`, `wrong-peer`, `not-authorised`, `protocol`, `interrupted`. */
+export async function openConnection(options: ConnectOptions): Promise<Result<Connection, AppError>> {
+  const { address, credentials } = options;
+  const where = options.label ?? formatAddress(address);
+  const opened = Promise.withResolvers<Result<Connection, AppError>>();
+  const socket = connect({
+    host: address.host,
+    port: address.port,
+    ...(isIP(address.host) === 0 ? { servername: address.host } : {}),
+    ...(credentials === undefined ? {} : { cert: credentials.certificate, key: credentials.key.reveal() }),
+    ALPNProtocols: ["http/1.1"],
+    minVersion: "TLSv1.3",
+    // The chain proves nothing here. What counts is checked below, before the first write.
+    rejectUnauthorized: false,
+  });
+  const give = (result: Result<Connection, AppError>): void => {
+    clearTimeout(timer);
+    options.signal?.removeEventListener("abort", interrupt);
+    socket.off("error", onError);
+    if (!result.ok) socket.destroy();
+    opened.resolve(result);
+  };
+  const onError = (error: Error): void => give({ ok: false, error: describeFailure(error, where) });
+  const interrupt = (): void => give(fail("interrupted", "interrupted"));
+  const timer = setTimeout(
+    () => give(fail("unreachable", `${where} does not answer`, { hint: "is the node on, and is this its address?" })),
+    options.timeoutMs,
+  );
+  options.signal?.addEventListener("abort", interrupt);
+  // A late error of a socket that was given up must not end the program.
+  socket.on("error", () => undefined);
+  socket.on("error", onError);
+  socket.once("secureConnect", () => {
+    const shown = socket.getPeerCertificate(true)?.raw;
+    if (shown === undefined) {
+      give(fail("protocol", `${where} shows no certificate`));
+      return;
+    }
+    const fingerprint = fingerprintOfDer(shown);
+    if (options.fingerprint !== undefined && fingerprint !== options.fingerprint) {
+      give(
+        fail("wrong-peer", `${where} shows another fingerprint; nothing was sent to it`, {
+          details: [`wanted ${options.fingerprint}`, `got    ${fingerprint}`],
+          hint: "was it reset or replaced? compare with its console, then enroll it again",
+        }),
+      );
+      return;
+    }
+    const close = (): void => void socket.destroy();
+    const peer = { where, host: formatAddress(address) };
+    give(ok({ fingerprint, certificate: shown, call: (call) => runCall(socket, peer, call, options.signal), close }));
+  });
+  return opened.promise;
+}
+
+function runCall(
+  socket: TLSSocket,
+  { where, host }: { readonly where: string; readonly host: string },
+  call: HttpCall,
+  signal: AbortSignal | undefined,
+): Promise<Result<HttpAnswer, AppError>> {
+  const finished = Promise.withResolvers<Result<HttpAnswer, AppError>>();
+  const give = (result: Result<HttpAnswer, AppError>): void => {
+    clearTimeout(timer);
+    signal?.removeEventListener("abort", interrupt);
+    socket.destroy();
+    finished.resolve(result);
+  };
+  const interrupt = (): void => give(fail("interrupted", "interrupted"));
+  const silent = `${where} sent nothing for ${Math.round(call.idleTimeoutMs / 1000)} s`;
+  const timer = setTimeout(() => give(fail("unreachable", silent)), call.idleTimeoutMs);
+  const unanswered = lost(where, "it closed the connection without an answer");
+  signal?.addEventListener("abort", interrupt);
+  if (signal?.aborted === true) interrupt();
+  if (socket.destroyed) {
+    give(unanswered);
+    return finished.promise;
+  }
+
+  const garbled = (why: string) => fail("protocol", `${where} does not speak as a node does: its answer ${why}`);
+  const endless = garbled("has a head without end");
+  let hasHead = false;
+  let receivedBytes = 0;
+  /** Runs after the parser, whose own limit counts only the names and values of a head. */
+  const onBytes = (chunk: Buffer): void => {
+    if (!socket.destroyed) timer.refresh();
+    receivedBytes += chunk.length;
+    if (!hasHead && receivedBytes > maxHeadBytes) give(endless);
+  };
+  socket.on("error", (error) => give(err(describeFailure(error, where))));
+  // No host and no agent: the checked socket is the only way out, whatever proxy the environment names.
+  const sending = request({
+    createConnection: () => socket,
+    method: call.method,
+    path: call.path,
+    headers: headersOf(call, host),
+    maxHeaderSize: maxHeadBytes,
+  })
+    .on("socket", () => socket.on("data", onBytes))
+    .on("response", (response) => {
+      hasHead = true;
+      if (call.onStream === undefined || (response.statusCode ?? 0) >= 300) readAnswer(response, where, call, give);
+      else {
+        response.on("error", () => undefined);
+        call.onStream(bodyOf(response, socket, { where, give, finished: finished.promise }));
+      }
+    })
+    .on("error", ({ code = "" }: NodeJS.ErrnoException) => {
+      // HPE_ is the prefix of the HTTP parser's codes.
+      if (code === "HPE_HEADER_OVERFLOW") give(endless);
+      else give(code.startsWith("HPE_") ? garbled("is not HTTP") : unanswered);
+    });
+  const { body = "" } = call;
+  if (typeof body === "string" || body instanceof Uint8Array) sending.end(Buffer.from(body));
+  else {
+    // A node that refuses the body answers early and stops reading.
+    const isWanted = (): boolean => !hasHead && !socket.destroyed;
+    sendBody(sending, socket, body.chunks, isWanted).catch((thrown: unknown) =>
+      give(thrown instanceof StreamError ? err(thrown.error) : unanswered),
+    );
+  }
+  return finished.promise;
+}
+
+async function sendBody(
+  sending: ClientRequest,
+  socket: TLSSocket,
+  body: ByteStream,
+  isWanted: () => boolean,
+): Promise<void> {
+  let onWritten = (): void => undefined;
+  socket.once("close", () => onWritten());
+  for await (const chunk of body) {
+    if (!isWanted()) return;
+    await new Promise<void>((resolve) => sending.write(chunk, (onWritten = () => resolve())));
+  }
+  sending.end();
+}
+
+interface CallEnd {
+  readonly where: string;
+  readonly give: (result: Result<HttpAnswer, AppError>) => void;
+  readonly finished: Promise<Result<HttpAnswer, AppError>>;
+}
+
+/** The call ends when this stream does, or when its reader gives up. */
+async function* bodyOf(response: IncomingMessage, socket: TLSSocket, { where, give, finished }: CallEnd): ByteStream {
+  try {
+    for await (const chunk of response) {
+      // Bun goes on reading a socket that was handed to node:http, and a slow reader would have the body in memory.
+      socket.pause();
+      yield chunk as Buffer;
+      socket.resume();
+    }
+    if (response.complete) give(ok({ status: response.statusCode ?? 0, headers: headersIn(response), body: "" }));
+  } catch {
+    // The failure is reported below, unless the call has already ended for a better reason.
+  } finally {
+    give(lost(where, "its answer broke off"));
+  }
+  const ended = await finished;
+  if (!ended.ok) throw new StreamError(ended.error);
+}
+
+const headersIn = ({ headers }: IncomingMessage): HttpAnswer["headers"] =>
+  new Map(Object.entries(headers).map(([name, value]) => [name, String(value)]));
+
+function readAnswer(
+  response: IncomingMessage,
+  where: string,
+  call: HttpCall,
+  give: (result: Result<HttpAnswer, AppError>) => void,
+): void {
+  const status = response.statusCode ?? 0;
+  const headers = headersIn(response);
+  // Refusals of a stream are ordinary bodies.
+  const onLine = status < 300 ? call.onLine : undefined;
+  let text = "";
+  let size = 0;
+  const refuse = (message: string): void => {
+    give(fail("protocol", message));
+    response.destroy();
+  };
+  /** What is thrown in a stream's event ends no command: it would wait for ever. */
+  const show = (lines: readonly string[]): void => {
+    try {
+      for (const line of lines) if (line !== "") onLine?.(line);
+    } catch {
+      refuse(`${where} sent a line that is not understood; is it of a much newer version?`);
+    }
+  };
+  response.setEncoding("utf8");
+  response.on("data", (piece: string) => {
+    text += piece;
+    if (onLine === undefined) {
+      size += Buffer.byteLength(piece);
+      if (size > maxBodyBytes) refuse(`the answer of ${where} is larger than 64 MiB`);
+      return;
+    }
+    const lines = text.split("\n");
+    text = lines.pop() ?? "";
+    show(lines);
+    if (text.length > maxLineLength) refuse(`${where} sent a line without an end`);
+  });
+  response.on("error", () => give(lost(where, "its answer broke off")));
+  response.on("end", () => {
+    show([text]);
+    give(ok({ status, headers, body: onLine === undefined ? text : "" }));
+  });
+}
+
+const lost = (where: string, why: string): Result<never, AppError> =>
+  fail("unreachable", `${where} was lost: ${why}`, {
+    hint: "it may be restarting: try again; or it obeys another CA: see 'cctl pki show'",
+  });
+
+/** Values may come from flags, and `request` throws at a control character or one beyond Latin-1. */
+function headersOf(call: HttpCall, host: string): Record<string, string> {
+  const { body = "" } = call;
+  const sizeBytes = typeof body === "string" || body instanceof Uint8Array ? Buffer.byteLength(body) : body.sizeBytes;
+  const headers = {
+    Host: host,
+    "User-Agent": "cctl",
+    Accept: "application/json, application/x-ndjson",
+    Connection: "close",
+    ...(call.body === undefined && call.method === "GET" ? {} : { "Content-Type": "application/json" }),
+    ...(call.method === "GET" ? {} : { "Content-Length": String(sizeBytes) }),
+    ...call.headers,
+  };
+  const asBytes = (value: string): string => Buffer.from(value.replace(/\p{Cc}/gu, "")).toString("latin1");
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, asBytes(value)]));
+}
+
+/** TLS 1.3 refuses a client certificate only after the handshake, as an alert in place of the answer. */
+function describeFailure(error: Error & { code?: string }, where: string): AppError {
+  const text = `${error.code ?? ""} ${error.message}`;
+  if (/CERTIFICATE_REQUIRED|certificate required|ALERT|alert/i.test(text)) {
+    return appError("not-authorised", `${where} does not accept this client certificate`, {
+      hint: "show yours with 'cctl pki show'; it must come from the CA that the node was claimed with",
+    });
+  }
+  const known: Readonly<Record<string, string>> = {
+    ECONNREFUSED: "refuses the connection",
+    ENOTFOUND: "is not known to the resolver",
+    EAI_AGAIN: "can't be resolved now",
+    EHOSTUNREACH: "can't be reached: no route",
+    ENETUNREACH: "can't be reached: no network",
+    ETIMEDOUT: "does not answer",
+    ECONNRESET: "closed the connection",
+  };
+  const reason = known[error.code ?? ""] ?? `can't be spoken to (${error.code ?? error.message})`;
+  return appError("unreachable", `${where} ${reason}`, { hint: "is the node on, and is this its address?" });
+}

@@ -1,0 +1,93 @@
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { type AddressInfo, connect, createServer } from "node:net";
+import type { Proxy } from "../core/ports.ts";
+import { payloadOf } from "../archive/archive.ts";
+import { collect } from "../archive/stream.ts";
+import { Secret } from "../core/secret.ts";
+import { mintServer } from "../../test/support/mint-server.ts";
+import { realHttp } from "./http.ts";
+import { proxyFor } from "./http-proxy.ts";
+import { realRandom } from "./random.ts";
+import { realBucket } from "./s3.ts";
+
+const PASSWORD = "p@ss: /wörd%";
+const pair = await mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
+const server = Bun.serve({
+  port: 0,
+  hostname: "127.0.0.1",
+  tls: { cert: pair.certificate, key: pair.privateKey },
+  fetch: ({ headers }) => new Response(headers.has("proxy-authorization") ? "told the password" : "here"),
+});
+const url = `https://localhost:${server.port}`;
+
+const asked: string[] = [];
+/** A proxy that leads to `server` alone. */
+const tunnel = createServer((client) =>
+  client
+    .on("error", () => {})
+    .once("data", (bytes) => {
+      const head = bytes.toString();
+      asked.push(head.split(" HTTP/")[0] ?? "");
+      if (!head.includes(Buffer.from(`site\\me:${PASSWORD}`).toString("base64"))) {
+        return void client.end("HTTP/1.1 407 Proxy Authentication Required\r\nContent-Length: 0\r\n\r\n");
+      }
+      client.write("HTTP/1.1 200 OK\r\n\r\n");
+      client.pipe(connect(server.port ?? 0, "127.0.0.1").on("error", () => {})).pipe(client);
+    }),
+);
+beforeAll(() => new Promise<void>((resolve) => tunnel.listen(0, "127.0.0.1", resolve)));
+afterAll(() => Promise.all([server.stop(true), tunnel.close()]));
+
+function proxyWith(password: string, exceptions: readonly string[] = []): Proxy {
+  const { port } = tunnel.address() as AddressInfo;
+  const address = `http://site%5Cme:${encodeURIComponent(password)}@127.0.0.1:${port}`;
+  return { https: new Secret("proxy.https", address), exceptions };
+}
+
+async function get(proxy: Proxy, trust: object = { trust: pair.certificate }) {
+  asked.length = 0;
+  const answer = await realHttp({ url, timeoutMs: 20_000, maxBytes: 100, proxy, ...trust });
+  return [answer.ok ? new TextDecoder().decode(answer.value.body) : answer.error.message, ...asked];
+}
+
+const CONNECT = `CONNECT localhost:${server.port}`;
+
+test("a fetch goes through the proxy, unless its host is excepted", async () => {
+  expect(await get(proxyWith(PASSWORD))).toEqual(["here", CONNECT]);
+  expect(await get(proxyWith(PASSWORD, ["localhost"]))).toEqual(["here"]);
+});
+
+test("the certificate at the far end of the tunnel is verified", async () => {
+  expect(await get(proxyWith(PASSWORD), {})).toEqual([expect.stringContaining("is not trusted"), CONNECT]);
+});
+
+test("a wrong password is told, and not shown", async () => {
+  const told = expect.stringMatching(/^the proxy 127\.0\.0\.1:\d+ wants another user or password$/);
+  expect(await get(proxyWith("wrong"))).toEqual([told, CONNECT]);
+});
+
+test("so goes a bucket", async () => {
+  asked.length = 0;
+  const key = { bucket: "b", accessKeyId: "a", secretAccessKey: new Secret("key", "s") };
+  const bucket = realBucket({ endpoint: url, ...key, trust: pair.certificate, proxy: proxyWith(PASSWORD) });
+  expect(String(await collect(bucket.get("k", 20_000)))).toBe("here");
+  expect(await bucket.put("k", payloadOf(Buffer.from("there")), 20_000)).toMatchObject({ ok: true });
+  expect(asked).toEqual([CONNECT, CONNECT]);
+});
+
+test.each([
+  ["https://example.net", "example.net", false],
+  ["https://a.EXAMPLE.net:8443", "example.net", false],
+  ["https://badexample.net", "example.net", true],
+  ["https://example.net", ".example.net", true],
+  ["https://a.example.net", ".example.net", false],
+  ["https://10.1.2.3", "10.0.0.0/8", false],
+  ["https://11.1.2.3", "10.0.0.0/8", true],
+  ["https://10.1.2.3", "10.1.2.4", true],
+  ["https://[fd00::5]", "fd00:0::/64", false],
+  ["https://[fd00::5]", "10.0.0.0/8", true],
+  ["https://192.0.2.9", "example.org", false],
+  ["http://example.net", "example.org", false],
+])("%s with the exception %s, on 192.0.2.2/24, with a proxy for https: through it %p", (address, exception, is) => {
+  expect(proxyFor(new URL(address), proxyWith("x", [exception]), ["192.0.2.2/24"]) !== undefined).toBe(is);
+});

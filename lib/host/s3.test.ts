@@ -1,0 +1,36 @@
+import { afterAll, expect, test } from "bun:test";
+import { payloadOf } from "../archive/archive.ts";
+import { collect } from "../archive/stream.ts";
+import { Secret } from "../core/secret.ts";
+import { S3_KEY, startS3 } from "../../test/support/s3-server.ts";
+import { realBucket } from "./s3.ts";
+
+const s3 = startS3();
+afterAll(() => s3.close());
+const bucketOf = (bucket: string) =>
+  realBucket({
+    endpoint: s3.endpoint,
+    bucket,
+    accessKeyId: S3_KEY.id,
+    secretAccessKey: new Secret("s", S3_KEY.secret),
+  });
+
+test("a large object comes back whole", async () => {
+  const bytes = Buffer.alloc(12 * 1024 * 1024, "backup");
+  expect(await bucketOf("shop").put("a/big", payloadOf(bytes), 60_000)).toMatchObject({ ok: true });
+  expect(bytes.equals(await collect(bucketOf("shop").get("a/big", 60_000)))).toBe(true);
+}, 60_000);
+
+test("a missing object fails the stream with the store's reason", async () => {
+  await expect(collect(bucketOf("shop").get("a/none", 60_000))).rejects.toThrow("NoSuchKey");
+});
+
+test("a store's refusal is told by its name, and one that never answers is given up", async () => {
+  expect(await bucketOf("other").list("", 60_000)).toMatchObject({
+    error: { message: expect.stringContaining("NoSuchBucket") },
+  });
+  s3.fault = "hangs";
+  expect(await bucketOf("shop").list("", 50)).toMatchObject({
+    error: { message: expect.stringContaining("did not answer in time") },
+  });
+});

@@ -1,0 +1,66 @@
+/** What earlier documents of a first boot had written: looked for, and removed. */
+import type { AppError } from "../../../lib/core/app-error.ts";
+import { fail } from "../../../lib/core/app-error.ts";
+import type { Host } from "../../../lib/core/ports.ts";
+import type { Result } from "../../../lib/core/result.ts";
+import { ok } from "../../../lib/core/result.ts";
+import type { StepContext, StepState } from "../../../lib/core/step.ts";
+import { mappingName } from "../../../luks/argv.ts";
+import { CRYPTTAB, lineNames, withoutLines } from "../../../luks/render.ts";
+import type { EarlierStep } from "../model.ts";
+import type { Earlier } from "./plan.ts";
+import { changeParts } from "../../parts/change.ts";
+
+/** The part of it that is there. */
+export async function findEarlier(host: Pick<Host, "files">, wanted: Earlier): Promise<Earlier> {
+  const files: string[] = [];
+  for (const path of wanted.files) {
+    const stat = await host.files.stat(path);
+    if (stat.ok && stat.value !== null) files.push(path);
+  }
+  if (wanted.volumes.length === 0) return { files, volumes: [] };
+  const names = lineNames(await readCrypttab(host));
+  return { files, volumes: wanted.volumes.filter((name) => names.includes(mappingName(name))) };
+}
+
+async function readCrypttab(host: Pick<Host, "files">): Promise<string> {
+  const text = await host.files.readText(CRYPTTAB, { maxBytes: 1_048_576 });
+  return text.ok ? text.value : "";
+}
+
+/** In `node:earlier`. */
+export const earlierExecutor = {
+  argv: ({ overlays, timers }: EarlierStep) => [
+    ...timers.map((timer) => ["systemctl", "disable", "--now", timer]),
+    ...overlays.map((name) => ["networkctl", "delete", name]),
+  ],
+  check: async (step: EarlierStep, { host }: StepContext): Promise<Result<StepState, AppError>> => {
+    for (const path of step.files) {
+      const stat = await host.files.stat(path);
+      if (!stat.ok) return stat;
+      if (stat.value !== null) return ok("todo");
+    }
+    const names = step.mappings.length === 0 ? [] : lineNames(await readCrypttab(host));
+    return ok(step.mappings.some((name) => names.includes(name)) ? "todo" : "done");
+  },
+  run: async (
+    { files, overlays, mappings }: EarlierStep,
+    { host, report }: StepContext,
+  ): Promise<Result<void, AppError>> => {
+    // The interface with its keys; without it networkctl says no.
+    for (const name of overlays) await host.exec({ argv: ["networkctl", "delete", name], timeoutMs: 20_000 });
+    const gone = files.map((path) => ({ path }));
+    const removed = await changeParts({ host, reason: "first-boot", warn: report }, gone);
+    if (!removed.ok) return removed;
+    if (mappings.length > 0) {
+      const text = withoutLines(await readCrypttab(host), mappings);
+      const written = await host.files.write(CRYPTTAB, text, { mode: 0o644 });
+      if (!written.ok) return written;
+    }
+    if (overlays.length > 0) {
+      const reloaded = await host.exec({ argv: ["networkctl", "reload"], timeoutMs: 30_000 });
+      if (reloaded.exitCode !== 0) return fail("networkd", "networkd did not reload its files");
+    }
+    return host.systemd.daemonReload();
+  },
+};

@@ -1,0 +1,60 @@
+import type { Document } from "../../config/document.ts";
+import { DEFAULT_SCHEDULE } from "../../config/schema/upgrades.ts";
+import { upgradeDutyOf } from "../../config/upgrade-duty.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { renderUnit } from "../../lib/core/unit-file.ts";
+
+const FOLDER = "/etc/systemd/system";
+const COMMENT = "Written by corium from the node's document.";
+
+/** Without a schedule each machine has a time of its own in these hours, so that a fleet does not ask at once. */
+const JITTER = [
+  ["RandomizedDelaySec", "4h"],
+  ["FixedRandomDelay", "yes"],
+] as const;
+
+/** Not `Persistent=`: a node that was off at its time does not restart in the middle of the day (docs/adr/0020-upgrade-timer.md). */
+export function renderTimers({ upgrades }: Document): readonly RenderedFile[] {
+  const { schedule } = upgrades;
+  if (upgradeDutyOf(upgrades) === undefined) return [];
+  const service = renderUnit(COMMENT, [
+    [
+      "Unit",
+      [
+        ["Description", "Corium automatic upgrades"],
+        ["ConditionPathExists", ["!/var/lib/corium/reset.json", "!/run/corium/other-board"]],
+      ],
+    ],
+    [
+      "Service",
+      [
+        ["Type", "exec"],
+        ["ExecStart", "/usr/bin/corium auto-upgrade"],
+        ["ExecStopPost", "/usr/bin/corium auto-upgrade stopped"],
+        ["WorkingDirectory", "/"],
+        ["Environment", "HOME=/root LC_ALL=C.UTF-8 TMPDIR=/var/lib/corium/tmp"],
+        [
+          "UnsetEnvironment",
+          "BUN_OPTIONS BUN_BE_BUN BUN_INSTALL BUN_CONFIG_FILE NODE_OPTIONS NODE_PATH NODE_EXTRA_CA_CERTS",
+        ],
+        ["UMask", "0077"],
+        ["NoNewPrivileges", "yes"],
+      ],
+    ],
+  ]);
+  const timer = renderUnit(COMMENT, [
+    ["Unit", [["Description", "Corium upgrades, as the document schedules them"]]],
+    ["Timer", [["OnCalendar", schedule], ...(schedule === DEFAULT_SCHEDULE ? JITTER : [])]],
+    ["Install", [["WantedBy", "timers.target"]]],
+  ]);
+  return [
+    { path: `${FOLDER}/corium-upgrade.service`, mode: 0o644, content: service },
+    { path: `${FOLDER}/corium-upgrade.timer`, mode: 0o644, content: timer },
+  ];
+}
+
+/** The timer units among these files. */
+export const timersIn = (files: readonly { readonly path: string }[]): readonly string[] =>
+  files.flatMap(({ path }) =>
+    path.startsWith(FOLDER) && path.endsWith(".timer") ? path.slice(FOLDER.length + 1) : [],
+  );

@@ -1,0 +1,57 @@
+/** The files of a node's arrays, encrypted volumes and mounts. */
+import type { DiskSpec, Document, LuksSpec, RaidSpec } from "../../config/document.ts";
+import type { OwnedStorage } from "../../lib/core/disk.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { cryptsetupUnit } from "../../luks/argv.ts";
+import { CRYPTTAB, renderCrypttab } from "../../luks/render.ts";
+import { renderArrayConfig } from "../../raid/render.ts";
+import { mountStep } from "./mount-plan.ts";
+
+/** By name; undefined for what was not made here. */
+export interface NodeUuids {
+  /** The UUID of the array, 8:8:8:8 with colons. */
+  readonly array: (name: string) => string | undefined;
+  /** The UUID of the header of an encrypted volume. */
+  readonly volume: (name: string) => string | undefined;
+  /** Names are unique within a kind only. */
+  readonly filesystem: (kind: OwnedStorage["kind"], name: string) => string | undefined;
+}
+
+const NO_UUIDS: NodeUuids = { array: () => undefined, volume: () => undefined, filesystem: () => undefined };
+
+export function renderStorage(document: Document, uuids = NO_UUIDS): readonly RenderedFile[] {
+  const arrays = document.raid.map((array) =>
+    renderArrayConfig({
+      name: array.name,
+      uuid: uuids.array(array.name) ?? `<uuid:${array.name}>`,
+      memberCount: array.devices.length + array.spares.length,
+    }),
+  );
+  const crypttab = renderCrypttab(
+    document.luks.map(({ name, unlock }) => ({
+      name,
+      unlock,
+      uuid: uuids.volume(name) ?? `<uuid:luks:${name}>`,
+    })),
+  );
+  const volumes = crypttab === undefined ? [] : [{ path: CRYPTTAB, mode: 0o644, content: crypttab }];
+  const uuidOf = (kind: OwnedStorage["kind"], { name }: { readonly name: string }): string =>
+    uuids.filesystem(kind, name) ?? `<uuid:${name}>`;
+  const mounts = [
+    ...document.disks.flatMap((spec) => renderMount(spec, document, uuidOf("disk", spec))),
+    ...document.raid.flatMap((spec) => renderMount(spec, document, uuidOf("raid", spec))),
+    ...document.luks.flatMap((spec) => renderMount(spec, document, uuidOf("luks", spec), cryptsetupUnit(spec.name))),
+  ];
+  return [...arrays, ...volumes, ...mounts.flatMap((mount) => mount.files)];
+}
+
+function renderMount(
+  { name, mountPoint: point, filesystem }: DiskSpec | RaidSpec | LuksSpec,
+  { role }: Document,
+  uuid: string,
+  volumeUnit?: string,
+): ReturnType<typeof mountStep>[] {
+  if (point === undefined || filesystem === "none") return [];
+  const order = { id: `mount:${name}`, name, point, uuid, filesystem, role };
+  return [mountStep(volumeUnit === undefined ? order : { ...order, volumeUnit })];
+}

@@ -1,0 +1,40 @@
+/** Chooses the k0s that container nodes run: a named file, the locked release if it can be downloaded, or the simulator. */
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+import { type ChosenK0s, chooseK0s } from "../up/k0s.ts";
+
+export interface TestK0s extends ChosenK0s {
+  readonly isReal: boolean;
+  /** An image bundle that every node starts with. */
+  readonly images?: string;
+}
+
+export interface K0sChoice {
+  /** A file, or `sim`. The default is CORIUM_K0S. */
+  readonly k0s?: string | undefined;
+  /** The default is CORIUM_K0S_IMAGES. */
+  readonly images?: string | undefined;
+}
+
+const fromEnvironment = (name: string): string | undefined => process.env[name] || undefined;
+
+/** `say` is told why the simulator is used when nobody asked for it. */
+export function chooseTestK0s(choice: K0sChoice = {}, say: (text: string) => void = () => undefined): TestK0s {
+  const images = choice.images ?? fromEnvironment("CORIUM_K0S_IMAGES");
+  if (images !== undefined && !existsSync(images)) throw new Error(`image bundle ${images} not found`);
+  let given = choice.k0s ?? fromEnvironment("CORIUM_K0S");
+  if (given === undefined && !existsSync("/sys/fs/cgroup/cgroup.controllers")) {
+    say("the released k0s needs a host with cgroup v2, and this one has cgroup v1");
+    given = "sim";
+  }
+  // Containers reserve no memory, so none is required.
+  const chosen = chooseK0s({ given, memoryMiB: Number.POSITIVE_INFINITY }, say);
+  const isReal = chosen.program !== undefined;
+  return { ...chosen, isReal, ...(isReal && images !== undefined && { images: resolve(images) }) };
+}
+
+/** The variables that make another process choose the same k0s without trying a download again. */
+export const environmentFor = ({ program, images }: TestK0s): Readonly<Record<string, string>> => ({
+  CORIUM_K0S: program ?? "sim",
+  CORIUM_K0S_IMAGES: images ?? "",
+});

@@ -1,0 +1,95 @@
+/** A set of container nodes on one private bridge, with an operator whose cctl runs on that bridge. */
+import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { openOperator, type Operator } from "../qemu/node.ts";
+import { buildContainerImage } from "./image.ts";
+import { chooseTestK0s, type TestK0s } from "./k0s.ts";
+import { type Network, openNetwork } from "./network.ts";
+import { type ContainerNode, createNode } from "./node.ts";
+import { mustRun } from "./process.ts";
+
+const out = join(import.meta.dir, "../../out");
+const ENROLL_MS = 180_000;
+
+export interface Lab {
+  readonly k0s: TestK0s;
+  readonly network: Network;
+  readonly operator: Operator;
+  /** Creates a blank node at 10.0.2.NUMBER, with NUMBER from 10 to 99, and leaves it powered off. */
+  create(name: string, number: number): ContainerNode;
+  /** Creates a node and powers it on. */
+  boot(name: string, number: number): Promise<ContainerNode>;
+  /** Claims the node with the code on its console, and gives it the document. cctl then knows it by its name. */
+  enroll(node: ContainerNode, document?: string): Promise<void>;
+  /** Cuts the node's power and deletes its data. Its logs are kept in out/container-logs. */
+  destroy(node: ContainerNode): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** Creates a directory named after this process, and removes those of processes that have ended. */
+function createLabDirectory(): string {
+  const parent = join(out, "container/labs");
+  mkdirSync(parent, { recursive: true });
+  for (const name of readdirSync(parent))
+    if (!existsSync(`/proc/${name.split("-")[0]}`)) rmSync(join(parent, name), { recursive: true, force: true });
+  const directory = join(parent, `${process.pid}-${crypto.randomUUID().slice(0, 8)}`);
+  mkdirSync(directory);
+  return directory;
+}
+
+async function saveLogs(node: ContainerNode): Promise<void> {
+  const logs = join(out, "container-logs");
+  mkdirSync(logs, { recursive: true });
+  const consoleLog = join(node.directory, "console.log");
+  if (existsSync(consoleLog)) copyFileSync(consoleLog, join(logs, `${node.name}.console.log`));
+  if (node.initPid() === undefined) return;
+  const { stdout } = await node.shell.run("journalctl --no-pager --output=short-precise --lines=20000");
+  await Bun.write(join(logs, `${node.name}.journal.log`), stdout);
+}
+
+export async function openLab(): Promise<Lab> {
+  const k0s = chooseTestK0s();
+  const built = process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerImage(k0s));
+  const directory = createLabDirectory();
+  // The next build replaces the built directory, so the nodes run from hard links to it.
+  const root = join(directory, "root");
+  await mustRun(["cp", "-al", built, root]);
+  const hasInternet = k0s.isReal && k0s.images === undefined;
+  const network = await openNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: false });
+  const operator = await openOperator({ command: [...network.enter, join(root, "usr/bin/cctl")] });
+  const nodes = new Set<ContainerNode>();
+  const destroy = async (node: ContainerNode): Promise<void> => {
+    nodes.delete(node);
+    try {
+      await saveLogs(node);
+    } finally {
+      await node.cut();
+    }
+    await mustRun(["rm", "-rf", node.directory]);
+  };
+  const create = (name: string, number: number): ContainerNode => {
+    const place = { directory: join(directory, name), root, images: k0s.images };
+    const node = createNode({ name, number, ...place, network, isDetached: false });
+    nodes.add(node);
+    return node;
+  };
+  return {
+    k0s,
+    network,
+    operator,
+    create,
+    destroy,
+    boot: async (name, number) => {
+      const node = create(name, number);
+      await node.start();
+      return node;
+    },
+    enroll: (node, document) => operator.enroll(node, node.name, ENROLL_MS, document),
+    close: async () => {
+      await Promise.all([...nodes].map(destroy));
+      network.close();
+      operator.dispose();
+      await mustRun(["rm", "-rf", directory]);
+    },
+  };
+}

@@ -1,0 +1,192 @@
+/** One node as a system container: the root image's contents under systemd-nspawn, with directories for its two partitions. */
+import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { KEPT_ETC } from "../../provision/parts/table.ts";
+import { attachSerial, type Serial } from "../qemu/serial.ts";
+import { type Shell, withMust } from "../qemu/shell.ts";
+import { until } from "../until.ts";
+import { addressOf, BRIDGE, DNS_SERVER, GATEWAY, type Network } from "./network.ts";
+import { childrenOf, killIfPresent, mustRun, readIfPresent, runProgram, startBackground } from "./process.ts";
+
+const BOOT_MS = 120_000;
+const SHUTDOWN_MS = 240_000;
+
+/** These would reach the host's clock, kernel or hardware. */
+const DROPPED_CAPABILITIES = [
+  "SYS_TIME",
+  "WAKE_ALARM",
+  "SYS_MODULE",
+  "SYS_RAWIO",
+  "SYSLOG",
+  "AUDIT_CONTROL",
+  "AUDIT_READ",
+];
+
+export interface ContainerNode {
+  readonly name: string;
+  readonly address: string;
+  readonly mac: string;
+  /** On the host: `var` and `state` in it are the node's /var and /var/lib/corium. */
+  readonly directory: string;
+  /** Everything printed since the last `start`. */
+  readonly console: Serial;
+  /** Runs scripts as root inside the node. */
+  readonly shell: Shell;
+  /** The process that runs the node and outlives its reboots; undefined while the node is off. */
+  launcherPid(): number | undefined;
+  /** The host's PID of the node's systemd; undefined while the node is off or between two boots. */
+  initPid(): number | undefined;
+  /** Powers the node on, and returns once its systemd runs. */
+  start(): Promise<void>;
+  /** Kills every process at once. Unlike on a machine, writes that were not flushed survive. */
+  cut(): Promise<void>;
+  /** Shuts down cleanly. */
+  powerOff(): Promise<void>;
+  /** Shuts down cleanly, and returns once the next boot's systemd runs. */
+  reboot(): Promise<void>;
+  /** Unplugs the cable, or plugs it in. */
+  setLink(isUp: boolean): Promise<void>;
+  /** Runs `k0s kubectl` on this node, and throws if it fails. */
+  kubectl(args: readonly string[], stdin?: string): Promise<string>;
+}
+
+export interface NodeOptions {
+  readonly name: string;
+  /** The last part of its address. */
+  readonly number: number;
+  readonly directory: string;
+  readonly root: string;
+  /** An image bundle that k0s finds at every boot. */
+  readonly images?: string | undefined;
+  readonly network: Network;
+  readonly isDetached: boolean;
+}
+
+function prepareDirectory({ directory, number }: NodeOptions, mac: string): void {
+  for (const name of ["var/lib/corium", "state", "boot"]) mkdirSync(join(directory, name), { recursive: true });
+  const boot = join(directory, "boot");
+  copyFileSync(join(import.meta.dir, "init.sh"), join(boot, "init"));
+  copyFileSync(join(import.meta.dir, "../../iso/initramfs/scripts/corium"), join(boot, "boot-script"));
+  writeFileSync(join(boot, "kept"), `${KEPT_ETC.join("\n")}\n`);
+  const installation = randomUUID().replaceAll("-", "");
+  const settings = { address: `${addressOf(number)}/24`, mac, gateway: GATEWAY, dns: DNS_SERVER, installation };
+  const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
+  writeFileSync(join(boot, "settings"), lines.join(""));
+  writeFileSync(join(directory, "machine"), `node${number}`);
+}
+
+function nspawnArguments({ directory, number, root, images }: NodeOptions): readonly string[] {
+  const escaped = (path: string): string => path.replaceAll(/[\\:]/g, "\\$&");
+  return [
+    `--directory=${root}`,
+    "--read-only",
+    `--machine=node${number}`,
+    "--hostname=localhost",
+    `--network-bridge=${BRIDGE}`,
+    `--bind=${escaped(directory)}/var:/var`,
+    `--bind=${escaped(directory)}/state:/var/lib/corium`,
+    `--bind-ro=${escaped(directory)}/boot:/run/container`,
+    ...(images === undefined ? [] : [`--bind-ro=${escaped(images)}:/run/images.tar`]),
+    "--capability=all",
+    `--drop-capability=${DROPPED_CAPABILITIES.map((name) => `CAP_${name}`).join(",")}`,
+    // runc needs these for each container.
+    "--system-call-filter=@keyring bpf",
+    "--console=read-only",
+    "--quiet",
+    "--register=no",
+    "--keep-unit",
+    "--settings=no",
+    "--link-journal=no",
+    "--resolv-conf=off",
+    "--timezone=off",
+    "/run/container/init",
+  ];
+}
+
+const bootPidOf = (directory: string): number => Number(readIfPresent(join(directory, "boot.pid")));
+
+/** Between two boots there is no process to kill, so this tries until the launcher has ended. */
+export async function cutPower(directory: string, launcherPid: () => number | undefined): Promise<void> {
+  await until(`the node in ${directory} to lose power`, async () => {
+    const [launcher, boot] = [launcherPid(), bootPidOf(directory)];
+    if (launcher !== undefined && childrenOf(launcher).includes(boot)) killIfPresent(boot);
+    return launcher === undefined;
+  });
+}
+
+/** Creates a node that is powered off. */
+export function createNode(options: NodeOptions): ContainerNode {
+  const { name, number, directory, network } = options;
+  const mac = `02:00:00:00:00:${number}`;
+  prepareDirectory(options, mac);
+  const consoleLog = join(directory, "console.log");
+  let launcher: Bun.Subprocess | undefined;
+  let serial: Serial | undefined;
+
+  const launcherPid = (): number | undefined =>
+    launcher?.exitCode === null && launcher.signalCode === null ? launcher.pid : undefined;
+  const initPid = (): number | undefined =>
+    childrenOf(bootPidOf(directory))
+      .flatMap(childrenOf)
+      .find((pid) => readIfPresent(`/proc/${pid}/comm`) === "systemd\n");
+  const inside = (argv: readonly string[]): readonly string[] => {
+    const pid = initPid();
+    if (pid === undefined) throw new Error(`${name} is not running`);
+    const environment = ["HOME=/root", "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "LC_ALL=C"];
+    return ["nsenter", "--all", `--target=${pid}`, "/usr/bin/env", "-i", ...environment, ...argv];
+  };
+  const waitReady = async (limitMs: number): Promise<void> => {
+    const isUp = async (): Promise<boolean> => {
+      if (launcherPid() === undefined) throw new Error(`${name} failed to boot:\n${readIfPresent(consoleLog)}`);
+      if (initPid() === undefined) return false;
+      return (await runProgram(inside(["systemctl", "is-active", "--quiet", "sysinit.target"]))).exitCode === 0;
+    };
+    await until(`systemd to start on ${name}`, isUp, { limitMs, everyMs: 200 });
+  };
+  const shell = withMust(name, {
+    waitReady,
+    run: async (script, timeoutMs) => await runProgram(inside(["sh", "-c", script]), timeoutMs),
+  });
+  const waitUntilOff = async (): Promise<void> => {
+    await until(`${name} to power off`, async () => launcherPid() === undefined, { limitMs: SHUTDOWN_MS });
+  };
+  return {
+    name,
+    address: addressOf(number),
+    mac,
+    directory,
+    shell,
+    launcherPid,
+    initPid,
+    get console() {
+      if (serial === undefined) throw new Error(`${name} was never started`);
+      return serial;
+    },
+    start: async () => {
+      if (launcherPid() !== undefined) throw new Error(`${name} is already running`);
+      const offset = Bun.file(consoleLog).size;
+      const argv = [...network.enter, join(import.meta.dir, "run-node.sh"), directory, ...nspawnArguments(options)];
+      launcher = startBackground(argv, consoleLog, options.isDetached);
+      const follow = ["--follow", `--pid=${launcher.pid}`, `--bytes=+${offset + 1}`, consoleLog];
+      serial = attachSerial(spawn("tail", follow, { stdio: ["ignore", "pipe", "ignore"] }).stdout, name);
+      await waitReady(BOOT_MS);
+    },
+    cut: () => cutPower(directory, launcherPid),
+    powerOff: async () => {
+      await shell.run("systemctl poweroff");
+      await waitUntilOff();
+    },
+    reboot: async () => {
+      const before = initPid();
+      await shell.run("systemctl reboot");
+      await until(`${name} to shut down`, async () => initPid() !== before, { limitMs: SHUTDOWN_MS });
+      await waitReady(BOOT_MS);
+    },
+    setLink: async (isUp) => {
+      await mustRun([...network.enter, "ip", "link", "set", `vb-node${number}`, isUp ? "up" : "down"]);
+    },
+    kubectl: async (args, stdin) => await mustRun(inside(["k0s", "kubectl", ...args]), 180_000, stdin),
+  };
+}

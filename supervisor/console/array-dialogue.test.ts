@@ -1,0 +1,22 @@
+import { expect, test } from "bun:test";
+import type { StoppedArrayAnswer } from "../../api/wire.ts";
+import { type ArrayTurn, stepArray } from "./array-dialogue.ts";
+
+const arrays: readonly StoppedArrayAnswer[] = [
+  { name: "data", start: "at-risk", explanation: ["what may be lost"], confirmation: "as shown" },
+  { name: "gone", start: "impossible", explanation: ["too few"], confirmation: "none" },
+];
+
+function typed(...texts: string[]): ArrayTurn {
+  let turn = stepArray({ at: "looking" }, { kind: "answer", answer: { ok: true, json: { arrays } } });
+  for (const text of texts) if (turn.state !== undefined) turn = stepArray(turn.state, { kind: "text", text });
+  return turn;
+}
+
+test("an array is started only by the words that stand below what may be lost", () => {
+  expect(typed("data").lines.slice(0, 2)).toEqual(["what may be lost", "type: start data"]);
+  const body = { confirmation: "as shown" };
+  expect(typed("data", "start data").request).toEqual({ method: "POST", path: "/v1/arrays/data/start", body });
+  for (const texts of [["start data"], ["data", "y"], ["data", "q"], ["gone", "start gone"]])
+    expect(typed(...texts).request).toBeUndefined();
+});

@@ -1,0 +1,45 @@
+/** Carries out what was chosen behind the key `b`: through the API, or on the machine itself where the API is turned off. */
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { recordMove, restartMoved } from "../node/board.ts";
+import { RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
+import type { BoardRequest } from "./board-dialogue.ts";
+import type { Answer } from "./dialogue.ts";
+import type { ApiRequest } from "./request.ts";
+
+export const boardPerformer =
+  (host: Host, paths: Paths, call: (request: ApiRequest) => Promise<Answer>) =>
+  async (request: BoardRequest): Promise<Answer> => {
+    // A route that needs the database: an API that has lost it refuses both requests.
+    const probe = await call({ method: "GET", path: "/v1/operations" });
+    if (probe.ok) return call(forApi(request));
+    const done = await withoutApi(host, paths, request);
+    return done.ok ? { ok: true, json: {} } : { ok: false, lines: formatError(done.error).split("\n") };
+  };
+
+function forApi(request: BoardRequest): ApiRequest {
+  if (request.is === "moved") return { method: "POST", path: "/v1/lifecycle/moved" };
+  const body = { confirm: request.name, clone: true, wipeDisks: request.isWipingDisks };
+  return { method: "POST", path: "/v1/lifecycle/reset", body };
+}
+
+async function withoutApi(host: Host, paths: Paths, request: BoardRequest): Promise<Result<void, AppError>> {
+  if (request.is === "moved") {
+    const recorded = await recordMove(host, paths);
+    return recorded.ok ? restartMoved(host) : recorded;
+  }
+  const written = await writeResetIntent(host, paths, {
+    version: 1,
+    isClone: true,
+    isWipingDisks: request.isWipingDisks,
+    mayDestroyCluster: false,
+    requestedAtMs: host.clock.nowMs(),
+    requestedBy: "somebody at the console",
+    restarts: 0,
+  });
+  if (!written.ok) return written;
+  await host.systemd.resetFailed(RESET_UNIT);
+  return host.systemd.start(RESET_UNIT, { noBlock: true });
+}

@@ -1,0 +1,36 @@
+import { expect, test } from "bun:test";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { pauseWhileIdle, readDatabaseStamp } from "./idle.ts";
+
+/** Returns the second since the boot at which a pause that begins at `fromSecond` ends. */
+async function wakeSecond(fromSecond: number, { changesAt = Infinity, typesAt = Infinity } = {}): Promise<number> {
+  const { clock } = fakeHost();
+  const second = (): number => clock.monotonicMs() / 1000;
+  await clock.sleep((fromSecond - second()) * 1000);
+  const terminal = {
+    hasLine: () => second() >= typesAt,
+    pause: (ms: number) => clock.sleep(Math.min(ms, (typesAt - second()) * 1000)),
+  };
+  await pauseWhileIdle(terminal, { clock }, async () => second() < changesAt);
+  return second();
+}
+
+test("consoles of an unchanged node wake together, once a minute", async () => {
+  expect([await wakeSecond(60), await wakeSecond(61), await wakeSecond(113)]).toEqual([120, 120, 120]);
+});
+
+test("a change shows within 15 seconds, and a typed line at once", async () => {
+  expect(await wakeSecond(61, { changesAt: 76 })).toBe(90);
+  expect(await wakeSecond(61, { typesAt: 80 })).toBe(80);
+});
+
+test("a write to the database's log changes the stamp", async () => {
+  const [host, paths] = [fakeHost(), nodePaths()];
+  host.put(`${paths.database}-wal`, "one");
+  const before = await readDatabaseStamp(host, paths);
+  await host.clock.sleep(1000);
+  expect(await readDatabaseStamp(host, paths)).toBe(before);
+  host.put(`${paths.database}-wal`, "two");
+  expect(await readDatabaseStamp(host, paths)).not.toBe(before);
+});

@@ -1,0 +1,36 @@
+/** Decides when a console asks for the node's status again. Each status starts programs, and costs more than all watches. */
+import type { NodeAnswer } from "../../api/wire.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { QueuedTerminal } from "./terminal.ts";
+
+const CHECK_MS = 15_000;
+const REFRESH_MS = 60_000;
+
+export const isIdle = (node: NodeAnswer | undefined): boolean =>
+  node?.phase === "in-service" && node.operation === undefined;
+
+/** Returns a value that changes with each write to the database, and so with each event and each step of an operation. */
+export async function readDatabaseStamp(
+  { files }: Pick<Host, "files">,
+  paths: Pick<Paths, "database">,
+): Promise<string> {
+  const stat = await files.stat(`${paths.database}-wal`);
+  return stat.ok ? String(stat.value?.mtimeMs) : "";
+}
+
+/**
+ * Pauses until the next quarter of a minute, and while `isUnchanged` holds, until the next full minute. A typed line ends the
+ * pause. All consoles count from the boot, so they wake together and share one status.
+ */
+export async function pauseWhileIdle(
+  terminal: Pick<QueuedTerminal, "pause" | "hasLine">,
+  { clock }: Pick<Host, "clock">,
+  isUnchanged: () => Promise<boolean>,
+): Promise<void> {
+  let wakeAtMs = Math.floor(clock.monotonicMs() / CHECK_MS) * CHECK_MS;
+  do {
+    wakeAtMs += CHECK_MS;
+    if (!terminal.hasLine()) await terminal.pause(Math.max(0, wakeAtMs - clock.monotonicMs()));
+  } while (wakeAtMs % REFRESH_MS !== 0 && !terminal.hasLine() && (await isUnchanged()));
+}

@@ -1,0 +1,218 @@
+/** Against stand-ins for md's sysfs, fstrim and smartctl. The real ones run in test/qemu/disk-care.vm.test.ts. */
+import { describe, expect, test } from "bun:test";
+import { metricsOf } from "../server/metrics.ts";
+import { plain } from "../../cctl/output/printable.ts";
+import { statusText } from "../../cctl/output/status.ts";
+import { memoryState } from "../../state/open.ts";
+import { inService, machine, nothing, statusOf } from "../../test/support/status-of.ts";
+import { readRecords } from "./records.ts";
+import { reportCare } from "./report.ts";
+import { careForDisks } from "./run.ts";
+import { dueAt, SCRUB_PERIOD_MS } from "./schedule.ts";
+import { type ScrubTarget, tendScrubs } from "./scrub.ts";
+import { tendSmart } from "./smart.ts";
+import { tendTrims } from "./trim.ts";
+
+const uuidOf = (md: number): string => `0000000${md}:00000000:00000000:00000000`;
+const data: ScrubTarget = { array: "data", uuids: [uuidOf(0)] };
+const disk = (name: string, serial = "S1") => new Map([[name, { serial, sizeBytes: 1 }]]);
+
+function rig() {
+  const [host, state] = [machine(), memoryState()];
+  inService(state);
+  const care = { host, state, machineId: "m1", bootId: "first", signal: new AbortController().signal };
+  const show = (md: number, files: Readonly<Record<string, string | number>>): void => {
+    for (const [name, value] of Object.entries(files)) host.put(`/sys/block/md${md}/md/${name}`, `${value}\n`);
+  };
+  for (const md of [0, 1]) {
+    show(md, { uuid: uuidOf(md), level: "raid1", sync_action: "idle", last_sync_action: "check", degraded: 0 });
+    show(md, { resync_start: "none", array_state: "clean", "dev-sda/errors": 0 });
+  }
+  const written: string[] = [];
+  host.programs.set("tee", ({ argv: [, path = ""], stdinText }) => {
+    written.push(`${path.split("/")[3]} ${stdinText.trim()}`);
+    host.put(path, stdinText);
+    return "";
+  });
+  const wait = (): void => host.setNow(host.clock.nowMs() + SCRUB_PERIOD_MS);
+  return {
+    host,
+    state,
+    care,
+    show,
+    written,
+    wait,
+    end: (md: number, mismatches = 0) => show(md, { sync_action: "idle", sync_min: 0, mismatch_cnt: mismatches }),
+    told: () => state.events.last().flatMap(({ kind, severity }) => (severity === "info" ? [] : `${severity} ${kind}`)),
+    last: () => readRecords(state, "scrubs")[0]?.last,
+    status: (disks = disk("sda")) =>
+      statusOf(state, { collectors: { ...nothing, care: () => reportCare(state, async () => disks) } }).node(),
+    begin: async (target = data) => {
+      expect(await tendScrubs(care, [target])).toBe(false);
+      wait();
+      return tendScrubs(care, [target]);
+    },
+  };
+}
+
+describe("turns", () => {
+  test("nodes installed at one moment are spread over all days of the period", () => {
+    const days = Array.from({ length: 300 }, (_, id) => dueAt(String(id), SCRUB_PERIOD_MS, 0).slice(0, 10));
+    expect(new Set(days).size).toBe(28);
+  });
+
+  test("a clock that was years ahead does not put the next turn off", () => {
+    expect(dueAt("m", SCRUB_PERIOD_MS, 0, "2090-01-01T00:00:00Z")).toBe(dueAt("m", SCRUB_PERIOD_MS, 0));
+  });
+});
+
+describe("scrubs", () => {
+  test("arrays were never scrubbed: ours is, a foreign one is not, and the result is shown", async () => {
+    const { host, state, care, show, end, wait, written, told, status } = rig();
+    state.owned.put({ kind: "raid", name: "data", uuid: uuidOf(0), disks: [] });
+    show(0, { level: "raid5", "dev-sda/errors": 8, "dev-sda/bad_blocks": "100 8\n900 16" });
+    const clock = { ...host.clock, sleep: async () => end(0, 64) };
+    const run = () => careForDisks({ ...care, host: { ...host, clock } }, {}, async () => new Map());
+    await run();
+    wait();
+    await run();
+    await run();
+    expect(written).toEqual(["md0 0", "md0 check"]);
+    expect(told()).toEqual(["error array-mismatch", "error array-unreadable", "warning array-unreadable"]);
+    expect(statusText(await status(), plain)).toContain(
+      "data, last 2026-01-29: 64 mismatched, 24 unreadable, 8 corrected",
+    );
+    expect(metricsOf(await status())).toContain('corium_scrub_unreadable_sectors{array="data"} 24\n');
+  });
+
+  test.each([{ degraded: 1 }, { resync_start: 0 }, { array_state: "readonly" }, { sync_action: "recover" }])(
+    "none begins with %j",
+    async (files) => {
+      const { show, begin, written } = rig();
+      show(0, files);
+      await begin();
+      expect(written).toEqual([]);
+    },
+  );
+
+  test.each([{ degraded: 1 }, { sync_min: 800 }, { last_sync_action: "recover" }, { "dev-sdc/errors": 0 }])(
+    "a check that ended with %j does not count as finished",
+    async (files) => {
+      const { care, show, begin, last } = rig();
+      expect(await begin()).toBe(true);
+      show(0, { sync_action: "idle", ...files });
+      await tendScrubs(care, [data]);
+      expect(last()).toBeUndefined();
+    },
+  );
+
+  test("after a reboot it goes on from its checkpoint, with what it had found", async () => {
+    const { care, show, begin, end, last, written } = rig();
+    await begin();
+    show(0, { sync_completed: "800 / 9000", mismatch_cnt: 128 });
+    await tendScrubs(care, [data]);
+    end(0);
+    await tendScrubs({ ...care, bootId: "second" }, [data]);
+    expect(written.slice(2)).toEqual(["md0 800", "md0 check"]);
+    end(0, 256);
+    await tendScrubs({ ...care, bootId: "second" }, [data]);
+    expect(last()?.mismatchedSectors).toBe(384);
+  });
+
+  test("it gives way to the rebuild of another array, and goes on afterwards", async () => {
+    const { care, show, begin, end, written } = rig();
+    await begin();
+    show(1, { sync_action: "recover" });
+    expect(await tendScrubs(care, [data])).toBe(false);
+    end(1);
+    await tendScrubs(care, [data]);
+    expect(written.slice(2)).toEqual(["md0 idle", "md0 0", "md0 check"]);
+  });
+
+  test("the system's parts add up, and only differences that grow are a warning", async () => {
+    const { care, begin, end, last, told } = rig();
+    const system: ScrubTarget = { array: "system", uuids: [uuidOf(0), uuidOf(1)], isAssumedClean: true };
+    for (const [each, warnings] of [
+      [128, 0],
+      [128, 0],
+      [256, 1],
+    ] as const) {
+      await begin(system);
+      for (const md of [0, 1]) {
+        end(md, each);
+        await tendScrubs(care, [system]);
+      }
+      expect([last()?.mismatchedSectors, told().length]).toEqual([2 * each, warnings]);
+    }
+  });
+
+  test("a check that the kernel refuses is told once", async () => {
+    const { host, care, begin, told } = rig();
+    host.programs.set("tee", () => ({ exitCode: 1, stderr: "busy" }));
+    await begin();
+    await tendScrubs(care, [data]);
+    expect(told()).toEqual(["warning array-scrub-failed"]);
+  });
+});
+
+test("SSDs were never trimmed: each mounted filesystem is, once a turn, and only a failure is a warning", async () => {
+  const { host, state, care, wait, told } = rig();
+  const answers = new Map([
+    ["/ssd", { stdout: "/ssd: 1 MiB (1048576 bytes) trimmed\n" }],
+    ["/hdd", { exitCode: 1, stderr: "fstrim: /hdd: the discard operation is not supported\n" }],
+    ["/bad", { exitCode: 1, stderr: "fstrim: /bad: FITRIM ioctl failed: Input/output error\n" }],
+  ]);
+  host.programs.set("findmnt", () =>
+    JSON.stringify({ filesystems: [...answers.keys()].map((target) => ({ target })) }),
+  );
+  host.programs.set("fstrim", ({ argv }) => answers.get(argv[2] ?? "") ?? "");
+  const points = [...answers.keys(), "/unmounted"];
+  await tendTrims(care, points);
+  wait();
+  await tendTrims(care, points);
+  await tendTrims(care, points);
+  expect(readRecords(state, "trims")).toMatchObject([
+    { state: "trimmed", last: { trimmedBytes: 1048576 } },
+    { state: "unsupported" },
+    { state: "failed" },
+    { state: "waiting" },
+  ]);
+  expect(told()).toEqual(["warning trim-failed"]);
+});
+
+describe("SMART", () => {
+  const FAILING = { exitCode: 8, stdout: '{"smart_status":{"passed":false}}' };
+
+  test("a disk announced its end unheard: told once under whatever name, and a fault until it is taken out", async () => {
+    const { host, care, told, status } = rig();
+    host.programs.set("smartctl", () => FAILING);
+    for (const disks of [disk("sda"), disk("vda", "other"), disk("sdb")]) await tendSmart(care, disks);
+    expect(told()).toEqual(["error disk-failing"]);
+    const node = await status(disk("sdc"));
+    expect(node.health.verdict).toBe("degraded");
+    expect(metricsOf(node)).toContain('corium_disk_health{device="/dev/sdc",serial="S1",health="failing"} 1');
+    expect((await status(new Map())).health.verdict).toBe("degraded");
+    expect((await status(disk("sdb", "new"))).health.verdict).toBe("healthy");
+  });
+
+  test("a sleeping disk is not woken, and keeps its verdict", async () => {
+    const { host, care, status } = rig();
+    host.put("/sys/block/sda/device/vendor", "ATA     \n");
+    for (const answer of [FAILING, { exitCode: 3 }]) {
+      host.programs.set("smartctl", () => answer);
+      await tendSmart(care, disk("sda"));
+    }
+    expect(host.calls.at(-1)).toEndWith("--nocheck=standby,3 --device=sat /dev/sda");
+    expect((await status()).storage.care?.disks).toMatchObject([{ silence: "asleep", last: { health: "failing" } }]);
+  });
+
+  test("two disks with one serial keep their own verdicts", async () => {
+    const { host, care, status } = rig();
+    host.programs.set("smartctl", ({ argv }) =>
+      argv.includes("/dev/sdb") ? FAILING : '{"smart_status":{"passed":true}}',
+    );
+    const twins = new Map([...disk("sda"), ...disk("sdb")]);
+    await tendSmart(care, twins);
+    expect((await status(twins)).storage.care?.disks.map(({ last }) => last?.health)).toEqual(["passed", "failing"]);
+  });
+});

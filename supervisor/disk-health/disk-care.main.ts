@@ -1,0 +1,40 @@
+/** `corium disk-care`: what corium-disk-care.timer starts. Composition root. */
+import { realHost } from "../../lib/host/real.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import type { Command } from "../../lib/core/command.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { openState } from "../../state/open.ts";
+import { careForDisks } from "./run.ts";
+import { identityReader } from "../node/disk-identities.ts";
+import { readBootFacts, readMachine } from "../node/machine.ts";
+
+export const diskCareCommand: Command = async (argv, io) => {
+  if (argv.length > 0) {
+    io.err("usage: corium disk-care\n");
+    return 2;
+  }
+  const [host, paths] = [realHost(), nodePaths()];
+  const boot = await readBootFacts(host, paths);
+  if (boot?.mode !== "disk") {
+    io.err("corium disk-care: this is no installed node, so its disks are left alone\n");
+    return 0;
+  }
+  const bootId = await host.files.readText("/proc/sys/kernel/random/boot_id");
+  if (!bootId.ok) {
+    io.err(`corium disk-care: ${formatError(bootId.error)}\n`);
+    return 1;
+  }
+  const opened = openState(paths);
+  if (!opened.ok) {
+    io.err(`corium disk-care: ${formatError(opened.error)}\n`);
+    return 1;
+  }
+  try {
+    const { machineId } = await readMachine(host);
+    const care = { host, state: opened.value, machineId, bootId: bootId.value.trim(), signal: io.signal };
+    await careForDisks(care, boot, identityReader(host));
+    return 0;
+  } finally {
+    opened.value.close();
+  }
+};

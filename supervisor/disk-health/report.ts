@@ -1,0 +1,34 @@
+/** The records of the care of disks as the status shows them. No disk is asked for its health here. */
+import type { CareAnswer, SmartAnswer } from "../../api/care.ts";
+import type { State } from "../../state/open.ts";
+import type { ReadIdentities } from "../node/disk-identities.ts";
+import type { Trouble } from "../node/trouble.ts";
+import { readRecords } from "./records.ts";
+import { diskName, recordOf, tellEnd } from "./smart.ts";
+
+/** Disks that are here now, under their names of this boot. Undefined before the first run. */
+export async function reportCare(
+  state: Pick<State, "meta">,
+  identities: ReadIdentities,
+): Promise<CareAnswer | undefined> {
+  const scrubs = readRecords(state, "scrubs").map(({ uuids: _uuids, run: _run, ...shown }) => shown);
+  const trims = readRecords(state, "trims");
+  const smart = readRecords(state, "smart");
+  if (scrubs.length + trims.length + smart.length === 0) return undefined;
+  const listed = await identities();
+  // An installed node has a disk: an empty list is one that could not be read, and must not hide a failing disk.
+  const present =
+    listed.size > 0 ? listed : new Map(smart.map(({ device, identity }) => [device.replace("/dev/", ""), identity]));
+  const disks = [...present.keys()].flatMap((name): SmartAnswer[] => {
+    const record = recordOf(smart, present, name);
+    if (record === undefined) return [];
+    const { identity: _identity, told: _told, ...shown } = record;
+    return [{ ...shown, device: `/dev/${name}` }];
+  });
+  return { scrubs, trims, disks };
+}
+
+export const failingDisks = (disks: readonly SmartAnswer[]): readonly Trouble[] =>
+  disks.flatMap((disk) =>
+    disk.last?.health === "failing" ? [{ name: `disk ${diskName(disk)}`, message: tellEnd(disk.last.reasons) }] : [],
+  );

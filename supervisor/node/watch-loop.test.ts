@@ -1,0 +1,77 @@
+import { expect, test } from "bun:test";
+
+import { fail } from "../../lib/core/app-error.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { memoryState } from "../../state/open.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { daemonWatches } from "../watches/all.ts";
+import { remembered, watcher } from "./watch-loop.ts";
+
+test("a look that throws is said and tried again, and a wake during a look is not lost", async () => {
+  const said: string[] = [];
+  const ending = new AbortController();
+  const look = async (): Promise<void> => {
+    if (said.length === 2) return ending.abort();
+    loop.wake();
+    throw new Error("no answer");
+  };
+  const loop = watcher(
+    { host: fakeHost(), say: (line) => said.push(line) },
+    { look, pollMs: undefined, failure: "blind" },
+  );
+  await loop.watch(ending.signal);
+  expect(said).toEqual(["blind: no answer", "blind: no answer"]);
+});
+
+test.each(['["a', "null", "{}", "7"])(
+  "a memory file with %s counts as empty, and is written on a change only",
+  async (text) => {
+    const [host, memoryPath] = [fakeHost(), "/run/corium/some.json"];
+    host.put(memoryPath, text);
+    const memory = remembered<string[]>({ host, memoryPath }, []);
+    await memory.load();
+    await memory.save();
+    expect([memory.value, host.text(memoryPath)]).toEqual([[], text]);
+    memory.value = ["b"];
+    await memory.save();
+    expect(host.text(memoryPath)).toBe('["b"]');
+  },
+);
+
+test.each([
+  [
+    {},
+    "addons addresses arrays balancer balancer-reach config-state etcd former half-members manifests membership overlays vip",
+  ],
+  [{ isOwnBoard: false }, "arrays config-state"],
+  [{ isNode: false }, "config-state"],
+  [{ hasState: false }, ""],
+])("with %j the daemon's watches read these memories: %s", async (other, names) => {
+  const fake = fakeHost();
+  const read = new Set<string>();
+  const readText: Host["files"]["readText"] = (path, limit) => {
+    for (const name of /^\/run\/corium\/(.*)\.json$/.exec(path)?.slice(1) ?? []) read.add(name);
+    return fake.files.readText(path, limit);
+  };
+  const said: string[] = [];
+  const ending = new AbortController();
+  await daemonWatches({
+    host: { ...fake, files: { ...fake.files, readText } },
+    state: memoryState(),
+    paths: nodePaths(),
+    version: "1",
+    say: (line) => said.push(line),
+    parse: () => ({ findings: [] }),
+    inventory: async () => fail("unused", "no disks"),
+    identities: async () => new Map(),
+    config: {
+      watchPaths: () => ({ close: () => undefined }),
+      read: async () => {
+        ending.abort();
+        return { state: "in-sync", reasons: [] };
+      },
+    },
+  }).watch({ hasState: true, isNode: true, isOwnBoard: true, ...other }, ending.signal);
+  expect([[...read].toSorted().join(" "), said]).toEqual([names, []]);
+});

@@ -1,0 +1,24 @@
+/**
+ * What `k0s restore` is given: the entries of a backup that the caller keeps, with this node's own k0s.yaml. k0s takes the
+ * address of etcd's one member from the k0s.yaml in the archive, and with another machine's nobody could ever join.
+ */
+import { createGzip } from "node:zlib";
+import { readK0sArchive } from "../../../lib/archive/k0s-archive.ts";
+import { streamOf, throughZlib } from "../../../lib/archive/stream.ts";
+import { type Entry, writeTar } from "../../../lib/archive/tar-stream.ts";
+import { FILE } from "../../../lib/archive/tar.ts";
+import type { ByteStream } from "../../../lib/core/byte-stream.ts";
+import { type RevisionPorts, withRaisedRevision } from "./revision.ts";
+import type { EntryFilter } from "./stacks.ts";
+
+const CHUNK_BYTES = 256 * 1024;
+
+/** The k0s.yaml comes last, after all of the backup has proved valid. Without it k0s restores nothing. */
+export function archiveFor(k0s: ByteStream, config: Uint8Array, keep: EntryFilter, ports: RevisionPorts): ByteStream {
+  async function* entries(): AsyncIterable<Entry> {
+    for await (const entry of readK0sArchive(k0s)) if (keep(entry.name)) yield* withRaisedRevision(entry, ports);
+    yield { name: "k0s.yaml", type: FILE, mode: 0o600, sizeBytes: config.length, content: streamOf(config) };
+  }
+  // k0s insists on gzip, but the archive only goes through a pipe, so it is not compressed.
+  return throughZlib(writeTar(entries(), 0), createGzip({ level: 0, chunkSize: CHUNK_BYTES }));
+}

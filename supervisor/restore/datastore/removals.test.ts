@@ -1,0 +1,82 @@
+import { expect, test } from "bun:test";
+import type { Document } from "../../../config/document.ts";
+import { ANY_TIME, parseDocument } from "../../../config/load.ts";
+import { type Comparison, lintCni, listRemovals } from "./removals.ts";
+
+function documentWith(fields: object): Document {
+  const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...fields }), { nowMs: ANY_TIME });
+  if (document === undefined) throw new Error(JSON.stringify(findings));
+  return document;
+}
+
+const addon = (name: string, version = "1.0.0") => ({
+  name,
+  chart: `oci://r.example/${name}`,
+  version,
+  namespace: "apps",
+});
+const stack = (name: string, ...maps: readonly string[]) => ({
+  name,
+  files: maps.map((map) => ({
+    name: `${map}.yaml`,
+    content: JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: map, namespace: "apps" } }),
+  })),
+});
+const compare = (before: object, after: object, more: Partial<Comparison> = {}) =>
+  listRemovals({
+    before: documentWith(before),
+    after: documentWith(after),
+    addons: [],
+    handedOver: undefined,
+    strayStacks: [],
+    ...more,
+  });
+
+test("the same document removes nothing", () => {
+  const fields = { addons: [addon("db")], manifests: [stack("site", "a")] };
+  expect(compare(fields, fields, { addons: ["db"] })).toEqual({ lost: [], warnings: [] });
+});
+
+test("names add-ons that are dropped or changed, also those that only the cluster had", () => {
+  const before = { addons: [addon("db"), addon("web"), addon("same")] };
+  const after = { addons: [addon("web", "2.0.0"), addon("same"), addon("new")] };
+  expect(compare(before, after, { addons: ["db", "of-the-leader"] }).lost).toEqual([
+    expect.stringContaining("add-on db, with its volume claims"),
+    "the objects of add-on web that its new release lacks: the document changes its version",
+    expect.stringContaining("add-on of-the-leader, with its volume claims"),
+  ]);
+});
+
+test("names each object that a stack loses; a stack that is dropped keeps its objects", () => {
+  const before = { manifests: [stack("site", "a", "b"), stack("old", "c")] };
+  expect(compare(before, { manifests: [stack("site", "a"), stack("new", "d")] })).toEqual({
+    lost: ["ConfigMap/apps/b: not in the document's stack site, so k0s deletes them"],
+    warnings: [
+      expect.stringContaining("stack new is not in the backup's"),
+      expect.stringContaining("stack old is not in the document: its objects stay"),
+    ],
+  });
+});
+
+test("a stack that was handed over loses nothing, whatever the document has of it", () => {
+  for (const after of [{}, { manifests: [stack("cni", "a")] }])
+    expect(compare({ manifests: [stack("cni", "a", "b")] }, after, { handedOver: "cni" })).toEqual({
+      lost: [],
+      warnings: [],
+    });
+});
+
+test("names what k0s.patch takes away", () => {
+  const patched = (spec: object) => ({ k0s: { patch: { spec } } });
+  const before = patched({ workerProfiles: [{ name: "big", values: {} }] });
+  expect(compare(before, patched({ network: { kubeProxy: { disabled: true } } })).lost).toEqual([
+    expect.stringContaining("kube-proxy"),
+    expect.stringContaining("worker profile big"),
+  ]);
+});
+
+test("another CNI is an error, also one that k0s.patch sets", () => {
+  const patched = documentWith({ k0s: { patch: { spec: { network: { provider: "calico" } } } } });
+  expect(lintCni(documentWith({}), patched)).toMatchObject([{ severity: "error", path: "network.cni" }]);
+  expect(lintCni(documentWith({ network: { cni: "calico" } }), patched)).toEqual([]);
+});

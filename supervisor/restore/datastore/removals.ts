@@ -1,0 +1,120 @@
+/** What k0s will delete from restored data because the node's document differs from the backup's. Pure. */
+import type { Document } from "../../../config/document.ts";
+import { clusterConfig } from "../../../k0s/cluster-config.ts";
+import { valueAt } from "../../../k0s/merge.ts";
+import { objectsIn, shownName } from "../../../k0s/objects/wanted.ts";
+import type { Finding } from "../../../lib/core/finding.ts";
+
+export interface Comparison {
+  /** The backup's document; absent where this release can't read it. */
+  readonly before: Document | undefined;
+  readonly after: Document;
+  /** The add-ons in the backup's cluster. Another controller's document may have had more than `before`. */
+  readonly addons: readonly string[];
+  /** The stack that the restored node does not apply, because it was handed over. */
+  readonly handedOver: string | undefined;
+  /** Stack directories on the node that its document does not name. k0s prunes all of their objects. */
+  readonly strayStacks: readonly string[];
+}
+
+export interface Removals {
+  readonly lost: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+const specAt = (document: Document | undefined, ...path: readonly string[]): unknown =>
+  document === undefined ? undefined : valueAt(clusterConfig(document, {}), ["spec", ...path]);
+
+function namedAt(document: Document | undefined, ...path: readonly string[]): ReadonlyMap<string, unknown> {
+  const list = specAt(document, ...path);
+  return new Map((Array.isArray(list) ? list : []).map((entry: unknown) => [String(valueAt(entry, ["name"])), entry]));
+}
+
+function addonRemovals({ before, after, addons }: Comparison): readonly string[] {
+  const old = namedAt(before, "extensions", "helm", "charts");
+  const wanted = namedAt(after, "extensions", "helm", "charts");
+  return [...new Set([...old.keys(), ...addons])].flatMap((name) => {
+    if (!wanted.has(name))
+      return [`add-on ${name}, with its volume claims: it is not in the document, so k0s uninstalls it`];
+    const changed = ["chartname", "version", "values"].filter(
+      (key) => !Bun.deepEquals(valueAt(old.get(name), [key]), valueAt(wanted.get(name), [key])),
+    );
+    if (changed.length === 0) return [];
+    const fields = changed.join(" and ").replace("chartname", "chart");
+    return [`the objects of add-on ${name} that its new release lacks: the document changes its ${fields}`];
+  });
+}
+
+/** Maps an identity that ignores the API version, as k0s's applier does, to the name that is shown. */
+const objectsOf = (stack: Document["manifests"][number]): ReadonlyMap<string, string> =>
+  new Map(
+    stack.files
+      .flatMap(({ content }) => objectsIn(content))
+      .map((object) => [`${object.apiVersion.split("/").slice(0, -1).join()} ${shownName(object)}`, shownName(object)]),
+  );
+
+function stackRemovals({ before, after, handedOver, strayStacks }: Comparison): Removals {
+  const lost = strayStacks.map(
+    (name) => `the objects of stack ${name}: this node has its directory, but no longer the stack`,
+  );
+  const warnings: string[] = [];
+  for (const stack of after.manifests.filter(({ name }) => name !== handedOver)) {
+    const old = before?.manifests.find(({ name }) => name === stack.name);
+    const wanted = objectsOf(stack);
+    const pruned = [...(old === undefined ? [] : objectsOf(old))].flatMap(([id, name]) =>
+      wanted.has(id) ? [] : [name],
+    );
+    if (pruned.length > 0)
+      lost.push(`${pruned.join(", ")}: not in the document's stack ${stack.name}, so k0s deletes them`);
+    if (old !== undefined) continue;
+    warnings.push(
+      `stack ${stack.name} is not in the backup's document: k0s applies it, and deletes any other object labelled k0s.k0sproject.io/stack=${stack.name}`,
+    );
+  }
+  const present = new Set([...after.manifests.map(({ name }) => name), ...strayStacks, handedOver]);
+  for (const { name } of (before?.manifests ?? []).filter((stack) => !present.has(stack.name))) {
+    warnings.push(
+      `stack ${name} is not in the document: its objects stay in the cluster, and k0s no longer manages them`,
+    );
+  }
+  return { lost, warnings };
+}
+
+function componentRemovals({ before, after }: Comparison): readonly string[] {
+  const hasProxy = (document: Document | undefined): boolean =>
+    specAt(document, "network", "kubeProxy", "disabled") !== true;
+  const profiles = namedAt(after, "workerProfiles");
+  return [
+    ...(hasProxy(before) && !hasProxy(after) ? ["kube-proxy: k0s.patch disables it, so k0s deletes it"] : []),
+    ...[...namedAt(before, "workerProfiles").keys()]
+      .filter((name) => !profiles.has(name))
+      .map((name) => `worker profile ${name}: it is not in k0s.patch, so k0s deletes its ConfigMap`),
+  ];
+}
+
+export function listRemovals(comparison: Comparison): Removals {
+  const stacks = stackRemovals(comparison);
+  const unknown =
+    comparison.before === undefined
+      ? ["every add-on that is not in the document: the backup's own document can't be read, so they can't be listed"]
+      : [];
+  return {
+    lost: [...unknown, ...addonRemovals(comparison), ...stacks.lost, ...componentRemovals(comparison)],
+    warnings: stacks.warnings,
+  };
+}
+
+/** k0s can't change the CNI of a cluster: it would go on with the old one, or run both. */
+export function lintCni(before: Document | undefined, after: Document): readonly Finding[] {
+  const [old, wanted] = [before, after].map((document) => specAt(document, "network", "provider"));
+  if (typeof old !== "string" || old === wanted) return [];
+  return [
+    {
+      severity: "error",
+      code: "restore-unfit",
+      path: "network.cni",
+      message: `the backup's cluster uses ${old} and this document has ${String(wanted)}; a restore can't change the CNI`,
+      hint: `set network.cni to ${old}`,
+    },
+  ];
+}

@@ -1,0 +1,60 @@
+/**
+ * Which files of a backup `k0s restore` is given. At each start k0s creates a directory for each of its own manifest stacks
+ * and fills it a few seconds later. Its applier does not wait for that, and prunes every object of a stack that it finds
+ * empty: the CNI, kube-proxy, CoreDNS and, on k0s 1.35, all add-ons. So no such directory may be empty over restored data.
+ */
+import { K0S_STACKS } from "../../../config/names.ts";
+import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import type { Files } from "../../../lib/core/ports.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import { inTurn } from "./in-turn.ts";
+
+/** Decides by the name of an entry in k0s's archive, which has no `./` before it and no `/` after it. */
+export type EntryFilter = (name: string) => boolean;
+
+/** Keeps the datastore, the certificates and the named stacks. The document's own stacks never come from the backup. */
+export const keepEntries =
+  (stacks: readonly string[]): EntryFilter =>
+  (name) => {
+    const [top = "", stack] = name.split("/");
+    if (top === "manifests") return stack === undefined || stacks.includes(stack);
+    return top === "pki" || (stack === undefined && top.endsWith(".db"));
+  };
+
+async function listNames(files: Files, directory: string): Promise<Result<readonly string[], AppError>> {
+  const found = await files.stat(directory);
+  if (!found.ok) return found;
+  return found.value?.kind === "directory" ? files.list(directory) : ok([]);
+}
+
+/**
+ * Lists k0s's own stacks that have no manifest on this node. A node in service takes only these from a backup, because the
+ * others must still match its old data if the restore is rolled back.
+ */
+export async function listEmptyStacks(files: Files): Promise<Result<readonly string[], AppError>> {
+  const empty: string[] = [];
+  for (const stack of K0S_STACKS) {
+    const names = await listNames(files, `${K0S_MANIFESTS}/${stack}`);
+    if (!names.ok) return names;
+    if (!names.value.some((name) => name.endsWith(".yaml"))) empty.push(stack);
+  }
+  return ok(empty);
+}
+
+/** Lists the stack directories on this node that are neither k0s's own nor among `known`. */
+export async function listStrayStacks(
+  files: Files,
+  known: readonly string[],
+): Promise<Result<readonly string[], AppError>> {
+  const names = await listNames(files, K0S_MANIFESTS);
+  return names.ok ? ok(names.value.filter((name) => !known.includes(name) && !K0S_STACKS.includes(name))) : names;
+}
+
+/** Removes the stacks that an earlier installation left on a data disk. k0s must be stopped, or it deletes their objects. */
+export async function removeStacksExcept(files: Files, kept: readonly string[]): Promise<Result<void, AppError>> {
+  const names = await listNames(files, K0S_MANIFESTS);
+  if (!names.ok) return names;
+  const stale = names.value.filter((name) => !kept.includes(name));
+  return inTurn(stale.map((name) => () => files.remove(`${K0S_MANIFESTS}/${name}`, { recursive: true })));
+}

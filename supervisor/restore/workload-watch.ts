@@ -1,0 +1,94 @@
+/** After a restore: keeps the node degraded until the backup's Nodes and workloads run again, and reports what is missing. */
+import type { RestoreProgress } from "../../api/restore.ts";
+import { findMissing } from "../../k0s/workload/missing.ts";
+import { readClusterSnapshot } from "../../k0s/workload/snapshot.ts";
+import { type AwaitedWorkload, readRestored, recordRestored } from "../../state/restored.ts";
+import { formatWorkerHints, readAwaited, readProgress, WORKLOAD_TIMEOUT_MS } from "./progress.ts";
+import type { Trouble } from "../node/trouble.ts";
+import { tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+
+export interface RestoreWatch extends Omit<WatchPorts<"meta" | "baseline">, "memoryPath"> {
+  /** Absent on a controller that runs no pods. */
+  readonly node: () => { readonly name: string } | undefined;
+  /** Polls this node's load balancer at once, and returns whether it reaches no controller. */
+  readonly isBalancerDown: () => Promise<boolean>;
+}
+
+type Findings = Pick<RestoreProgress, "missing" | "hints">;
+
+const WAITING_POLL_MS = 3_000;
+const POLL_MS = 60_000;
+/** A kubelet renews its lease a moment before it corrects the statuses of its pods. */
+const STABLE_MS = 10_000;
+const MAX_LISTED = 20;
+const MAX_HINTED_WORKERS = 3;
+
+function describe({ state, missing, hints }: RestoreProgress): string {
+  if (state !== "overdue") return ["waiting for the restored workload to run", ...missing].join("; ");
+  const summary = `the workload is not running ${WORKLOAD_TIMEOUT_MS / 60_000} minutes after the restore`;
+  return [summary, ...missing, ...hints].join("; ");
+}
+
+export function restoreWatcher(watch: RestoreWatch): Watcher & { readonly troubles: () => readonly Trouble[] } {
+  const { host, state } = watch;
+  let runningSinceMs: number | undefined;
+
+  async function inspect({ sinceMs, notRunning }: AwaitedWorkload, untilMs: number): Promise<Findings> {
+    const balancer = (await watch.isBalancerDown()) ? ["this node's load balancer reaches no controller"] : [];
+    const snapshot = await readClusterSnapshot(host);
+    if (!snapshot.ok) return { missing: [`the Kubernetes API: ${snapshot.error.message}`], hints: [] };
+    const name = watch.node()?.name;
+    const isNewMachine = readRestored(state.meta)?.firstBoot !== undefined;
+    const ownNode = name === undefined ? undefined : { name, isNewMachine };
+    const found = findMissing(snapshot.value, { sinceMs, untilMs, ignored: notRunning, ownNode });
+    const more = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`] : [];
+    const workers = found.flatMap(({ silentNode }) => silentNode ?? []).filter((worker) => worker.name !== name);
+    return {
+      missing: [...balancer, ...found.slice(0, MAX_LISTED).map(({ id, reason }) => `${id}: ${reason}`), ...more],
+      hints: formatWorkerHints(state.baseline.get()?.hostname ?? "NODE", workers.slice(0, MAX_HINTED_WORKERS)),
+    };
+  }
+
+  async function look(): Promise<void> {
+    const awaited = readAwaited(state.meta);
+    if (awaited === undefined || awaited.state === "finished") return;
+    const findings = await inspect(awaited, awaited.dueMs);
+    const restored = readRestored(state.meta);
+    // Another restore may have begun while the cluster was listed.
+    if (restored?.workload?.sinceMs !== awaited.sinceMs) return;
+    const nowMs = host.clock.monotonicMs();
+    runningSinceMs = findings.missing.length === 0 ? (runningSinceMs ?? nowMs) : undefined;
+    const isFinished = runningSinceMs !== undefined && nowMs - runningSinceMs >= STABLE_MS;
+    const isOverdue = runningSinceMs === undefined && host.clock.nowMs() >= awaited.dueMs;
+    const next = isFinished ? "finished" : isOverdue ? "overdue" : awaited.state;
+    const workload = { ...restored.workload, ...findings, state: next } as const;
+    if (!Bun.deepEquals(workload, restored.workload)) recordRestored(state.meta, { ...restored, workload });
+    if (next === awaited.state) return;
+    runningSinceMs = undefined;
+    tell(
+      watch,
+      isFinished
+        ? { kind: "restore-finished", severity: "info", message: "the restore is finished: the workload is running" }
+        : { kind: "restore-overdue", severity: "error", message: describe(workload) },
+    );
+  }
+
+  // A first boot runs in another process, which can't wake this watch.
+  const isUrgent = (): boolean =>
+    state.meta.get("in-service-at-ms") === undefined ||
+    runningSinceMs !== undefined ||
+    readAwaited(state.meta)?.state === "waiting";
+
+  return {
+    troubles() {
+      const progress = readProgress(state.meta);
+      return ["none", "finished"].includes(progress.state) ? [] : [{ name: "restore", message: describe(progress) }];
+    },
+    ...watcher(watch, {
+      look,
+      pollMs: () => (isUrgent() ? WAITING_POLL_MS : POLL_MS),
+      isSlow: true,
+      failure: "failed to check the restored workload",
+    }),
+  };
+}

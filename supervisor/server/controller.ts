@@ -1,0 +1,34 @@
+/** What only a controller in service can answer. */
+import type { Document } from "../../config/document.ts";
+import { ANY_TIME } from "../../config/load.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import type { Baseline } from "../../state/model.ts";
+import { problem, type Problem } from "./problem.ts";
+import type { ApiServices } from "./services.ts";
+
+export interface OnController {
+  readonly document: Document;
+  readonly baseline: Baseline;
+}
+
+/** That of the baseline, whatever the role. */
+export function runningDocument({ state, config }: ApiServices): Document | undefined {
+  const text = state.baseline.get()?.document.text;
+  return text === undefined ? undefined : config.parse(text, ANY_TIME).document;
+}
+
+/** The refusal says why not, and whom to ask instead. */
+export function onController(services: ApiServices): Result<OnController, Problem> {
+  const [baseline, document] = [services.state.baseline.get(), runningDocument(services)];
+  if (baseline === undefined || document?.role === undefined) {
+    return err(problem(409, "this node is in no cluster yet", { reason: "not-in-service" }));
+  }
+  if (document.role === "worker") {
+    return err(
+      problem(409, "this node is a worker; only a controller of its cluster can do that: ask one of them", {
+        reason: "not-a-controller",
+      }),
+    );
+  }
+  return ok({ document, baseline });
+}

@@ -1,0 +1,29 @@
+/** Both ways in: the port, over TLS, and the socket on the node itself. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { Connections } from "./connections.ts";
+import { type Listener, listenOnSocket, listenOnTls, ownAddresses, readNow, type TlsOptions } from "./listener.ts";
+import { type ReachPorts, withinReach } from "./reach.ts";
+import type { ServeOptions } from "./serve-options.ts";
+
+/** The port first: a second daemon must not take the socket of the first. */
+export async function openDoors(
+  { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
+  tls: Omit<TlsOptions, "port" | "address"> & { readonly connections: Connections },
+  reach: Pick<ReachPorts, "wasReKeyed">,
+): Promise<Result<{ readonly remote: Listener; readonly local: Listener }, AppError>> {
+  let remote: Listener | undefined;
+  try {
+    const handle = withinReach(tls.handle, { ...reach, ownAddresses, readNow });
+    remote = await listenOnTls({ ...tls, handle, port, ...(address === undefined ? {} : { address }) });
+    return ok({
+      remote,
+      local: await listenOnSocket({ path: paths.socket, handle: tls.handle, connections: tls.connections }),
+    });
+  } catch (thrown) {
+    await remote?.close();
+    const code = thrown instanceof Error && "code" in thrown ? String(thrown.code) : String(thrown);
+    if (code === "EADDRINUSE" && remote === undefined) return fail("port", `port ${port} is in use`);
+    return fail("listen", `${remote === undefined ? `port ${port}` : paths.socket} can't be opened (${code})`);
+  }
+}

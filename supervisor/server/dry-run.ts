@@ -1,0 +1,50 @@
+/** Decides for every route whether a request is a dry run. A request that asks for one never acts, however it asks. */
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import type { Query } from "./asked.ts";
+import { bodyRefusal } from "./body.ts";
+import type { Wire } from "./http-server.ts";
+import { problem, type Problem } from "./problem.ts";
+import { type RouteFacts, SMALL_BODY_BYTES } from "./route.ts";
+
+const invalid = (error: string): Result<never, Problem> =>
+  err(problem(400, `${error}; nothing was done`, { reason: "invalid-query" }));
+
+/** `?dryRun` without a value means true. Other spellings and other values are refused, not guessed. */
+export function readDryRun(query: Query): Result<boolean, Problem> {
+  const other = [...query.keys()].find((key) => key !== "dryRun" && /dry[^a-z]?run/i.test(key));
+  if (other !== undefined) return invalid(`${other.slice(0, 40)} is not known, only dryRun is`);
+  const [text, ...more] = query.getAll("dryRun");
+  if (more.length > 0) return invalid("dryRun is given more than once");
+  if (text === undefined || text === "false") return ok(false);
+  if (text === "true" || text === "") return ok(true);
+  return invalid(`dryRun is ${JSON.stringify(text.slice(0, 40))}, and takes true or false`);
+}
+
+type DryRunFacts = Pick<RouteFacts, "method" | "path" | "query" | "dryRunRefusal">;
+
+export const hasDryRun = ({ query = [] }: Pick<RouteFacts, "query">): boolean =>
+  query.some(({ name }) => name === "dryRun");
+
+const noDryRun = ({ method, path, dryRunRefusal }: DryRunFacts): Problem =>
+  dryRunRefusal ?? problem(400, `${method} ${path} has no dry run; nothing was done`, { reason: "dry-run" });
+
+/** Refuses a dry run of a route that has none. A GET changes nothing, so it ignores the parameter. */
+export function checkDryRun(route: DryRunFacts, query: Query): Result<boolean, Problem> {
+  if (route.method === "GET") return ok(false);
+  const isDryRun = readDryRun(query);
+  return isDryRun.ok && isDryRun.value && !hasDryRun(route) ? err(noDryRun(route)) : isDryRun;
+}
+
+/** Matches `dryRun` in JSON, YAML or a form, unless its value is false. */
+const DRY_RUN_IN_BODY = /dry[^a-z]?run(?!"? ?[:=] ?"?false\b)/i;
+
+/** A route that takes no body ignores one, and so would act on `{"dryRun": true}`. The schemas of the others refuse that field. */
+export async function refuseDryRunInBody(
+  route: DryRunFacts & Pick<RouteFacts, "body" | "bytes">,
+  wire: Pick<Wire, "readBody">,
+): Promise<Problem | undefined> {
+  if (route.method === "GET" || route.body !== undefined || route.bytes !== undefined) return undefined;
+  const body = await wire.readBody(SMALL_BODY_BYTES);
+  if (!body.ok) return bodyRefusal(body.error, SMALL_BODY_BYTES);
+  return DRY_RUN_IN_BODY.test(body.value) ? noDryRun(route) : undefined;
+}

@@ -1,0 +1,57 @@
+import type { StreamMark } from "../../api/wire.ts";
+import type { Found } from "../../lib/core/found.ts";
+import type { Answer } from "./outgoing.ts";
+import { isTrue } from "./paging.ts";
+import type { QueryParameter, RouteContext } from "./route.ts";
+
+/** Newline-delimited JSON, one line per value; pulled as fast as the client reads. */
+function ndjson(batches: AsyncGenerator<readonly unknown[]>): ReadableStream<Uint8Array> {
+  const encoder = new TextEncoder();
+  return new ReadableStream<Uint8Array>(
+    {
+      async pull(controller) {
+        const next = await batches.next();
+        if (next.done === true) controller.close();
+        else controller.enqueue(encoder.encode(next.value.map((value) => `${JSON.stringify(value)}\n`).join("")));
+      },
+      async cancel() {
+        await batches.return(undefined);
+      },
+    },
+    { highWaterMark: 0 },
+  );
+}
+
+const HEARTBEAT_MS = 5_000;
+/** The server gives a reader a limited time for each piece. */
+const PIECE_LINES = 100;
+
+export const HEARTBEAT_QUERY: QueryParameter = {
+  name: "heartbeat",
+  type: "boolean",
+  description: 'true: also lines with "mark", one at once, one every 5 s and one at the end',
+};
+
+/** The answer of a stream. Between two looks it ends for a caller who has gone, or may no longer read it. */
+export function streamOf<T>(context: RouteContext, looks: AsyncIterable<Found<T>>): Answer<"lines", T | StreamMark> {
+  const { clock } = context.services.host;
+  const hasMarks = isTrue(context.query.get("heartbeat"));
+  const marked = (mark: StreamMark["mark"], after?: string): StreamMark[] => [
+    { mark, ...(after !== undefined && { after }) },
+  ];
+  async function* batches(): AsyncGenerator<readonly unknown[]> {
+    if (hasMarks) yield marked("heartbeat");
+    let markedAtMs = clock.monotonicMs();
+    for await (const { lines, after, isLast } of looks) {
+      if (context.wire.signal().aborted || !context.isStillAllowed()) return;
+      for (let at = 0; at < lines.length; at += PIECE_LINES) yield lines.slice(at, at + PIECE_LINES);
+      if (hasMarks && (isLast === true || clock.monotonicMs() - markedAtMs >= HEARTBEAT_MS)) {
+        markedAtMs = clock.monotonicMs();
+        yield marked(isLast === true ? "end" : "heartbeat", after);
+      }
+      if (isLast === true) return;
+    }
+  }
+  const headers = { "content-type": "application/x-ndjson", "cache-control": "no-store" };
+  return { status: 200, headers, body: ndjson(batches()) };
+}

@@ -1,0 +1,84 @@
+/** `api.listen` and `api.allowFrom` on a real listener. All of 127.0.0.0/8 is this machine's, and stands for a network. */
+import { afterAll, expect, test } from "bun:test";
+import { Socket } from "node:net";
+import { connect } from "node:tls";
+import { parseDocument } from "../../config/load.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { mintServer } from "../../test/support/mint-server.ts";
+import { REACH_FILE } from "../../provision/parts/host-files.ts";
+import { GREETING_PATH } from "../restore/greeting.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { asked } from "../../test/support/asked.ts";
+import type { Caller } from "./caller.ts";
+import type { Handle, Wire } from "./http-server.ts";
+import { listenOnTls } from "./listener.ts";
+import { json } from "./problem.ts";
+import { refuseLockOut, withinReach } from "./reach.ts";
+
+const fake = fakeHost();
+const echo: Handle = (_, { isInReach }) => json(200, isInReach === true ? "in reach" : "excepted");
+const ports = {
+  readNow: (path: string) => fake.text(path) ?? "",
+  ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"],
+};
+const handle = withinReach(echo, { ...ports, wasReKeyed: false });
+const server = await mintServer({ hostname: "n1", nowMs: Date.now(), random: realRandom });
+const listener = await listenOnTls({ ...server, port: 0, door: () => ({ kind: "unclaimed" }), handle });
+afterAll(() => listener.close());
+
+async function ask(from: string, at: string, path = "/v1/node"): Promise<string> {
+  const plain = new Socket();
+  await new Promise<void>((done) => plain.connect({ host: at, port: listener.port, localAddress: from }, done));
+  const socket = connect({ socket: plain, rejectUnauthorized: false });
+  socket.write(`GET ${path} HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n`);
+  let text = "";
+  for await (const piece of socket) text += String(piece);
+  return text;
+}
+
+const BOTH = "listen 127.0.0.2\nallowFrom 127.0.1.0/24\n";
+const LOST = "listen 192.0.2.9\nallowFrom 127.0.1.0/24\n";
+
+test.each([
+  ["", "127.0.2.5", "127.0.0.3", "in reach"],
+  [BOTH, "127.0.1.5", "127.0.0.2", "in reach"],
+  [BOTH, "127.0.2.5", "127.0.0.2", "api.allowFrom does not have 127.0.2.5"],
+  [BOTH, "127.0.1.5", "127.0.0.3", "api.listen does not have"],
+  [BOTH, "127.0.0.1", "127.0.0.1", "excepted"],
+  [LOST, "127.0.1.5", "127.0.0.3", "excepted"],
+  [LOST, "127.0.2.5", "127.0.0.3", "api.allowFrom does not have"],
+])("with %j a call from %s at %s: %s", async (file, from, at, words) => {
+  fake.put(REACH_FILE, file);
+  expect(await ask(from, at)).toContain(words);
+});
+
+test("other nodes need no entry", async () => {
+  fake.put(REACH_FILE, BOTH);
+  expect(await ask("127.0.2.5", "127.0.0.3", GREETING_PATH)).toContain("excepted");
+  const wire = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as Wire;
+  expect((await handle(asked("GET", "/v1/backup-store"), wire)).status).toBe(200);
+});
+
+test("limits that shut everybody out cost a reset: after re-keying they rest until they let an operator in", async () => {
+  fake.put(REACH_FILE, "allowFrom 198.51.100.0/24\n");
+  const reKeyed = withinReach(echo, { ...ports, wasReKeyed: true });
+  const call = async (kind: Caller["kind"], address: string) =>
+    (await reKeyed(asked("GET", "/v1/node"), { address, caller: { kind } } as Wire)).body;
+  expect(await call("unclaimed", "198.51.100.1")).toContain("in reach");
+  expect(await call("unclaimed", "192.0.2.7")).toContain("excepted");
+  expect(await call("operator", "192.0.2.7")).toContain("excepted");
+  fake.put(REACH_FILE, "allowFrom 192.0.2.7/32\n");
+  expect(await call("operator", "192.0.2.7")).toContain("in reach");
+  expect(await call("operator", "192.0.2.8")).toContain("api.allowFrom does not have");
+});
+
+test("a first document that would lock its sender out is refused", () => {
+  const { document } = parseDocument("api: {allowFrom: [192.0.2.0/24, 'fe80::/64']}", { nowMs: 0 });
+  const statusFor = (address: string) => refuseLockOut(document, { address } as Wire)?.status;
+  expect(["192.0.2.7", "fe80::1%eno1", "", "198.51.100.7"].map(statusFor)).toEqual([
+    undefined,
+    undefined,
+    undefined,
+    409,
+  ]);
+});

@@ -1,0 +1,187 @@
+/** What is answered from memory is never the world before a change. A second connection stands for another process. */
+import { afterAll, expect, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { realRandom } from "../../lib/host/random.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { ok } from "../../lib/core/result.ts";
+import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import { openState, type State } from "../../state/open.ts";
+import { steadyState } from "../node/steady-state.ts";
+import { RECENT_MS } from "../status/shared-look.ts";
+import { type CallOptions, fakeApi, operator } from "../../test/support/fake-api.ts";
+import { inService, machine, nothing, statusOf } from "../../test/support/status-of.ts";
+import { createDoor, localCaller } from "./caller.ts";
+import { readNow } from "./listener.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "corium-remembered-"));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+function twoConnections(): readonly [ours: State, theirs: State] {
+  const paths = nodePaths(mkdtempSync(join(folder, "state-")));
+  const open = (): State => {
+    const opened = openState(paths);
+    if (!opened.ok) throw new Error(opened.error.message);
+    return opened.value;
+  };
+  return [open(), open()];
+}
+
+const broken = (code: string) => (): never => {
+  throw Object.assign(new Error("the disk fails"), { code });
+};
+
+const host = machine();
+const now = { nowMs: host.clock.nowMs(), random: realRandom };
+const [ca, other] = [
+  await mintAuthority({ commonName: "ops", ...now }),
+  await mintAuthority({ commonName: "b", ...now }),
+];
+const alice = new X509Certificate(
+  (await issueClient({ authority: ca, name: "alice", role: "admin", ...now })).certificate,
+);
+const claimOf = ({ certificate }: typeof ca) =>
+  ({ operatorCA: certificate, fingerprint: "x", atMs: 1, by: "enroll" }) as const;
+
+test.each<[string, (state: State) => void, object]>([
+  ["a revocation", (state) => state.claim.revoke("CN=ops", alice.serialNumber, 1), { error: { code: "revoked" } }],
+  ["a new CA", (state) => state.claim.replace(claimOf(other)), { error: { code: "wrong-ca" } }],
+  ["a re-keying or a reset", (state) => state.claim.forget(), { kind: "unclaimed" }],
+  [
+    "a later time",
+    (state) => state.meta.raiseTimeFloor(Date.parse(alice.validTo)),
+    { error: { code: "certificate-expired" } },
+  ],
+])("%s counts from the very next request, whichever process wrote it", async (_, write, verdict) => {
+  for (const writer of [0, 1] as const) {
+    const states = twoConnections();
+    states[0].claim.record(claimOf(ca));
+    const door = createDoor(states[0], host.clock);
+    const connection = { certificate: alice.raw, address: "" };
+    expect([door(connection).kind, door(connection).kind]).toEqual(["operator", "operator"]);
+    write(states[writer]);
+    // As in the listener, the next request is read in another round of the event loop.
+    await new Promise(setImmediate);
+    expect(door(connection)).toMatchObject(verdict);
+  }
+});
+
+test("a database that can't be read any more is no remembered yes", () => {
+  const state = { ...twoConnections()[0] };
+  state.claim.record(claimOf(ca));
+  const door = createDoor(state, host.clock);
+  const connection = { certificate: alice.raw, address: "" };
+  expect(door(connection).kind).toBe("operator");
+  state.revision = broken("SQLITE_IOERR");
+  expect(door(connection)).toMatchObject({ kind: "undecided", error: { code: "state" } });
+});
+
+test("a claim that was taken back with its transaction is not remembered", () => {
+  const [state] = twoConnections();
+  const door = createDoor(state, host.clock);
+  const connection = { certificate: alice.raw, address: "" };
+  const claimAndFail = (): never => {
+    state.claim.record(claimOf(ca));
+    throw new Error(door(connection).kind);
+  };
+  expect(() => state.transaction(claimAndFail)).toThrow("operator");
+  expect(door(connection).kind).toBe("unclaimed");
+});
+
+async function node(state: State) {
+  let looks = 0;
+  const own = machine();
+  const hardware = async () => ({ cores: (looks += 1) });
+  const status = statusOf(state, { host: own, collectors: { ...nothing, hardware } });
+  const api = await fakeApi({ state, status: { ...status, disks: async () => ok([]) } });
+  const get = (path: string, more: CallOptions = {}) => api.call("GET", path, { as: operator("readonly"), ...more });
+  /** Which look has answered. */
+  const look = async (more?: CallOptions) => ((await get("/v1/node", more)).json["machine"] as { cores: number }).cores;
+  return { api, get, look, clock: own.clock };
+}
+
+const begin = (state: State): string => {
+  const begun = state.operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
+  if (!begun.ok) throw new Error("busy");
+  return begun.value.id;
+};
+
+test("a status is remembered for a second, but not for the node's own programs or who says no-cache", async () => {
+  const { look, clock } = await node(twoConnections()[0]);
+  expect([await look(), await look()]).toEqual([1, 1]);
+  await clock.sleep(RECENT_MS);
+  expect([await look(), await look()]).toEqual([2, 2]);
+  expect(await look({ as: localCaller("local") })).toBe(3);
+  expect(await look({ headers: { "cache-control": "No-Cache" } })).toBe(4);
+});
+
+test("status, health and configuration show at once what another process has recorded", async () => {
+  const [ours, theirs] = twoConnections();
+  const { get } = await node(ours);
+  const seen = async () => [
+    (await get("/v1/health")).json["role"],
+    (await get("/v1/node")).json["role"],
+    (await get("/v1/config", { as: operator("admin") })).json["document"],
+  ];
+  expect(await seen()).toEqual([undefined, undefined, undefined]);
+  for (const role of ["single", "controller"]) {
+    inService(theirs, `role: ${role}\n`);
+    expect(await seen()).toEqual([role, role, `role: ${role}\n`]);
+  }
+  const operation = async () => (await get("/v1/node")).json["operation"];
+  await operation();
+  const id = begin(theirs);
+  expect(await operation()).toEqual({ id, kind: "drain" });
+  theirs.operations.step(id, { id: "drain:evict", title: "evicting", state: "running" }, 2);
+  expect(await operation()).toMatchObject({ step: "evicting" });
+  theirs.operations.end(id, { phase: "succeeded" }, 3);
+  expect(await operation()).toBeUndefined();
+});
+
+test("the end of an operation that a full disk could not take ends the remembered status too", async () => {
+  const [ours] = twoConnections();
+  const full = { ...ours, operations: { ...ours.operations, end: broken("SQLITE_FULL") } };
+  const state = steadyState(full, { clock: { sleep: () => new Promise(() => {}) }, say: () => {} });
+  const { get } = await node(state);
+  const id = begin(state);
+  expect((await get("/v1/node")).json).toHaveProperty("operation");
+  state.operations.end(id, { phase: "succeeded" }, 3);
+  expect((await get("/v1/node")).json).not.toHaveProperty("operation");
+});
+
+test("so does a changing request, even where nothing of it could be recorded", async () => {
+  const [ours] = twoConnections();
+  const { api, look } = await node({ ...ours, audit: { ...ours.audit, add: broken("SQLITE_FULL") } });
+  expect(await look()).toBe(1);
+  expect((await api.call("POST", "/v1/services/k0scontroller/restart")).status).toBe(503);
+  expect(await look()).toBe(2);
+});
+
+test("each admin who reads the document is in the audit before he has it, and gets none where that fails", async () => {
+  const [ours, theirs] = twoConnections();
+  inService(ours);
+  const audit = { ...ours.audit };
+  const { get } = await node({ ...ours, audit });
+  const read = (name: string) => get("/v1/config", { as: operator("admin", name) });
+  const rowsAtAnswer = async (name: string) => [(await read(name)).status, theirs.audit.last().length];
+  expect((await Promise.all(["a", "b"].map(rowsAtAnswer))).flat()).toEqual([200, 2, 200, 2]);
+  expect((await get("/v1/config")).json["document"]).toBe("(redacted)");
+  audit.add = broken("SQLITE_FULL");
+  expect((await read("c")).status).toBe(503);
+});
+
+test("a file that requests are judged by counts as it is now: written in place, replaced, removed or unreadable", () => {
+  const path = join(folder, "reach");
+  for (const text of ["allowFrom 192.0.2.1/32\n", "allowFrom 192.0.2.2/32\n"]) {
+    writeFileSync(path, text);
+    expect(readNow(path)).toBe(text);
+  }
+  writeFileSync(`${path}.new`, "listen 192.0.2.3\n");
+  renameSync(`${path}.new`, path);
+  expect(readNow(path)).toBe("listen 192.0.2.3\n");
+  rmSync(path);
+  expect([readNow(path), readNow(folder)]).toEqual(["", undefined]);
+});

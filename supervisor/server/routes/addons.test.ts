@@ -1,0 +1,88 @@
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { callK0s } from "../../../k0s/call.ts";
+import { readChartStandings } from "../../../k0s/objects/ask.ts";
+import { isOver } from "../../../state/model.ts";
+import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import type { FakeProgram } from "../../../test/support/fake-host.ts";
+import { fakeK0s } from "../../../test/support/fake-k0s.ts";
+import { recordBaseline } from "../../../test/support/in-service.ts";
+
+setDefaultTimeout(120_000);
+
+const PATH = "/v1/addons/web/remove";
+const HELMS = { "meta.helm.sh/release-name": "web", "meta.helm.sh/release-namespace": "apps" };
+const LABELS = { "app.kubernetes.io/instance": "web" };
+const claim = (name: string, more: object) => ({
+  metadata: { name, namespace: "apps", ...more },
+  spec: { volumeName: name },
+});
+const RETAINED = { metadata: { name: "logs" }, spec: { persistentVolumeReclaimPolicy: "Retain" } };
+
+/** A single node with the add-ons web and db; the claims are the test's, and stay until it takes them away. */
+async function controller(claims: object[] = [], isBroken = false) {
+  const k0s = fakeK0s({ slowness: 0 });
+  if (isBroken) k0s.charts.fails = () => "no matches for kind";
+  const program: FakeProgram = (request, fake) => {
+    const [, , verb, kind, name = ""] = request.argv;
+    if (kind === "persistentvolumeclaims") return JSON.stringify({ items: claims });
+    if (kind === "persistentvolumes") return JSON.stringify({ items: [RETAINED] });
+    if (verb !== "delete") return k0s.program(request, fake);
+    k0s.charts.remove(name.replace("k0s-addon-chart-", ""), fake.clock.nowMs());
+    return "";
+  };
+  const api = await fakeApi({ programs: { k0s: program } });
+  const { fake: host, state, call } = api;
+  recordBaseline(state, "role: single\n");
+  const charts = ["web", "db"].map((name) => ({ name, namespace: "apps", chartname: `r/${name}` }));
+  host.put("/etc/k0s/k0s.yaml", JSON.stringify({ spec: { extensions: { helm: { charts } } } }));
+  await callK0s(host, ["install", "controller", "--single"]);
+  await host.systemd.start("k0scontroller.service");
+  const plan = async () => (await call("POST", `${PATH}?dryRun=true`, { json: {} })).json;
+  const remove = async () => {
+    const begun = await call("POST", PATH, { json: { confirmation: (await plan())["confirmation"] } });
+    expect(begun.status).toBe(202);
+    while (!state.operations.list().every(({ phase }) => isOver(phase))) await Bun.sleep(1);
+    return state.operations.list()[0];
+  };
+  return { k0s, host, state, call, plan, remove };
+}
+
+test("the plan names the volumes of the release, and nothing is removed by another plan", async () => {
+  const claims = [
+    claim("data", { annotations: HELMS }),
+    claim("logs", { annotations: HELMS }),
+    claim("keep", { annotations: { ...HELMS, "helm.sh/resource-policy": "keep" } }),
+    claim("set-0", { labels: LABELS }),
+    claim("set-1", { labels: LABELS, ownerReferences: [{ kind: "StatefulSet" }] }),
+    claim("elsewhere", { labels: LABELS, namespace: "shop" }),
+  ];
+  const { k0s, call, plan } = await controller(claims);
+  const { volumes, confirmation } = await plan();
+  expect(volumes).toEqual([
+    "volume claim apps/data is deleted, and its data is then LOST FOR GOOD",
+    "volume claim apps/keep stays, with its data",
+    "volume claim apps/logs is deleted, and its volume is retained",
+    "volume claim apps/set-0 stays, with its data",
+    "volume claim apps/set-1 is deleted if its owner is, and its data is then LOST FOR GOOD",
+  ]);
+  expect((await call("POST", PATH, { json: { confirmation }, as: operator("operator") })).status).toBe(403);
+  claims.push(claim("late", { annotations: HELMS }));
+  for (const json of [{}, { confirmation }]) expect((await call("POST", PATH, { json })).status).toBe(409);
+  expect((await call("POST", "/v1/addons/wbe/remove", { json: {} })).json["error"]).toContain("web, db");
+  expect(k0s.charts.objects.get("web")).not.toHaveProperty("leavingSinceMs");
+});
+
+test.each([false, true])("it is gone as an apply wants it, and no other; never installed: %p", async (isBroken) => {
+  const { host, state, remove } = await controller([claim("set-0", { labels: LABELS })], isBroken);
+  expect(await remove()).toMatchObject({ kind: "addon-remove", phase: "succeeded" });
+  expect([...(await readChartStandings(host, ["web", "db"])).values()]).toEqual([{ is: "gone" }, { is: "there" }]);
+  expect(state.events.last().map(({ kind }) => kind)).toContain("addon-removed");
+});
+
+test("it does not count as gone while a claim that helm deletes is there", async () => {
+  const { remove } = await controller([claim("data", { annotations: HELMS })]);
+  expect(await remove()).toMatchObject({
+    phase: "failed",
+    failureReason: expect.stringContaining("apps/data is still"),
+  });
+});

@@ -1,0 +1,49 @@
+import { z } from "zod";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import type { StoppedArraysAnswer } from "../../../api/wire.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
+import type { Route } from "../route.ts";
+import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+
+const startSchema = z.strictObject({
+  confirmation: z.string().min(1).meta({ description: "as GET /v1/arrays/stopped gave it for this array" }),
+});
+
+const CONFLICTS = new Set(["busy", "not-stopped", "too-few-members", "changed"]);
+
+const refused = (error: AppError): Problem =>
+  problem(CONFLICTS.has(error.code) ? 409 : 503, sentence(error), { reason: error.code });
+
+export const ARRAY_START_ROUTES: readonly Route[] = [
+  {
+    id: "listStoppedArrays",
+    method: "GET",
+    path: "/v1/arrays/stopped",
+    role: "readonly",
+    summary: "RAID 5 and 6 arrays that do not run, and what starting each may lose",
+    async run({ services }) {
+      const found = await services.arrayStarts.stopped();
+      return found.ok ? json(200, { arrays: found.value } satisfies StoppedArraysAnswer) : refused(found.error);
+    },
+  },
+  withBody({
+    id: "startArray",
+    method: "POST",
+    path: "/v1/arrays/:name/start",
+    role: "admin",
+    summary: "start an array that is degraded and was not shut down cleanly, and what waited for it",
+    schema: startSchema,
+    limitBytes: SMALL_BODY_BYTES,
+    dryRunRefusal: problem(400, "the dry run of a start is GET /v1/arrays/stopped; nothing was done", {
+      reason: "invalid-query",
+    }),
+    async run({ services, params, body, note }) {
+      const name = params["name"] ?? "";
+      const started = await oneAtATime(services, () => services.arrayStarts.start(name, body.confirmation));
+      if (!started.ok) return refused(started.error);
+      note(started.value.message);
+      return json(200, started.value);
+    },
+  }),
+];

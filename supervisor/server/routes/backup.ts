@@ -1,0 +1,110 @@
+import { z } from "zod";
+
+import { isRecipient, MAX_RECIPIENTS } from "../../../config/age-key.ts";
+import type { Document } from "../../../config/document.ts";
+import type { BackupBegun, BackupBody } from "../../../api/backup.ts";
+import { err, ok, type Result } from "../../../lib/core/result.ts";
+import { planBackup } from "../../backup/make.ts";
+import type { BackupPorts } from "../../backup/model.ts";
+import { beginBackup } from "../../backup/operation.ts";
+import { hasStore } from "../../backup/store.ts";
+import { listBackups, readStored } from "../../backup/stored.ts";
+import { onController, runningDocument } from "../controller.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import type { ApiServices } from "../services.ts";
+import { streamedFile } from "../streamed-file.ts";
+
+export const recipientsSchema = z
+  .array(z.string().refine(isRecipient, "wanted a public key of age, `age1…`"))
+  .max(MAX_RECIPIENTS)
+  .exactOptional();
+
+const backupSchema = z.strictObject({
+  recipients: recipientsSchema.meta({
+    description: "public keys of age that it is encrypted to, beside those of the document",
+  }),
+  scheduled: z
+    .boolean()
+    .exactOptional()
+    .meta({ description: "true: what the schedule does, now; otherwise it stays on the node, to be fetched" }),
+});
+
+export const BACKUP_ROUTES: readonly Route[] = [
+  {
+    id: "listBackups",
+    method: "GET",
+    path: "/v1/backup",
+    role: "readonly",
+    summary: "the backups in a controller's places, and those that a node keeps for others",
+    async run({ services }) {
+      const node = keeping(services);
+      return node.ok ? json(200, await listBackups(...node.value)) : node.error;
+    },
+  },
+  withBody({
+    id: "createBackup",
+    method: "POST",
+    path: "/v1/backup",
+    role: "admin",
+    summary: "on a controller: make an encrypted backup",
+    schema: backupSchema,
+    limitBytes: SMALL_BODY_BYTES,
+    run: make,
+  }),
+  {
+    id: "getBackup",
+    method: "GET",
+    path: "/v1/backup/:name",
+    role: "admin",
+    summary: "one of those backups, as the encrypted file that it is",
+    refuses: { 404: "there is no such backup" },
+    query: [
+      {
+        name: "sender",
+        type: "string",
+        description: "the other node that it is kept for; without it, one of the node's own",
+      },
+    ],
+    run: send,
+  },
+];
+
+function backedUp(services: ApiServices): Result<readonly [BackupPorts, Document], Problem> {
+  const controller = onController(services);
+  if (!controller.ok) return controller;
+  if (services.backups === undefined) return err(problem(409, "this is no installed node", { reason: "not-a-node" }));
+  return ok([services.backups, controller.value.document]);
+}
+
+/** A worker has no backups but those of others. */
+function keeping(services: ApiServices): ReturnType<typeof backedUp> {
+  const document = runningDocument(services);
+  return services.backups !== undefined && hasStore(document) ? ok([services.backups, document]) : backedUp(services);
+}
+
+async function make({ services, body, requester, note }: RouteContext<BackupBody>): Promise<Reply<"createBackup">> {
+  const node = backedUp(services);
+  if (!node.ok) return node.error;
+  const [ports] = node.value;
+  const isScheduled = body.scheduled === true;
+  const plan = await planBackup(ports, { isScheduled, recipients: body.recipients ?? [] });
+  if (!plan.ok) return problem(409, sentence(plan.error), { reason: plan.error.code });
+  const begun = beginBackup(ports, plan.value, requester);
+  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation: begun.operation });
+  // The database is gone, or closed under a daemon that ends: the next one closes the operation.
+  begun.ended.catch((thrown: unknown) => void process.stderr.write(`backup: ${String(thrown)}\n`));
+  const { name, recipients } = plan.value;
+  note(`${name} for ${recipients.join(", ")}`);
+  return json(202, { operation: begun.operation, name } satisfies BackupBegun);
+}
+
+async function send({ services, params, query }: RouteContext): Promise<Reply<"getBackup">> {
+  const node = keeping(services);
+  if (!node.ok) return node.error;
+  const read = await readStored(...node.value, params["name"] ?? "", query.get("sender") ?? undefined);
+  if (read.ok) return streamedFile(read.value);
+  return problem(read.error.code === "no-backup" ? 404 : 503, sentence(read.error), { reason: read.error.code });
+}

@@ -1,0 +1,352 @@
+import { z } from "zod";
+
+import { CONFIRM_WITHIN, parseConfirmWithin } from "../../../apply/confirmation.ts";
+import { documentJsonSchema } from "../../../config/json-schema.ts";
+import { parseIp } from "../../../config/ip.ts";
+import { ANY_TIME } from "../../../config/load.ts";
+import { withBlocks } from "../../../config/with-blocks.ts";
+import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
+import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
+import { MAX_SECRET_BYTES } from "../../../config/secret-files.ts";
+import { last } from "../../../lib/core/last.ts";
+import { includesRole } from "../../../lib/core/operator-role.ts";
+import { err, ok, type Result } from "../../../lib/core/result.ts";
+import type { Baseline, StoredDocument } from "../../../state/model.ts";
+import type { State } from "../../../state/open.ts";
+import { nameOf } from "../../../state/requester.ts";
+import type { ApplyAnswer, ConfigAnswer, ConfigReason, ConfigStatusAnswer, PreviousAnswer } from "../../../api/wire.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
+import { acceptDocument } from "../accept-document.ts";
+import { auditTogether } from "../audit-together.ts";
+import { isHeld, jsonWithEtag, tagsIn } from "../etag.ts";
+import type { Answer } from "../outgoing.ts";
+import { json, problem, Problem, refusalOf, sentence } from "../problem.ts";
+import { refuseLockOut } from "../reach.ts";
+import type { Reply } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
+import { applyWithSecrets, missingIn, refuseSecrets, secretsSchema, takeSecrets } from "../secrets.ts";
+import type { ApiServices } from "../services.ts";
+
+const applySchema = z.strictObject({
+  document: z.string().optional(),
+  blocks: z.string().optional().meta({
+    description: "instead of a document: addons, manifests, k0s, upgrades, backup to put into the node's own",
+  }),
+  coordinated: z
+    .boolean()
+    .optional()
+    .meta({ description: "every controller gets it: written now, k0s restarts when the operation is confirmed" }),
+  inTurn: z.boolean().optional().meta({ description: "the nodes that share it get it one after another" }),
+  rotate: z.record(z.string(), z.string().max(MAX_SECRET_BYTES).nullable()).optional().meta({
+    description:
+      "new secrets by field, such as ha.authPass, put back with the change; null: a generated key is made anew",
+  }),
+  move: z
+    .strictObject({
+      address: z
+        .string()
+        .refine((text) => parseIp(text) !== undefined, "wanted an IP address without a prefix")
+        .optional(),
+    })
+    .optional()
+    .meta({ description: "the address by which the cluster knows the node changes with it; needs confirmWithin" }),
+  confirmWithin: z
+    .string()
+    .optional()
+    .meta({
+      description: `taken back once it is made, unless the operation is confirmed in this time: ${CONFIRM_WITHIN.words}`,
+    }),
+  acknowledge: z.boolean().optional().meta({ description: "own what the patch overrides" }),
+  secrets: secretsSchema.optional(),
+});
+type Body = z.output<typeof applySchema>;
+
+/** Changes with each recorded baseline, also when the same document is recorded again. */
+export const etagOf = (baseline: Baseline): string => `"${baseline.document.id}-${baseline.inputHash.slice(0, 16)}"`;
+
+/** The ETag of what GET /v1/config answers; before bootstrap that is the last document given. */
+function currentEtag({ baseline, documents }: State): string | undefined {
+  const recorded = baseline.get();
+  if (recorded !== undefined) return etagOf(recorded);
+  const latest = documents.latest();
+  return latest === undefined ? undefined : `"${latest.id}"`;
+}
+
+/** Below admin the same document has another body. */
+const forReaders = (etag: string): string => `${etag.slice(0, -1)}-redacted"`;
+
+/** RFC 9110, section 13.1: any one of a list. Either ETag of the document stands for it. */
+function refuseStale({ services, header }: RouteContext<Body>): Problem | undefined {
+  const etag = currentEtag(services.state);
+  const own = etag === undefined ? [] : [etag, forReaders(etag)];
+  const wanted = tagsIn(header("if-match") ?? "*");
+  if (wanted.length === 0) {
+    const error = "If-Match holds no ETag; give one as the node gave it, its double quotes included; nothing was done";
+    return problem(400, error, { reason: "invalid-header" });
+  }
+  if (!wanted.some((tag) => tag === "*" || own.includes(tag))) {
+    return problem(412, "somebody applied in between; look at the plan again", { reason: "changed-in-between" });
+  }
+  if (!own.some((tag) => isHeld(header, tag))) return undefined;
+  return problem(412, "the node has a document that If-None-Match rules out; nothing was done", {
+    reason: "has-document",
+  });
+}
+
+export const CONFIG_ROUTES: readonly Route[] = [
+  {
+    id: "getConfig",
+    method: "GET",
+    path: "/v1/config",
+    role: "readonly",
+    summary: "the document that the node runs; secrets as fingerprints below admin",
+    refuses: { 404: "the node has no document yet" },
+    hasEtag: true,
+    run: getConfig,
+  },
+  {
+    id: "getPreviousConfig",
+    method: "GET",
+    path: "/v1/config/previous",
+    role: "admin",
+    summary: "the document that the node was given before the one it runs, to apply it again",
+    refuses: { 404: "the node keeps no earlier document" },
+    run: getPrevious,
+  },
+  {
+    id: "getConfigStatus",
+    method: "GET",
+    path: "/v1/config/status",
+    role: "readonly",
+    summary: "in-sync, pending or drifted, with reasons, what they would take, and diffs",
+    run: getStatus,
+  },
+  {
+    id: "getConfigSchema",
+    method: "GET",
+    path: "/v1/config/schema",
+    role: "readonly",
+    summary: "JSON Schema of the document, as this node's version reads it",
+    hasEtag: true,
+    needsNoState: true,
+    run: () => jsonWithEtag(documentJsonSchema()),
+  },
+  withBody({
+    id: "applyConfig",
+    method: "POST",
+    path: "/v1/config",
+    role: "admin",
+    summary: "before bootstrap the node's answer, afterwards a gated apply",
+    refuses: { 412: "If-Match or If-None-Match does not hold: somebody applied in between" },
+    hasEtag: true,
+    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
+    schema: applySchema,
+    limitBytes: DOCUMENT_BODY_BYTES,
+    run: postConfig,
+  }),
+];
+
+/** What GET /v1/config answers, for admins and for the others; each is made when it is first asked for. */
+function answersOf({ state, config }: ApiServices) {
+  const stored: StoredDocument | undefined = state.baseline.get()?.document ?? state.documents.latest();
+  if (stored === undefined) return undefined;
+  const etag = currentEtag(state) ?? "";
+  const answer: ConfigAnswer = {
+    document: stored.text,
+    sha256: stored.sha256,
+    at: new Date(stored.atMs).toISOString(),
+    etag,
+  };
+  let [whole, redacted]: (Answer<200, ConfigAnswer> | undefined)[] = [];
+  return {
+    etag,
+    whole: () => (whole ??= json(200, answer, { etag })),
+    redacted: () =>
+      (redacted ??= json(200, { ...answer, document: config.redact(stored.text) }, { etag: forReaders(etag) })),
+  };
+}
+
+const lastAnswers = new WeakMap<ApiServices, ReturnType<typeof last<ReturnType<typeof answersOf>>>>();
+
+async function getConfig({ services, role, requester, header }: RouteContext): Promise<Reply<"getConfig">> {
+  const answers = lastAnswers.getOrInsertComputed(services, last)(services.state.revision(), () => answersOf(services));
+  if (answers === undefined) {
+    return problem(404, "this node has no document yet; give it one with `cctl apply`", { reason: "unconfigured" });
+  }
+  if (!includesRole(role, "admin")) return answers.redacted();
+  // The document holds secrets, so the audit records who read it.
+  if (!isHeld(header, answers.etag)) {
+    const atMs = services.host.clock.nowMs();
+    await auditTogether(services.state, { atMs, requester, route: "GET /v1/config", status: 200, outcome: "done" });
+  }
+  return answers.whole();
+}
+
+async function getStatus({ services, role }: RouteContext): Promise<Reply<"getConfigStatus">> {
+  const baseline = services.state.baseline.get();
+  const { state, reasons } = await services.status.config();
+  const answer: ConfigStatusAnswer = {
+    state,
+    reasons: includesRole(role, "admin") ? reasons : reasons.map(withoutPrivateDiff),
+    ...(baseline === undefined ? {} : { etag: etagOf(baseline) }),
+  };
+  return json(200, answer);
+}
+
+/** Add-on values, patches and manifests are for admins, as they are in GET /v1/config. */
+function withoutPrivateDiff(reason: ConfigReason): ConfigReason {
+  const { diff: _, ...rest } = reason;
+  return reason.path?.startsWith("/etc/k0s/") === true || reason.path?.startsWith(K0S_MANIFESTS) === true
+    ? rest
+    : reason;
+}
+
+/** Older than what runs, and not the same: applied twice, the two change places. */
+function getPrevious({ services, requester }: RouteContext): Reply<"getPreviousConfig"> {
+  const { state, host } = services;
+  const running = state.baseline.get()?.document;
+  const stored = state.documents.list().find(
+    ({ id, sha256, text }) =>
+      running !== undefined &&
+      id < running.id &&
+      sha256 !== running.sha256 &&
+      // From before it was a node: no document to go back to.
+      services.config.parse(text, ANY_TIME).document?.role !== undefined,
+  );
+  if (stored === undefined) {
+    return problem(404, "this node keeps no document from before the one it runs", { reason: "no-previous" });
+  }
+  const atMs = host.clock.nowMs();
+  state.audit.add({ atMs, requester, route: "GET /v1/config/previous", status: 200, outcome: "done" });
+  const { text, sha256 } = stored;
+  const at = new Date(stored.atMs).toISOString();
+  return json(200, { document: text, sha256, at, by: nameOf(stored.requester) } satisfies PreviousAnswer);
+}
+
+async function postConfig(context: RouteContext<Body>): Promise<Reply<"applyConfig">> {
+  const { services, body, requester, isDryRun } = context;
+  const { confirmWithin } = body;
+  const confirmWithinMs = confirmWithin === undefined ? undefined : parseConfirmWithin(confirmWithin);
+  if (confirmWithin !== undefined && confirmWithinMs === undefined) {
+    return problem(400, `confirmWithin: ${JSON.stringify(confirmWithin.slice(0, 40))} is not ${CONFIRM_WITHIN.words}`, {
+      reason: "invalid-body",
+    });
+  }
+  const { secrets = {} } = body;
+  const refusedSecrets = refuseSecrets(secrets);
+  if (refusedSecrets !== undefined) return refusedSecrets;
+  if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
+  if (isOnlySecrets(body)) {
+    const taken = await oneAtATime(services, () => takeSecrets(services, secrets, isDryRun));
+    return taken instanceof Problem ? taken : json(200, taken);
+  }
+  const text = textOf(context);
+  if (!text.ok) return text.error;
+  if (services.state.baseline.get() === undefined) {
+    const { findings, document } = services.config.parse(text.value);
+    if (document === undefined || hasErrors(findings)) return invalid(findings);
+    if (body.rotate !== undefined) {
+      return problem(409, "there is nothing to rotate before bootstrap; give it as secrets", { reason: "no-baseline" });
+    }
+    if (body.move !== undefined) {
+      return problem(409, "no cluster knows this node yet; give it its links with cctl apply", {
+        reason: "no-baseline",
+      });
+    }
+    if (confirmWithinMs !== undefined && !isDryRun) {
+      return problem(409, "there is nothing to go back to before bootstrap; leave confirmWithin out", {
+        reason: "no-baseline",
+      });
+    }
+    return oneAtATime(
+      services,
+      async () => refuseStale(context) ?? (await answerBeforeBootstrap(context, text.value, isDryRun)),
+    );
+  }
+  const stale = refuseStale(context);
+  if (stale !== undefined) return stale;
+
+  const request = {
+    text: text.value,
+    ownPatch: body.acknowledge === true,
+    isDryRun,
+    secrets,
+    ...(body.coordinated === true ? { isCoordinated: true } : {}),
+    ...(body.inTurn === true ? { isInTurn: true } : {}),
+    ...(body.rotate === undefined ? {} : { rotate: body.rotate }),
+    ...(body.move === undefined ? {} : { move: body.move }),
+    ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
+    requester,
+  };
+  const outcome = await applyWithSecrets(services, isDryRun ? {} : secrets, {
+    plan: () => services.apply.apply({ ...request, isDryRun: true }),
+    run: () => services.apply.apply(request),
+  });
+  if (outcome instanceof Problem) return outcome;
+  if (outcome.kind === "refused") return refusalOf(outcome);
+  const now = services.state.baseline.get();
+  const etag = now === undefined ? undefined : etagOf(now);
+  const { document } = isDryRun ? services.config.parse(text.value, ANY_TIME) : {};
+  const missing = document === undefined ? {} : await missingIn(services, document, outcome.answer);
+  const answer = { ...outcome.answer, ...missing, ...(etag === undefined ? {} : { etag }) };
+  return json(200, answer, etag === undefined ? {} : { etag });
+}
+
+const isOnlySecrets = ({ secrets = {}, ...others }: Body): boolean =>
+  Object.keys(secrets).length > 0 && Object.keys(others).length === 0;
+
+const invalid = (problems: readonly Finding[]): Problem =>
+  problem(400, "the document is not valid, and nothing was changed; see problems", {
+    reason: "invalid-document",
+    problems,
+  });
+
+/** As it was given, or the node's own with the blocks that were given. */
+function textOf({ services, body }: RouteContext<Body>): Result<string, Problem> {
+  const { document, blocks } = body;
+  if ((document === undefined) === (blocks === undefined)) {
+    return err(problem(400, "send either a document or blocks", { reason: "invalid-body" }));
+  }
+  if (blocks === undefined) return ok(document ?? "");
+  const own = services.state.baseline.get()?.document.text;
+  if (own === undefined) {
+    return err(problem(409, "blocks are for a node in service; give this one a document", { reason: "no-baseline" }));
+  }
+  const { findings } = services.config.parse(blocks);
+  if (hasErrors(findings)) return err(invalid(findings));
+  const composed = withBlocks(own, blocks);
+  if (composed.ok) return composed;
+  const { code } = composed.error;
+  return err(problem(code === "blocks" ? 400 : 409, sentence(composed.error), { reason: code }));
+}
+
+/** No baseline yet: the document becomes source 1, and bootstrap is started again with it. */
+async function answerBeforeBootstrap(
+  context: RouteContext<Body>,
+  text: string,
+  isDryRun: boolean,
+): Promise<Reply<"applyConfig">> {
+  const { services, requester } = context;
+  const { findings, document } = services.config.parse(text);
+  const lockOut = refuseLockOut(document, context.wire);
+  if (lockOut !== undefined) return lockOut;
+  const consequence =
+    document?.role === undefined
+      ? "the node goes on waiting for its role"
+      : `the node becomes a ${document.role} of cluster ${document.cluster.name}`;
+  const answer: ApplyAnswer = {
+    status: isDryRun ? "planned" : "applied",
+    ...(document?.role === undefined ? {} : { role: document.role }),
+    fields: [],
+    restarted: [],
+    files: [],
+    consequences: [consequence],
+    warnings: findings,
+  };
+  const { secrets = {} } = context.body;
+  if (isDryRun) return json(200, { ...answer, ...(document === undefined ? {} : await missingIn(services, document)) });
+  const refused = await acceptDocument(services, text, requester, "apply", secrets);
+  const names = Object.keys(secrets);
+  return refused ?? json(200, names.length === 0 ? answer : { ...answer, secrets: names });
+}

@@ -1,0 +1,97 @@
+import { z } from "zod";
+
+import { hasErrors } from "../../../lib/core/finding.ts";
+import { inTheWay } from "../../../state/model.ts";
+import { beginAgreed } from "../agreed-plan.ts";
+import { json, problem, refusalOf, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { answerOf } from "../../operations/disk-add/look.ts";
+import type { ReplaceAnswer } from "../../../api/wire.ts";
+
+const replaceSchema = z.strictObject({
+  array: z.string().min(1),
+  old: z.string().min(1),
+  new: z.string().min(1),
+  wipe: z.boolean().optional(),
+});
+type Body = z.output<typeof replaceSchema>;
+
+const addSchema = z.strictObject({
+  document: z.string().meta({ description: "the one that the node runs, with new entries of disks, raid or luks" }),
+  wipeOwn: z.boolean().optional().meta({ description: "wipe also covers what a Corium made on the new disks" }),
+  confirmation: z.string().optional().meta({ description: "as the dry run gave it; nothing is done without" }),
+});
+
+export const DISK_ROUTES: readonly Route[] = [
+  withBody({
+    id: "replaceDisk",
+    method: "POST",
+    path: "/v1/disks/replace",
+    role: "admin",
+    summary: "put one disk in the place of another in an array",
+    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
+    schema: replaceSchema,
+    limitBytes: SMALL_BODY_BYTES,
+    run: replace,
+  }),
+  withBody({
+    id: "addStorage",
+    method: "POST",
+    path: "/v1/disks/add",
+    role: "admin",
+    summary: "add the new disks, arrays and volumes of a document to a node in service",
+    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
+    schema: addSchema,
+    limitBytes: DOCUMENT_BODY_BYTES,
+    run: add,
+  }),
+];
+
+async function replace({ services, body, isDryRun, requester }: RouteContext<Body>): Promise<Reply<"replaceDisk">> {
+  const request = { array: body.array, old: body.old, new: body.new, isWipeAllowed: body.wipe === true };
+  const planned = await services.disks.plan(request);
+  if (!planned.ok)
+    return problem(planned.error.code === "no-baseline" ? 409 : 503, sentence(planned.error), {
+      reason: planned.error.code,
+    });
+  const { findings, steps } = planned.value;
+  if (hasErrors(findings))
+    return problem(409, "the disk is not replaced, and nothing was changed; see problems", {
+      reason: "refused",
+      problems: findings,
+    });
+  const answer: ReplaceAnswer = {
+    status: "planned",
+    steps: steps.map(({ id, title }) => ({ id, title })),
+    warnings: findings,
+  };
+  if (isDryRun) return json(200, answer);
+  const begun = services.disks.begin(request, planned.value, requester);
+  if (begun.kind === "busy")
+    return problem(409, begun.message, {
+      reason: "busy",
+      operation: begun.operation,
+    });
+  return json(202, { ...answer, status: "replacing", operation: begun.operation } satisfies ReplaceAnswer);
+}
+
+async function add({
+  services,
+  body,
+  isDryRun,
+  requester,
+}: RouteContext<z.output<typeof addSchema>>): Promise<Reply<"addStorage">> {
+  const { diskAdditions } = services;
+  if (diskAdditions === undefined)
+    return problem(409, "storage is added only to a node that runs from its own disk", { reason: "not-a-node" });
+  // While one runs, its disks are half made, and a plan would speak of that.
+  const running = services.state.operations.running();
+  if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
+  const planned = await diskAdditions.plan({ text: body.document, isOwnLost: body.wipeOwn === true });
+  if (planned.kind === "refused") return refusalOf(planned);
+  const answer = answerOf(planned);
+  if (isDryRun) return json(200, answer);
+  return beginAgreed(answer, body.confirmation, "adding", () => diskAdditions.begin(planned, requester));
+}

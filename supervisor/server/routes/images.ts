@@ -1,0 +1,170 @@
+/** Image bundles are listed, sent and removed (docs/images.md). Sending is for admins: an image may be one that k0s runs as root. */
+import { z } from "zod";
+import { isLabel } from "../../../config/names.ts";
+import type { ImageBundleAnswer, ImagesAnswer } from "../../../api/images.ts";
+import { K0S_IMAGES } from "../../../k0s/paths.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import { WAITING_IMAGES } from "../../../lib/core/paths.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import { bundlesOf, INCOMING, isSameBundle, LARGEST_IMAGES_BYTES } from "../../../provision/images/model.ts";
+import { removeDanglingLinks } from "../../../provision/images/order.ts";
+import { advancePush, type Push, receivePart } from "../../../provision/images/push.ts";
+import { bundlesIn } from "../../../provision/images/store.ts";
+import { readInBatches } from "../body.ts";
+import { runningDocument } from "../controller.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
+import type { ApiServices } from "../services.ts";
+
+const offerSchema = z.strictObject({
+  sha256: z.string().regex(/^[0-9a-f]{64}$/, "wanted 64 hexadecimal digits in lower case"),
+  sizeBytes: z.int().min(1).max(LARGEST_IMAGES_BYTES),
+});
+const partSchema = offerSchema.extend({ offset: z.int().min(0) });
+
+const refused = (error: AppError): Problem => problem(409, sentence(error), { reason: error.code });
+
+const onNode =
+  <B, R>(run: (context: RouteContext<B>) => Promise<R>) =>
+  (context: RouteContext<B>): Problem | Promise<R> => {
+    const { name } = context.params;
+    if (name !== undefined && !isLabel(name))
+      return problem(400, "the name of a bundle is of a-z, 0-9 and hyphens, at most 63", { reason: "invalid-name" });
+    if (context.services.isInstalled === true) return run(context);
+    return problem(409, "this system was not booted from an installed disk, and keeps no image bundles", {
+      reason: "not-installed",
+    });
+  };
+
+export const IMAGE_ROUTES: readonly Route[] = [
+  {
+    id: "listImages",
+    method: "GET",
+    path: "/v1/images",
+    role: "readonly",
+    summary: "the image bundles on the node",
+    run: onNode(async ({ services }) => {
+      const found = await findBundles(services);
+      return found.ok ? listOf(found.value) : refused(found.error);
+    }),
+  },
+  withBody({
+    id: "offerImages",
+    method: "POST",
+    path: "/v1/images/:name/offer",
+    role: "admin",
+    summary: "name an image bundle by hash and size; answers how much of it the node has, or that there is no room",
+    schema: offerSchema,
+    limitBytes: SMALL_BODY_BYTES,
+    run: onNode((context) => push(context, context.body)),
+  }),
+  {
+    id: "uploadImages",
+    method: "PUT",
+    path: "/v1/images/:name",
+    role: "admin",
+    summary: "send an image bundle or a part of it; with its last byte it is checked and put in place",
+    query: [
+      { name: "sha256", type: "string", isRequired: true, description: "the hash of the whole bundle" },
+      { name: "sizeBytes", type: "integer", isRequired: true, description: "the size of the whole bundle" },
+      { name: "offset", type: "integer", description: "where this part belongs; default 0" },
+    ],
+    bytes: `a plain tar of at most ${LARGEST_IMAGES_BYTES} bytes, or a part of it`,
+    run: onNode(async (context) => {
+      const { query } = context;
+      const [sizeBytes, offset] = ["sizeBytes", "offset"].map((name) => Number(query.get(name)));
+      const part = partSchema.safeParse({ sha256: query.get("sha256"), sizeBytes, offset }).data;
+      if (part !== undefined && part.offset < part.sizeBytes) return push(context, part);
+      const wanted = `sha256 in lower case, sizeBytes from 1 to ${LARGEST_IMAGES_BYTES}, and an offset below that`;
+      return problem(400, `wanted ${wanted}`, { reason: "invalid-query" });
+    }),
+  },
+  withBody({
+    id: "removeImages",
+    method: "POST",
+    path: "/v1/images/:name/remove",
+    role: "admin",
+    summary: "remove the image bundles of this name that the document does not name",
+    refuses: { 404: "the node has no such bundle" },
+    schema: z.strictObject({}),
+    limitBytes: SMALL_BODY_BYTES,
+    run: onNode(remove),
+  }),
+];
+
+/** The request has bytes where `offset` is given. Parts are written in turn with checks, so that none changes a file that was checked. */
+async function push(
+  { services, params, wire, note }: RouteContext,
+  { sha256, sizeBytes, offset }: z.output<typeof offerSchema> & { readonly offset?: number },
+): Promise<Reply<"uploadImages">> {
+  const { host, state } = services;
+  if (runningDocument(services)?.role === "controller")
+    return problem(409, "this node is a controller and runs no pods; send the bundle to the workers", {
+      reason: "no-worker",
+    });
+  const bundle: Push = {
+    name: params["name"] ?? "",
+    sha256,
+    sizeBytes,
+    isInService: state.baseline.get() !== undefined,
+  };
+  const advance = () => oneAtATime(services, () => advancePush(host, bundle));
+  let answer = await advance();
+  if (offset !== undefined && answer.ok && answer.value.state === "partial") {
+    const read = await readInBatches(wire, { offset, limitBytes: sizeBytes - offset }, async (at, bytes) => {
+      const taken = await oneAtATime(services, () => receivePart(host, bundle, at, bytes));
+      return taken.ok ? undefined : refused(taken.error);
+    });
+    if (!read.ok) return read.error;
+    answer = await advance();
+  }
+  if (!answer.ok) return refused(answer.error);
+  if (answer.value.state !== "partial") note(`image bundle ${bundle.name} with the SHA-256 ${sha256}`);
+  return json(200, answer.value);
+}
+
+async function remove({ services, params: { name } }: RouteContext): Promise<Reply<"removeImages">> {
+  const found = await findBundles(services);
+  if (!found.ok) return refused(found.error);
+  const called = found.value.filter((bundle) => bundle.name === name);
+  if (called.length === 0) return problem(404, `this node has no image bundle ${name}`, { reason: "no-bundle" });
+  const unwanted = called.filter(({ isNamed, state }) => !isNamed || state === "partial");
+  if (unwanted.length === 0)
+    return problem(409, `the document names the bundle ${name}; take it out of images first`, { reason: "named" });
+  const running = services.state.operations.running();
+  // The document that is being carried out may be about to name it.
+  if (running !== undefined)
+    return problem(409, `operation ${running.id} (${running.kind}) is running; wait for it`, {
+      reason: "busy",
+      operation: running.id,
+    });
+  for (const { path } of unwanted) {
+    const removed = await services.host.files.remove(path);
+    if (!removed.ok) return refused(removed.error);
+  }
+  const unlinked = await oneAtATime(services, () => removeDanglingLinks(services.host));
+  return unlinked.ok ? listOf(unwanted) : refused(unlinked.error);
+}
+
+type Found = ImageBundleAnswer & { readonly path: string };
+
+const listOf = (found: readonly Found[]): Reply<"listImages"> =>
+  json(200, {
+    bundles: found.map(({ name, sha256, sizeBytes, state, isNamed }) => ({ name, sha256, sizeBytes, state, isNamed })),
+  } satisfies ImagesAnswer);
+
+async function findBundles(services: ApiServices): Promise<Result<readonly Found[], AppError>> {
+  const named = bundlesOf(runningDocument(services) ?? {});
+  const found: Found[] = [];
+  for (const folder of [K0S_IMAGES, WAITING_IMAGES, INCOMING]) {
+    const stored = await bundlesIn(services.host, folder);
+    if (!stored.ok) return stored;
+    for (const { ending, ...bundle } of stored.value) {
+      const state = ending !== "tar" ? "partial" : folder === K0S_IMAGES ? "in-place" : "waiting";
+      found.push({ ...bundle, state, isNamed: named.some((each) => isSameBundle(each, bundle)) });
+    }
+  }
+  return ok(found);
+}

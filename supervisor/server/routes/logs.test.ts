@@ -1,0 +1,214 @@
+import { describe, expect, test } from "bun:test";
+import type { LogLine } from "../../../api/wire.ts";
+import { type CallOptions, fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { fakeHost } from "../../../test/support/fake-host.ts";
+import { fakeJournal, type Written } from "../../../test/support/fake-journal.ts";
+
+async function node(...written: readonly Written[]) {
+  const journal = fakeJournal();
+  journal.write(...written);
+  const api = await fakeApi({ programs: { journalctl: journal.journalctl }, units: { "iscsid.service": {} } });
+  const lines = async (query: string, more?: CallOptions): Promise<readonly LogLine[]> => {
+    const { status, text } = await api.call("GET", `/v1/logs?${query}`, more);
+    expect([query, status]).toEqual([query, 200]);
+    return text.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line) as LogLine]));
+  };
+  const said = async (query: string): Promise<readonly string[]> => (await lines(query)).map(({ message }) => message);
+  return { ...api, journal, lines, said };
+}
+
+const numbered = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `line ${at}`);
+const written = (messages: readonly string[]): readonly Written[] => messages.map((message) => ({ message }));
+const ofKubelet = (line: string): string => `time="1" level=info msg=${JSON.stringify(line)} component=kubelet`;
+
+describe("which lines", () => {
+  test("of one unit, also such as are not UTF-8", async () => {
+    const { lines } = await node(
+      { message: "hello" },
+      { message: [104, 195, 169], priority: 4 },
+      { message: "x", unit: "rauc.service" },
+    );
+    const line = { at: "2026-01-01T00:00:00.000Z", unit: "k0scontroller.service", cursor: expect.any(String) };
+    expect(await lines("unit=k0scontroller&lines=5&since=15m")).toEqual([
+      { ...line, message: "hello", level: "info" },
+      { ...line, message: "hé", level: "warning" },
+    ]);
+  });
+
+  test("of the kernel, of any unit, of this boot and of the one before", async () => {
+    const { said, journal, call } = await node(
+      { message: "oops", unit: "kernel" },
+      { message: "gone", unit: "run-1.scope" },
+    );
+    expect((await call("GET", "/v1/logs?boot=previous")).json["reason"]).toBe("no-boot");
+    journal.reboot();
+    journal.write({ message: "Linux", unit: "kernel" }, { message: "up" });
+    expect(await said("")).toEqual(["up"]);
+    expect(await said("unit=kernel")).toEqual(["oops", "Linux"]);
+    expect(await said("unit=kernel&boot=previous")).toEqual(["oops"]);
+    expect(await said("boot=previous")).toEqual(["oops", "gone"]);
+    expect(await said("boot=current")).toEqual(["Linux", "up"]);
+    expect(await said("unit=run-1.scope")).toEqual(["gone"]);
+    expect(await said("unit=iscsid")).toEqual([]);
+    expect((await call("GET", "/v1/logs?unit=nothing")).status).toBe(404);
+  });
+
+  test("readonly reads the node's own services, and learns nothing of other units", async () => {
+    const { call } = await node();
+    const status = async (query: string, role: "readonly" | "operator") =>
+      (await call("GET", `/v1/logs?${query}`, { as: operator(role) })).status;
+    for (const query of ["", "unit=k0sworker", "unit=corium-trial&boot=current"])
+      expect(await status(query, "readonly")).toBe(200);
+    for (const query of ["unit=kernel", "boot=current", "unit=iscsid"]) {
+      expect([query, await status(query, "readonly"), await status(query, "operator")]).toEqual([query, 403, 200]);
+    }
+    expect(await status("unit=nothing", "readonly")).toBe(403);
+  });
+
+  test("the level is the one in the text, and lines counts what matches, however far back it is", async () => {
+    const warned = ["one", "two", "three"].map((word) => ofKubelet(`W1224 17:39:22.000001 7 a.go:1] ${word}`));
+    const { said } = await node(...written(warned.flatMap((line) => [line, ...numbered(2_500)])));
+    expect(await said("level=warning&lines=2")).toEqual(warned.slice(1));
+    expect(await said("level=WARN")).toEqual(warned);
+    expect(await said("level=error")).toEqual([]);
+  });
+
+  test("grep finds what is shown and what was written; in any case unless it has a capital", async () => {
+    const line = ofKubelet('E1224 17:39:22.000001 7 a.go:1] "Pull Failed" pod="web"');
+    const { said } = await node(...written([line, "other"]));
+    for (const pattern of ['pod="web"', "component=kubelet", "pull.*failed|nothing", "Pull\\sF"]) {
+      expect(await said(`grep=${encodeURIComponent(pattern)}`)).toEqual([line]);
+    }
+    expect(await said("grep=PULL")).toEqual([]);
+  });
+
+  test("a pattern that would backtrack for years is answered", async () => {
+    const { said } = await node({ message: `${"a".repeat(16_000)}!` }, { message: "aaa" });
+    expect(await said(`grep=${encodeURIComponent("^(a+)+$")}`)).toEqual(["aaa"]);
+  });
+
+  test("a pattern that is slow on each line leaves heartbeats, and loses no line", async () => {
+    const { fake, journal } = await node(...written(numbered(50)));
+    let slowMs = 0;
+    const clock = { ...fake.clock, monotonicMs: () => (slowMs += 500) };
+    const { call } = await fakeApi({ host: { ...fakeHost({ programs: { journalctl: journal.journalctl } }), clock } });
+    for (const query of ["lines=50", "since=1h"]) {
+      const { text } = await call("GET", `/v1/logs?grep=line&heartbeat=true&${query}`);
+      expect<unknown>(text.match(/line \d+/g)).toEqual(numbered(50));
+      expect(text.match(/"heartbeat"/g)?.length).toBeGreaterThan(3);
+    }
+  });
+
+  test("a secret is masked before a pattern sees it", async () => {
+    const { said, fake } = await node({ message: "tried hunter-2-x" });
+    fake.put("/etc/corium/secrets/vrrp", "hunter-2-x\n");
+    expect(await said("")).toEqual(["tried <secret>"]);
+    expect(await said("grep=hunt")).toEqual([]);
+  });
+});
+
+describe("pages", () => {
+  test("since gave 200 lines, however many there were", async () => {
+    const { said } = await node({ message: "old", atMs: 1 }, ...written(numbered(4_500)));
+    expect(await said("since=15m")).toEqual(numbered(4_500));
+    expect(await said("since=15m&lines=1")).toEqual(["line 4499"]);
+    expect(await said("since=15m&lines=10000")).toEqual(numbered(4_500));
+    expect(await said("")).toEqual(numbered(4_500).slice(-200));
+  });
+
+  test("limit and after walk through what matches", async () => {
+    const { lines } = await node(...written(numbered(30)));
+    const pages: string[][] = [];
+    for (let after: string | undefined = "@0"; after !== undefined;) {
+      const page = await lines(`grep=5&limit=2&after=${encodeURIComponent(after)}`);
+      pages.push(page.map(({ message }) => message));
+      after = page.at(-1)?.cursor;
+    }
+    expect(pages).toEqual([["line 5", "line 15"], ["line 25"], []]);
+  });
+
+  test("many last lines were more than were asked for, when the journal grew while they were read", async () => {
+    const long = numbered(100).map((line) => line.padEnd(48_000, " x"));
+    const journal = fakeJournal();
+    journal.write(...written(long));
+    const growing: typeof journal.journalctl = (...asked) => {
+      if (!asked[0].argv.includes("--reverse")) journal.write({ message: "later" });
+      return journal.journalctl(...asked);
+    };
+    const { call } = await fakeApi({ programs: { journalctl: growing } });
+    const { text } = await call("GET", "/v1/logs?lines=99");
+    expect(text.match(/line \d+|later/g)?.join()).toBe(numbered(100).slice(1).join());
+  });
+
+  test("lines of more than 4 KiB were shown empty", async () => {
+    const long = numbered(200).map((line) => line.padEnd(48_000, " x"));
+    const { said, journal } = await node(...written(long));
+    expect(Bun.deepEquals(await said(""), long)).toBe(true);
+    journal.write({ message: "x".repeat(9_000_000) }, { message: "new" });
+    expect(await said("lines=2")).toEqual([expect.stringContaining("too long"), "new"]);
+  });
+});
+
+test("parameters are checked before the 200, and no name becomes an option or a glob", async () => {
+  const { call, fake } = await node();
+  const refused = {
+    404: [
+      "unit=",
+      "unit=--vacuum-size=1",
+      "unit=-x",
+      "unit=k0s*",
+      "unit=k0s%3F",
+      "unit=[a]",
+      "unit=a+b",
+      "unit=a%0A",
+      "unit=/dev/sda",
+      "unit=_PID=1",
+    ],
+    400: [
+      "lines=0",
+      "lines=10001",
+      "lines=1e3x",
+      "limit=-1",
+      "since=yesterday",
+      "level=loud",
+      "after=--rotate",
+      "boot=1",
+      "boot=constructor",
+      "boot=previous&follow=true",
+      "lines=1&limit=1",
+      "grep=(",
+      "grep=(a)%5C1",
+      "grep=a{999}",
+      `grep=${"a".repeat(257)}`,
+    ],
+  };
+  for (const [status, queries] of Object.entries(refused)) {
+    for (const query of queries)
+      expect([query, (await call("GET", `/v1/logs?${query}`)).status]).toEqual([query, Number(status)]);
+  }
+  expect(fake.calls.filter((each) => each.includes("journalctl"))).toEqual([]);
+  expect((await (await fakeApi()).call("GET", "/v1/logs?unit=k0sworker")).status).toBe(503);
+});
+
+describe("a message of several lines", () => {
+  const sample = Bun.file(`${import.meta.dir}/../../../k0s/testdata/k0s-journal-multiline.txt`);
+  const ofProgram = (part: string, line: string): string =>
+    `time="1" level=info msg=${JSON.stringify(line)} component=${part} stream=stderr`;
+  const info = (part: string): string => ofProgram(part, "I1226 16:52:31.000000 375 a.go:1] fine");
+
+  test("keeps all its lines under a level filter, also between the lines of other programs", async () => {
+    const error = (await sample.text()).trimEnd().split("\n");
+    const mixed = error.flatMap((line) => [line, info("kubelet"), ofProgram("kubelet", "\tmore of it")]);
+    const { said } = await node(...written([...mixed, info("kube-apiserver"), ofProgram("kube-apiserver", "\tfine")]));
+    expect(await said("level=error")).toEqual(error);
+    expect(await said("level=error&after=@0")).toEqual(error);
+  });
+
+  test("keeps its level when a page begins in the middle of it", async () => {
+    const error = (await sample.text()).trimEnd().split("\n");
+    const { lines, said } = await node(...written(error));
+    expect((await lines("lines=2")).map(({ level }) => level)).toEqual(["error", "error"]);
+    const [first] = await lines("");
+    expect(await said(`level=error&after=${encodeURIComponent(first?.cursor ?? "")}`)).toEqual(error.slice(1));
+  });
+});

@@ -1,0 +1,193 @@
+import { foldLine, isAtLeast, LEVELS, levelNamed } from "../../../k0s/fold-line.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import type { Found } from "../../../lib/core/found.ts";
+import { includesRole } from "../../../lib/core/operator-role.ts";
+import { type Result, err, ok } from "../../../lib/core/result.ts";
+import { SSH_UNIT, UPLOAD_UNIT } from "../../../provision/parts/set-services.ts";
+import { isPlace, type JournalSource, placeAt, unitNamed } from "../../logs/argv.ts";
+import { readPage } from "../../logs/journal.ts";
+import type { Mask } from "../../logs/mask.ts";
+import { secretMasker } from "../../logs/node-secrets.ts";
+import { type JournalLine, KERNEL } from "../../logs/parse.ts";
+import { compilePattern, MAX_PATTERN } from "../../logs/pattern.ts";
+import { type Search, searchJournal } from "../../logs/search.ts";
+import type { Query } from "../asked.ts";
+import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
+import { invalidQuery, isTrue, readCount } from "../paging.ts";
+import { problem, type Problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+import type { ApiServices } from "../services.ts";
+import { parseSince } from "../since.ts";
+import { UNITS } from "./services.ts";
+
+const DEFAULT_LINES = 200;
+const MAX_LINES = 10_000;
+const FOLLOW_MAX_MS = 3_600_000;
+
+export const LOG_ROUTES: readonly Route[] = [
+  {
+    id: "listLogs",
+    method: "GET",
+    path: "/v1/logs",
+    role: "readonly",
+    summary: "the journal of the node's services; for an operator also of the kernel, a boot or any unit",
+    refuses: { 404: "the node has no such unit, or its journal nothing of that boot" },
+    query: [
+      {
+        name: "unit",
+        type: "string",
+        description: "a unit, or kernel; default the node's services, and with boot everything",
+      },
+      { name: "boot", type: "string", description: "current, previous, or -2 for the one before that" },
+      { name: "level", type: "string", description: `only this and graver: ${LEVELS.join(", ")}` },
+      {
+        name: "grep",
+        type: "string",
+        description: `only what matches this RE2 pattern of at most ${MAX_PATTERN} characters`,
+      },
+      {
+        name: "lines",
+        type: "integer",
+        description: `the last 1 to ${MAX_LINES} that match; without since ${DEFAULT_LINES}`,
+      },
+      { name: "since", type: "string", description: "all from an age like 15m, or a time" },
+      { name: "after", type: "string", description: "all after the line with this cursor" },
+      {
+        name: "limit",
+        type: "integer",
+        description: `at most 1 to ${MAX_LINES}; without since and after the same as lines`,
+      },
+      { name: "follow", type: "boolean", description: "true: go on for at most an hour" },
+      HEARTBEAT_QUERY,
+    ],
+    needsNoState: true,
+    run: logs,
+  },
+];
+
+const TRIALS = ["corium-trial@A.service", "corium-trial@B.service"];
+/** The services, and what runs only in an upgrade or where the document asks for it. */
+export const OWN_UNITS = [...UNITS.map(({ unit }) => unit), ...TRIALS, SSH_UNIT, UPLOAD_UNIT, "rauc.service"];
+
+const maskers = new WeakMap<ApiServices, () => Promise<Mask>>();
+
+/** Everything is checked before the 200: afterwards a stream can only break. */
+async function logs(context: RouteContext): Promise<Reply<"listLogs">> {
+  const { services, query, wire } = context;
+  const start = readStart(context);
+  if (!start.ok) return start.error;
+  const matches = await readFilter(query);
+  if (!matches.ok) return matches.error;
+  const source = await readSource(context);
+  if (!source.ok) return source.error;
+  const mask = maskers.getOrInsertComputed(services, () => secretMasker(services));
+  const isFollowing = isTrue(query.get("follow"));
+  const pages = searchJournal(
+    { host: services.host, mask, signal: wire.signal() },
+    { ...start.value, source: source.value, matches: matches.value, isFollowing },
+  );
+  const first = await pages.next();
+  if (first.value?.ok === false) return unreadable(first.value.error);
+  const endMs = isFollowing ? services.host.clock.monotonicMs() + FOLLOW_MAX_MS : Infinity;
+  async function* found(): AsyncGenerator<Found<JournalLine>> {
+    for (let page = first; page.done !== true; page = await pages.next()) {
+      // What has no marks learns in no other way that lines are missing.
+      if (!page.value.ok) throw new Error(page.value.error.message);
+      yield page.value.value;
+      if (services.host.clock.monotonicMs() >= endMs) return;
+    }
+  }
+  return streamOf<JournalLine>(context, found());
+}
+
+const unreadable = (error: AppError): Problem =>
+  problem(error.code === "no-boot" ? 404 : 503, sentence(error), { reason: error.code });
+
+function readStart({ query, services }: RouteContext): Result<Pick<Search, "start" | "limit">, Problem> {
+  const [lines, limit] = [readCount(query, "lines", MAX_LINES), readCount(query, "limit", MAX_LINES)];
+  if (!lines.ok) return lines;
+  if (!limit.ok) return limit;
+  const since = query.get("since");
+  const sinceMs = since === null ? undefined : parseSince(since, services.host.clock.nowMs());
+  if (since !== null && sinceMs === undefined) {
+    return invalidQuery("since is a time like 2026-05-01T10:00:00Z or an age like 15m");
+  }
+  const after = query.get("after") ?? (sinceMs === undefined ? undefined : placeAt(sinceMs));
+  if (after !== undefined && !isPlace(after)) return invalidQuery("after is the cursor of the last line that was read");
+  if (lines.value !== undefined && (query.has("after") || query.has("limit"))) {
+    return invalidQuery("lines counts back from the newest line: it goes with neither after nor limit");
+  }
+  if (after !== undefined && lines.value === undefined) return ok({ start: { after }, limit: limit.value });
+  return ok({ start: { last: lines.value ?? limit.value ?? DEFAULT_LINES, sinceMs } });
+}
+
+async function readFilter(query: Query): Promise<Result<Search["matches"], Problem>> {
+  if (!query.has("level") && !query.has("grep")) return ok(undefined);
+  const least = levelNamed(query.get("level") ?? "debug");
+  if (least === undefined) return invalidQuery(`level is one of ${LEVELS.join(", ")}`);
+  const grep = query.get("grep");
+  if (grep === null) return ok(({ level }) => isAtLeast(level, least));
+  const pattern = await compilePattern(grep);
+  if (!pattern.ok) {
+    return invalidQuery(
+      `grep is a regular expression of RE2, and \\ makes a sign plain; this is none: ${pattern.error}`,
+    );
+  }
+  // As it was written, or as it is shown: quotes are escaped in the one and not in the other.
+  return ok((line) => {
+    if (!isAtLeast(line.level, least)) return false;
+    const { text } = foldLine(line);
+    return pattern.value(text) || (text !== line.message && pattern.value(line.message));
+  });
+}
+
+const BOOTS: Readonly<Record<string, string>> = { current: "0", previous: "-1" };
+
+async function readSource(context: RouteContext): Promise<Result<JournalSource, Problem>> {
+  const { query, services } = context;
+  const [name, named] = [query.get("unit"), query.get("boot")];
+  const offset = named === null ? undefined : Object.hasOwn(BOOTS, named) ? BOOTS[named] : named;
+  if (offset !== undefined && !/^(?:0|-[1-9]\d{0,3})$/.test(offset)) {
+    return invalidQuery("boot is current, previous, or -2 for the one before that");
+  }
+  const boot = offset === undefined ? undefined : Number(offset);
+  if (boot !== undefined && boot < 0 && isTrue(query.get("follow"))) {
+    return invalidQuery("an earlier boot is over: it can't be followed");
+  }
+  const units = name === null ? (boot === undefined ? OWN_UNITS : []) : unitsNamed(name);
+  const unknown = problem(
+    404,
+    `this node has no unit '${name}', and its journal knows none; \`cctl services\` lists its own`,
+    {
+      reason: "unknown-unit",
+    },
+  );
+  if (units === undefined) return err(unknown);
+  const source: JournalSource = { units, boot };
+  if (!mayRead(context.role, source)) {
+    const needs = `the kernel, a whole boot and other units than those of \`cctl services\` need the role operator`;
+    return err(problem(403, `${needs}, and the certificate has ${context.role}`, { reason: "role" }));
+  }
+  const other = units === KERNEL ? undefined : units.find((unit) => !OWN_UNITS.includes(unit));
+  return other === undefined || (await isKnown(services, other)) ? ok(source) : err(unknown);
+}
+
+function unitsNamed(name: string): JournalSource["units"] | undefined {
+  if (name === KERNEL) return KERNEL;
+  const unit = unitNamed(name);
+  return unit === "corium-trial.service" ? TRIALS : unit === undefined ? undefined : [unit];
+}
+
+/** What other programs write is not Corium's to vouch for. */
+const mayRead = (role: RouteContext["role"], { units }: JournalSource): boolean =>
+  includesRole(role, "operator") ||
+  (units !== KERNEL && units.length > 0 && units.every((unit) => OWN_UNITS.includes(unit)));
+
+/** A unit that has ended may be gone from systemd, and one that runs may have said nothing. */
+async function isKnown({ host }: ApiServices, unit: string): Promise<boolean> {
+  const status = await host.systemd.status(unit);
+  if (status.ok && status.value.loadState !== "not-found") return true;
+  const page = await readPage(host, { units: [unit] }, { direction: "older", from: undefined, count: 1 });
+  return !page.ok || page.value.lines.length > 0;
+}

@@ -1,0 +1,28 @@
+import { expect, test } from "bun:test";
+import { fail } from "../../../lib/core/app-error.ts";
+import { ok } from "../../../lib/core/result.ts";
+import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { recordBaseline } from "../../../test/support/in-service.ts";
+
+const PATH = "/v1/lifecycle/free-member";
+
+test("a controller lets go of a join that was cut off, and the audit says whose", async () => {
+  const api = await fakeApi({ halfMembers: { free: async () => ok(["192.0.2.3"]) } });
+  expect((await api.call("POST", PATH)).json["reason"]).toBe("not-in-service");
+  recordBaseline(api.state, "role: controller\n");
+  expect((await api.call("POST", PATH, { as: operator("readonly") })).status).toBe(403);
+  const freed = await api.call("POST", PATH, { as: operator("operator") });
+  expect([freed.status, freed.json]).toEqual([200, { freed: ["192.0.2.3"] }]);
+  expect(api.state.audit.last().at(-1)?.outcome).toContain("192.0.2.3");
+});
+
+test("one that may be joining right now is a conflict, and an etcd that says nothing no success", async () => {
+  for (const [code, status] of [
+    ["joining", 409],
+    ["etcd", 503],
+  ] as const) {
+    const api = await fakeApi({ halfMembers: { free: async () => fail(code, "not now") } });
+    recordBaseline(api.state, "role: controller\n");
+    expect((await api.call("POST", PATH)).status).toBe(status);
+  }
+});

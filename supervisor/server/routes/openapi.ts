@@ -1,0 +1,17 @@
+import { jsonWithEtag } from "../etag.ts";
+import type { Route } from "../route.ts";
+
+export const OPENAPI_ROUTE: Route = {
+  id: "getOpenApi",
+  method: "GET",
+  path: "/v1/openapi.json",
+  role: "readonly",
+  summary: "this page",
+  hasEtag: true,
+  needsNoState: true,
+  async run({ services }) {
+    // Not before it is asked for: most nodes never are, and keep the memory.
+    const { default: page } = await import("../../../api/openapi.json");
+    return jsonWithEtag({ ...page, info: { ...page.info, version: services.version } });
+  },
+};

@@ -1,0 +1,164 @@
+import { TAKEN_BACK, type Word } from "../../../apply/hold.ts";
+import { withConfirmation } from "../../../apply/waiting.ts";
+import type { Found } from "../../../lib/core/found.ts";
+import { isOver } from "../../../state/model.ts";
+import type { Operation } from "../../../state/model.ts";
+import { LIST_LIMIT } from "../../../state/operations.ts";
+import { nameOf } from "../../../state/requester.ts";
+import { giveConsent } from "../../node/own-consent.ts";
+import type { CancelAnswer, OperationsAnswer } from "../../../api/wire.ts";
+import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
+import { isTrue, readCount } from "../paging.ts";
+import { json, problem, type Problem, refusalOf, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+
+const POLL_MS = 200;
+const MAX_LIMIT = 1_000;
+
+export const OPERATION_ROUTES: readonly Route[] = [
+  {
+    id: "listOperations",
+    method: "GET",
+    path: "/v1/operations",
+    role: "readonly",
+    summary: "what was requested, newest first",
+    refuses: { 404: "after names no operation" },
+    query: [
+      { name: "limit", type: "integer", description: `at most 1 to ${MAX_LIMIT}, default ${LIST_LIMIT}` },
+      { name: "after", type: "string", description: "the next of the page before: those that are older" },
+    ],
+    run: list,
+  },
+  {
+    id: "getOperation",
+    method: "GET",
+    path: "/v1/operations/:id",
+    role: "readonly",
+    summary: "one operation",
+    refuses: { 404: "there is no such operation" },
+    query: [
+      { name: "follow", type: "boolean", description: "true: a line of NDJSON at each change until it is over" },
+      HEARTBEAT_QUERY,
+    ],
+    run(context) {
+      const operation = context.services.state.operations.get(context.params["id"] ?? "");
+      if (operation === undefined) return unknownOperation(context);
+      return isTrue(context.query.get("follow"))
+        ? streamOf(context, follow(context, operation.id))
+        : json(200, withConfirmation(context.services.state, operation));
+    },
+  },
+  {
+    id: "confirmOperation",
+    method: "POST",
+    path: "/v1/operations/:id/confirm",
+    role: "admin",
+    summary: "keep what an apply did that waits for it; if coordinated, restart k0s with what it wrote",
+    query: [
+      {
+        name: "last",
+        type: "boolean",
+        description: "true: the other controllers of a coordinated apply have restarted, so also wait for helm",
+      },
+    ],
+    refuses: { 404: "there is no such operation" },
+    run: (context) => resume(context, "confirm"),
+  },
+  {
+    id: "cancelOperation",
+    method: "POST",
+    path: "/v1/operations/:id/cancel",
+    role: "admin",
+    summary: "take an apply back that waits to be confirmed: everything is as before",
+    refuses: { 404: "there is no such operation" },
+    run: (context) => resume(context, "take-back"),
+  },
+  {
+    id: "retryOperation",
+    method: "POST",
+    path: "/v1/operations/:id/retry",
+    role: "admin",
+    summary: "go on with a failed installation or bootstrap from its journal",
+    refuses: { 404: "there is no such operation" },
+    query: [
+      {
+        name: "wipeOwn",
+        type: "boolean",
+        description: "true: what this node itself made may be lost, once, where its document says wipe",
+      },
+    ],
+    run: retry,
+  },
+];
+
+const unknownOperation = ({ params }: Pick<RouteContext, "params">): Problem =>
+  problem(404, `there is no operation ${params["id"] ?? ""}; \`cctl operations\` lists them`, {
+    reason: "unknown-operation",
+  });
+
+function list(context: RouteContext): Reply<"listOperations"> {
+  const { operations } = context.services.state;
+  const limit = readCount(context.query, "limit", MAX_LIMIT);
+  if (!limit.ok) return limit.error;
+  const after = context.query.get("after") ?? undefined;
+  if (after !== undefined && operations.get(after) === undefined) return unknownOperation({ params: { id: after } });
+  const count = limit.value ?? LIST_LIMIT;
+  const found = operations.list(count + 1, after);
+  const next = found.length > count ? found[count - 1]?.id : undefined;
+  return json(200, {
+    operations: found.slice(0, count),
+    ...(next !== undefined && { next }),
+  } satisfies OperationsAnswer);
+}
+
+async function* follow({ services, wire }: RouteContext, id: string): AsyncGenerator<Found<Operation>> {
+  const { operations } = services.state;
+  let told: number | undefined;
+  while (!wire.signal().aborted) {
+    const revision = operations.revision(id);
+    const changed = revision === told ? [] : [operations.get(id)];
+    told = revision;
+    const lines = changed.filter((operation) => operation !== undefined);
+    yield { lines, isLast: changed.some((operation) => operation === undefined || isOver(operation.phase)) };
+    await services.host.clock.sleep(POLL_MS, wire.signal());
+  }
+}
+
+async function resume(context: RouteContext, word: Word): Promise<Reply<"confirmOperation">> {
+  const { services, params, wire } = context;
+  const operation = services.state.operations.get(params["id"] ?? "");
+  if (operation === undefined) return unknownOperation(context);
+  const isOfNewCa = wire.caller.kind === "operator" && wire.caller.isOfNewCa === true;
+  const isLast = isTrue(context.query.get("last"));
+  const teller = { connection: wire.connection, isOfNewCa, isInReach: wire.isInReach === true, isLast };
+  const outcome = await services.apply.resume(operation.id, { word, teller });
+  if (outcome.kind === "answer") return json(200, outcome.answer);
+  if (outcome.body.reason === TAKEN_BACK) return json(200, { cancelled: operation.id } satisfies CancelAnswer);
+  return refusalOf(outcome);
+}
+
+async function retry(context: RouteContext): Promise<Reply<"retryOperation">> {
+  const { services, params } = context;
+  const operation = services.state.operations.get(params["id"] ?? "");
+  if (operation === undefined) return unknownOperation(context);
+  if (operation.kind !== "bootstrap" && operation.kind !== "install") {
+    return problem(409, `an operation of kind ${operation.kind} is not retried; ask for it again`, {
+      reason: "not-retryable",
+    });
+  }
+  if (operation.phase !== "failed") {
+    return problem(409, `operation ${operation.id} is ${operation.phase}, only a failed one is retried`, {
+      reason: isOver(operation.phase) ? "not-failed" : "busy",
+      operation: operation.id,
+    });
+  }
+  if (services.state.meta.get("in-service-at-ms") !== undefined) {
+    return problem(409, "this node has bootstrapped since", { reason: "in-service" });
+  }
+  if (isTrue(context.query.get("wipeOwn"))) {
+    giveConsent(services.state, { atMs: services.host.clock.nowMs(), by: nameOf(context.requester) });
+  }
+  const poked = await services.bootstrap.poke();
+  return poked.ok ? json(200, { retried: operation.id }) : problem(503, sentence(poked.error), { reason: "bootstrap" });
+}

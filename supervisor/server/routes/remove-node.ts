@@ -1,0 +1,54 @@
+/** A machine that is gone for good can't leave its cluster: a controller takes it out. */
+import { z } from "zod";
+
+import { mayBeSeveral } from "../../../apply/cluster-content.ts";
+import { isDnsName } from "../../../config/names.ts";
+import type { RemoveNodeAnswer } from "../../../api/wire.ts";
+import { findRemains, removeRemains } from "../../../k0s/cluster/remove.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import { onController } from "../controller.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
+
+export const REMOVE_NODE_ROUTES: readonly Route[] = [
+  withBody({
+    id: "removeNode",
+    method: "POST",
+    path: "/v1/lifecycle/remove-node",
+    role: "admin",
+    summary: "on a controller: take a node without a sign of life out of Kubernetes and etcd; takes up to a minute",
+    query: [{ name: "dryRun", type: "boolean", description: "true: only say what the cluster has of it" }],
+    schema: z.strictObject({
+      node: z.string().refine(isDnsName, "no host name").meta({ description: "its host name" }),
+    }),
+    limitBytes: SMALL_BODY_BYTES,
+    run: removeNode,
+  }),
+];
+
+const refusal = (error: AppError): Problem =>
+  problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, sentence(error), { reason: error.code });
+
+async function removeNode({
+  services,
+  body,
+  isDryRun,
+}: RouteContext<{ readonly node: string }>): Promise<Reply<"removeNode">> {
+  const own = onController(services);
+  if (!own.ok) return own.error;
+  const { host, state } = services;
+  const name = body.node.toLowerCase();
+  if (name === own.value.baseline.hostname.toLowerCase())
+    return problem(409, `${name} is this node`, { reason: "alive" });
+  const found = await findRemains(host, name, mayBeSeveral(own.value.document));
+  if (!found.ok) return refusal(found.error);
+  const { member, hasNode, others } = found.value;
+  if (!isDryRun && (hasNode || member !== undefined)) {
+    const removed = await removeRemains(host, found.value);
+    if (!removed.ok) return refusal(removed.error);
+    const message = `${name} was taken out of the cluster${member === undefined ? "" : ", and out of etcd"}`;
+    state.events.add({ atMs: host.clock.nowMs(), kind: "node-removed", severity: "warning", message });
+  }
+  return json(200, { isMember: member !== undefined, hasNode, controllers: others } satisfies RemoveNodeAnswer);
+}

@@ -1,0 +1,140 @@
+/** Restoring a backup. cctl opens it with the operator's key and sends what is in it in chunks. */
+import { z } from "zod";
+
+import type { RestoreAnswer, UploadAnswer } from "../../../api/restore.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import { formatError } from "../../../lib/core/app-error.ts";
+import { refuseAnswering } from "../../restore/datastore/former.ts";
+import { inTheWay } from "../../../state/model.ts";
+import { isResetting } from "../../node/reset-files.ts";
+import { stageRestore } from "../../restore/before-first-boot.ts";
+import { beginRestore } from "../../restore/in-service.ts";
+import { planRestore } from "../../restore/look.ts";
+import { describeRestore } from "../../restore/plan.ts";
+import { readProgress } from "../../restore/progress.ts";
+import { acceptDocument } from "../accept-document.ts";
+import { bodyRefusal } from "../body.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
+import { json, problem, type Problem } from "../problem.ts";
+import { refuseLockOut } from "../reach.ts";
+import type { Reply } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
+import type { ApiServices } from "../services.ts";
+
+const PIECE_BYTES = 8 * 1024 * 1024;
+
+const restoreSchema = z.strictObject({
+  sha256: z.string().meta({ description: "of the whole archive that was sent" }),
+  document: z.string().optional().meta({ description: "for a machine that waits for one, instead of the backup's" }),
+});
+type Body = z.output<typeof restoreSchema>;
+
+export const RESTORE_ROUTES: readonly Route[] = [
+  {
+    id: "uploadRestore",
+    method: "PUT",
+    path: "/v1/restore/backup",
+    role: "admin",
+    summary: "a piece of the backup to restore; the node keeps it for half an hour",
+    query: [
+      {
+        name: "offset",
+        type: "integer",
+        isRequired: true,
+        description: "how many bytes were sent before; 0 begins anew",
+      },
+    ],
+    bytes: "at most 8 MiB of the tar archive that is in a backup's age file",
+    run: receive,
+  },
+  {
+    id: "getRestore",
+    method: "GET",
+    path: "/v1/restore",
+    role: "readonly",
+    summary: "whether the workload runs again after the last restore, and what is still missing",
+    run: async ({ services }): Promise<Reply<"getRestore">> => json(200, readProgress(services.state.meta)),
+  },
+  withBody({
+    id: "restore",
+    method: "POST",
+    path: "/v1/restore",
+    role: "admin",
+    summary: "restore the backup that was sent: over the node's data, or as its first boot",
+    query: [
+      {
+        name: "dryRun",
+        type: "boolean",
+        description: "true: only say what would be lost, and what has to be switched off",
+      },
+    ],
+    schema: restoreSchema,
+    limitBytes: DOCUMENT_BODY_BYTES,
+    run: (context) => oneAtATime(context.services, () => restore(context)),
+  }),
+];
+
+const live = (): Problem => problem(409, "a live system keeps nothing: install it first", { reason: "live" });
+
+const refused = (error: AppError): Problem =>
+  problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
+
+async function receive({ services, query, wire }: RouteContext): Promise<Reply<"uploadRestore">> {
+  if (services.restore === undefined) return live();
+  const offset = query.get("offset") ?? "";
+  if (!/^\d{1,10}$/.test(offset)) return problem(400, "offset is a number of bytes", { reason: "invalid-query" });
+  const chunks: Uint8Array[] = [];
+  const read = await wire.readBytes(PIECE_BYTES, async (chunk) => chunks.push(chunk) > 0);
+  if (!read.ok) return bodyRefusal(read.error, PIECE_BYTES);
+  const added = await services.restore.upload.add(Number(offset), Buffer.concat(chunks));
+  return added.ok ? json(200, { receivedBytes: added.value } satisfies UploadAnswer) : refused(added.error);
+}
+
+async function restore({
+  services,
+  body,
+  isDryRun,
+  requester,
+  note,
+  wire,
+}: RouteContext<Body>): Promise<Reply<"restore">> {
+  const ports = services.restore;
+  if (ports === undefined) return live();
+  const uploaded = ports.upload.whole(body.sha256);
+  if (!uploaded.ok) return refused(uploaded.error);
+  const planned = await planRestore(ports, uploaded.value, body.document);
+  if (!planned.ok) return refused(planned.error);
+  const answer = describeRestore(planned.value);
+  if (answer.onto === "first-boot") {
+    const lockOut = refuseLockOut(planned.value.document, wire, "give a document that has it with --config");
+    if (lockOut !== undefined) return lockOut;
+  }
+  if (isDryRun) return json(200, { status: "planned", ...answer } satisfies RestoreAnswer);
+
+  const alone = refuseAnswering(planned.value.answering);
+  if (!alone.ok) return refused(alone.error);
+  const busy = await refuseBusy(services);
+  if (busy !== undefined) return busy;
+  const accepted = await uploaded.value.accept();
+  if (!accepted.ok) return refused(accepted.error);
+  note(`the backup of ${answer.backup.hostname} from ${answer.backup.at}`);
+  const restoring: RestoreAnswer = { status: "restoring", ...answer };
+  if (answer.onto === "first-boot") {
+    const staged = await stageRestore(ports, planned.value);
+    if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
+    return (await acceptDocument(services, planned.value.text, requester, "apply")) ?? json(202, restoring);
+  }
+  const begun = beginRestore(ports, planned.value, requester);
+  if (begun.kind === "busy") return problem(409, begun.message, { reason: "busy", operation: begun.operation });
+  begun.ended.catch((thrown: unknown) => ports.say(`the restore broke off: ${String(thrown)}`));
+  return json(202, { ...restoring, operation: begun.operation } satisfies RestoreAnswer);
+}
+
+async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<Problem | undefined> {
+  const isProvisioning = state.baseline.get() === undefined && (await bootstrap.settled()) === "running";
+  const running = state.operations.running();
+  if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
+  if (!isProvisioning && !(await isResetting(host, paths))) return undefined;
+  return problem(409, `the node is being ${isProvisioning ? "provisioned" : "reset"}; wait for it`, { reason: "busy" });
+}

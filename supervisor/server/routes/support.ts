@@ -1,0 +1,75 @@
+import { unitFile } from "../../../k0s/paths.ts";
+import { isSqliteError } from "../../../state/sqlite.ts";
+import { supportArchive } from "../../support/archive.ts";
+import type { SupportPart } from "../../support/model.ts";
+import { machineParts, recordParts, renderedParts } from "../../support/parts.ts";
+import { file, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+import type { ApiServices } from "../services.ts";
+
+export const SUPPORT_ROUTES: readonly Route[] = [
+  {
+    id: "getSupport",
+    method: "GET",
+    path: "/v1/support",
+    role: "admin",
+    summary: "a tar.zst of status, records, journals, rendered files and what the node's tools say, without secrets",
+    refuses: { 409: "another one is being made" },
+    needsNoState: true,
+    run: support,
+  },
+];
+
+const busy = new WeakSet<ApiServices>();
+
+async function support({ services, requester }: RouteContext): Promise<Reply<"getSupport">> {
+  if (busy.has(services)) {
+    return problem(409, "another support archive is being made; ask again in two minutes", { reason: "busy" });
+  }
+  busy.add(services);
+  try {
+    const { host, state } = services;
+    unlessBroken(() =>
+      state.audit.add({ atMs: host.clock.nowMs(), requester, route: "GET /v1/support", status: 200, outcome: "done" }),
+    );
+    return file(await supportArchive(services, await partsOf(services)));
+  } finally {
+    busy.delete(services);
+  }
+}
+
+/** A state disk that is full or failing is a reason to ask for the archive. */
+function unlessBroken<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch (thrown) {
+    if (isSqliteError(thrown)) return undefined;
+    throw thrown;
+  }
+}
+
+const failing = (name: string, why: string): SupportPart => ({ name, read: () => Promise.reject(new Error(why)) });
+
+async function partsOf(services: ApiServices): Promise<readonly SupportPart[]> {
+  const { status, stateProblem, host } = services;
+  const disks: SupportPart["read"] = async () => {
+    const found = await status.disks();
+    if (!found.ok) throw new Error(sentence(found.error));
+    return { json: found.value };
+  };
+  // What stands in for a database that can't be opened is empty, which is not the same.
+  const records = recordParts(services).map((part) =>
+    stateProblem !== undefined && part.name.endsWith(".json") ? failing(part.name, sentence(stateProblem)) : part,
+  );
+  const rendered = stateProblem === undefined ? unlessBroken(() => renderedParts(services)) : undefined;
+  const unit = await host.files.stat(unitFile("k0scontroller"));
+  return [
+    { name: "status.json", read: async () => ({ json: await status.node() }) },
+    ...records,
+    ...(rendered ?? [failing("files", "the database does not say which there are")]),
+    ...machineParts(services, unit.ok && unit.value !== null),
+    { name: "config-status.json", read: async () => ({ json: await status.config() }) },
+    { name: "disks.json", read: disks },
+  ];
+}

@@ -1,0 +1,76 @@
+import { z } from "zod";
+
+import { isClockSynced } from "../../../provision/first-boot/gather.ts";
+import { nameOf } from "../../../state/requester.ts";
+import { believe, checkTime, minuteOf, takeTime } from "../clock.ts";
+import type { TimeAnswer } from "../../../api/wire.ts";
+import { json, problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+
+const timeSchema = z.strictObject({
+  time: z.iso.datetime({ offset: true }).meta({ description: "ISO 8601, like 2026-05-01T10:00:00Z" }),
+});
+
+export const TIME_ROUTES: readonly Route[] = [
+  {
+    id: "getTime",
+    method: "GET",
+    path: "/v1/time",
+    role: "readonly",
+    summary: "what the clock says, and whether a time server keeps it",
+    run: async ({ services }) => json(200, await read(services)),
+  },
+  withBody({
+    id: "setTime",
+    method: "POST",
+    path: "/v1/time",
+    role: "admin",
+    summary: "set the clock, where no time server does",
+    schema: timeSchema,
+    limitBytes: SMALL_BODY_BYTES,
+    run: set,
+  }),
+];
+
+async function read({ host, state }: Pick<RouteContext["services"], "host" | "state">): Promise<TimeAnswer> {
+  const synchronized = await isClockSynced(host);
+  const nowMs = host.clock.nowMs();
+  const floorMs = state.meta.timeFloorMs();
+  const latest = floorMs > nowMs ? { latest: new Date(floorMs).toISOString() } : {};
+  return { now: new Date(nowMs).toISOString(), synchronized, ...latest };
+}
+
+async function set({
+  services,
+  body,
+  requester,
+}: RouteContext<z.output<typeof timeSchema>>): Promise<Reply<"setTime">> {
+  const { host, state } = services;
+  const nowMs = host.clock.nowMs();
+  const toMs = Date.parse(body.time);
+  const floorMs = state.meta.timeFloorMs();
+  const isHere = requester.kind !== "operator";
+  if (await isClockSynced(host)) {
+    if (isHere && floorMs > nowMs) {
+      believe(services, nowMs, nameOf(requester));
+      return json(200, await read(services));
+    }
+    return problem(409, `a time server keeps this clock, which says ${minuteOf(nowMs)}; nothing was changed`, {
+      reason: "synchronized",
+    });
+  }
+  const checked = await checkTime(services, toMs);
+  if (!checked.ok) return problem(409, sentence(checked.error), { reason: checked.error.code });
+  // Certificates that have ended would count again: who stands before the machine may say so, nobody else.
+  if (!isHere && toMs < floorMs) {
+    return problem(
+      409,
+      `it is later than ${minuteOf(toMs)} for this node, which had ${minuteOf(floorMs)} confirmed; the key s of its console sets an earlier time`,
+      { reason: "time-floor" },
+    );
+  }
+  const taken = await takeTime(services, toMs, nameOf(requester));
+  return taken.ok ? json(200, await read(services)) : problem(503, sentence(taken.error), { reason: taken.error.code });
+}

@@ -1,0 +1,174 @@
+/** Upgrades: a bundle comes, is staged, and is tried (docs/upgrade.md). */
+import { z } from "zod";
+import { LARGEST_BUNDLE_BYTES, MOST_PIECES_BYTES, piecesSchema } from "../../../lib/bundle/pieces.ts";
+import type { OfferAnswer, StageBody } from "../../../api/upgrade.ts";
+import { includesRole } from "../../../lib/core/operator-role.ts";
+import { type Asking, type Refusal, SETTLE_SECONDS, type Started, type UpgradeService } from "../../upgrade/model.ts";
+import { readInBatches } from "../body.ts";
+import { isTrue } from "../paging.ts";
+import { json, problem, type Problem, sentence } from "../problem.ts";
+import type { Reply } from "../reply.ts";
+import { type QueryParameter, type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { recipientsSchema } from "./backup.ts";
+
+const LARGEST_PART_BYTES = 16 * 1024 * 1024;
+
+const CONSENTS = {
+  kubernetes: "true: agrees to a k0s of another minor version",
+  retryFailed: "true: also a release that failed here before, or was left by a rollback",
+  allowDowngrade: "true: also a release older than the one that runs",
+} as const;
+const consent = (name: keyof typeof CONSENTS) => z.boolean().exactOptional().meta({ description: CONSENTS[name] });
+
+const stageSchema = z.strictObject({
+  url: z
+    .url({ protocol: /^https?$/, error: "wanted an http or https address" })
+    .refine((url) => !/^[^/]*\/\/[^/]*@/.test(url), "wanted an address without user and password")
+    .exactOptional()
+    .meta({ description: "the node downloads it; for admins. Default: the bundle that came last" }),
+  kubernetes: consent("kubernetes"),
+  retryFailed: consent("retryFailed"),
+  allowDowngrade: consent("allowDowngrade"),
+});
+
+const trialSchema = z.strictObject({
+  settleSeconds: z
+    .int()
+    .min(SETTLE_SECONDS.least)
+    .max(SETTLE_SECONDS.most)
+    .exactOptional()
+    .meta({
+      description: `from its boot until it has to be as good as the release before; default ${SETTLE_SECONDS.usual}`,
+    }),
+  backupRecipients: recipientsSchema.meta({
+    description:
+      "before another minor version of k0s a controller makes a backup: for these keys of age and the document's",
+  }),
+  skipBackup: z.boolean().exactOptional().meta({ description: "true: it makes none" }),
+});
+
+const DRY_RUN: QueryParameter = {
+  name: "dryRun",
+  type: "boolean",
+  description: "true: check, and answer with the plan; no slot is written or booted",
+};
+
+const refused = (error: Refusal): Problem =>
+  problem(409, sentence(error), {
+    reason: error.code,
+    ...(error.operation !== undefined && { operation: error.operation }),
+  });
+
+const withService =
+  <B, R>(run: (upgrades: UpgradeService, context: RouteContext<B>, asking: Asking) => Promise<R>) =>
+  (context: RouteContext<B>): Problem | Promise<R> => {
+    const { services, isDryRun, requester } = context;
+    return services.upgrades === undefined
+      ? problem(409, "this system was not booted from an installed disk, and has no slots", { reason: "not-installed" })
+      : run(services.upgrades, context, { requester, isDryRun });
+  };
+
+function answer({ note }: RouteContext, started: Started): Reply<"stageUpgrade"> {
+  if (!started.ok) return refused(started.error);
+  const { ended, ...begun } = started.value;
+  // The database is gone, or closed under a daemon that ends: the next one closes the operation.
+  ended.catch((thrown: unknown) => void process.stderr.write(`upgrade: ${String(thrown)}\n`));
+  const to = begun.plan === undefined ? "" : ` for release ${begun.plan.to.version}`;
+  if (begun.operation !== undefined) note(`operation ${begun.operation}${to}`);
+  return begun.operation === undefined ? json(200, begun) : json(202, begun);
+}
+
+const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
+  withBody({
+    id: `${verb}Upgrade`,
+    method: "POST",
+    path: `/v1/upgrade/${verb}`,
+    role: "admin",
+    summary,
+    query: [DRY_RUN],
+    schema: trialSchema,
+    limitBytes: SMALL_BODY_BYTES,
+    run: withService(async (upgrades, context, asking) =>
+      answer(context, await upgrades[verb]({ ...context.body, ...asking })),
+    ),
+  });
+
+export const UPGRADE_ROUTES: readonly Route[] = [
+  {
+    id: "getUpgrade",
+    method: "GET",
+    path: "/v1/upgrade",
+    role: "readonly",
+    summary: "the running, target, previous and failed releases, and the snapshots",
+    run: withService(async (upgrades) => {
+      const status = await upgrades.status();
+      return status.ok ? json(200, status.value) : refused(status.error);
+    }),
+  },
+  withBody({
+    id: "offerUpgrade",
+    method: "POST",
+    path: "/v1/upgrade/offer",
+    role: "operator",
+    summary: "name a bundle by its pieces; answers which of its bytes the node lacks",
+    schema: z.strictObject({ pieces: piecesSchema }),
+    limitBytes: MOST_PIECES_BYTES,
+    run: withService(async (upgrades, { body }) => {
+      const missing = await upgrades.offer(body.pieces);
+      return missing.ok ? json(200, { missing: missing.value } satisfies OfferAnswer) : refused(missing.error);
+    }),
+  }),
+  {
+    id: "uploadUpgrade",
+    method: "PUT",
+    path: "/v1/upgrade/stage",
+    role: "operator",
+    summary: "send a whole bundle and stage it, or send a part of the one that was offered",
+    query: [
+      { name: "offset", type: "integer", description: "where this part belongs; nothing is staged then" },
+      DRY_RUN,
+      ...Object.entries(CONSENTS).map(([name, description]) => ({ name, type: "boolean" as const, description })),
+    ],
+    bytes: `a bundle of at most ${LARGEST_BUNDLE_BYTES} bytes, or a part of at most ${LARGEST_PART_BYTES}`,
+    run: withService(upload),
+  },
+  withBody({
+    id: "stageUpgrade",
+    method: "POST",
+    path: "/v1/upgrade/stage",
+    role: "operator",
+    summary: "check a bundle whole, then write it to the slot that does not run",
+    query: [DRY_RUN],
+    schema: stageSchema,
+    limitBytes: SMALL_BODY_BYTES,
+    run: withService(async (upgrades, context, asking) =>
+      context.body.url !== undefined && !includesRole(context.role, "admin")
+        ? problem(403, `a url needs the role admin, and the certificate has ${context.role}`, { reason: "role" })
+        : answer(context, await upgrades.stage({ ...context.body, ...asking })),
+    ),
+  }),
+  trialRoute("apply", "restart into the staged release; it stays if it passes both gates"),
+  trialRoute("rollback", "restart into the previous release; it stays if it passes both gates"),
+];
+
+async function upload(
+  upgrades: UpgradeService,
+  context: RouteContext,
+  asking: Asking,
+): Promise<Reply<"uploadUpgrade">> {
+  const { query, wire } = context;
+  const given = query.get("offset");
+  if (given !== null && !/^\d{1,15}$/.test(given)) {
+    return problem(400, "offset is a number of bytes, 0 or more", { reason: "invalid-query" });
+  }
+  const isWhole = given === null;
+  const limitBytes = isWhole ? LARGEST_BUNDLE_BYTES : LARGEST_PART_BYTES;
+  const reached = await readInBatches(wire, { offset: Number(given), limitBytes }, async (offset, bytes) => {
+    const taken = await upgrades.receive(offset, bytes, isWhole);
+    return taken.ok ? undefined : refused(taken.error);
+  });
+  if (!reached.ok) return reached.error;
+  if (!isWhole) return json(200, { reached: reached.value });
+  const consents: StageBody = Object.fromEntries(Object.keys(CONSENTS).map((name) => [name, isTrue(query.get(name))]));
+  return answer(context, await upgrades.stage({ ...consents, ...asking }));
+}

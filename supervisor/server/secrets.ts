@@ -1,0 +1,103 @@
+/** Secrets that come along with a claim or a document, or alone: what is taken, and when it is put down. */
+import { z } from "zod";
+
+import type { ApplyOutcome } from "../../apply/service/model.ts";
+import type { Document } from "../../config/document.ts";
+import { MAX_SECRETS, SECRETS_FOLDER, secretFilesOf, secretProblem } from "../../config/secret-files.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { appError } from "../../lib/core/app-error.ts";
+import { missingSecrets, presentSecrets, storeSecrets } from "../../provision/machine/store-secrets.ts";
+import type { ApplyAnswer } from "../../api/wire.ts";
+import { problem, type Problem, sentence } from "./problem.ts";
+import type { ApiServices } from "./services.ts";
+import { keyPathsOf } from "../../wireguard/render.ts";
+import { changesPassword, isPasswordField } from "../../provision/outbound/passwords.ts";
+
+export const secretsSchema = z.record(z.string(), z.string()).meta({
+  description: `by name, each becomes a file below ${SECRETS_FOLDER}, where the document names it; never given out again`,
+});
+
+const OPERATOR_CA = "api.operatorCA";
+
+type Secrets = Readonly<Record<string, string>>;
+
+/** The answer to any that can't be taken; undefined when all can. */
+export function refuseSecrets(secrets: Secrets = {}): Problem | undefined {
+  const entries = Object.entries(secrets);
+  const errors = entries.flatMap(([name, text]) => secretProblem(name, text) ?? []);
+  if (entries.length > MAX_SECRETS) errors.push(appError("secret-count", `more than ${MAX_SECRETS} secrets at once`));
+  const [first] = errors;
+  if (first === undefined) return undefined;
+  return problem(400, `nothing was changed: ${errors.map(sentence).join("; ")}`, { reason: first.code });
+}
+
+/** Without a document: bootstrap, if it is not over, looks again. */
+export async function takeSecrets(
+  services: ApiServices,
+  secrets: Secrets,
+  isDryRun: boolean,
+): Promise<Problem | ApplyAnswer> {
+  const { host, state, bootstrap } = services;
+  const names = Object.keys(secrets);
+  const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [], secrets: names };
+  if (isDryRun) return { ...answer, status: "planned" };
+  // What is copied to the disk may be copied already.
+  if (services.install !== undefined && (await bootstrap.settled()) === "running") {
+    const error = "this live system is being installed; give the secrets once it has restarted from the disk";
+    return problem(409, error, { reason: "busy" });
+  }
+  const stored = await storeSecrets(host, secrets);
+  if (!stored.ok) return notStored(stored.error);
+  if (state.baseline.get() !== undefined) return { ...answer, status: "reconciled" };
+  const poked = await bootstrap.poke();
+  if (poked.ok) return { ...answer, status: "applied" };
+  return problem(503, `the secrets are stored, but bootstrap could not be started: ${sentence(poked.error)}`, {
+    reason: "bootstrap",
+  });
+}
+
+/** On a node in service: there before the apply looks for them, and as they were before when it is refused. */
+export async function applyWithSecrets(
+  { host }: Pick<ApiServices, "host">,
+  secrets: Secrets,
+  apply: { readonly plan: () => Promise<ApplyOutcome>; readonly run: () => Promise<ApplyOutcome> },
+): Promise<ApplyOutcome | Problem> {
+  if (Object.keys(secrets).length === 0) return apply.run();
+  const planned = await apply.plan();
+  if (planned.kind === "refused") return planned;
+  const before = await presentSecrets(host, Object.keys(secrets));
+  if (!before.ok) return notStored(before.error);
+  const stored = await storeSecrets(host, secrets);
+  if (!stored.ok) return notStored(stored.error);
+  const outcome = await apply.run();
+  if (outcome.kind === "answer") return { ...outcome, answer: { ...outcome.answer, secrets: Object.keys(secrets) } };
+  const restored = await storeSecrets(host, before.value);
+  return restored.ok ? outcome : notStored(restored.error);
+}
+
+/**
+ * What `cctl` may find beside the document. Who gives one has claimed the node, so that the operator CA is wanted only where
+ * an apply changes it. Beside it an apply needs only the keys whose files it writes, and passwords from a new source.
+ */
+export async function missingIn(
+  { host }: Pick<ApiServices, "host">,
+  document: Document,
+  plan?: Pick<ApplyAnswer, "fields" | "files">,
+): Promise<Pick<ApplyAnswer, "missingSecrets">> {
+  const changes = (prefix: string): boolean | undefined => plan?.fields.some(({ path }) => path.startsWith(prefix));
+  const fileOf = keyPathsOf(document);
+  const wanted = secretFilesOf(document, (field) => {
+    if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
+    if (field.startsWith("ha.")) return changes("ha.authPassFrom.") ?? true;
+    if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
+    if (isPasswordField(field)) return plan === undefined || changesPassword(plan.fields, field);
+    return plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true;
+  });
+  const missing = await missingSecrets(
+    host,
+    wanted.map(({ name }) => name),
+  );
+  return missing.length === 0 ? {} : { missingSecrets: missing };
+}
+
+const notStored = (error: AppError): Problem => problem(503, sentence(error), { reason: "not-written" });

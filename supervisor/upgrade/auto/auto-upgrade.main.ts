@@ -1,0 +1,66 @@
+/**
+ * `corium auto-upgrade`: what corium-upgrade.timer starts. `stopped` runs after it, `finish` is
+ * corium-upgrade-finish.service, and `grant` is corium-upgrade-grant.service. Composition root.
+ */
+import { parseDocument } from "../../../config/load.ts";
+import { realHost } from "../../../lib/host/real.ts";
+import { type AppError, fail, formatError } from "../../../lib/core/app-error.ts";
+import type { Command } from "../../../lib/core/command.ts";
+import { nodePaths } from "../../../lib/core/paths.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import { version } from "../../../lib/core/version.ts";
+import { KEPT_ETC } from "../../../provision/parts/table.ts";
+import { openState } from "../../../state/open.ts";
+import { readBootFacts } from "../../node/machine.ts";
+import { createUpgradeService } from "../service.ts";
+import { readBooted } from "../slots.ts";
+import { grantTurns } from "./grant.ts";
+import { readRecord } from "./records.ts";
+import { afterTimer, runTimer } from "./run.ts";
+import { finishTurn } from "./turn.ts";
+
+const VERBS = ["", "stopped", "finish", "grant"] as const;
+
+export const autoUpgradeCommand: Command = async (argv, io) => {
+  const verb = VERBS.find((known) => known === argv.join(" "));
+  if (verb === undefined) {
+    io.err(
+      "usage: corium auto-upgrade [stopped|finish|grant] (started by systemd, as `upgrades` of the document says)\n",
+    );
+    return 2;
+  }
+  const say = (text: string): void => io.err(`corium auto-upgrade: ${text}\n`);
+  const done = await carryOut(verb, io.signal, say);
+  if (!done.ok) say(formatError(done.error));
+  return done.ok ? 0 : 1;
+};
+
+async function carryOut(
+  verb: (typeof VERBS)[number],
+  signal: AbortSignal,
+  say: (text: string) => void,
+): Promise<Result<void, AppError>> {
+  const paths = nodePaths();
+  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } });
+  const boot = await readBootFacts(host, paths);
+  if (boot?.mode !== "disk") return fail("not-installed", "this is no installed node");
+  const opened = openState(paths);
+  if (!opened.ok) return opened;
+  const ports = { host, paths, state: opened.value, version, signal };
+  try {
+    if (verb === "stopped") return ok(await afterTimer(ports));
+    const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs });
+    const upgrades = createUpgradeService({ ...ports, boot, parse });
+    if (verb === "finish") return await finishTurn({ ...ports, upgrades });
+    const booted = await readBooted({ host, boot });
+    if (!booted.ok) return booted;
+    if (verb === "grant") return await grantTurns({ ...ports, running: booted.value.release });
+    await runTimer({ ...ports, running: booted.value.release, upgrades });
+    // With the API off, the journal is all there is to read.
+    const { postponed } = readRecord(ports.state);
+    if (postponed !== undefined) say(`postponed: ${postponed.message}`);
+    return ok(undefined);
+  } finally {
+    opened.value.close();
+  }
+}

@@ -1,0 +1,311 @@
+/** Both sides of a worker's turn: its timer, and the controllers that answer. */
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import type { Listed } from "../../../lib/bundle/index-model.ts";
+import { readLease, takeLease } from "../../../k0s/cluster/lease.ts";
+import { postRequest } from "../../../k0s/cluster/requests.ts";
+import { beginRun } from "../../../state/runner.ts";
+import { MachineDied } from "../../../test/support/fake-host.ts";
+import { listed } from "../../../test/support/releases.ts";
+import {
+  documentWith,
+  failTrial,
+  fakeControllers,
+  type TimerNode,
+  timerNode,
+} from "../../../test/support/timer-node.ts";
+import { GRANT_TIMER } from "./grant-watch.ts";
+import { grantTurns } from "./grant.ts";
+import { runTimer } from "./run.ts";
+import { FINISH_UNIT, finishTurn } from "./turn.ts";
+
+/** For what hangs: a cut at every call takes seconds. */
+setDefaultTimeout(120_000);
+
+const MINUTE_MS = 60_000;
+const NEWER_K0S = listed("1.1.0", { k0sVersion: "v1.36.4+k0s.0" });
+const NOTHING = { holder: undefined, cordoned: [], asking: [] };
+
+/** Three controllers whose documents say nothing of upgrades, and two workers. The controllers look each minute that a worker waits. */
+function cluster(release: Listed = listed("1.1.0")) {
+  const shared = fakeControllers();
+  const { kube } = shared.cluster;
+  const controllers = ["n1", "n2", "n3"].map((name) => timerNode("role: controller\n", [], shared, name));
+  const [n1] = controllers as [TimerNode];
+  let nowMs = n1.host.clock.nowMs();
+  const world = {
+    kube,
+    n1,
+    /** Those that answer. */
+    controllers,
+    /** They run the release already. */
+    upgraded: new Set<TimerNode>(),
+    onLook: (): unknown => undefined,
+    async look(afterMs = 0): Promise<void> {
+      nowMs += afterMs;
+      n1.host.setNow(nowMs);
+      for (const one of world.controllers) {
+        one.host.setNow(nowMs);
+        await grantTurns({ ...one.automatic, ...(world.upgraded.has(one) && { running: release }) }).catch(asCut(one));
+      }
+      await world.onLook();
+    },
+    async held() {
+      const lease = await readLease(n1.host);
+      const nodes = [...kube.nodes];
+      return {
+        holder: lease.ok ? lease.value?.holder : lease.error.message,
+        cordoned: nodes.flatMap(([name, { unschedulable }]) => (unschedulable === true ? name : [])),
+        asking: nodes.flatMap(([name, { labels = {} }]) => (Object.keys(labels).length > 0 ? name : [])),
+      };
+    },
+  };
+  const worker = (name: string): TimerNode => {
+    const node = timerNode(documentWith("automatic: apply", "worker"), [release], shared, name);
+    kube.nodes.set(name, { isReady: true, annotations: {} });
+    kube.pods.push({ namespace: "shop", name: `web-${name}`, node: name, labels: { app: "web" } });
+    let waitedMs = 0;
+    const sleep = node.host.clock.sleep.bind(node.host.clock);
+    node.host.clock.sleep = async (ms, signal) => {
+      const unit = node.host.unitTable.get(FINISH_UNIT);
+      if (unit?.activeState === "active" && ms >= 2 * MINUTE_MS) {
+        await finishTurn(node.automatic);
+        unit.activeState = "inactive";
+      }
+      await sleep(ms, signal);
+      waitedMs += ms;
+      if (waitedMs < MINUTE_MS) return;
+      await world.look(waitedMs);
+      waitedMs = 0;
+    };
+    return node;
+  };
+  return Object.assign(world, { w1: worker("w1"), w2: worker("w2") });
+}
+
+/** Power comes back, and what was running has no owner. */
+const asCut = (node: TimerNode) => (thrown: unknown) => {
+  if (!(thrown instanceof MachineDied)) throw thrown;
+  node.host.boot();
+  const { operations } = node.state;
+  const cut = operations.running()?.id;
+  operations.abandoned = () => operations.list().filter(({ id, phase }) => id === cut && phase === "running");
+};
+
+async function endTrial(world: ReturnType<typeof cluster>, worker: TimerNode): Promise<void> {
+  if (worker.state.operations.running()?.kind === "upgrade") worker.slots.trial?.succeed();
+  await finishTurn(worker.automatic);
+  await world.look();
+}
+
+describe("a worker", () => {
+  test("is drained by a controller, which holds the Lease through its trial and gives all back after it", async () => {
+    const world = cluster();
+    await runTimer(world.w1.automatic);
+    expect(world.w1.slots.target?.state).toBe("trial");
+    expect(world.kube.pods.map(({ node }) => node)).toEqual(["elsewhere", "w2"]);
+    expect(world.w1.host.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
+    await world.look(20 * MINUTE_MS);
+    expect(await world.held()).toEqual({ holder: "the timer of w1 (through n1)", cordoned: ["w1"], asking: ["w1"] });
+    // Any controller ends it.
+    world.controllers = world.controllers.slice(1);
+    await endTrial(world, world.w1);
+    expect(await world.held()).toEqual(NOTHING);
+  });
+
+  test("waits for another one's trial", async () => {
+    const world = cluster();
+    await runTimer(world.w1.automatic);
+    world.onLook = async () => {
+      if (world.w2.report()?.postponed === undefined) return;
+      expect((await world.held()).cordoned).toEqual(["w1"]);
+      world.onLook = () => undefined;
+      await endTrial(world, world.w1);
+    };
+    await runTimer(world.w2.automatic);
+    expect(world.w2.events("upgrade-postponed")).toEqual([
+      expect.stringContaining("timer of w1 (through n1) upgrades"),
+    ]);
+    expect([world.w2.slots.target?.state, (await world.held()).cordoned]).toEqual(["trial", ["w2"]]);
+  });
+
+  test("is uncordoned when a budget refuses, and says why all night", async () => {
+    const world = cluster();
+    world.kube.budgets = [{ namespace: "shop", name: "web", selector: { matchLabels: { app: "web" } }, allowed: 0 }];
+    await runTimer(world.w1.automatic);
+    expect([world.w1.slots.trial, await world.held()]).toEqual([undefined, NOTHING]);
+    expect(world.w1.report()?.postponed?.reason).toBe("drain");
+    expect(world.w1.events("upgrade-postponed")).toEqual([expect.stringContaining("budget shop/web")]);
+  });
+
+  test("that somebody else has cordoned stays so", async () => {
+    const world = cluster();
+    world.kube.nodes.set("w1", { isReady: true, unschedulable: true, annotations: {} });
+    await runTimer(world.w1.automatic);
+    expect(world.w1.slots.target?.state).toBe("trial");
+    await endTrial(world, world.w1);
+    expect(await world.held()).toEqual({ ...NOTHING, cordoned: ["w1"] });
+  });
+
+  test.each<[string, (world: ReturnType<typeof cluster>) => unknown, string, string]>([
+    ["no controller knows of turns", (world) => (world.controllers = []), "controllers", "no controller has given"],
+    [
+      "all are busy",
+      (world) => world.controllers.map((one) => beginRun(one, "apply", { kind: "local" })),
+      "controllers",
+      "busy",
+    ],
+    ["Kubernetes is down", ({ kube }) => (kube.failure = { exitCode: 1 }), "cluster", "does not answer"],
+    [
+      "it is not Ready",
+      ({ kube }) => kube.nodes.set("w1", { isReady: false, annotations: {} }),
+      "cluster",
+      "not Ready",
+    ],
+    ["an operator upgrades", ({ n1 }) => takeLease(n1.host, "operator ann", 86_400), "lease", "operator ann"],
+  ])("stays as it is when %s", async (_, arrange, reason, said) => {
+    const world = cluster();
+    await arrange(world);
+    await runTimer(world.w1.automatic);
+    expect([world.w1.slots.trial, world.kube.drains]).toEqual([undefined, 0]);
+    expect(world.w1.report()?.postponed).toMatchObject({ reason, message: expect.stringContaining(said) });
+  });
+
+  test("gets no turn when the Lease has gone to somebody else during its drain", async () => {
+    const world = cluster();
+    const { cluster: shared } = world.n1;
+    world.kube.onDrain = () =>
+      Object.assign(shared.lease ?? {}, { holderIdentity: "ann", leaseDurationSeconds: 86_400 });
+    await runTimer(world.w1.automatic);
+    expect(world.w1.slots.trial).toBeUndefined();
+    await world.look(86_400_000);
+    expect(await world.held()).toEqual(NOTHING);
+  });
+
+  test("does not try what has failed on another worker, which holds no controller back", async () => {
+    const world = cluster();
+    await runTimer(world.w1.automatic);
+    failTrial(world.w1);
+    await endTrial(world, world.w1);
+    await runTimer(world.w2.automatic);
+    expect([world.w2.slots.trial, await world.held()]).toEqual([undefined, NOTHING]);
+    expect(world.w2.report()?.postponed).toMatchObject({
+      reason: "failed-elsewhere",
+      message: expect.stringContaining("on w1"),
+    });
+    const controller = timerNode(documentWith("automatic: apply", "controller"));
+    Object.assign(controller.cluster, { lease: world.n1.cluster.lease, leaseNotes: world.n1.cluster.leaseNotes });
+    await runTimer(controller.automatic);
+    expect(controller.slots.target?.state).toBe("trial");
+  });
+});
+
+describe("a newer k0s is for a worker", () => {
+  test("when every controller has it", async () => {
+    const world = cluster(NEWER_K0S);
+    world.upgraded = new Set(world.controllers);
+    await runTimer(world.w1.automatic);
+    expect(world.w1.slots.target?.state).toBe("trial");
+  });
+
+  test.each([
+    ["has the older one", 3, "the controller n3 runs v1.36.3+k0s.2"],
+    ["does not answer", 2, "only n1, n2"],
+  ])("not when one %s", async (_, answering, said) => {
+    const world = cluster(NEWER_K0S);
+    world.upgraded = new Set(world.controllers.slice(0, 2));
+    world.controllers = world.controllers.slice(0, answering);
+    await runTimer(world.w1.automatic);
+    expect([world.w1.slots.trial, world.kube.drains]).toEqual([undefined, 0]);
+    expect(world.w1.report()?.postponed).toMatchObject({
+      reason: "controllers",
+      message: expect.stringContaining(said),
+    });
+  });
+});
+
+describe("the limits of a turn", () => {
+  test("a worker that never returns is uncordoned, and holds nobody up for an hour", async () => {
+    const world = cluster();
+    await runTimer(world.w1.automatic);
+    await world.look(50 * MINUTE_MS);
+    expect(await world.held()).toEqual(NOTHING);
+  });
+
+  test("one that asks anew every minute leaves the Lease free for ten minutes of each hour", async () => {
+    const world = cluster();
+    let free = 0;
+    for (let minute = 0; minute < 180; minute += 1) {
+      await postRequest(world.w1.host, "w1", { id: String(minute), version: "1.1.0" });
+      await world.look(MINUTE_MS);
+      const { holder, cordoned } = await world.held();
+      if (holder === undefined) free += 1;
+      expect(cordoned.filter((name) => name !== "w1")).toEqual([]);
+    }
+    expect(free).toBeGreaterThanOrEqual(30);
+    expect(world.kube.drains).toBeGreaterThan(0);
+  });
+
+  test.each(["", "{", '{"id":1}', '{"id":"1","version":"latest"}'])("the request %j is none", async (text) => {
+    const world = cluster();
+    const [labels, annotations] = [{ "corium/upgrade-turn": "asked" }, { "corium/upgrade-request": text }];
+    world.kube.nodes.set("w1", { isReady: true, labels, annotations });
+    await world.look();
+    expect([world.n1.cluster.lease, await world.held()]).toEqual([undefined, NOTHING]);
+  });
+});
+
+describe("after a power cut at any call, neither cordon nor Lease is left", () => {
+  async function everyCut(
+    whose: "w1" | "n1",
+    check: (world: ReturnType<typeof cluster>, where: string) => Promise<void>,
+    isGone = false,
+  ): Promise<void> {
+    const run = async (world: ReturnType<typeof cluster>): Promise<void> => {
+      const night = async (): Promise<void> => {
+        await runTimer(world.w1.automatic);
+        await endTrial(world, world.w1);
+      };
+      await night().catch(asCut(world.w1));
+      await endTrial(world, world.w1);
+    };
+    const whole = cluster();
+    await run(whole);
+    for (const when of ["before", "after"] as const) {
+      for (let count = 1; count < whole[whose].host.calls.length - 1; count += 1) {
+        if (whole[whose].host.calls[count - 1]?.startsWith("files.readText") === true) continue;
+        const world = cluster();
+        const { host } = world[whose];
+        host.dieAt(count, when);
+        const boot = host.boot.bind(host);
+        host.boot = () => {
+          boot();
+          if (isGone) world.controllers = world.controllers.slice(1);
+        };
+        await run(world);
+        await check(world, `${when} call ${count}`);
+      }
+    }
+  }
+  const isClean = async (world: ReturnType<typeof cluster>, where: string): Promise<void> =>
+    expect([where, await world.held()]).toEqual([where, NOTHING]);
+
+  test("of the worker", () => everyCut("w1", isClean));
+
+  test("of the controller, and the worker has had its trial", () =>
+    everyCut("n1", async (world, where) => {
+      await isClean(world, where);
+      expect([where, world.w1.slots.target?.state, world.n1.state.operations.running()]).toEqual([
+        where,
+        "trial",
+        undefined,
+      ]);
+    }));
+
+  test("of a controller that never returns", () => everyCut("n1", isClean, true));
+});
+
+test("a single node with its API off does not start the program every two minutes for ever", async () => {
+  const { automatic, host } = timerNode("role: single\n", []);
+  await grantTurns(automatic);
+  expect(host.calls).toContain(`systemd.stop ${GRANT_TIMER}`);
+});

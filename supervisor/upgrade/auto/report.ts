@@ -1,0 +1,53 @@
+/** Automatic upgrades as the status shows them. The choice is made anew, since the node may have moved on since its look. */
+import { urlIn } from "../../../lib/bundle/index-model.ts";
+import { selectRelease, type Standing } from "../../../lib/bundle/index-select.ts";
+import type { Document } from "../../../config/document.ts";
+import { upgradeDutyOf } from "../../../config/upgrade-duty.ts";
+import type { AutomaticAnswer } from "../../../api/automatic.ts";
+import { type AppError, inOneLine } from "../../../lib/core/app-error.ts";
+import type { State } from "../../../state/open.ts";
+import { answerOf } from "../plan.ts";
+import { keptIndex, readRecord } from "./records.ts";
+
+export const NO_SOURCE: AppError = {
+  code: "no-source",
+  message: "neither the document nor the image names a source",
+  hint: "set upgrades.source.url",
+};
+
+/** `standing` is undefined where the running release can't be read. */
+export function reportAutomatic(
+  state: Pick<State, "meta">,
+  { upgrades }: Document,
+  { standing, nowMs }: { readonly standing: Standing | undefined; readonly nowMs: number },
+): AutomaticAnswer | undefined {
+  const duty = upgradeDutyOf(upgrades);
+  if (duty === undefined) return undefined;
+  const source = upgrades.source?.url;
+  if (source === undefined) return { duty, postponed: { reason: "no-source", message: inOneLine(NO_SOURCE) } };
+  const index = keptIndex(state, source);
+  const isGood = index !== undefined && standing !== undefined && Date.parse(index.expiresAt) > nowMs;
+  const { release, withheld } = isGood ? selectRelease(index.releases, standing) : {};
+  const available = release && { ...answerOf(release), url: urlIn(source, release.file) };
+  const postponed = lastPostponement(state, duty === "look" ? undefined : release?.digest, nowMs);
+  return {
+    duty,
+    ...(index && { index: { fetchedAt: index.fetchedAt, issuedAt: index.issuedAt, expiresAt: index.expiresAt } }),
+    ...(available && { available }),
+    ...(withheld && { withheld }),
+    ...(postponed && { postponed }),
+  };
+}
+
+/** Undefined where it was about something that is over: a release that is no longer `wanted`, a source that was missing. */
+function lastPostponement(
+  state: Pick<State, "meta">,
+  wanted: string | undefined,
+  nowMs: number,
+): AutomaticAnswer["postponed"] {
+  const { postponed } = readRecord(state);
+  if (postponed === undefined || postponed.reason === "no-source") return undefined;
+  const { reason, message, since, retryAt, digest } = postponed;
+  if (digest !== undefined && digest !== wanted) return undefined;
+  return { reason, message, since, ...(retryAt !== undefined && Date.parse(retryAt) > nowMs ? { retryAt } : {}) };
+}
