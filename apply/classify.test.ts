@@ -115,7 +115,7 @@ test("members of an array in another order were a change that no node takes", ()
   expect(diffDocuments(of("A", "B"), of("C", "A"), options).result).toBe("refused");
 });
 
-describe("B165: the dry run says 'no changes' while the apply changes something", () => {
+describe("the dry run says 'no changes' while the apply changes something", () => {
   for (const { path, class: wanted, patch } of mutations(documentSchema)) {
     test(`a change of ${path} is found, and only it`, () => {
       const changed = merge(full, patch("another")) as object;
@@ -144,7 +144,7 @@ test("another namespace or chart of an add-on is refused with its hint, and take
   }
 });
 
-test("B111: dropping addons: is not read as 'remove everything': refused, naming each and the way", () => {
+test("dropping addons: is not read as 'remove everything': refused, naming each and the way", () => {
   const baseline = makeDocument({ addons: [addon("cert-manager"), addon("metallb")] });
   const diff = diffDocuments(baseline, makeDocument(), options);
   expect(diff.result).toBe("refused");
@@ -257,7 +257,7 @@ describe("a stack that was handed over", () => {
   });
 });
 
-test("B170: a worker's document on the only controller: refused, naming the role", () => {
+test("a worker's document on the only controller: refused, naming the role", () => {
   const diff = diffDocuments(makeDocument({ role: "controller" }), makeDocument({ role: "worker" }), options);
   expect(diff.fields.map(({ path }) => path)).toContain("role");
   expect(diff.result).toBe("refused");
@@ -373,7 +373,7 @@ test("a reordered list beside a host change restarts nothing", () => {
   expect(diffDocuments(baseline, proposal, options)).toMatchObject({ result: "reconcilable", restarts: [] });
 });
 
-test("B048, B054: another virtual address on a living cluster is refused by its field, and so is another link for it", () => {
+test("another virtual address on a living cluster is refused by its field, and so is another link for it", () => {
   const ha = (virtualIP: string, more: object = {}) =>
     makeDocument({ role: "controller", ha: { enabled: true, authPass: "x", virtualIP, ...more } });
   const refused = (proposal: ReturnType<typeof ha>) => {

@@ -191,7 +191,7 @@ describe("pki", () => {
     expect(JSON.parse(outputs[2]?.out ?? "")).toMatchObject({ store: "/home/ann/.corium", nodes: [] });
   });
 
-  test("B139: an expired client certificate is named as the reason, not the node", async () => {
+  test("an expired client certificate is named as the reason, not the node", async () => {
     const host = fakeHost();
     await cctl(host, ["pki", "init"]);
     host.put(

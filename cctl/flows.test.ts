@@ -178,7 +178,7 @@ applied: restarted k0scontroller
     expect(ran.err).toContain("cctl operations node1 ID --follow");
   });
 
-  test("B077: an invalid document is refused here; the node hears nothing", async () => {
+  test("an invalid document is refused here; the node hears nothing", async () => {
     const { host, node: peer } = await enrolled(applying([]));
     host.put("/bad.yaml", "role: singel\n");
     const ran = await runCctl(host, ["apply", "node1", "-f", "/bad.yaml", "--yes"]);
@@ -247,7 +247,7 @@ describe("apply --confirm-within", () => {
     expect(json.err).toContain("cctl confirm node1 op1");
   });
 
-  test("B166: a node that lets nobody in any more over a new connection is said to undo it, and nobody is asked", async () => {
+  test("a node that lets nobody in any more over a new connection is said to undo it, and nobody is asked", async () => {
     let isCut = false;
     node = await scriptedNode((request) => {
       if (isCut) return { status: 401, body: { error: "not you" } };

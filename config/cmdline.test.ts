@@ -27,7 +27,7 @@ describe("kernel command line", () => {
     expect(value("corium.config")).toBeUndefined();
   });
 
-  test("B124: brackets, quotes and the marks of a query in an address stay as they are; a name in capitals is told", () => {
+  test("brackets, quotes and the marks of a query in an address stay as they are; a name in capitals is told", () => {
     for (const url of ["http://10.10.10.1:8000/a", "https://[fd00::1]:8443/a?b=c&d=e#f", "https://h/a%20b;c,d'e"]) {
       expect(value(`quiet corium.config=${url} ro`)).toBe(url);
       expect(value(`"corium.config=${url}" ro`)).toBe(url);

@@ -113,7 +113,7 @@ describe("precedence", () => {
     expect(baked).toMatchObject({ origin: BAKED, text: single, sha256: sha256Of(single), pinned: false });
   });
 
-  test("B079: a seed medium that was left in does not overrule the node's own document, and both are named", async () => {
+  test("a seed medium that was left in does not overrule the node's own document, and both are named", async () => {
     const { origin, notes } = found(await find({ files, cmdline }));
     expect(origin).toBe(OWN);
     expect(notes).toEqual([
@@ -124,7 +124,7 @@ describe("precedence", () => {
     expect(found(await find({ files: same })).notes).toEqual([]);
   });
 
-  test("B081: a network-config beside the user-data is not used, and that is said", async () => {
+  test("a network-config beside the user-data is not used, and that is said", async () => {
     const seed = {
       [`${MEDIUM}/user-data`]: `corium:\n  ${single}`,
       [`${MEDIUM}/meta-data`]: "",
@@ -137,7 +137,7 @@ describe("precedence", () => {
     expect(source.notes[0]).toContain("ip=");
   });
 
-  test("B070, B072: user-data from Windows, or without its first line #cloud-config, is read all the same", async () => {
+  test("user-data from Windows, or without its first line #cloud-config, is read all the same", async () => {
     const windows = `\ufeff#cloud-config\r\ncorium:\r\n  role: single\r\n`;
     const origin = "user-data on /dev/sr0 (CIDATA)";
     for (const text of [windows, "corium:\n  role: single\n"]) {
@@ -153,14 +153,14 @@ describe("precedence", () => {
     expect((await find({})).kind).toBe("none");
   });
 
-  test("B084: a cloud-config that carries only an SSH key does not mask the configuration baked into the image", async () => {
+  test("a cloud-config that carries only an SSH key does not mask the configuration baked into the image", async () => {
     const seeds = [onDisc("#cloud-config\nssh_authorized_keys: [a]\n")];
     const source = found(await find({ files: { [BAKED]: single }, seeds }));
     expect(source.origin).toBe(BAKED);
     expect(source.notes.join()).toContain("user-data on /dev/sr0 (CIDATA) is no answer");
   });
 
-  test("B073: user-data that is a script or broken elsewhere masks nothing, but our block in it is never dropped", async () => {
+  test("user-data that is a script or broken elsewhere masks nothing, but our block in it is never dropped", async () => {
     const files = { [BAKED]: single };
     expect(found(await find({ files, seeds: [onDisc("#!/bin/sh\necho 'a: b: c'\n")] })).origin).toBe(BAKED);
     const broken = onDisc("#cloud-config\nwrite_files:\n- a\n  b: c: d\ncorium:\n  role: single\n");
@@ -215,7 +215,7 @@ describe("seed media", () => {
     expect(found(await find({ files: { [OWN]: single }, seeds: [hung] })).origin).toBe(OWN);
   });
 
-  test("B079: two that say different things are refused naming both, wherever they are", async () => {
+  test("two that say different things are refused naming both, wherever they are", async () => {
     for (const other of [onStick(named("b"), "/dev/sdc1"), onDisc("corium: {role: single}\n")]) {
       const { text, retryable } = failed(await find({ files, seeds: [onStick(named("a")), other] }));
       expect(text).toContain("config.yaml on /dev/sdb1 (CORIUM)");
@@ -309,7 +309,7 @@ describe("corium.config=", () => {
     expect(JSON.stringify(source)).not.toContain("s3cr3t");
   });
 
-  test("B082: an unreachable server is a failure that may pass, never a fall through", async () => {
+  test("an unreachable server is a failure that may pass, never a fall through", async () => {
     const http: Http = () => Promise.resolve(err(appError("refused", "seed.example.net refused the connection")));
     const source = await find({
       files: { [BAKED]: single },
@@ -327,7 +327,7 @@ describe("corium.config=", () => {
     expect(failed(await find({ cmdline: "corium.config=https://h/a", http })).retryable).toBe(retryable);
   });
 
-  test("B125: plain http is refused without a hash, and taken with it, with a warning about secrets in it", async () => {
+  test("plain http is refused without a hash, and taken with it, with a warning about secrets in it", async () => {
     expect(failed(await find({ cmdline: "corium.config=http://h/a", http: serve(single) })).text).toContain(
       "plain http",
     );

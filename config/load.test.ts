@@ -14,14 +14,14 @@ const only = (list: readonly Finding[]): Finding => {
 };
 
 describe("decoding", () => {
-  test("B067: the same key twice is an error with both line numbers, never the last one wins", () => {
+  test("the same key twice is an error with both line numbers, never the last one wins", () => {
     const finding = only(errors("role: single\nnode: {name: a}\nnode: {name: b}\n"));
     expect(finding).toMatchObject({ code: "duplicate-key", path: "node", line: 3, column: 1 });
     expect(finding.message).toContain("line 2");
     expect(only(errors("corium:\n  role: single\ncorium:\n  role: worker\n"))).toMatchObject({ path: "", line: 3 });
   });
 
-  test("B068: a merge key is refused, not kept as a key named <<", () => {
+  test("a merge key is refused, not kept as a key named <<", () => {
     const finding = only(errors("role: single\nnode: {<<: {name: a}}\n"));
     expect(finding).toMatchObject({ code: "unknown-key", path: "node.<<" });
     expect(finding.hint).toContain("1.1");
@@ -36,14 +36,14 @@ k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
     ]);
   });
 
-  test("B069: a blank line with a tab harms nobody, a tab as indentation is named as such with its line", () => {
+  test("a blank line with a tab harms nobody, a tab as indentation is named as such with its line", () => {
     expect(errors("role: single\n\t\nnode: {name: a}\n")).toEqual([]);
     const finding = only(errors("role: single\nnode:\n\tname: a\n"));
     expect(finding).toMatchObject({ path: "", line: 3 });
     expect(finding.message).toContain("tab");
   });
 
-  test("B070: CRLF and a byte order mark are read, UTF-16 is refused with a hint", () => {
+  test("CRLF and a byte order mark are read, UTF-16 is refused with a hint", () => {
     const { document } = parse("\ufeff#cloud-config\r\ncorium:\r\n  role: single\r\n  node:\r\n    name: a\r\n");
     expect(document?.node.name).toBe("a");
     const utf16 = new Uint8Array([0xff, 0xfe, ...Buffer.from("role: single\n", "utf16le")]);
@@ -51,7 +51,7 @@ k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
     expect(only(parse(Buffer.from("role: single\n", "utf16le")).findings).hint).toContain("UTF-8");
   });
 
-  test("B072: a cloud-config without our block says what it looked for", () => {
+  test("a cloud-config without our block says what it looked for", () => {
     const finding = only(errors("users: [{name: ops}]\n"));
     expect(finding).toMatchObject({ code: "no-configuration", path: "" });
     expect(finding.hint).toContain("corium:");
@@ -141,7 +141,7 @@ describe("null is absent", () => {
     expect([document?.install?.mirror, document?.disks[0]?.mountPoint]).toEqual([undefined, undefined]);
   });
 
-  test("B078: empty and null leaves that are needed are refused where they stand", () => {
+  test("empty and null leaves that are needed are refused where they stand", () => {
     const text = "role: single\nraid: [{name: data, level: 1, devices: ['', null]}]\ndisks: [{name: a, device: }]\n";
     expect(errors(text).map(({ path, code }) => [path, code])).toEqual([
       ["raid[0].devices[0]", "value"],
@@ -152,7 +152,7 @@ describe("null is absent", () => {
 });
 
 describe("kinds", () => {
-  test("B065: 012 and 0o17 where a number is wanted are a warning with what was read", () => {
+  test("012 and 0o17 where a number is wanted are a warning with what was read", () => {
     const port = (number: string): string =>
       `role: single\nwireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true, listenPort: ${number}}]\n`;
     expect(only(warnings(port("012"))).message).toContain("12");
@@ -160,7 +160,7 @@ describe("kinds", () => {
     expect(warnings(port("12"))).toEqual([]);
   });
 
-  test("B074: text that YAML 1.1 reads otherwise is said for labels, unless it is quoted", () => {
+  test("text that YAML 1.1 reads otherwise is said for labels, unless it is quoted", () => {
     const text = "role: single\nnode: {labels: {country: no, site: 'no', since: 2026-03-01, pool: edge}}\n";
     expect(warnings(text).map(({ path }) => path)).toEqual(["node.labels.country", "node.labels.since"]);
     expect(parse(text).document?.node.labels["country"]).toBe("no");
@@ -169,7 +169,7 @@ describe("kinds", () => {
     expect(warnings(taints).map(({ path }) => path)).toEqual(["node.taints[0].value"]);
   });
 
-  test("B075: label values that are no text are refused offline with the path and the cure", () => {
+  test("label values that are no text are refused offline with the path and the cure", () => {
     const found = errors("role: single\nnode: {labels: {gpu: true, rack: 12, zone: 1e3}}\n");
     expect(found.map(({ path, hint }) => `${path} ${hint}`)).toEqual([
       'node.labels.gpu quote it: "true"',
@@ -178,7 +178,7 @@ describe("kinds", () => {
     ]);
   });
 
-  test("B076: a block indented under its neighbour says where it belongs; a map for a list names both", () => {
+  test("a block indented under its neighbour says where it belongs; a map for a list names both", () => {
     const nested = only(errors("role: controller\nnetwork:\n  cni: calico\n  ha:\n    enabled: true\n"));
     expect(nested.hint).toContain("top level");
     const map = only(errors("role: single\nwireguard: {name: wg0}\n"));
@@ -186,7 +186,7 @@ describe("kinds", () => {
     expect(only(errors("role: single\nraids: []\n")).hint).toContain('"raid"');
   });
 
-  test("B114: a quoted boolean in chart values is passed through as it is, with a warning", () => {
+  test("a quoted boolean in chart values is passed through as it is, with a warning", () => {
     const text = `role: single
 addons:
   - name: a

@@ -95,14 +95,14 @@ const token = (user: string, more: Record<string, unknown> = {}): string =>
   ).toString("base64");
 
 describe("join tokens", () => {
-  test("B088: one that was wrapped at 76 columns, or saved on Windows, is the same token", () => {
+  test("one that was wrapped at 76 columns, or saved on Windows, is the same token", () => {
     const plain = token("kubelet-bootstrap");
     const wrapped = plain.replace(/.{76}/g, "$&\r\n");
     expect(wrapped).not.toBe(plain);
     expect(readJoinToken(`${wrapped}\r\n`)).toEqual(readJoinToken(plain) as JoinToken);
   });
 
-  test("B088: without its secret or for another role it is refused offline; one of another server is a warning", async () => {
+  test("without its secret or for another role it is refused offline; one of another server is a warning", async () => {
     const { certificate } = await mintAuthority({ commonName: "c", nowMs, random: realRandom });
     const authority = Buffer.from(certificate).toString("base64");
     const clusters = [{ cluster: { server: "https://[fd00::10]:6443", "certificate-authority-data": authority } }];
@@ -119,7 +119,7 @@ describe("join tokens", () => {
     expect(judge(token("kubelet-bootstrap", { clusters, users }))).toEqual(["error value join.token"]);
   });
 
-  test("B088: what is wrong with it is said, of an inline one and of one from a source, and nothing of it", () => {
+  test("what is wrong with it is said, of an inline one and of one from a source, and nothing of it", () => {
     const whole = token("kubelet-bootstrap");
     const clusters = [{ cluster: { "certificate-authority-data": "bm90IGEgY2VydA==" } }];
     const users = [{ name: "kubelet-bootstrap", user: { token: "" } }];
@@ -193,7 +193,7 @@ test("a token or a key that was pasted into another field is not shown; a device
     expect(messageOf(plain)).toContain(plain);
 });
 
-test("B050: a VRRP password that keepalived would cut to eight characters is refused, inline and from a source", () => {
+test("a VRRP password that keepalived would cut to eight characters is refused, inline and from a source", () => {
   const document = (pass: string): string =>
     `role: controller\ncluster: {endpoint: 192.0.2.9}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: ${pass}}\n`;
   const problems = (pass: string) => parseDocument(document(pass), { nowMs }).findings.map(({ path }) => path);

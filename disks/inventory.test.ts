@@ -192,7 +192,7 @@ const block = (path: string, more: object = {}): object => ({
 });
 
 describe("readInventory", () => {
-  test("a mount on LVM on an array on a partition makes the disk busy (B012)", async () => {
+  test("a mount on LVM on an array on a partition makes the disk busy", async () => {
     const { disks } = await machineOf([
       block("/dev/sda", {
         children: [
@@ -216,7 +216,7 @@ describe("readInventory", () => {
     ]);
   });
 
-  test("B023: two paths below a multipath mapping are one disk", async () => {
+  test("two paths below a multipath mapping are one disk", async () => {
     const mapping = { ...block("/dev/mapper/mpatha"), kname: "dm-0", type: "mpath" };
     const path = (name: string): object => block(name, { wwn: "0x5000c5", children: [mapping] });
     const { disks } = await machineOf([path("/dev/sda"), path("/dev/sdb")], {
@@ -279,7 +279,7 @@ describe("readInventory", () => {
     ]);
   });
 
-  test("B024: what is no disk is not listed: rom, loop, an empty card reader, boot areas of a chip, zram", async () => {
+  test("what is no disk is not listed: rom, loop, an empty card reader, boot areas of a chip, zram", async () => {
     const { disks } = await machineOf([
       block("/dev/sr0", { type: "rom" }),
       block("/dev/loop0", { type: "loop" }),
@@ -374,7 +374,7 @@ describe("parsers", () => {
     expect(unwrap(parseLsblk(sample("lsblk-json-b-O-foreign-disks-idle.txt"))).length).toBe(19);
   });
 
-  test("B163: identity padded with NULs and blanks is trimmed", () => {
+  test("identity padded with NULs and blanks is trimmed", () => {
     expect(clean("ABC\0\0\0  ")).toBe("ABC");
     expect(clean(" \0")).toBeUndefined();
   });

@@ -96,7 +96,7 @@ describe("disk:wipe", () => {
     return host;
   }
 
-  test("B012: volume, then array, then partition, then disk; each only when nothing stands on it", async () => {
+  test("volume, then array, then partition, then disk; each only when nothing stands on it", async () => {
     const host = machine();
     const { "disk:wipe": executor } = diskExecutors;
     expect(value(await executor.check(step, context(host)))).toBe("todo");

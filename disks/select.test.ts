@@ -18,7 +18,7 @@ describe("resolveDevice", () => {
       expect(select(ref, "blank-pair")).toBe("/dev/vdb");
   });
 
-  test("B002: a loose selector that matches a second disk takes neither and lists both", () => {
+  test("a loose selector that matches a second disk takes neither and lists both", () => {
     const text = select({ bus: "nvme" }, "ssd-and-nvme");
     expect(text).toStartWith("2 disks match {bus: nvme}, it must be exactly one\n");
     expect(text).toContain("/dev/nvme0n1 (no model, serial NVME, 931.3 GiB), 1000000000000 bytes: matches");
@@ -46,7 +46,7 @@ describe("resolveDevice", () => {
     expect(find(500_107_862_016, { minSize: "466GiB" })).toBe(false);
   });
 
-  test("B004, B007: nothing matches, so every disk is listed with the predicate that failed", () => {
+  test("nothing matches, so every disk is listed with the predicate that failed", () => {
     const text = select({ model: "*EVO*", minSize: "1GB" }, "blank-pair");
     expect(text).toStartWith("no disk matches {model: *EVO*, minSize: 1GB}\n");
     expect(text).toContain(
@@ -55,7 +55,7 @@ describe("resolveDevice", () => {
     expect(text).toContain("/dev/vda");
   });
 
-  test("B005: the boot medium is never chosen, not even by name", () => {
+  test("the boot medium is never chosen, not even by name", () => {
     expect(select({ minSize: "16GB" }, "boot-medium")).toBe("/dev/sdb");
     expect(select("/dev/sda", "boot-medium")).toContain("the medium that this system booted from");
   });
@@ -70,13 +70,13 @@ describe("resolveDevice", () => {
     expect(select("/dev/vda", "blank-pair")).toContain("the disk under the running system");
   });
 
-  test("B163: a serial seen twice selects nothing, and neither of the twins can be named", () => {
+  test("a serial seen twice selects nothing, and neither of the twins can be named", () => {
     expect(select({ serial: "0123456789" }, "twins")).toContain("so it selects nothing");
     expect(select("/dev/vdb", "twins")).toContain("can't be told apart from /dev/vdc");
     expect(select({ serial: "C" }, "twins")).toBe("/dev/vdd");
   });
 
-  test("B162: a serial selector where no disk shows one says so", () => {
+  test("a serial selector where no disk shows one says so", () => {
     const inventory = machine("blank-pair");
     const disks = inventory.disks.map((disk) => ({
       ...disk,

@@ -39,7 +39,7 @@ describe("an address that the node was bootstrapped with", () => {
     expect(await new Response(ran.stdout).text()).toBe("");
   });
 
-  test("B181: gone: k0s is held back with a message for as long as it takes, and starts when it is there again", async () => {
+  test("gone: k0s is held back with a message for as long as it takes, and starts when it is there again", async () => {
     const { bin, answer } = ipSaying("gone", "");
     const ran = run(waitAddress, "192.0.2.2", bin);
     const decoder = new TextDecoder();
@@ -110,7 +110,7 @@ describe("an overlay", () => {
   );
   const both = "5: wg0    inet 10.9.0.1/24 scope global wg0\n5: wg0    inet6 fd09::1/64 scope global \n";
 
-  test("B037: with all its addresses k0s starts, although no peer ever answered and no name resolves", async () => {
+  test("with all its addresses k0s starts, although no peer ever answered and no name resolves", async () => {
     const { bin } = ipSaying("overlay", both);
     expect(await run(waitOverlay, "wg0", bin, { CORIUM_ROOT: root }).exited).toBe(0);
   });

@@ -63,7 +63,7 @@ test("pods that name an AppArmor profile were refused: what loads profiles was n
 });
 
 describe("consoles", () => {
-  test("B117: the screen is on every port that the command line names, not on ttyS0 for ever", () => {
+  test("the screen is on every port that the command line names, not on ttyS0 for ever", () => {
     expect(consolesOf("quiet console=tty0 console=ttyS1,115200n8")).toEqual(["tty1", "ttyS1"]);
     expect(consolesOf("console=ttyAMA0 console=hvc0 console=ttyS3,9600")).toEqual(["hvc0", "tty1", "ttyAMA0", "ttyS3"]);
     expect(consolesOf("quiet")).toEqual(["tty1", "ttyS0"]);
@@ -84,7 +84,7 @@ describe("consoles", () => {
     expect(valuesOf(target, "Wants").filter((name) => /apid|bootstrap|k0s|multi-user/.test(name))).toEqual([]);
   });
 
-  test("B116: the default names its speed, and a console of one's own replaces it instead of standing beside it", () => {
+  test("the default names its speed, and a console of one's own replaces it instead of standing beside it", () => {
     const image = { version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 163_840 };
     for (const text of [installedGrubConfig(), mediumGrubConfig(image)]) {
       expect(text.match(/console=ttyS\d\S*/g)?.every((argument) => /,115200\b/.test(argument))).toBe(true);
@@ -161,14 +161,14 @@ test("the CNI's configuration is on the data partition before any service starts
 describe("the API", () => {
   const apid = unit("corium-apid.service");
 
-  test("B083: it starts on every boot, whatever became of the configuration and its sources", () => {
+  test("it starts on every boot, whatever became of the configuration and its sources", () => {
     expect(apid).not.toMatch(/^(?:Condition|Assert|Requires|Requisite|BindsTo)/m);
     expect(valuesOf(apid, "After").filter((name) => /network|cloud|bootstrap|mount/.test(name))).toEqual([]);
     expect(valuesOf(apid, "WantedBy")).toEqual(["multi-user.target"]);
     expect(readFileSync(join(lib, "system-preset/00-corium.preset"), "utf8")).toContain("enable corium-apid.service");
   });
 
-  test("B157: one that hangs is noticed by systemd and started again", () => {
+  test("one that hangs is noticed by systemd and started again", () => {
     expect(valuesOf(apid, "Type")).toEqual(["notify"]);
     expect(Number(valuesOf(apid, "WatchdogSec")[0])).toBeGreaterThan(0);
     expect(valuesOf(apid, "Restart")).toEqual(["always"]);

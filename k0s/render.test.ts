@@ -30,7 +30,7 @@ test("1.10 as the version of one add-on stopped every other: k0s pastes it into 
   expect(config(renderK0s({ document, addresses: {} }).files)).toContain(String.raw`version: "\"1.10\""`);
 });
 
-test('B114: values: enabled "false" stays a string and false stays a boolean', () => {
+test('values: enabled "false" stays a string and false stays a boolean', () => {
   const document = makeDocument({ addons: [{ ...addon, values: { a: "false", b: false, c: "no" } }] });
   const rendered = parse(config(renderK0s({ document, addresses: {} }).files)) as {
     spec: { extensions: { helm: { charts: { values: string }[] } } };
@@ -117,7 +117,7 @@ describe("names in the API server's certificate", () => {
     return (parse(text) as { spec: { api: { address: string; sans: string[] } } }).spec.api;
   };
 
-  test("B090: the certificate names the virtual address; agents are not sent there, where they reach one controller", () => {
+  test("the certificate names the virtual address; agents are not sent there, where they reach one controller", () => {
     expect(apiOf("192.0.2.100", "192.0.2.11", "a")).toEqual({
       address: "192.0.2.11",
       sans: ["192.0.2.100", "k8s.example.net"],
@@ -145,7 +145,7 @@ describe("names in the API server's certificate", () => {
     expect(ofPatch({})).toContain("apiServerBindPort: 7450");
   });
 
-  test("B089: every controller of a cluster gets the same names, not only the first", () => {
+  test("every controller of a cluster gets the same names, not only the first", () => {
     const [first, second] = [apiOf("k.example.net", "192.0.2.11", "a"), apiOf("k.example.net", "192.0.2.12", "b")];
     expect(first.sans).toEqual(["k.example.net", "k8s.example.net"]);
     expect({ ...second, address: first.address }).toEqual(first);

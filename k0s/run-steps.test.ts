@@ -63,7 +63,7 @@ test("a controller is installed, kept, started and waited for", async () => {
   expect(fake.paths("/run/corium")).toEqual([]);
 });
 
-test("B181: what holds it back is there, and known to systemd, before the unit is", async () => {
+test("what holds it back is there, and known to systemd, before the unit is", async () => {
   const { fake, context } = machine();
   const addresses = { apiAddress: "192.0.2.2", nodeIp: "192.0.2.2" };
   const steps = stepsOf(controller, addresses);
@@ -241,7 +241,7 @@ describe("a join token that the cluster does not take", () => {
     return { fake, messages, context: { ...context, secrets: token("QUJD") } };
   }
 
-  test("B087: is said while k0s tries it, and after a minute is the failure, with the cure", async () => {
+  test("is said while k0s tries it, and after a minute is the failure, with the cure", async () => {
     const { context, messages, fake } = refusing(UNAUTHORIZED);
     const before = fake.clock.monotonicMs();
     const failure = await run(stepsOf(worker), context);
@@ -292,7 +292,7 @@ describe("a join token that the cluster does not take", () => {
     expect(await run(steps, { ...context, secrets: token("QUJD") })).toBeUndefined();
   });
 
-  test("B087: another token is taken by a k0s that still tries the first: it is started anew", async () => {
+  test("another token is taken by a k0s that still tries the first: it is started anew", async () => {
     const { context, fake } = machine();
     const steps = stepsOf(worker).slice(0, -1);
     expect(await run(steps, { ...context, secrets: token("QUJD") })).toBeUndefined();

@@ -23,7 +23,7 @@ describe("parseHeader", () => {
     });
   });
 
-  test("B175: bound is to PCR 7 alone: no image of ours changes it, however many are staged one over another", () => {
+  test("bound is to PCR 7 alone: no image of ours changes it, however many are staged one over another", () => {
     const bound = (pcrs: readonly number[]): boolean => {
       const text = captured.replace(/"tpm2-pcrs":\[\s*7\s*\]/, `"tpm2-pcrs":${JSON.stringify(pcrs)}`);
       const header = parseHeader(text);

@@ -71,7 +71,7 @@ describe("unlock", () => {
     return made;
   };
 
-  test("B173: new firmware changed what the TPM measures: the recovery key opens the volume and binds it anew", async () => {
+  test("new firmware changed what the TPM measures: the recovery key opens the volume and binds it anew", async () => {
     const { luks, host } = locked();
     expect(value(await unlockVolume(host, vault, secret("recovery-0")))).toEqual({ isBoundAnew: true });
     expect(luks.open.get("corium-luks-vault")).toBe("/dev/vdb");
@@ -89,7 +89,7 @@ describe("unlock", () => {
     expect(slotsOf(luks)).toEqual([recovery, { kind: "tpm2", opens: "b:7" }]);
   });
 
-  test("B174: binding anew fails: the volume is open all the same, it is said once and not tried for ever", async () => {
+  test("binding anew fails: the volume is open all the same, it is said once and not tried for ever", async () => {
     const { luks, host } = locked();
     luks.isEnrolmentBroken = true;
     const opened = value(await unlockVolume(host, vault, secret("recovery-0")));

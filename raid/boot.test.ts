@@ -90,7 +90,7 @@ describe("arrays assemble", () => {
     expect(ran.mdadm.length).toBe(1);
   });
 
-  test("B029, B030: one member gone for good: started degraded after the time limit, and said", () => {
+  test("one member gone for good: started degraded after the time limit, and said", () => {
     const ran = machine({ members: 1 })("assemble");
     expect(ran).toMatchObject({ status: 0, stdout: "array data is DEGRADED: started with 1 of 2 members\n" });
     expect(ran.mdadm.map(assembled)).toEqual([true]);
@@ -102,7 +102,7 @@ describe("arrays assemble", () => {
     expect(ran.mdadm.map(assembled)).toEqual([true]);
   });
 
-  test("B031: what an array is called in the kernel, and its disks, decides nothing: only its UUID is asked for", () => {
+  test("what an array is called in the kernel, and its disks, decides nothing: only its UUID is asked for", () => {
     const [line = ""] = machine({ members: 2 })("assemble").mdadm;
     expect(line).not.toMatch(/\/dev\/md\d/);
     expect(arrayPath(uuid)).toBe(`/dev/disk/by-id/md-uuid-${uuid}`);

@@ -214,7 +214,7 @@ describe("rebuilding", () => {
 });
 
 describe("the first look after a boot", () => {
-  test("B029: says what is missing", () => {
+  test("says what is missing", () => {
     expect(said(live(at(alone)))).toEqual(["array-degraded: array data is degraded: 1 of 2 members, without serial b"]);
     const spareless = mirror({ members: [...whole.members, member("s", "missing")] });
     expect(said(live(at(spareless)))).toEqual([

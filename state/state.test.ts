@@ -211,7 +211,7 @@ test("owned storage by kind and name; the time floor only rises", () => {
   expect(meta.timeFloorMs()).toBe(20_000);
 });
 
-test("B147: a copy is taken through the database, whole and readable by itself", async () => {
+test("a copy is taken through the database, whole and readable by itself", async () => {
   const state = open();
   state.meta.set("installation", "x");
   const copy = join(folder, "copy.db");

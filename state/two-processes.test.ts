@@ -32,7 +32,7 @@ const child = (body: string, stateDir: string) =>
     { stdout: "pipe", stderr: "pipe" },
   );
 
-test("B145: two processes that open and write at once neither lose an entry nor run two operations", async () => {
+test("two processes that open and write at once neither lose an entry nor run two operations", async () => {
   const stateDir = join(folder, "both");
   const body = `
     for (let at = 0; at < 60; at += 1) {
@@ -64,7 +64,7 @@ test("B145: two processes that open and write at once neither lose an entry nor 
   state.value.close();
 }, 30_000);
 
-test("B143, B144: a writer killed at any moment leaves a sound database with every acknowledged entry", async () => {
+test("a writer killed at any moment leaves a sound database with every acknowledged entry", async () => {
   const stateDir = join(folder, "killed");
   let acknowledged = 0;
   for (let round = 0; round < 8; round += 1) {

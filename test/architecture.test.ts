@@ -312,7 +312,7 @@ describe("architecture", () => {
     expect(strayEffects(sources)).toEqual([]);
   });
 
-  test("B142: one program with one SQLite opens the database, never a second engine beside it", () => {
+  test("one program with one SQLite opens the database, never a second engine beside it", () => {
     const engines = (of: Sources): readonly string[] =>
       [...of]
         .filter(

@@ -109,7 +109,7 @@ describe("every field of the schema", () => {
     expect(texts.filter((text) => !text.includes("  since ") || !text.includes("  example"))).toEqual([]);
   });
 
-  test("B112: has a day-two class, so that no change is ever silently ignored", () => {
+  test("has a day-two class, so that no change is ever silently ignored", () => {
     const leaves = fields.filter(
       ({ pattern }) =>
         !fields.some((other) => other.pattern.startsWith(`${pattern}.`) || other.pattern.startsWith(`${pattern}[]`)),

@@ -56,7 +56,7 @@ describe("its life", () => {
     expect(performance.now() - started).toBeLessThan(3_000);
   });
 
-  test("B141: killed and started again it has the same code and the same fingerprint", async () => {
+  test("killed and started again it has the same code and the same fingerprint", async () => {
     const first = await start();
     const { code, fingerprint } = first.enrolment();
     expect(fingerprint).toBe(first.fingerprint);

@@ -36,7 +36,7 @@ const commands = (host: ReturnType<typeof machine>): string[] =>
   host.calls.filter((call) => /^exec (wg set|getent)/.test(call)).map((call) => call.slice(5));
 
 describe("refreshEndpoints", () => {
-  test("B035, B036: a peer whose name moved is followed, without touching the netdev", async () => {
+  test("a peer whose name moved is followed, without touching the netdev", async () => {
     const host = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 200, resolved: ["192.0.2.9"] });
     expect(await refresh(host, "hub.example.net:51820")).toEqual([
       "overlay wg0: peer hub.example.net moved from 192.0.2.1 to 192.0.2.9",

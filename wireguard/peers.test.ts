@@ -41,7 +41,7 @@ describe("why a peer is not heard", () => {
       judged(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 }), { answersPing: false }),
     ],
     [
-      "B037: its name does not resolve",
+      "its name does not resolve",
       "unresolved",
       /no address is known for 'hub\.example\.net'/,
       judged(status(), {}, "hub.example.net:51820"),
@@ -67,7 +67,7 @@ describe("why a peer is not heard", () => {
       judged(status({ endpoint: "192.0.2.1:1", ...at(600) }), { sentAtLoss: 900 }),
     ],
     [
-      "B041: the way carries less than the overlay takes",
+      "the way carries less than the overlay takes",
       "narrow",
       /packets of 1420 bytes do not get through/,
       judged(status({ endpoint: "192.0.2.1:1", ...at(10) }), { takesFullSize: false }),

@@ -86,7 +86,7 @@ describe("what is said", () => {
     expect(live(looks).events).toHaveLength(1);
   });
 
-  test("B041: packets that are too large for the way are said, and that it is mended too", () => {
+  test("packets that are too large for the way are said, and that it is mended too", () => {
     let fits = false;
     const looks = [0, 30, 60, 90, 330, 360, 390].map((atSeconds) => ({ atSeconds, heardAt: atSeconds }));
     const { events } = live(looks, ({ kind }) => {

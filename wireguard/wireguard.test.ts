@@ -229,7 +229,7 @@ describe("render", () => {
 describe("wireguard:interface", () => {
   const executor = wireguardExecutors["wireguard:interface"];
 
-  test("B037: up with its keys although no endpoint resolves, and then nothing is written again", async () => {
+  test("up with its keys although no endpoint resolves, and then nothing is written again", async () => {
     const host = machine();
     const [, up] = stepsOf(wg0);
     expect(value(await executor.check(up, context(host)))).toBe("todo");
@@ -345,7 +345,7 @@ describe("status", () => {
   });
 });
 
-test("B038: an mtu that can't fit is a warning", () => {
+test("an mtu that can't fit is a warning", () => {
   expect(planWireguard({ role: "worker", wireguard: [{ ...wg0, mtu: 1500 }] }).findings).toMatchObject([
     { severity: "warning", code: "overlay-mtu", path: "wireguard[0].mtu" },
   ]);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { skewOf } from "./skew.ts";
 
-test("B077: a cctl that knows another document than the node is told so before it writes", () => {
+test("a cctl that knows another document than the node is told so before it writes", () => {
   expect(skewOf("1.4.0", "1.6.0")?.message).toBe("this cctl is 1.4.0, the node runs 1.6.0: too far apart to change it");
   expect(skewOf("1.4.0", "1.6.0")?.hint).toContain("use a cctl of 1.6");
 });

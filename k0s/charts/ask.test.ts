@@ -90,7 +90,7 @@ describe("an apply is over when helm is through", () => {
     expect([applied.done.ok, one.k0s.charts.releases]).toEqual([true, 2]);
   });
 
-  test("B113: changed values are not taken for released while helm is still at it", async () => {
+  test("changed values are not taken for released while helm is still at it", async () => {
     const one = await controller([{ name: "web", version: "1.0.0", values: "a: 1\n" }]);
     const before = await one.look();
     one.configure([{ name: "web", version: "1.0.0", values: "a: 2\n" }]);

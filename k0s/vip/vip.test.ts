@@ -114,7 +114,7 @@ const both = { isHeld: true, others: ["52:54:00:00:00:02"] };
 const nobody = { isHeld: false, others: [] };
 
 describe("holders", () => {
-  test("B042: a second holder is an error when two looks see it, and its end is said", () => {
+  test("a second holder is an error when two looks see it, and its end is said", () => {
     const { kinds, last } = live(true, here, here, both, both, both, here, here);
     expect(kinds).toEqual(["vip-held", "vip-contested", "vip-settled"]);
     expect(last.events[0]?.message).toContain("one holder again: this node");

@@ -79,7 +79,7 @@ describe("openConnection", () => {
     expect(peer.received()).toStartWith("GET /v1/health HTTP/1.1\r\nHost: 127.0.0.1:");
   });
 
-  test("B063: a node that took 1970 for today when it made its certificate is reached all the same", async () => {
+  test("a node that took 1970 for today when it made its certificate is reached all the same", async () => {
     const pair = await mintServer({ hostname: "node1", nowMs: 0, random: realRandom });
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"), {
       key: pair.privateKey,

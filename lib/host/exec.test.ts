@@ -38,7 +38,7 @@ test("a secret reaches the program on stdin", async () => {
   expect((await exec({ argv: ["cat"], stdin: new Secret("f", "s3cret") })).stdout).toBe("s3cret");
 });
 
-test("B158: 10 MB on stderr neither hangs nor fills memory", async () => {
+test("10 MB on stderr neither hangs nor fills memory", async () => {
   const result = await exec({
     argv: ["sh", "-c", "head -c 10000000 /dev/zero | tr '\\0' x >&2; echo end"],
     maxOutputBytes: 1000,
@@ -47,7 +47,7 @@ test("B158: 10 MB on stderr neither hangs nor fills memory", async () => {
   expect(result.stderr.length).toBe(1000);
 });
 
-test("B157: a timeout takes the grandchildren along, even those that ignore TERM", async () => {
+test("a timeout takes the grandchildren along, even those that ignore TERM", async () => {
   const script = "trap '' TERM; sh -c \"trap '' TERM; echo \\$\\$; while :; do sleep 0.1; done\" & wait; wait";
   const result = await exec({ argv: ["sh", "-c", script], timeoutMs: 300 });
   expect(result.timedOut).toBe(true);

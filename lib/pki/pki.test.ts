@@ -88,7 +88,7 @@ test("another CA of the same name is refused by its signature", async () => {
   expect(codeOf(readClient(der(rogue.certificate), authority()))).toBe("wrong-ca");
 });
 
-test("B138: what our CA signed for another purpose is refused, naming the usage that it lacks", async () => {
+test("what our CA signed for another purpose is refused, naming the usage that it lacks", async () => {
   const server = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]);
   const client_ = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]);
   const isCa = new x509.BasicConstraintsExtension(true, 0, true);
@@ -125,7 +125,7 @@ test("the highest role counts, a similar one does not", async () => {
   expect(includesRole("operator", "readonly") && !includesRole("operator", "admin")).toBe(true);
 });
 
-test("B063: end, floor and revocation are judged anew each time; notBefore is not", () => {
+test("end, floor and revocation are judged anew each time; notBefore is not", () => {
   const identity = readClient(der(client.certificate), authority());
   if (!identity.ok) throw new Error("unreadable");
   const at = (nowMs: number, revoked = false): string =>

@@ -82,7 +82,7 @@ describe("lint", () => {
     expect(finding?.message).toContain("eth0");
   });
 
-  test("B049: a virtual address off the subnet, at its edge, own, or the gateway is refused", () => {
+  test("a virtual address off the subnet, at its edge, own, or the gateway is refused", () => {
     expect(codes(ha("10.0.0.5/24"))).toEqual(["vip-off-subnet"]);
     expect(codes(ha("192.168.1.255/24"))).toEqual(["vip-boundary"]);
     expect(codes(ha("192.168.1.0/24"))).toEqual(["vip-boundary"]);
@@ -131,7 +131,7 @@ describe("lint", () => {
     expect(codes(ha("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] }))).toEqual([]);
   });
 
-  test("B052: two clusters on one network pick the same virtual router id and fight", () => {
+  test("two clusters on one network pick the same virtual router id and fight", () => {
     const heard = [
       { from: "192.168.1.77", virtualRouterId: 60 },
       { from: "192.168.1.78", virtualRouterId: 51 },
@@ -194,7 +194,7 @@ describe("lint", () => {
     expect(leads()).toEqual([]);
   });
 
-  test("B038: an overlay that does not fit through the uplink is a warning that says what would", () => {
+  test("an overlay that does not fit through the uplink is a warning that says what would", () => {
     const overlay = (endpoint: string, mtu?: number): Document => {
       const peers = [{ publicKey: "k", endpoint, allowedIPs: ["10.10.0.3/32"] }];
       const spec = { name: "wg0", address: ["10.10.0.2/24"], nodeAddress: false, generateKey: true, peers };
@@ -221,7 +221,7 @@ describe("lint", () => {
 describe("recorded addresses", () => {
   const two = machine({ links: [nic("eth0", "192.168.1.10/24"), nic("eth1", "10.0.0.10/24")] });
 
-  test("B046: the virtual address never ends up as node-ip, api or peer address", () => {
+  test("the virtual address never ends up as node-ip, api or peer address", () => {
     const holder = machine({ links: [nic("eth0", "192.168.1.50/24", "192.168.1.10/24"), nic("eth1", "10.0.0.10/24")] });
     const recorded = recordAddresses(ha("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] }), holder);
     expect(recorded).toEqual({
@@ -232,14 +232,14 @@ describe("recorded addresses", () => {
     });
   });
 
-  test("B046, B047: nor does an IPv6 one, however it is written", () => {
+  test("nor does an IPv6 one, however it is written", () => {
     const holder = machine({ links: [nic("eth0", "fd00:0::50/64", "fd00::10/64"), nic("eth1", "10.0.0.10/24")] });
     const recorded = recordAddresses(ha("fd00::50/64", { unicastPeers: ["fd00::11"] }), holder);
     expect(new Set(Object.values(recorded))).toEqual(new Set(["fd00::10"]));
     expect(Object.keys(recorded).toSorted()).toEqual(["apiAddress", "nodeIp", "peerAddress", "unicastSourceIp"]);
   });
 
-  test("B046: nor one of privacy or on its way out, while there is another", () => {
+  test("nor one of privacy or on its way out, while there is another", () => {
     const passing = { ...address("fd00::99/64"), isPassing: true as const };
     const link = { ...nic("eth0"), addresses: [passing, address("fd00::10/64")] };
     expect(recordAddresses(ha("fd00::50/64"), machine({ links: [link] })).nodeIp).toBe("fd00::10");
@@ -247,14 +247,14 @@ describe("recorded addresses", () => {
     expect(recordAddresses(ha("fd00::50/64"), only).nodeIp).toBe("fd00::99");
   });
 
-  test("B181: what was recorded and is on no interface any more is found", () => {
+  test("what was recorded and is on no interface any more is found", () => {
     const recorded = { apiAddress: "192.168.1.10", peerAddress: "192.168.1.10", nodeIp: "fd00::10" };
     expect(goneAddresses(recorded, ["192.168.1.10", "fd00:0:0::10"])).toEqual([]);
     expect(goneAddresses(recorded, ["192.168.1.11", "fd00::10"])).toEqual(["192.168.1.10"]);
     expect(goneAddresses({}, ["192.168.1.11"])).toEqual([]);
   });
 
-  test("B185: where there may be several addresses the kubelet's is pinned in its unit, and one that comes later changes nothing", () => {
+  test("where there may be several addresses the kubelet's is pinned in its unit, and one that comes later changes nothing", () => {
     const document = ha("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] });
     const recorded = recordAddresses(document, machine());
     expect(recorded.nodeIp).toBe("192.168.1.10");

@@ -120,7 +120,7 @@ describe("planInstall", () => {
     expect(plan(used, { wipe: true }).steps[0]).toMatchObject({ id: "install:wipe", kind: "disk:wipe" });
   });
 
-  test("B007: where no disk matches, each disk has a line of its own, with its reason", () => {
+  test("where no disk matches, each disk has a line of its own, with its reason", () => {
     const [finding] = plan(inventory(disk("b"), disk("c"))).findings;
     const lines = finding === undefined ? [] : formatFinding(finding).split("\n");
     expect(lines).toHaveLength(4);
@@ -130,7 +130,7 @@ describe("planInstall", () => {
     expect(lines[3]).toStartWith("  hint: ");
   });
 
-  test("B179: an installed Corium is never covered by wipe", () => {
+  test("an installed Corium is never covered by wipe", () => {
     for (const wipe of [true, false]) {
       expect(codes(inventory(partitioned("a", id, "corium-state")), { wipe })).toEqual(["installed"]);
     }
@@ -171,17 +171,17 @@ describe("planInstall", () => {
     expect(codes(inventory({ ...partitioned("a", id, INSTALLING), users }))).toEqual(["in-use"]);
   });
 
-  test("B005: the medium that the system was started from is no candidate", () => {
+  test("the medium that the system was started from is no candidate", () => {
     expect(codes(inventory(disk("a", { isBootMedium: true })), { wipe: true })).toEqual(["disk-not-found"]);
   });
 
-  test("B008: a disk that is too small says needed and found bytes before anything is written", () => {
+  test("a disk that is too small says needed and found bytes before anything is written", () => {
     const [finding] = plan(inventory(disk("a", { sizeBytes: 4300 * MIB }))).findings;
     expect(finding?.message).toContain(`${4300 * MIB} bytes`);
     expect(finding?.message).toContain(String(neededBytes(image.rootBytes, 512)));
   });
 
-  test("B010: a retry in the same live system keeps the UUIDs that were decided, even before a table was written", () => {
+  test("a retry in the same live system keeps the UUIDs that were decided, even before a table was written", () => {
     const first = plan(inventory(disk("a"))).steps[0];
     if (first?.kind !== "install:partition") throw new Error("no partition step");
     const intent = { stepId: first.id, step: first, disks: [disk("a").identity], openedAtMs: 1 };
@@ -217,7 +217,7 @@ describe("install.mirror", () => {
   const layouts = (...of: Parameters<typeof mirrored>): readonly Layout[] =>
     mirrored(...of).steps.flatMap((step) => (step.kind === "install:partition" ? [step.layout] : []));
 
-  test("B034: both disks are partitioned alike, everything but firmware's partitions is an array, both get a boot loader", () => {
+  test("both disks are partitioned alike, everything but firmware's partitions is an array, both get a boot loader", () => {
     const { steps, findings } = mirrored(pair());
     expect(findings).toEqual([]);
     expect(steps.map((step) => step.id)).toEqual([

@@ -129,7 +129,7 @@ describe("waited out, and said", () => {
     expect(error).toContain("no value for join.tokenFrom");
   });
 
-  test("B062: a certificate that is not valid yet, while the clock is not synchronised", async () => {
+  test("a certificate that is not valid yet, while the clock is not synchronised", async () => {
     const host = machine({});
     const url = serve(() => new Response("H4sIAAAA"), future);
     const waiting = await resolve(url, { waitFor: "1m", host });

@@ -18,7 +18,7 @@ describe("judging an attempt", () => {
     expect(judgeText("token\n", "u")).toEqual({ kind: "value", text: "token" });
   });
 
-  test("B062: a certificate that is not valid yet is waited for only while the clock is unsynchronised", () => {
+  test("a certificate that is not valid yet is waited for only while the clock is unsynchronised", () => {
     const error = appError("tls-not-yet-valid", "x");
     expect(judgeHttpError(error, "u", false).kind).toBe("later");
     expect(judgeHttpError(error, "u", true).kind).toBe("never");
@@ -103,7 +103,7 @@ describe("resolving", () => {
     expect(limited.clock.monotonicMs() - beforeMs).toBe(90_000);
   });
 
-  test("B087: a token that was fetched once is kept for the retry, but a new one at the source is preferred", async () => {
+  test("a token that was fetched once is kept for the retry, but a new one at the source is preferred", async () => {
     const host = fakeHost({ files: { "/etc/k0s/join-token": "stored\n" } });
     const join = {
       path: "join.tokenFrom",

@@ -4,13 +4,13 @@ import { chooseHostname, renderHosts } from "./hostname.ts";
 
 const machineId = "0123456789abcdef0123456789abcdef";
 
-test("B058: the document's name wins, then a name that names somebody, else one of the machine's own", () => {
+test("the document's name wins, then a name that names somebody, else one of the machine's own", () => {
   const unnamed = makeDocument();
   expect(chooseHostname(makeDocument({ node: { name: "n1" } }), "debian", machineId)).toBe("n1");
   expect(chooseHostname(unnamed, "rack4-07\n", machineId)).toBe("rack4-07");
 });
 
-test("B055: two machines with default names do not get one name", () => {
+test("two machines with default names do not get one name", () => {
   for (const generic of ["localhost", "localhost.localdomain", "Debian", "corium", "", "(none)"]) {
     expect(chooseHostname(makeDocument(), generic, machineId)).toBe("corium-01234567");
   }

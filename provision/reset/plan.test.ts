@@ -87,7 +87,7 @@ describe("the plan of a reset", () => {
     expect(planReset(input({ mounts, isWipingDisks: true })).kept.join("\n")).not.toContain("the data of k0s itself");
   });
 
-  test("B133: what is skipped is named with the reason", () => {
+  test("what is skipped is named with the reason", () => {
     const skipped = (standing: ClusterPlace) => planReset(input({ standing, role: "controller" })).skipped.join("\n");
     expect(skipped({ kind: "last" })).toContain("no other node");
     expect(skipped({ kind: "worker" })).toContain("kubectl drain node1");

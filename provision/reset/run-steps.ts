@@ -36,7 +36,7 @@ const WAITING_UNITS = [
   "corium-upgrade-grant.service",
 ];
 const STOPPED_FIRST = [BOOTSTRAP_UNIT, CARE_UNIT, ...WAITING_UNITS, ...UNITS.map(service)];
-/** Emptied by us beside what `k0s reset` takes: it leaves them, and another CNI would be started with them (B131). */
+/** Emptied by us beside what `k0s reset` takes: it leaves them, and another CNI would be started with them. */
 const LEFT_BY_K0S = [
   "/opt/cni/bin",
   "/etc/cni/net.d",

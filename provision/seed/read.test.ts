@@ -70,7 +70,7 @@ describe("seed media", () => {
     expect(notes.join()).toContain("/dev/vda is labelled CIDATA, but seeds are read from removable media only");
   });
 
-  test("B081: a network-config beside the user-data is not used, and that is said", async () => {
+  test("a network-config beside the user-data is not used, and that is said", async () => {
     const files = { ...disc.files, "network-config": "version: 2", "meta-data": "" };
     const { notes } = await machine({ "/dev/sdb1": others, "/dev/sr1": { ...disc, files } }).look();
     expect(notes.filter((note) => note.includes("/dev/sr1"))).toEqual([

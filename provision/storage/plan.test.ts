@@ -104,7 +104,7 @@ describe("planStorage", () => {
     expect(ids(consented).slice(0, 2)).toEqual(["raid:data:wipe:1", "raid:data:create"]);
   });
 
-  test("B014: a member of a foreign array is refused without wipe, wiped with it, never adopted", () => {
+  test("a member of a foreign array is refused without wipe, wiped with it, never adopted", () => {
     expect(errors(plan(machine("foreign-array-member")))).toEqual([
       'holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: linux_raid_member "otherbox:foreign12" on the whole disk at 0x1000; it is a member of array foreign12, whose other members are not here',
     ]);
@@ -121,7 +121,7 @@ describe("planStorage", () => {
     );
   });
 
-  test("B001: held by an idle array: taken down when every member is consented to, else refused naming the others", () => {
+  test("held by an idle array: taken down when every member is consented to, else refused naming the others", () => {
     expect(ids(plan(machine("foreign-array-running"), { document: wiping }))).toEqual([
       "raid:data:wipe:0",
       "raid:data:wipe:1",
@@ -136,7 +136,7 @@ describe("planStorage", () => {
     ]);
   });
 
-  test("B012: a volume group over a disk that nobody consented to is left alone", () => {
+  test("a volume group over a disk that nobody consented to is left alone", () => {
     const half = storageDocument({ disks: [plainDisk({ wipe: true })] });
     expect(errors(plan(machine("lvm"), { document: half }))[0]).toContain(
       "held by mapping vg0-root, together with /dev/vdc",
@@ -173,7 +173,7 @@ describe("planStorage", () => {
     );
   });
 
-  test("B025: a kernel name is a warning with the stable name", () => {
+  test("a kernel name is a warning with the stable name", () => {
     const document = storageDocument({ disks: [plainDisk({ device: "/dev/vdb" })] });
     const [warning] = plan(machine("blank-pair"), { document }).findings;
     expect(warning).toMatchObject({ severity: "warning", code: "kernel-name", hint: "use /dev/disk/by-id/virtio-A" });

@@ -25,7 +25,7 @@ function terminal(isScreen: boolean, typed: (string | undefined)[]) {
 const perform = async (): Promise<Answer> => ({ ok: true, json: {} });
 
 describe("a dialogue on a terminal", () => {
-  test("B119: questions work on a serial line: plain lines, no cursor control", async () => {
+  test("questions work on a serial line: plain lines, no cursor control", async () => {
     const { port, written } = terminal(false, ["no", "yes"]);
     await converse(port, { state: "asked", lines: ["sure?"] } as Turn<State, string>, { step, perform });
     expect(written()).toBe("\r\nsure?\r\n\r\nagain:\r\n\r\nsending\r\n\r\ndone\r\n");

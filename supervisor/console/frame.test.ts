@@ -48,7 +48,7 @@ describe("frame", () => {
     expect(renderLines(view({ node: node({ upgrade: alone }) }))).toEqual(renderLines(view({ node: node() })));
   });
 
-  test("B120: an unclaimed node shows code, fingerprint and the line to type, for whoever reads any console", () => {
+  test("an unclaimed node shows code, fingerprint and the line to type, for whoever reads any console", () => {
     const lines = renderLines(view({ enrolment: { code: "ABCD-1234", fingerprint } }));
     expect(lines).toContain("claim code: ABCD-1234");
     expect(lines).toContain(`fingerprint: ${fingerprint}`);
@@ -170,7 +170,7 @@ describe("frame", () => {
     expect(ended).toContain("k0s: it ended and is started again (no quorum)");
   });
 
-  test("B033: a mirrored system with one disk gone says so before anybody claimed it; what a document asks for waits", () => {
+  test("a mirrored system with one disk gone says so before anybody claimed it; what a document asks for waits", () => {
     const array = { level: "raid1", state: "degraded", active: 1, expected: 2 };
     const arrays = [
       { ...array, name: "system" },
@@ -207,7 +207,7 @@ describe("frame", () => {
     expect(lines).toContain("vip: 192.168.1.50, held here");
   });
 
-  test("B181: an address that is gone is on the screen: a person stands there with a cable", () => {
+  test("an address that is gone is on the screen: a person stands there with a cable", () => {
     const checks = [{ name: "address", ok: false, message: "this node entered service with 192.0.2.2" }];
     const health = { verdict: "unhealthy", uptimeSeconds: 1, checks } as const;
     expect(renderLines(view({ node: node({ health }) }))).toContain(
@@ -221,7 +221,7 @@ describe("frame", () => {
     expect(renderLines(view({ node: node({ health }) }))).toContain("problem: the cluster was restored on n4");
   });
 
-  test("B042: two holders of the virtual address, or none, can't be overlooked", () => {
+  test("two holders of the virtual address, or none, can't be overlooked", () => {
     const vipLine = (ha: NonNullable<NodeAnswer["ha"]>) =>
       renderLines(view({ node: node({ ha }) })).find((line) => line.startsWith("vip:"));
     const [vip, others] = ["192.168.1.50", ["52:54:00:00:00:02"]];
@@ -248,7 +248,7 @@ describe("frame", () => {
     ]);
   });
 
-  test("B119: whatever a disk or a document calls itself, a screen is 24 lines of at most 80 plain characters", () => {
+  test("whatever a disk or a document calls itself, a screen is 24 lines of at most 80 plain characters", () => {
     fc.assert(
       fc.property(
         fc.string({ unit: "binary" }),
@@ -313,7 +313,7 @@ describe("writer", () => {
     );
   });
 
-  test("B119: a serial line gets only what is new, without cursor control", () => {
+  test("a serial line gets only what is new, without cursor control", () => {
     const text = appendChanges(["phase: starting", "step: a"], ["phase: starting", "step: b", "waiting: c"]);
     expect(text).toBe("step: b\r\nwaiting: c\r\n");
     expect(appendChanges(["a", "b"], ["a"])).toBe("");

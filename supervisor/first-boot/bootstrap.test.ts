@@ -139,7 +139,7 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
     expect(kinds.filter((kind) => kind.startsWith("wipe-own"))).toEqual(["wipe-own-given", "wipe-own-spent"]);
   });
 
-  test("B083: no document: it stays claimable, changes nothing and says so", async () => {
+  test("no document: it stays claimable, changes nothing and says so", async () => {
     const of = world(undefined);
     expect(await bootstrap(services(of))).toBe(0);
     expect(statusOf(of)).toMatchObject({ state: "idle" });
@@ -157,7 +157,7 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
     expect(of.destroyed).toEqual([]);
   });
 
-  test("B069, B073: a document that can't be read is a state of its own, with line and column; nothing is changed", async () => {
+  test("a document that can't be read is a state of its own, with line and column; nothing is changed", async () => {
     const of = world("role: single\nnode:\n\tname: a\n");
     expect(await bootstrap(services(of))).toBe(1);
     expect(statusOf(of)?.state).toBe("failed");
@@ -176,7 +176,7 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
     );
   });
 
-  test("B087: a token that is no good stops a worker before anything is changed; with another one it goes on", async () => {
+  test("a token that is no good stops a worker before anything is changed; with another one it goes on", async () => {
     const of = world(`role: worker
 node: {name: w1}
 cluster: {endpoint: k.example}
@@ -264,7 +264,7 @@ raid:
     };
 
     test.each(["worker", "controller"] as const)(
-      "B055, B056: a %s of a name that another machine has is refused, with both; once the name is free it joins",
+      "a %s of a name that another machine has is refused, with both; once the name is free it joins",
       async (role) => {
         const { of, cluster } = await joining(role);
         const status = {
@@ -283,7 +283,7 @@ raid:
       },
     );
 
-    test("B056: a second controller under the name of a member of etcd is refused before etcd hears of it", async () => {
+    test("a second controller under the name of a member of etcd is refused before etcd hears of it", async () => {
       const { of, cluster } = await joining("controller");
       cluster.members = [{ metadata: { name: "n2" }, status: { peerAddress: "192.0.2.20" } }];
       expect(await bootstrap(services(of))).toBe(1);
@@ -293,7 +293,7 @@ raid:
     });
 
     test.each(["worker", "controller"] as const)(
-      "B087: a revoked token of a %s says that it has expired or was revoked",
+      "a revoked token of a %s says that it has expired or was revoked",
       async (role) => {
         const { of, cluster } = await joining(role);
         cluster.isTokenRefused = true;
@@ -419,7 +419,7 @@ wireguard:
     expect(of.host.text("/etc/hostname")).toBeUndefined();
   });
 
-  test("B122: an unreachable URL is asked for ever, with a message", async () => {
+  test("an unreachable URL is asked for ever, with a message", async () => {
     const of = world(undefined);
     let tries = 0;
     const find = async (): Promise<Source> => {

@@ -199,7 +199,7 @@ describe("a live system", () => {
     }
   });
 
-  test("B008: a disk that is too small is refused with needed and found bytes, before anything is written", async () => {
+  test("a disk that is too small is refused with needed and found bytes, before anything is written", async () => {
     const of = live(wanted);
     expect(await bootstrap(of.services)).toBe(1);
     expect(of.status()?.error?.join("\n")).toMatch(/the disk has 536870912 bytes, \d+ are needed/);

@@ -50,7 +50,7 @@ async function node(nowMs: number) {
 
 const daysBefore = (days: number): number => BORN_MS + YEAR_MS - days * DAY_MS + 1000;
 
-describe("B188: certificates and their ends", () => {
+describe("certificates and their ends", () => {
   test("every certificate is found, with what its end means; one that is half written is left out", async () => {
     const { read } = await node(BORN_MS);
     const ends = await read();

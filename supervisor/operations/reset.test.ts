@@ -361,7 +361,7 @@ test("a bundle outlasted a reset; it goes, as the snapshots do", async () => {
   expect([await run(), host.paths().filter((path) => files.includes(path))]).toEqual([0, []]);
 });
 
-test("B131: nothing of the network plug-in is left for the next one", async () => {
+test("nothing of the network plug-in is left for the next one", async () => {
   const { run, host } = await resetting();
   const files = ["/opt/cni/bin/calico", "/etc/cni/net.d/10-calico.conflist", "/usr/libexec/k0s/kubelet-plugins/x"];
   for (const path of files) host.put(path, "");

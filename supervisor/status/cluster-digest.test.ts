@@ -39,7 +39,7 @@ test.each([
   expect(await digest(first.replace(from, to), "key")).not.toBe((await digest(first, "key")) ?? "");
 });
 
-test("B089: names that only one controller's certificate has show in the digest", async () => {
+test("names that only one controller's certificate has show in the digest", async () => {
   expect(await digest(first.replace("[api.example.com]", "[]"), "key")).not.toBe((await digest(first, "key")) ?? "");
 });
 

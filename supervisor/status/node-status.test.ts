@@ -130,7 +130,7 @@ describe("status", () => {
     expect((await messages())[1]).not.toContain("a reset has begun");
   });
 
-  test("B172: a recorded document that can't be read any more is told, and what runs is not touched", async () => {
+  test("a recorded document that can't be read any more is told, and what runs is not touched", async () => {
     for (const text of ["role: single\nnode: {name: [", "role: single\nfromTheFuture: true\n"]) {
       const state = memoryState();
       inService(state, text);
@@ -227,7 +227,7 @@ describe("status", () => {
   });
 });
 
-test("B188: certificates that have ended make a node in service degraded, and say who renews them", async () => {
+test("certificates that have ended make a node in service degraded, and say who renews them", async () => {
   const authority = await mintAuthority({ commonName: "ca", nowMs: Date.UTC(2014, 0, 1), random: realRandom });
   const state = memoryState();
   inService(state);
@@ -238,7 +238,7 @@ test("B188: certificates that have ended make a node in service degraded, and sa
   expect(certificates).toMatchObject([{ name: "k0s ca", path: "/var/lib/k0s/pki/ca.crt", daysLeft: -731 }]);
 });
 
-test("B086: a node that its cluster does not know any more is degraded, with the way back", async () => {
+test("a node that its cluster does not know any more is degraded, with the way back", async () => {
   const state = memoryState();
   inService(state);
   const lost = () => ({ is: "deleted", sinceMs: 0, cure: "restart it" }) as const;
@@ -391,7 +391,7 @@ describe("addresses", () => {
     return { verdict: answer.health.verdict, failed: answer.health.checks.filter(({ ok: isOk }) => !isOk) };
   };
 
-  test("B180, B181: the recorded address is gone: that is said, and that k0s waits for it", async () => {
+  test("the recorded address is gone: that is said, and that k0s waits for it", async () => {
     const host = machine({ units: { "k0scontroller.service": { activeState: "inactive" } } });
     const { verdict, failed } = await checksOf({ addresses: async () => ["192.0.2.77"] }, { host });
     expect(verdict).toBe("unhealthy");
@@ -415,7 +415,7 @@ describe("addresses", () => {
     expect((await checksOf({ addresses: async () => undefined })).failed).toEqual([]);
   });
 
-  test("B042: two holders of the virtual address make the node degraded, and both are named", async () => {
+  test("two holders of the virtual address make the node degraded, and both are named", async () => {
     const ha = { vip: "192.0.2.9", holder: true, others: ["52:54:00:00:00:02"], state: "contested" } as const;
     const addresses = async () => ["192.0.2.2"];
     const { verdict, failed } = await checksOf({ addresses, ha: async () => ha });

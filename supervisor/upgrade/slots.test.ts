@@ -25,7 +25,7 @@ const slotsAmong = (...blockdevices: readonly object[]) =>
     boot: { mode: "disk" },
   });
 
-test("B011: the slots are those of the disk that runs, though a copy of it comes first", async () => {
+test("the slots are those of the disk that runs, though a copy of it comes first", async () => {
   expect(await slotsAmong(disk("sda"), disk("sdb", 5))).toMatchObject({
     value: { B: { root: { path: "/dev/sdb6" }, boot: { path: "/dev/sdb4" } } },
   });

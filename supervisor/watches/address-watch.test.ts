@@ -29,7 +29,7 @@ async function live(plan: readonly (readonly [seconds: number, ...addresses: str
   return { said: state.events.last().map(({ kind, message }) => `${kind}: ${message}`), calls: host.calls };
 }
 
-test("B181: another lease: the address that is gone is said once, and that it is back", async () => {
+test("another lease: the address that is gone is said once, and that it is back", async () => {
   const { said, calls } = await live([
     [100, "192.0.2.77"],
     [1_000, "192.0.2.77", "192.0.2.2"],
@@ -47,7 +47,7 @@ test("an address that comes late at boot, or is away for a moment, is not worth 
   expect(said).toEqual([]);
 });
 
-test("B185: addresses that come to the link later, of services or the virtual one, are no event and restart nothing", async () => {
+test("addresses that come to the link later, of services or the virtual one, are no event and restart nothing", async () => {
   const { said, calls } = await live([
     [100, "192.0.2.2", "192.0.2.50"],
     [200, "192.0.2.2", "192.0.2.50", "198.51.100.7"],

@@ -136,7 +136,7 @@ async function watched(plan: readonly Said[], unit: "k0sworker" | "k0scontroller
   };
 }
 
-describe("B086: a node that the cluster does not know any more", () => {
+describe("a node that the cluster does not know any more", () => {
   test("a deleted Node is told with the time since when, and how the kubelet comes back", async () => {
     const { told, events } = await watched([200, 200, 404, 404, 404, 200, 200]);
     expect(told.slice(0, 3)).toEqual([undefined, undefined, undefined]);

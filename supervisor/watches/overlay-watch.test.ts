@@ -36,7 +36,7 @@ function machine() {
 const told = (state: ReturnType<typeof memoryState>): string[] =>
   state.events.since(0).map(({ kind, message }) => `${kind}: ${message}`);
 
-test("B035, B036: a hub that changed its address is found again, and each half minute once looked for", async () => {
+test("a hub that changed its address is found again, and each half minute once looked for", async () => {
   const { host, kernel } = machine();
   const state = memoryState();
   const ending = new AbortController();

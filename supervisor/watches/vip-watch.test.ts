@@ -60,7 +60,7 @@ async function watched(host: ReturnType<typeof fakeHost>, plan: Timeline) {
   return { watcher, kinds: state.events.last().map(({ kind }) => kind) };
 }
 
-test("B042: a second holder is found within a minute, is in status, and its end is said", async () => {
+test("a second holder is found within a minute, is in status, and its end is said", async () => {
   const { host, show } = machine();
   let contested: unknown;
   const { watcher, kinds } = await watched(host, [

@@ -162,7 +162,7 @@ describe("the program is killed while it waits", () => {
 });
 
 describe("the API is turned off", () => {
-  test("B166: not confirmed, it stays; confirmed, the answer is its last, and it does not come up again", async () => {
+  test("not confirmed, it stays; confirmed, the answer is its last, and it does not come up again", async () => {
     const daemon = await claimed();
     await expectUndone(daemon, await make(daemon, OFF, SHORT));
     const id = await make(daemon, OFF, LONG);
@@ -178,7 +178,7 @@ describe("a new operator CA", () => {
   const statusOf = async (daemon: Daemon, who: Operator): Promise<number> =>
     (await ask(daemon, who, "GET", "/v1/node")).status;
 
-  test("B166: that nobody has a certificate of undoes itself, and lets nobody in afterwards", async () => {
+  test("that nobody has a certificate of undoes itself, and lets nobody in afterwards", async () => {
     const daemon = await claimed();
     const id = await make(daemon, api("", bob), SOME);
     const early = await openOperator(daemon.port, bob.credentials);

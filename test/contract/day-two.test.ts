@@ -52,7 +52,7 @@ afterEach(async () => {
   await k0s.dispose();
 });
 
-describe("B111: an add-on leaves the document once it is uninstalled, and no sooner", () => {
+describe("an add-on leaves the document once it is uninstalled, and no sooner", () => {
   testNeeding(
     NEEDS,
     "is refused while it is there; once it is uninstalled it goes, and nothing comes back",

@@ -60,7 +60,7 @@ async function ask(text: string, joining: Partial<Joining> & { readonly node: st
 }
 
 describe("with a join token", () => {
-  testNeeding(["the stand-in"], "B055, B056: a worker's finds out whether a name is free", async () => {
+  testNeeding(["the stand-in"], "a worker's finds out whether a name is free", async () => {
     const given = await token("worker");
     expect(await ask(given, { node: "w2" })).toBe("free");
     expect(await ask(given, { node: "w1" })).toContain(
@@ -70,7 +70,7 @@ describe("with a join token", () => {
     expect(await ask(given, { node: "w1", machineId: "0123456789abcdef0123456789abcdef" })).toBe("free");
   });
 
-  testNeeding(["the stand-in"], "B056: a controller's finds out about nodes and members of etcd", async () => {
+  testNeeding(["the stand-in"], "a controller's finds out about nodes and members of etcd", async () => {
     const given = await token("controller");
     expect(await ask(given, { node: "c2", peerAddress: "127.9.0.2" })).toBe("free");
     expect(await ask(given, { node: "c1" })).toContain(`etcd has a member 'c1' at ${address} already`);
@@ -78,7 +78,7 @@ describe("with a join token", () => {
     expect(await ask(given, { node: "w1" })).toContain("the cluster has a node 'w1' already");
   });
 
-  testNeeding(["the stand-in"], "B087: one that was revoked is told apart from everything else", async () => {
+  testNeeding(["the stand-in"], "one that was revoked is told apart from everything else", async () => {
     for (const role of ["worker", "controller"] as const) {
       const given = await token(role);
       await k0s.run(["token", "invalidate", readJoinToken(given)?.id ?? ""], { env });
@@ -117,7 +117,7 @@ describe("with a join token", () => {
     },
   );
 
-  testNeeding(["the stand-in"], "B086: a Node that was deleted stays away until the kubelet starts again", async () => {
+  testNeeding(["the stand-in"], "a Node that was deleted stays away until the kubelet starts again", async () => {
     const readText: typeof host.files.readText = (path, options) => host.files.readText(k0s.host(path), options);
     const node = { ...host, files: { ...host.files, readText } };
     const membership = (): Promise<string | undefined> =>
@@ -132,7 +132,7 @@ describe("with a join token", () => {
     await until("the node", async () => (await membership()) === "known");
   });
 
-  testNeeding(["the stand-in"], "B055: a worker's finds out from a controller that does not lead, too", async () => {
+  testNeeding(["the stand-in"], "a worker's finds out from a controller that does not lead, too", async () => {
     const second = `127.9.${process.pid % 250}.2`;
     const follower = await openProgram();
     try {

@@ -388,7 +388,7 @@ const cases: Readonly<Record<string, Case>> = {
   "a single node, data disks kept": { role: "single", isWipingDisks: false },
   "a single node, data disks wiped": { role: "single", isWipingDisks: true },
   "one of three controllers": { role: "controller+worker", isWipingDisks: false },
-  "B130: k0s reset fails, and has deleted what a second one needs": {
+  "k0s reset fails, and has deleted what a second one needs": {
     role: "single",
     isWipingDisks: false,
     isK0sResetFailing: true,

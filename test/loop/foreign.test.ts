@@ -64,7 +64,7 @@ const plan = (machine: Inventory, device: LoopDevice, wipe: boolean): StoragePla
 const errors = (result: StoragePlan) => result.findings.filter((each) => each.severity === "error");
 
 describe.skipIf(reason !== undefined)(
-  "B015: a disk that holds data is refused for what is on it, and blank after a wipe",
+  "a disk that holds data is refused for what is on it, and blank after a wipe",
   () => {
     for (const [what, content] of Object.entries(contents)) {
       const { types, sizeMib = 24, needs = [], make } = content;
@@ -122,7 +122,7 @@ describe.skipIf(reason !== undefined)("a disk that somebody has open", () => {
   // What a partitioner or a probe of udev does: nobody else gets the device for itself.
   const hold = ({ path }: LoopDevice): number => openSync(path, constants.O_RDONLY | constants.O_EXCL);
 
-  test("B016: a probe in the background is waited for", async () => {
+  test("a probe in the background is waited for", async () => {
     const device = attach(24);
     attached.push(device);
     sh("mkfs.ext4", "-q", "-F", device.path);
@@ -137,7 +137,7 @@ describe.skipIf(reason !== undefined)("a disk that somebody has open", () => {
     expect(sh("wipefs", device.path)).toBe("");
   });
 
-  test("B016: who keeps it ends the wipe, which has changed nothing", async () => {
+  test("who keeps it ends the wipe, which has changed nothing", async () => {
     const device = attach(24);
     attached.push(device);
     sh("mkfs.ext4", "-q", "-F", device.path);

@@ -121,7 +121,7 @@ async function cutAndGoOn(make: () => readonly LoopDevice[], stride: number, isA
 }
 
 describe.skipIf(reason !== undefined)("installing to a disk [needs root, loop devices]", () => {
-  test("B018, B097, B109, B176: everything is on it, read back, and a second run changes nothing", async () => {
+  test("everything is on it, read back, and a second run changes nothing", async () => {
     const device = blank();
     const run = await install([device]);
     expect(errorOf(run)).toBe("");
@@ -132,7 +132,7 @@ describe.skipIf(reason !== undefined)("installing to a disk [needs root, loop de
     expect(sectorsWritten(device)).toBe(before);
   }, 120_000);
 
-  test("B019, B020, B021: a disk with sectors of 4096 bytes gets its own table and a FAT of that sector size", async () => {
+  test("a disk with sectors of 4096 bytes gets its own table and a FAT of that sector size", async () => {
     const device = blank(4096);
     expect(errorOf(await install([device]))).toBe("");
     await look(device);

@@ -110,7 +110,7 @@ const clientBelieves = (): string => /lladdr (\S+)/.exec(ip("-n", client, "neigh
 const ask = (): number | null =>
   spawnSync("ip", ["netns", "exec", client, "ping", "-c1", "-W1", VIP], { env, stdio: "ignore" }).status;
 
-describe("B044, B045, B053: the virtual address as k0s has it", () => {
+describe("the virtual address as k0s has it", () => {
   testNeeding(
     needs,
     "a controller that starts, or starts again, takes it from nobody, whatever its address",

@@ -73,7 +73,7 @@ const cases = [
 
 describe("a virtual address on a real link", () => {
   for (const { family, vip, prefix, own } of cases) {
-    testNeeding(needs, `B042: ${family}: none, one, two holders; the one that asks may be one of them`, async () => {
+    testNeeding(needs, `${family}: none, one, two holders; the one that asks may be one of them`, async () => {
       const ask = (space: string, at: number) =>
         whoAnswers(hostIn(space), { device: "eth0", address: vip, own: own(at) });
       const give = (space: string, what: "add" | "del"): void =>
@@ -93,7 +93,7 @@ describe("a virtual address on a real link", () => {
 
   testNeeding(
     needs,
-    "B052: VRRP of another cluster is heard within four seconds, of both families; silence is silence",
+    "VRRP of another cluster is heard within four seconds, of both families; silence is silence",
     async () => {
       expect(await hearAdvertisements(hostIn(first), "eth0")).toEqual([]);
       const sender = Bun.spawn(
@@ -145,7 +145,7 @@ vrrp_instance six {
 }
 `;
 
-describe("B043: real keepalived, on a link that lets multicast pass and on one that filters it", () => {
+describe("real keepalived, on a link that lets multicast pass and on one that filters it", () => {
   const running: Bun.Subprocess[] = [];
   const folder = mkdtempSync(join(tmpdir(), "keepalived-"));
   afterAll(async () => {
@@ -233,7 +233,7 @@ describe("B043: real keepalived, on a link that lets multicast pass and on one t
 
   testNeeding(
     [...needs, "keepalived"],
-    "B042, B043: two that do not hear each other both hold the address: each says so, a third one too, and when it is over",
+    "two that do not hear each other both hold the address: each says so, a third one too, and when it is over",
     async () => {
       const nodes = nodesWatching("10.0.0.50");
       expect(await nodes.agreeOn(one)).toEqual(one);

@@ -150,14 +150,14 @@ describe("a peer on a real wire", () => {
     expect((await node("10.0.0.2:51820").until("up"))?.state).toBe("up");
   });
 
-  testNeeding(needs, "B041: behind a way that carries less is heard, and found to be narrow", async () => {
+  testNeeding(needs, "behind a way that carries less is heard, and found to be narrow", async () => {
     run(["ip", "-n", there, "link", "set", "eth0", "mtu", "1300"]);
     expect((await node("10.0.0.2:51820").until("narrow"))?.cause).toContain("packets of 1420 bytes do not get through");
     run(["ip", "-n", there, "link", "set", "eth0", "mtu", "1500"]);
     expect((await node("10.0.0.2:51820").until("up"))?.state).toBe("up");
   });
 
-  testNeeding(needs, "B035, B036: that moves is found under its name's new address", async () => {
+  testNeeding(needs, "that moves is found under its name's new address", async () => {
     // The peer listens on one address only: packets to the first one are dropped from now on.
     run(["ip", "-n", there, "addr", "del", "10.0.0.2/24", "dev", "eth0"]);
     // The second address of a network goes with the first.

@@ -54,7 +54,7 @@ async function logged(): Promise<WriteLog> {
 describe.skipIf(reason !== undefined)(
   "an installation [needs root, loop devices, qemu-storage-daemon, /dev/fuse]",
   () => {
-    test("B109: power lost anywhere: nothing is refused, nothing half-made passes for whole, and it goes on to the end", async () => {
+    test("power lost anywhere: nothing is refused, nothing half-made passes for whole, and it goes on to the end", async () => {
       const log = await logged();
       const whole = new ReplayedImage(log);
       whole.finish();

@@ -21,7 +21,7 @@ const codes = (plan: { readonly findings: readonly { readonly code: string }[] }
   plan.findings.map(({ code }) => code);
 
 describe("the disk that is meant", () => {
-  test("B003: the system runs from another disk than the document selects: both are named, nothing is moved", () => {
+  test("the system runs from another disk than the document selects: both are named, nothing is moved", () => {
     const name = "imaged-on-the-wrong-disk";
     const lint = (disk: Parameters<typeof resolveDevice>[0]) =>
       lintInstalled({ install: { disk, wipe: false }, raid: [] }, machine(name)).map(
@@ -64,7 +64,7 @@ describe("the disk that is meant", () => {
     expect(lint(alone)).toEqual([]);
   });
 
-  test("B009: kernel names are dealt anew at each boot, so what is recorded holds none", () => {
+  test("kernel names are dealt anew at each boot, so what is recorded holds none", () => {
     for (const name of ["blank-pair", "serial-known-to-udev-only", "two-namespaces-of-one-nvme"]) {
       const inventory = machine(name);
       const devices = inventory.disks.filter((disk) => !disk.isSystemDisk).map((disk) => disk.path);
@@ -78,7 +78,7 @@ describe("the disk that is meant", () => {
     }
   });
 
-  test("B026: one document for a mixed fleet finds the small disk, whatever its bus, and never the one with data", () => {
+  test("one document for a mixed fleet finds the small disk, whatever its bus, and never the one with data", () => {
     const small = { maxSize: "10GiB" };
     expect(resolveDevice(small, machine("small-sata-large-nvme"))).toMatchObject({ value: { path: "/dev/sda" } });
     expect(resolveDevice(small, machine("large-sata-small-nvme"))).toMatchObject({ value: { path: "/dev/nvme0n1" } });
@@ -89,7 +89,7 @@ describe("the disk that is meant", () => {
     }
   });
 
-  test("B028: a layout prepared by hand is data like any other, and no other disk is taken in its place", () => {
+  test("a layout prepared by hand is data like any other, and no other disk is taken in its place", () => {
     const inventory = machine("prepared-layout");
     expect(install(inventory, { serial: "SECOND" }, false)).toMatchObject({
       steps: [],
@@ -99,7 +99,7 @@ describe("the disk that is meant", () => {
     expect(steps.flatMap((step) => step.destroys ?? []).map(({ serial }) => serial)).toEqual(["SECOND", "SECOND"]);
   });
 
-  test("B162, B163: a serial that only udev shows, one padded with NULs or blanks", () => {
+  test("a serial that only udev shows, one padded with NULs or blanks", () => {
     expect(resolveDevice({ serial: "20070A800001" }, machine("serial-known-to-udev-only"))).toMatchObject({
       value: { path: "/dev/nvme0n1" },
     });
@@ -121,7 +121,7 @@ describe("the disk that is meant", () => {
     expect(claim(inventory, "/dev/vda", false).steps.length).toBeGreaterThan(0);
   });
 
-  test("B023: two paths to one LUN that nobody bundles are one disk, and neither path is taken", () => {
+  test("two paths to one LUN that nobody bundles are one disk, and neither path is taken", () => {
     const inventory = machine("two-paths-not-bundled");
     for (const ref of ["/dev/sda", "/dev/sdb", { wwn: "0x60014055a1b2c3d4" }, { type: "hdd" as const }])
       expect(resolveDevice(ref, inventory).ok).toBe(false);
@@ -161,7 +161,7 @@ describe("what is on it", () => {
     }
   });
 
-  test("B017: partitions go by the name that the kernel gives them, on mmcblk0p1 as on sda1", async () => {
+  test("partitions go by the name that the kernel gives them, on mmcblk0p1 as on sda1", async () => {
     for (const [name, path, parts] of [
       ["emmc-with-boot-areas", "/dev/mmcblk0", ["/dev/mmcblk0p2", "/dev/mmcblk0p1"]],
       ["small-sata-large-nvme", "/dev/nvme0n1", ["/dev/nvme0n1p1"]],
@@ -177,7 +177,7 @@ describe("what is on it", () => {
     }
   });
 
-  test("B160: mounts are read from JSON: blanks in names, very long devices, an overlay as the root", () => {
+  test("mounts are read from JSON: blanks in names, very long devices, an overlay as the root", () => {
     const long = `/dev/mapper/${"vg--with--a--very--long--name-".repeat(8)}lv`;
     const filesystems = [
       { target: "/", source: "overlay", fstype: "overlay", size: 1, avail: 1, options: "rw" },

@@ -186,7 +186,7 @@ describe("encrypted volumes", () => {
     expect(await operator.must(["logs", "node1", "corium-pods", "--previous"], 120_000)).toContain("pods did not end");
   }, 1_800_000);
 
-  test("B173: the TPM says no: the node boots on and names the volume; its recovery key opens it and binds it anew", async () => {
+  test("the TPM says no: the node boots on and names the volume; its recovery key opens it and binds it anew", async () => {
     await powerOff();
     const { shell } = await boot("tpm-b");
     const locked = await until("said to be locked", (node) => stateOf(node, "vault") === "locked");

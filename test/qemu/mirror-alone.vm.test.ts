@@ -16,7 +16,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const BOOT_MS = 500_000;
 
-describe("B033: the very first start of a mirrored system", () => {
+describe("the very first start of a mirrored system", () => {
   for (const firmware of ["bios", "ovmf"] as const) {
     for (const [at, gone] of ["second", "first"].entries()) {
       test(

@@ -50,7 +50,7 @@ const SHAPES = "grep -o '\\[[U_]*\\]$' /proc/mdstat | sort | uniq -c | tr -s ' '
 
 const [first, second] = await installedPair(image, directory);
 
-describe("B033: a mirrored system", () => {
+describe("a mirrored system", () => {
   let before: Facts | undefined;
   let generation = 0;
 

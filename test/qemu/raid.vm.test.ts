@@ -20,7 +20,7 @@ const NAMES = "lsblk -dno NAME,SERIAL | sort -k 2";
 
 describe("arrays over boots", () => {
   test(
-    "B029, B030, B031: started cold with disks missing and all names changed, each is there, degraded and said",
+    "started cold with disks missing and all names changed, each is there, degraded and said",
     async () => {
       const first = await machine.start("raid-first", data);
       await machine.enter(document);

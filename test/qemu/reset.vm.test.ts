@@ -147,7 +147,7 @@ describe("reset with its data disks kept", () => {
 });
 
 describe("reset with its data disks wiped", () => {
-  test("B130: k0s reset fails on the way, and the node ends reset all the same, the array gone", async () => {
+  test("k0s reset fails on the way, and the node ends reset all the same, the array gone", async () => {
     await setFault(machine().shell, "reset-busy");
     await reset("second", "--wipe-disks");
     const { shell } = await switchOn("third");

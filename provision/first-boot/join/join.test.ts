@@ -119,7 +119,7 @@ describe("a Node of the name that one wants", () => {
     expect(verdict(judgeNode(node({}), own))).toBe("free");
     expect(verdict(judgeNode("<html>", own))).toBe("not understood");
   });
-  test("B055: another machine's is taken, also when it is off", () => {
+  test("another machine's is taken, also when it is off", () => {
     const other = node({ nodeInfo: { machineID: "x", systemUUID: "y" }, ...ready("Unknown") });
     expect(verdict(judgeNode(other, own))).toBe("the cluster has a node 'n2' already: machine x, not ready");
   });

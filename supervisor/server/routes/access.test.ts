@@ -99,7 +99,7 @@ describe("GET /v1/kubeconfig", () => {
     },
   );
 
-  test("B091: an address that the certificate does not name is said, with the field that would have named it", async () => {
+  test("an address that the certificate does not name is said, with the field that would have named it", async () => {
     const { api } = await node();
     const { certificate } = await mintServer({ hostname: "api.example.com", nowMs: Date.now(), random: realRandom });
     api.fake.put("/var/lib/k0s/pki/server.crt", certificate);

@@ -104,7 +104,7 @@ describe("POST /v1/lifecycle/drain", () => {
     expect(drains.join()).not.toMatch(/--force|--disable-eviction/);
   });
 
-  test("B101: a budget that keeps a pod is named while it waits and when it gives up; nothing is forced", async () => {
+  test("a budget that keeps a pod is named while it waits and when it gives up; nothing is forced", async () => {
     const { api, kube } = await controller();
     kube.pods = [{ ...WEB }];
     kube.budgets = [{ ...BUDGET }];
@@ -154,7 +154,7 @@ describe("POST /v1/lifecycle/drain", () => {
     expect(operation.failureReason).toContain("Pods that declare no controller: shop/web-1");
   });
 
-  test("B101: the only node, or the only one that takes pods, is not drained: it could never end", async () => {
+  test("the only node, or the only one that takes pods, is not drained: it could never end", async () => {
     const only = await controller("role: single\n", fakeKube("n1"));
     const refused = await only.api.call("POST", "/v1/lifecycle/drain", { json: {} });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "nowhere-to-go"]);

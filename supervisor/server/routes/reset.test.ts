@@ -60,7 +60,7 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(state.operations.list()).toEqual([]);
   });
 
-  test("B133: the only controller is refused without destroyCluster, and nothing was changed", async () => {
+  test("the only controller is refused without destroyCluster, and nothing was changed", async () => {
     const { api, changes, state } = await node();
     const refused = await api.call("POST", route, { json: { confirm: "node1" } });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "last-controller"]);
@@ -144,7 +144,7 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(state.operations.list()).toMatchObject([{ kind: "reset", phase: "failed" }]);
   });
 
-  test("B130: one that failed in the middle can be asked for again, with no cluster to ask", async () => {
+  test("one that failed in the middle can be asked for again, with no cluster to ask", async () => {
     const { api, host } = await node({ role: "controller" });
     host.put(paths.resetErasing, "");
     const again = await api.call("POST", route, { json: { confirm: "node1" } });
