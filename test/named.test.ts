@@ -12,13 +12,10 @@ async function filesOf(...patterns: readonly string[]): Promise<readonly (readon
   return Promise.all(names.map(async (name) => [name, await Bun.file(join(root, name)).text()] as const));
 }
 
-const rooms =
-  "{api,apply,cctl,config,console,disks,host,iso,k0s,kit,luks,pki,provision,raid,state,supervisor,systemd,wireguard}";
+const rooms = "{api,apply,boot,cctl,config,disks,iso,k0s,lib,luks,provision,raid,state,supervisor,wireguard}";
 const sources = (await filesOf(`${rooms}/**/*.ts`)).filter(([name]) => !name.endsWith(".test.ts"));
 const pages = await filesOf("README.md", "docs/**/*.md");
 const examples = await filesOf("docs/examples/*.yaml");
-/** A row that says so itself names what comes later. */
-const today = (page: string): string => page.replace(/^.*_later:_.*$/gm, "");
 
 const wrong = (text: string): readonly string[] => [...wrongCommands(text), ...wrongFields(text), ...wrongRoutes(text)];
 
@@ -40,7 +37,7 @@ describe("a message recommended a command that does not exist", () => {
   /** In each file what speaks to people, and of that what is marked as code. */
   test.each([
     ["messages", sources.map(([name, text]) => [name, stringsOf(text), stringsOf(text).flatMap(codeOf)] as const)],
-    ["pages", pages.map(([name, text]) => [name, codeOf(today(text)), codeOf(text)] as const)],
+    ["pages", pages.map(([name, text]) => [name, codeOf(text), codeOf(text)] as const)],
     ["examples", examples.map(([name, text]) => [name, [text], codeOf(text)] as const)],
   ])("%s", (_, texts) => {
     const complaints = texts.flatMap(([name, said, code]) =>
