@@ -1,6 +1,6 @@
 /**
- * The one binary. Its own name, or else the first argument, picks the entry point. Each command is imported only when it is
- * asked for, so that `bootstate` in the boot path does not pay for the API.
+ * The entry point of the single Corium binary. The binary's name, or else the first argument, selects the command.
+ * Commands are imported on demand, so that `bootstate` in the boot path does not load the API.
  */
 import { basename } from "node:path";
 import { runProcess } from "./lib/host/process.ts";
@@ -31,11 +31,13 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   version: async () => printVersion,
 };
 
-/** Names that the binary may have been given; every other name means `corium`. */
-const ownNames: readonly string[] = ["cctl"];
+/** If the binary is invoked under one of these names, it runs that command. Any other name means `corium`. */
+const binaryAliases: readonly string[] = ["cctl"];
 
-/** Commands that a person waits for, and the daemon, whose memory belongs to pods. */
-const patient: readonly string[] = ["cctl", "diff", "explain", "render", "schema", "serve", "validate"];
+/**
+ * These commands delay JIT compilation: interactive ones to start faster, and the daemon to leave more memory for pods.
+ */
+const delayedJitCommands: readonly string[] = ["cctl", "diff", "explain", "render", "schema", "serve", "validate"];
 
 const printVersion: Command = async (argv, io) => {
   const isJson = argv.join(" ") === "--output json" || argv.join(" ") === "--output=json";
@@ -47,8 +49,8 @@ const printVersion: Command = async (argv, io) => {
   return 0;
 };
 
-/** What a person may call; all others are for the node's units. */
-const listed: Readonly<Record<string, string>> = {
+/** The commands shown in the help. All others are meant for the node's systemd units. */
+const publicCommands: Readonly<Record<string, string>> = {
   validate: "check documents",
   explain: "what a field of the document is",
   render: "print every file that a document makes of a node",
@@ -60,28 +62,31 @@ const listed: Readonly<Record<string, string>> = {
 };
 
 function usage(): string {
-  const lines = Object.entries(listed).map(([name, summary]) => `  ${name.padEnd(11)}${summary}\n`);
+  const lines = Object.entries(publicCommands).map(([name, summary]) => `  ${name.padEnd(11)}${summary}\n`);
   return `usage: corium COMMAND [ARGUMENT…]\n\n${lines.join("")}`;
 }
 
-/** `process.argv[0]` is always `bun`, also in a compiled binary: only `process.argv0` tells the name. */
-async function main(given: readonly string[], io: CommandIo): Promise<number> {
+/**
+ * Dispatches to a command. It reads the binary's name from `process.argv0`, because `process.argv[0]` is always `bun`,
+ * even in a compiled binary.
+ */
+async function main(args: readonly string[], io: CommandIo): Promise<number> {
   const name = basename(process.argv0);
-  const argv = ownNames.includes(name) ? [name, ...given] : given;
+  const argv = binaryAliases.includes(name) ? [name, ...args] : args;
   const [first, ...rest] = argv;
   const command = first === "--version" ? "version" : first;
   if (command === undefined || command === "help" || command === "--help" || command === "-h") {
-    const isAsked = command !== undefined;
-    (isAsked ? io.out : io.err)(usage());
-    return isAsked ? 0 : 2;
+    const isHelpRequested = command !== undefined;
+    (isHelpRequested ? io.out : io.err)(usage());
+    return isHelpRequested ? 0 : 2;
   }
   const load = Object.hasOwn(commands, command) ? commands[command] : undefined;
   if (load === undefined) {
-    const near = (await import("./config/names.ts")).nearest(command, Object.keys(listed));
+    const near = (await import("./config/names.ts")).nearest(command, Object.keys(publicCommands));
     io.err(`corium: no command '${command}'${near === undefined ? "" : `; did you mean ${near}?`}\n${usage()}`);
     return 2;
   }
-  if (patient.includes(command)) Bun.unsafe.setJITPolicy(PATIENT_JIT_POLICY);
+  if (delayedJitCommands.includes(command)) Bun.unsafe.setJITPolicy(PATIENT_JIT_POLICY);
   return (await load())(rest, io);
 }
 

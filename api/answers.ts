@@ -1,8 +1,10 @@
 /**
- * What each route answers when it succeeds, by the id of its operation. The compiler holds the routes to this table,
- * and `./dev generate` makes the OpenAPI page from it. An id is never given another meaning: generated clients call by it.
+ * Maps each API operation id to its success response. The compiler checks the routes against this table, and `./dev
+ * generate` builds the OpenAPI document from it. Never reuse an id for something else, because generated clients call
+ * operations by id.
  *
- * A number is a status with a JSON body. The others are 200: `lines` of NDJSON, the `bytes` of a file, `text` for Prometheus.
+ * A numeric key is an HTTP status with a JSON body. The other keys mean status 200 with NDJSON (`lines`), a file
+ * (`bytes`) or Prometheus metrics (`text`).
  */
 import type { Operation } from "../state/model.ts";
 import type { BackupBegun, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";

@@ -1,4 +1,4 @@
-/** What goes over the wire about arrays that a person starts, and storage that is added. Types alone. */
+/** API types for manually starting stopped RAID arrays and for adding storage. */
 import type { Finding } from "../lib/core/finding.ts";
 
 export interface StoppedArrayAnswer {

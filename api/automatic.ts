@@ -1,28 +1,28 @@
-/** Automatic upgrades, as they go over the wire. */
+/** API types for automatic upgrades. */
 import type { ReleaseAnswer } from "./upgrade.ts";
 
 /** Why the timer's last run did not get as far as the document says. */
 export type PostponedFor =
   | "no-source"
-  /** The source does not answer, or not with an index. */
+  /** The upgrade source is unreachable or did not return a release index. */
   | "source"
-  /** The index is refused. */
+  /** The release index failed validation. */
   | "index"
-  /** Another operation is in the way. */
+  /** Another operation is running on the node. */
   | "busy"
-  /** Somebody has staged another release. */
+  /** A different release has already been staged. */
   | "other-staged"
   | "stage"
-  /** No controller gives this worker a turn: none answers, or one has an older k0s than the release. */
+  /** No controller lets this worker upgrade: either none responds, or one runs an older k0s than the release. */
   | "controllers"
-  /** The release has failed its trial on another node of the cluster. */
+  /** The release failed its trial boot on another node of the cluster. */
   | "failed-elsewhere"
-  /** Kubernetes does not answer, or the cluster could not do without this controller, or this worker is not Ready. */
+  /** Kubernetes is unreachable, the cluster cannot afford to lose this controller, or this worker is not Ready. */
   | "cluster"
-  /** Another node or an operator is upgrading. */
+  /** Another node or an operator holds the upgrade lease. */
   | "lease"
   | "drain"
-  /** The hours after the schedule were over when all was ready, or the timer was stopped. */
+  /** The maintenance window closed before the upgrade was ready to start, or the timer was stopped. */
   | "late"
   | "start";
 

@@ -1,13 +1,13 @@
-/** Backups, as they go over the wire. */
+/** API types for backups. */
 
-/** The routes for other nodes that keep their backups here. */
+/** The base path of the routes that other nodes use to store their backups on this node. */
 export const STORE_PATH = "/v1/backup-store";
 
-/** POST /v1/backup. */
+/** The request body of `POST /v1/backup`. */
 export interface BackupBody {
-  /** Public keys of age that it is encrypted to, beside those of the document. */
+  /** Public age keys to encrypt the backup to, in addition to the recipients in the node's document. */
   readonly recipients?: readonly string[];
-  /** True: what the schedule does, now. Otherwise it stays on the node, to be fetched. */
+  /** If true, runs the scheduled backup immediately. Otherwise the backup stays on the node for you to download. */
   readonly scheduled?: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** `NodeAnswer.storage.care`: what scrubs, trims and SMART last found. Times are ISO 8601 in UTC. */
+/**
+ * API types for disk health (`NodeAnswer.storage.care`): the latest RAID scrub, trim and SMART results. Times are ISO
+ * 8601 in UTC.
+ */
 import type { SmartReading, SmartSilence } from "../disks/smart/parse.ts";
 
 /** Sectors have 512 bytes. */

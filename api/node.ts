@@ -1,4 +1,7 @@
-/** What a node says of itself. The domains' reports go over the wire as they are: their fields may only be added to. */
+/**
+ * API types for a node's status. Internal report types are sent to clients unchanged, so fields may be added to them
+ * but never changed or removed.
+ */
 import type { Role } from "../config/document.ts";
 import type { MountReport } from "../disks/mounts.ts";
 import type { AddonReport } from "../k0s/charts/report.ts";

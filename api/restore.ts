@@ -1,15 +1,18 @@
-/** Restoring a backup, as it goes over the wire. */
+/** API types for restoring a backup. */
 
 /** `PUT /v1/restore/backup`. */
 export interface UploadAnswer {
   readonly receivedBytes: number;
 }
 
-/** `POST /v1/restore`. */
+/** The request body of `POST /v1/restore`. */
 export interface RestoreBody {
-  /** The SHA-256 of all that was uploaded. */
+  /** The SHA-256 of the complete uploaded backup. */
   readonly sha256: string;
-  /** For a machine that waits for a document, instead of the backup's own. */
+  /**
+   * A document to use instead of the one in the backup. Applies only to a machine that is waiting for its first
+   * document.
+   */
   readonly document?: string;
 }
 

@@ -1,9 +1,12 @@
-/** Certificates that a node lets in no more. */
+/** API types for revoking client certificates. */
 
 export const REVOKE_PATH = "/v1/ca/revoke";
 
 export interface RevokeBody {
-  /** `serial` is hex. `issuer` is the name as RFC 4514 writes it; default that of the CA which the node obeys. */
+  /**
+   * The certificates to revoke. `serial` is hexadecimal. `issuer` is an RFC 4514 name and defaults to the node's
+   * operator CA.
+   */
   readonly certificates: readonly { readonly serial: string; readonly issuer?: string }[];
 }
 

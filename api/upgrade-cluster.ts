@@ -1,4 +1,4 @@
-/** What an upgrade asks of a cluster through one of its controllers, as it goes over the wire. */
+/** API types for the cluster queries and the lease that an upgrade requests from a controller. */
 import type { ControlPlaneAnswer } from "./wire.ts";
 
 export interface LeaseAnswer {

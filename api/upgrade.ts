@@ -1,4 +1,4 @@
-/** Upgrades, as they go over the wire. */
+/** API types for OS upgrades. */
 
 /** A release, or one build of it: `digest` tells development builds of one version apart. */
 export interface ReleaseAnswer {
@@ -58,20 +58,26 @@ export interface PartAnswer {
   readonly reached: number;
 }
 
-/** POST /v1/upgrade/stage. Without `url` it is about the bundle that was uploaded or downloaded last. */
+/**
+ * The request body of `POST /v1/upgrade/stage`. Without `url`, the most recently uploaded or downloaded bundle is
+ * staged.
+ */
 export interface StageBody {
   readonly url?: string;
-  /** Consent to a k0s of the next minor version. */
+  /** Set to true to allow an upgrade to the next minor version of k0s. */
   readonly kubernetes?: boolean;
   readonly retryFailed?: boolean;
   readonly allowDowngrade?: boolean;
 }
 
-/** POST /v1/upgrade/apply and /v1/upgrade/rollback. */
+/** The request body of `POST /v1/upgrade/apply` and `POST /v1/upgrade/rollback`. */
 export interface TrialBody {
-  /** How long the release may take to pass both gates, from its boot. Default 900. */
+  /** The time after boot within which the release must pass both health gates. Defaults to 900. */
   readonly settleSeconds?: number;
-  /** Public keys of age that the backup of `backupFolder` is encrypted to, beside those of the document. */
+  /**
+   * Public age keys to encrypt the pre-upgrade backup (see `backupFolder`) to, in addition to the recipients in the
+   * node's document.
+   */
   readonly backupRecipients?: readonly string[];
   readonly skipBackup?: boolean;
 }

@@ -1,4 +1,4 @@
-/** Bodies and answers of the REST API, shared by the server and cctl. Times are ISO 8601 in UTC. */
+/** Request and response types of the REST API, shared by the server and cctl. Times are ISO 8601 in UTC. */
 import type { Disk } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { DeviceRef, Role } from "../config/document.ts";
@@ -55,9 +55,9 @@ export interface EnrollBody {
   readonly operatorCA: string;
   readonly document?: string;
   readonly acknowledge?: boolean;
-  /** What this node itself made may be lost, once, where its document says wipe. */
+  /** Allows erasing, this one time, data that this node created itself on disks that the document marks with `wipe`. */
   readonly wipeOwn?: boolean;
-  /** By name: `vrrp` becomes `/etc/corium/secrets/vrrp`. */
+  /** Secret values by name. For example, `vrrp` is written to `/etc/corium/secrets/vrrp`. */
   readonly secrets?: Readonly<Record<string, string>>;
 }
 
@@ -117,7 +117,7 @@ export interface ReplaceAnswer {
 }
 
 export interface ResetBody {
-  /** The node's host name, as a person typed it; not asked for with dryRun. */
+  /** The node's hostname, typed by the user as confirmation. Not required with dryRun. */
   readonly confirm?: string;
   readonly wipeDisks?: boolean;
   readonly destroyCluster?: boolean;
@@ -165,7 +165,7 @@ export type PendingCode =
   | "address-changed"
   | "k0s-version"
   | "handover"
-  /** An apply has changed it and may still be taken back. */
+  /** A change has been applied but not confirmed, and may still be rolled back. */
   | "awaiting-confirmation";
 
 export type DriftCode =
@@ -191,7 +191,7 @@ export interface ConfigStatusAnswer {
 }
 
 export interface AdoptBody {
-  /** The one that was applied last. */
+  /** The document that was last applied to the node. */
   readonly document: string;
 }
 
@@ -201,34 +201,47 @@ export interface AdoptAnswer {
   readonly operation?: string;
 }
 
-/** Exactly one of `document` and `blocks`. */
+/** The request body for applying a configuration. Set exactly one of `document` and `blocks`. */
 export interface ApplyBody {
   readonly document?: string;
   /**
-   * YAML of the blocks `addons`, `manifests`, `k0s`, `upgrades`, `backup` alone, to be put into the node's own document.
-   * A block that is left out goes from the document if it is one of the first three; the other two stay.
+   * YAML with only the blocks `addons`, `manifests`, `k0s`, `upgrades` and `backup`, to merge into the node's current
+   * document. Omitting `addons`, `manifests` or `k0s` removes that block; omitting `upgrades` or `backup` keeps it.
    */
   readonly blocks?: string;
-  /** Every controller of the cluster gets it: written now, k0s restarts when the operation is confirmed. */
+  /**
+   * Set when applying the change to all controllers together. The files are written now, and k0s restarts when the
+   * operation is confirmed.
+   */
   readonly coordinated?: boolean;
-  /** The nodes that share it get it one after another: a controller says who the others are, and waits for them. */
+  /**
+   * Set when applying a shared change to one node after another. A controller then reports the other controllers and
+   * waits for them.
+   */
   readonly inTurn?: boolean;
   /**
-   * New secrets, by field and without `From`: `ha.authPass`, `wireguard[wg0].privateKey`. One whose source is a file below
-   * `/etc/corium/secrets` is written there with the change, and put back with it; any other source, or the document, has to
-   * hold it already. `null`: a key of `generateKey` is made anew.
+   * New secret values, keyed by field path without the `From` suffix, such as `ha.authPass` or
+   * `wireguard[wg0].privateKey`. A secret that is read from a file under `/etc/corium/secrets` is written with the
+   * change and rolled back with it. Any other source, or the document itself, must already hold the new value. `null`
+   * regenerates a key that uses `generateKey`.
    */
   readonly rotate?: Readonly<Record<string, string | null>>;
   /**
-   * The address by which the cluster knows the node changes with it, to `address` or else to the one that a first boot with
-   * this document would take. Needs `confirmWithin`.
+   * Changes the node's cluster address as part of this apply. The new address is `address`, or by default the one that
+   * a first boot with this document would choose. Requires `confirmWithin`.
    */
   readonly move?: { readonly address?: string };
-  /** `30s`, `2m`: once it is made, the node takes it back unless the operation is confirmed in that time. */
+  /**
+   * A duration such as `30s` or `2m`. The node rolls the change back unless the operation is confirmed within this time
+   * after it is applied.
+   */
   readonly confirmWithin?: string;
-  /** Owns a patch that overrides what Corium models. */
+  /** Acknowledges that `k0s.patch` overrides settings that Corium manages. */
   readonly acknowledge?: boolean;
-  /** By name: `vrrp` becomes `/etc/corium/secrets/vrrp`. Alone they change no document, and bootstrap goes on with them. */
+  /**
+   * Secret values by name. For example, `vrrp` is written to `/etc/corium/secrets/vrrp`. If only secrets are sent, the
+   * document is unchanged and bootstrap continues with them.
+   */
   readonly secrets?: Readonly<Record<string, string>>;
 }
 

@@ -4,10 +4,10 @@ import { testSeed } from "../test/support/seed.ts";
 import { calendarProblem, isCalendarExpression } from "./calendar.ts";
 import { cronToCalendar, isCron } from "./cron.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const good = [
+const validExpressions = [
   "daily", "DAILY", "weekly UTC", "semi-annually", "monday", "Mon-Fri 10:00", "Mon..Fri", "Mon,Wed..Fri 10:00",
   "*-*-*", "2027-2-3", "27-2-3", "*-*-* *:*:*", "*:*", "10:00:00.5", "*-*-1..7/2", "*-*~7/1 10:00", "02~03",
   "12-24", "*-02-30", "*-*-* 1..5:00", "Mon 10:00 Europe/Berlin", "10:00 utc", "2069-1-1", "2020..2030-*-*",
@@ -15,7 +15,7 @@ const good = [
   "2027-1..3,5-*", "10:00 CET", "10:00 US/Eastern", "10:00 GMT", "10:00 EST5EDT", "10:00 Europe/Kiev", "10:00 Cuba", "Sat,Sun  10:00",
   "anually", "daily localtime",
 ]; // prettier-ignore
-const bad = [
+const invalidExpressions = [
   "Fri..Mon 10:00", "10", "Mon, Tue 10:00", "10:00 europe/berlin", "1969-1-1", "2200-1-1", "*-*-* 24:00",
   "10:0/70", "10:00/0", "*-*-*/2", "*/2-*-*", "5..3:00", "10:00:60", "now", "", " ", "10:00  UTC", "*-*-*T10:00",
   "2027-01-01T10:00:00", "*-*-0", "*-0-1", "daily daily", "*-*~32", "10:00 Europe", "10:00:", "10:", "*:*:*/5",
@@ -23,12 +23,14 @@ const bad = [
 ]; // prettier-ignore
 
 const analyze = Bun.which("systemd-analyze");
-const systemdTakes = (text: string): boolean =>
+const systemdAccepts = (text: string): boolean =>
   Bun.spawnSync([analyze ?? "false", "calendar", "--", text], { env: { LC_ALL: "C", PATH: process.env["PATH"] } })
     .exitCode === 0;
 
-/** Asks about many in one call; what it takes it explains on stdout, what it refuses it quotes on stderr. */
-function systemdRefuses(texts: readonly string[]): ReadonlySet<string> {
+/**
+ * Checks many expressions per call. systemd-analyze explains valid ones on stdout and quotes invalid ones on stderr.
+ */
+function findRefusedBySystemd(texts: readonly string[]): ReadonlySet<string> {
   const refused = new Set<string>();
   for (let at = 0; at < texts.length; at += 250) {
     const argv = [analyze ?? "false", "calendar", "--", ...texts.slice(at, at + 250)];
@@ -75,37 +77,42 @@ const body = fc.oneof(
   { weight: 2, arbitrary: date },
   { weight: 1, arbitrary: shorthand },
 );
-const whole = fc
+const wellFormedExpression = fc
   .tuple(fc.option(days, { freq: 1 }), fc.option(body, { freq: 8 }), fc.option(zone, { freq: 1 }))
   .map((parts) => parts.filter((part) => part !== null).join(" "));
-/** A third of them with a slip of the hand. */
+/** A third of the generated expressions contain a typo. */
 const expression = fc
-  .tuple(whole, fc.nat(2), fc.nat(), fc.constantFrom("", " ", "-", ":", ",", "..", "/", "~", "*", "0", "x", "T", "+"))
-  .map(([text, slips, at, added]) => {
+  .tuple(
+    wellFormedExpression,
+    fc.nat(2),
+    fc.nat(),
+    fc.constantFrom("", " ", "-", ":", ",", "..", "/", "~", "*", "0", "x", "T", "+"),
+  )
+  .map(([text, typoRoll, at, added]) => {
     const offset = at % (text.length + 1);
-    return slips === 0 ? text.slice(0, offset) + added + text.slice(offset + (added === "" ? 1 : 0)) : text;
+    return typoRoll === 0 ? text.slice(0, offset) + added + text.slice(offset + (added === "" ? 1 : 0)) : text;
   });
 
 describe("OnCalendar", () => {
-  test.each(good)("%p is taken", (text) => expect(calendarProblem(text)).toBeUndefined());
-  test.each(bad)("%p is refused", (text) => expect(calendarProblem(text)).toBeDefined());
+  test.each(validExpressions)("accepts %p", (text) => expect(calendarProblem(text)).toBeUndefined());
+  test.each(invalidExpressions)("refuses %p", (text) => expect(calendarProblem(text)).toBeDefined());
 
-  test.skipIf(analyze === null)("systemd-analyze agrees about the table [needs systemd-analyze]", () => {
-    for (const text of good) expect([text, systemdTakes(text)]).toEqual([text, true]);
-    for (const text of bad) expect([text, systemdTakes(text)]).toEqual([text, false]);
+  test.skipIf(analyze === null)("agrees with systemd-analyze on the listed expressions [needs systemd-analyze]", () => {
+    for (const text of validExpressions) expect([text, systemdAccepts(text)]).toEqual([text, true]);
+    for (const text of invalidExpressions) expect([text, systemdAccepts(text)]).toEqual([text, false]);
   });
 
   test.skipIf(analyze === null)(
-    "systemd-analyze agrees about 2,000 made-up expressions [needs systemd-analyze]",
+    "agrees with systemd-analyze on 2,000 generated expressions [needs systemd-analyze]",
     () => {
       const seed = testSeed();
-      const made = fc.sample(expression, { numRuns: 2000, seed });
-      const refused = systemdRefuses(made);
-      const differing = made.filter((text) => isCalendarExpression(text) === refused.has(text));
+      const generated = fc.sample(expression, { numRuns: 2000, seed });
+      const refused = findRefusedBySystemd(generated);
+      const differing = generated.filter((text) => isCalendarExpression(text) === refused.has(text));
       expect({ seed, differing }).toEqual({ seed, differing: [] });
-      // Neither verdict is that of all.
+      // The sample must contain plenty of both valid and invalid expressions.
       expect(refused.size).toBeGreaterThan(200);
-      expect(made.length - refused.size).toBeGreaterThan(200);
+      expect(generated.length - refused.size).toBeGreaterThan(200);
     },
   );
 });
@@ -120,13 +127,13 @@ describe("cron", () => {
     ["0 4 1 jan,jul *", "*-01,07-01 04:00"],
     ["15 1 * * sat,sun", "Sat,Sun 01:15"],
     ["@weekly", "Sun 00:00"],
-  ])("%p is %p", (cron, calendar) => {
+  ])("converts %p to %p", (cron, calendar) => {
     expect(isCron(cron)).toBe(true);
     expect(cronToCalendar(cron)).toBe(calendar);
     expect(isCalendarExpression(calendar)).toBe(true);
   });
 
-  test("what OnCalendar cannot say gets no equivalent", () => {
+  test("returns undefined for a cron schedule that OnCalendar cannot express", () => {
     expect(cronToCalendar("@reboot")).toBeUndefined();
     expect(cronToCalendar("0 0 13 * 5")).toBeUndefined();
     expect(cronToCalendar("0 0 L * *")).toBeUndefined();

@@ -1,6 +1,6 @@
 /**
- * OnCalendar expressions, as systemd.time(7) "CALENDAR EVENTS" and systemd's calendarspec.c have them. The test
- * beside this file asks `systemd-analyze calendar` whether it agrees, where that is installed.
+ * Validates OnCalendar expressions as defined by systemd.time(7) "CALENDAR EVENTS" and systemd's calendarspec.c. The
+ * test for this file compares the results with `systemd-analyze calendar` if that is installed.
  */
 import { calendarSays } from "./messages/calendar.ts";
 
@@ -12,7 +12,7 @@ const SHORTHANDS = new Set([
   "weekly",
   "yearly",
   "annually",
-  // A slip of systemd's own, which it keeps.
+  // systemd accepts this misspelling for compatibility.
   "anually",
   "quarterly",
   "semi-annually",
@@ -25,7 +25,7 @@ const WEEKDAYS = ["monday", "tuesday", "wednesday", "thursday", "friday", "satur
 
 export const isCalendarExpression = (text: string): boolean => calendarProblem(text) === undefined;
 
-/** What is wrong with the expression, in words; undefined when systemd would take it. */
+/** Returns a message that explains why an OnCalendar expression is invalid, or undefined if systemd would accept it. */
 export function calendarProblem(text: string): string | undefined {
   if (text.trim() === "") return calendarSays.empty;
   if (/^@ *\+?\d{1,10}$/.test(text)) return undefined;
@@ -49,7 +49,7 @@ function bodyProblem(text: string): string | undefined {
 function dateAndTimeProblem(text: string): string | undefined {
   const parts = text.split(/ +/);
   const [first = "", second, third] = parts;
-  // Blanks may follow a date, but not a time.
+  // systemd allows trailing spaces after a date, but not after a time.
   if (second === "" && third === undefined && !first.includes(":")) return dateProblem(first);
   if (parts.length > 2) return calendarSays.parts(text);
   if (second !== undefined) return dateProblem(first) ?? timeProblem(second);
@@ -60,31 +60,31 @@ function dateProblem(text: string): string | undefined {
   const match = /^(?:(?:([^-~]+)-)?([^-~]+)([-~])([^-~]+))$/.exec(text);
   if (match === null) return calendarSays.date(text);
   const [, year, month = "", separator, day = ""] = match;
-  if (year !== undefined && !isChain(year, 1970, 2199, { read: readYear })) return calendarSays.year(year);
-  if (!isChain(month, 1, 12)) return calendarSays.month(month);
+  if (year !== undefined && !isValidChain(year, 1970, 2199, { read: readYear })) return calendarSays.year(year);
+  if (!isValidChain(month, 1, 12)) return calendarSays.month(month);
   const isFromEnd = separator === "~";
-  // Every month has 28 days; further back from the end systemd refuses.
+  // systemd refuses to count back more than 28 days from the end of the month, the length of the shortest month.
   const last = isFromEnd ? 28 : 31;
-  return isChain(day, 1, last, { isFromEnd }) ? undefined : calendarSays.day(day, last);
+  return isValidChain(day, 1, last, { isFromEnd }) ? undefined : calendarSays.day(day, last);
 }
 
 function timeProblem(text: string): string | undefined {
   const [hour = "", minute, second, ...more] = text.split(":");
   if (minute === undefined || more.length > 0) return calendarSays.time(text);
-  if (!isChain(hour, 0, 23)) return calendarSays.hour(hour);
-  if (!isChain(minute, 0, 59)) return calendarSays.minute(minute);
+  if (!isValidChain(hour, 0, 23)) return calendarSays.hour(hour);
+  if (!isValidChain(minute, 0, 59)) return calendarSays.minute(minute);
   const options = { read: readSecond, readStep: readSecond, step: MICROSECONDS };
-  const isSecond = second === undefined || isChain(second, 0, 60 * MICROSECONDS - 1, options);
+  const isSecond = second === undefined || isValidChain(second, 0, 60 * MICROSECONDS - 1, options);
   return isSecond ? undefined : calendarSays.second(second);
 }
 
 interface ChainOptions {
   readonly read?: (text: string) => number | undefined;
-  /** Reads the step; a second and its step are counted in microseconds. */
+  /** Parses the step value. Seconds and their steps are counted in microseconds. */
   readonly readStep?: (text: string) => number | undefined;
-  /** What a range without a step goes by. */
+  /** The default step for a range that does not specify one. */
   readonly step?: number;
-  /** Days counted from the end of the month (`~`). */
+  /** True if days are counted from the end of the month (`~`). */
   readonly isFromEnd?: boolean;
 }
 
@@ -94,21 +94,24 @@ interface Component {
   readonly step: number;
 }
 
-/** CALENDARSPEC_COMPONENTS_MAX. */
-const MOST_COMPONENTS = 240;
+/** The same limit as CALENDARSPEC_COMPONENTS_MAX in systemd. */
+const MAX_COMPONENTS = 240;
 
-/** `*`, or a comma list of `start[..stop][/step]`: calendarspec.c parse_chain, normalize_chain and chain_valid. */
-function isChain(text: string, from: number, to: number, options: ChainOptions = {}): boolean {
+/**
+ * Validates one date or time field: `*`, or a comma-separated list of `start[..stop][/step]`. Follows parse_chain,
+ * normalize_chain and chain_valid in calendarspec.c.
+ */
+function isValidChain(text: string, from: number, to: number, options: ChainOptions = {}): boolean {
   if (text === "*") return true;
   const items = text.split(",");
-  if (items.length > MOST_COMPONENTS) return false;
+  if (items.length > MAX_COMPONENTS) return false;
   const chain = items.map((item) => readComponent(item, options));
   const unique = new Map(chain.map((component) => [JSON.stringify(component), component]));
   const sorted = [...unique.values()].toSorted((a, b) => (a?.start ?? 0) - (b?.start ?? 0));
   return sorted.every((component, index) => {
     if (component === undefined) return false;
     const { start, stop, step } = component;
-    // Each day counted from the end takes three off what the next one may be.
+    // When days count from the end of the month, systemd lowers the maximum by three for each further list item.
     const last = options.isFromEnd === true ? to - 3 * index : to;
     if (start < from || start > last || step > last - from) return false;
     if (stop !== undefined) return stop <= last && start + step <= stop;
@@ -117,7 +120,7 @@ function isChain(text: string, from: number, to: number, options: ChainOptions =
 }
 
 function readComponent(item: string, options: ChainOptions): Component | undefined {
-  const { read = readNumber, readStep = readNumber, step: usual = 1 } = options;
+  const { read = readNumber, readStep = readNumber, step: defaultStep = 1 } = options;
   const match = /^([\d.]+?)(?:\.\.([\d.]+))?(?:\/([\d.]+))?$/.exec(item);
   const start = read(match?.[1] ?? "");
   const stop = match?.[2] === undefined ? undefined : read(match[2]);
@@ -125,16 +128,16 @@ function readComponent(item: string, options: ChainOptions): Component | undefin
   if (match === null || start === undefined || (match[2] !== undefined && stop === undefined)) return undefined;
   if (match[3] !== undefined && (step === undefined || step === 0)) return undefined;
   if (stop === undefined) return { start, step: step ?? 0 };
-  // Fractions of one step are refused where the step is not spelled out.
-  if (stop < start || (step === undefined && usual > 1 && stop - start < usual)) return undefined;
-  // The end is moved back to the last value that is reached; a range of one value is that value.
-  const reached = stop - ((stop - start) % (step ?? usual));
-  return reached === start ? { start, step: 0 } : { start, stop: reached, step: step ?? usual };
+  // Without an explicit step, systemd refuses a range that is shorter than one default step.
+  if (stop < start || (step === undefined && defaultStep > 1 && stop - start < defaultStep)) return undefined;
+  // The range's end is rounded down to the last value that the step reaches. A range of one value becomes that value.
+  const reached = stop - ((stop - start) % (step ?? defaultStep));
+  return reached === start ? { start, step: 0 } : { start, stop: reached, step: step ?? defaultStep };
 }
 
 const readNumber = (text: string): number | undefined => (/^\d{1,9}$/.test(text) ? Number(text) : undefined);
 
-/** Two digits are of this century up to 69. */
+/** Parses a year. Two-digit years up to 69 mean 20xx, and the others mean 19xx. */
 function readYear(text: string): number | undefined {
   const year = readNumber(text);
   if (year === undefined || year > 99) return year;
@@ -143,7 +146,9 @@ function readYear(text: string): number | undefined {
 
 const MICROSECONDS = 1_000_000;
 
-/** Microseconds, the seventh digit rounded; systemd counts them in an int. */
+/**
+ * Parses seconds into microseconds, rounding at the seventh decimal. The result must fit the C int that systemd uses.
+ */
 function readSecond(text: string): number | undefined {
   const match = /^(\d{1,4})(?:\.(\d+))?$/.exec(text);
   if (match === null) return undefined;
@@ -153,7 +158,7 @@ function readSecond(text: string): number | undefined {
 }
 
 function isWeekdays(text: string): boolean {
-  // One comma too many at the end is nothing to systemd.
+  // systemd ignores one trailing comma.
   return text
     .replace(/,$/, "")
     .split(",")
@@ -170,16 +175,16 @@ function weekday(text: string): number {
   return WEEKDAYS.findIndex((day) => day === name || day.slice(0, 3) === name);
 }
 
-/** The runtime knows them still, the tz database does not any more. */
-const FORMER_ZONES = new Set(["US/Pacific-New", "Canada/East-Saskatchewan"]);
+/** The JavaScript runtime still accepts these time zones, but they have been removed from the tz database. */
+const REMOVED_TIME_ZONES = new Set(["US/Pacific-New", "Canada/East-Saskatchewan"]);
 
 /**
- * systemd looks for the file in /usr/share/zoneinfo, so case matters there; the runtime's own list decides here. A node has
- * all of them, old names too, but neither `posix/…` nor `right/…`.
+ * Checks a time zone name against the runtime's list. The match is case-sensitive because systemd looks for a file in
+ * /usr/share/zoneinfo. A node has all zones including legacy names, but not `posix/…` or `right/…`.
  */
 function isTimeZone(name: string): boolean {
   if (name.toUpperCase() === "UTC" || name === "localtime") return true;
-  if (FORMER_ZONES.has(name)) return false;
+  if (REMOVED_TIME_ZONES.has(name)) return false;
   try {
     return new Intl.DateTimeFormat("en", { timeZone: name }).resolvedOptions().timeZone === name;
   } catch {

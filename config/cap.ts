@@ -1,16 +1,22 @@
-/** So many findings are shown: whoever mends the first hundred has another look anyway. */
+/** The maximum number of findings to report. A user who fixes the first hundred will validate again anyway. */
 import type { Finding } from "../lib/core/finding.ts";
 import { decodeSays } from "./messages/decode.ts";
 
 export const MOST_FINDINGS = 100;
 
 export interface Capped {
-  /** In the order given; a last one says how many are left out, at the place of the first of those. */
+  /**
+   * The findings in their original order. If some were omitted, a final finding gives their count, positioned at the
+   * first omitted one.
+   */
   readonly findings: readonly Finding[];
   readonly omitted: number;
 }
 
-/** Errors go before warnings: what makes a document invalid is among those shown. */
+/**
+ * Truncates a list of findings. Errors are kept in preference to warnings, so the reason why a document is invalid is
+ * always shown.
+ */
 export function capFindings(all: readonly Finding[]): Capped {
   if (all.length <= MOST_FINDINGS) return { findings: all, omitted: 0 };
   const errors = all.filter(({ severity }) => severity === "error");
@@ -19,7 +25,7 @@ export function capFindings(all: readonly Finding[]): Capped {
   const omitted = all.length - MOST_FINDINGS;
   const { code, message, hint } = decodeSays.moreProblems(omitted);
   const severity = errors.length > MOST_FINDINGS ? "error" : "warning";
-  // Where to go on looking.
+  // The summary points at the first omitted finding, so that the user knows where to continue.
   const { line, column } = all.find((finding) => !shown.has(finding)) ?? {};
   const last: Finding = {
     severity,

@@ -2,13 +2,13 @@ import { nodeCrypto } from "../lib/core/builtin.ts";
 
 export interface Certificate {
   readonly isCa: boolean;
-  /** Absent keyUsage allows everything: RFC 5280, 4.2.1.3. */
+  /** True if the key may sign certificates. A missing keyUsage extension allows every use (RFC 5280, 4.2.1.3). */
   readonly canSign: boolean;
   readonly validFromMs: number;
   readonly validToMs: number;
 }
 
-/** Every PEM certificate of the text; `undefined` for one that cannot be read. */
+/** Parses every PEM certificate in the text. A malformed certificate yields `undefined` in its position. */
 export function readCertificates(pem: string): readonly (Certificate | undefined)[] {
   return pemBlocks(pem).map((block) => {
     try {
@@ -25,14 +25,20 @@ export function readCertificates(pem: string): readonly (Certificate | undefined
   });
 }
 
-/** The certificates of a text that has no damaged one: each once, in one spelling and one order. */
+/**
+ * Returns the PEM certificates in the text re-encoded, deduplicated and sorted. The text must not contain a malformed
+ * certificate.
+ */
 export const canonicalCertificates = (pem: string): readonly string[] =>
   [...new Set(pemBlocks(pem).map((block) => readCertificate(block).toString()))].toSorted();
 
 const BEGIN = "-----BEGIN CERTIFICATE-----";
 const END = "-----END CERTIFICATE-----";
 
-/** As a regular expression it would look for the end anew from each beginning. */
+/**
+ * Splits text into PEM blocks. A regular expression would be quadratic, because it searches for the END line again from
+ * every BEGIN line.
+ */
 function pemBlocks(pem: string): readonly string[] {
   const blocks: string[] = [];
   for (let at = pem.indexOf(BEGIN); at >= 0;) {
@@ -44,37 +50,38 @@ function pemBlocks(pem: string): readonly string[] {
   return blocks;
 }
 
-/** Whether the text holds a private key of any kind: PKCS #8, RSA, EC, encrypted, OpenSSH. */
+/** Returns true if the text contains a PEM private key of any kind: PKCS #8, RSA, EC, encrypted or OpenSSH. */
 export const hasPrivateKey = (text: string): boolean => /-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----/.test(text);
 
 /**
- * keyCertSign, bit 5 of keyUsage (2.5.29.15). `X509Certificate.keyUsage` is the *extended* usage, so the extension
- * is read here: an OCTET STRING with a BIT STRING, after the OID and an optional `critical` BOOLEAN.
+ * Reads keyCertSign, bit 5 of keyUsage (2.5.29.15). `X509Certificate.keyUsage` returns the *extended* key usage, so the
+ * extension is parsed by hand: the OID, an optional `critical` BOOLEAN, then an OCTET STRING that contains a BIT
+ * STRING.
  */
 function canSign(der: Uint8Array): boolean {
-  const tbs = children(der, element(der, 0))[0];
-  const extensions = tbs === undefined ? undefined : children(der, tbs).find(({ tag }) => tag === 0xa3);
-  const list = extensions === undefined ? undefined : children(der, extensions)[0];
+  const tbs = readDerChildren(der, readDerElement(der, 0))[0];
+  const extensions = tbs === undefined ? undefined : readDerChildren(der, tbs).find(({ tag }) => tag === 0xa3);
+  const list = extensions === undefined ? undefined : readDerChildren(der, extensions)[0];
   if (list === undefined) return true;
-  for (const extension of children(der, list)) {
-    const [oid, ...rest] = children(der, extension);
+  for (const extension of readDerChildren(der, list)) {
+    const [oid, ...rest] = readDerChildren(der, extension);
     if (oid === undefined || Buffer.from(der.subarray(oid.start, oid.end)).toString("hex") !== "551d0f") continue;
     const octets = rest.find(({ tag }) => tag === 0x04);
-    const bits = octets === undefined ? undefined : element(der, octets.start);
-    // First byte: number of unused bits; bit 0 is the highest of the next.
+    const bits = octets === undefined ? undefined : readDerElement(der, octets.start);
+    // The first byte is the number of unused bits. Bit 0 is the highest bit of the second byte.
     return bits?.tag === 0x03 && ((der[bits.start + 1] ?? 0) & 0x04) !== 0;
   }
   return true;
 }
 
-interface Element {
+interface DerElement {
   readonly tag: number;
   readonly start: number;
   readonly end: number;
 }
 
-/** One DER tag-length-value; node:crypto has read it before, so it is well formed. */
-function element(der: Uint8Array, at: number): Element {
+/** Reads one DER tag-length-value. The input is well formed because node:crypto has already parsed it. */
+function readDerElement(der: Uint8Array, at: number): DerElement {
   const tag = der[at] ?? 0;
   const first = der[at + 1] ?? 0;
   const count = first < 0x80 ? 0 : first & 0x7f;
@@ -84,10 +91,10 @@ function element(der: Uint8Array, at: number): Element {
   return { tag, start, end: Math.min(start + length, der.length) };
 }
 
-function children(der: Uint8Array, parent: Element): readonly Element[] {
-  const found: Element[] = [];
+function readDerChildren(der: Uint8Array, parent: DerElement): readonly DerElement[] {
+  const found: DerElement[] = [];
   for (let at = parent.start; at < parent.end;) {
-    const next = element(der, at);
+    const next = readDerElement(der, at);
     if (next.end <= at) break;
     found.push(next);
     at = next.end;

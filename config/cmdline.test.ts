@@ -2,13 +2,13 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { argumentValue, parseCmdline, unknownArguments } from "./cmdline.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const value = (text: string, name = "corium.config"): string | undefined => argumentValue(parseCmdline(text), name);
 
 describe("kernel command line", () => {
-  test("the last one wins", () => {
+  test("uses the last value of a repeated argument", () => {
     expect(value("quiet corium.config=/a corium.config=/b ro")).toBe("/b");
   });
 
@@ -17,17 +17,17 @@ describe("kernel command line", () => {
     expect(value('"corium.config=/with space.yaml" y')).toBe("/with space.yaml");
   });
 
-  test("what follows -- is for init", () => {
+  test("ignores arguments after --, which belong to init", () => {
     expect(value("corium.config=/a -- corium.config=/b")).toBe("/a");
   });
 
-  test("a value may hold an equals sign; an empty value is empty", () => {
+  test("allows an equals sign in a value, and distinguishes an empty value from none", () => {
     expect(value("corium.config=https://h/x?a=b")).toBe("https://h/x?a=b");
     expect(value("corium.config=")).toBe("");
     expect(value("corium.config")).toBeUndefined();
   });
 
-  test("brackets, quotes and the marks of a query in an address stay as they are; a name in capitals is told", () => {
+  test("preserves brackets, quotes and query characters in a URL, and warns about a capitalized name", () => {
     for (const url of ["http://10.10.10.1:8000/a", "https://[fd00::1]:8443/a?b=c&d=e#f", "https://h/a%20b;c,d'e"]) {
       expect(value(`quiet corium.config=${url} ro`)).toBe(url);
       expect(value(`"corium.config=${url}" ro`)).toBe(url);
@@ -37,14 +37,14 @@ describe("kernel command line", () => {
     expect(unknownArguments(list)).toEqual(["unknown kernel argument Corium.Config, did you mean corium.config?"]);
   });
 
-  test("unknown corium arguments warn with the nearest known one, others do not", () => {
+  test("warns only about unknown corium arguments, and suggests the closest known one", () => {
     const list = parseCmdline(
       "ip=dhcp corium.confg=/a corium.config=/b corium.part.boot=x corium.luks-pcr7=x nomodeset",
     );
     expect(unknownArguments(list)).toEqual(["unknown kernel argument corium.confg, did you mean corium.config?"]);
   });
 
-  test("an argument of ours that is written without its point is told as well", () => {
+  test("warns about a corium argument written without its dot", () => {
     expect(unknownArguments(parseCmdline("corium-config=/a corium_ntp=x corium=/b coriumx=1 corium.ntp=x"))).toEqual([
       "unknown kernel argument corium-config, did you mean corium.config?",
       "unknown kernel argument corium_ntp, did you mean corium.ntp?",
@@ -52,7 +52,7 @@ describe("kernel command line", () => {
     ]);
   });
 
-  test("any text is read without a crash", () => {
+  test("parses any text without throwing", () => {
     fc.assert(
       fc.property(fc.string(), (text) => {
         for (const { name } of parseCmdline(text)) expect(typeof name).toBe("string");

@@ -1,6 +1,6 @@
 import { nearest } from "./names.ts";
 
-/** Every `corium.*` kernel argument that some part of the system reads. Others are a warning. */
+/** Lists every `corium.*` kernel argument that the system reads. Any other one causes a warning. */
 export const KNOWN_ARGUMENTS: readonly string[] = [
   "corium.config",
   "corium.config.sha256",
@@ -20,13 +20,13 @@ export const KNOWN_ARGUMENTS: readonly string[] = [
 
 export interface KernelArgument {
   readonly name: string;
-  /** Absent without `=`. */
+  /** The value is absent if the argument has no `=`. */
   readonly value?: string;
 }
 
 /**
- * As the kernel's next_arg does: spaces part arguments but inside double quotes, and quotes may stand around the
- * value or around the whole argument. What follows `--` is for init.
+ * Parses a kernel command line like the kernel's next_arg. Spaces separate arguments except inside double quotes, and
+ * quotes may surround the value or the whole argument. Everything after `--` belongs to init and is ignored.
  */
 export function parseCmdline(text: string): readonly KernelArgument[] {
   const words: readonly string[] = text.match(/(?:[^\s"]|"[^"]*(?:"|$))+/g) ?? [];
@@ -41,11 +41,11 @@ export function parseCmdline(text: string): readonly KernelArgument[] {
 
 const unquote = (text: string): string => text.replace(/^"/, "").replace(/"$/, "");
 
-/** The last one wins, as for the kernel. */
+/** Returns the value of a kernel argument. If it is repeated, the last one wins, as in the kernel. */
 export const argumentValue = (list: readonly KernelArgument[], name: string): string | undefined =>
   list.findLast((argument) => argument.name === name && argument.value !== undefined)?.value;
 
-/** Warnings about arguments that are meant for us, by their name, and that nothing reads. */
+/** Returns a warning for each kernel argument that starts with `corium` but is not a known one. */
 export function unknownArguments(list: readonly KernelArgument[], known = KNOWN_ARGUMENTS): readonly string[] {
   const names = new Set(list.map(({ name }) => name).filter((name) => /^corium(?:[._-]|$)/i.test(name)));
   return [...names]

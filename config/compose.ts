@@ -1,18 +1,24 @@
-/** Text → YAML nodes, of a document as of the manifests in it: strict, 1.2, and bounded where the library is not. */
+/**
+ * Parses text into YAML nodes, for documents and for the manifests inside them. Parsing is strict YAML 1.2 and adds
+ * limits that the library lacks.
+ */
 import { Composer, CST, isScalar, Lexer, type LineCounter, Parser, visit } from "yaml";
 import type { Document as YamlDocument } from "yaml";
 
-/** Values in values; nobody writes so many by hand, and recursion ends somewhere. */
+/** The maximum nesting depth of YAML values. Handwritten documents never reach it, and it keeps recursion bounded. */
 export const MAX_DEPTH = 100;
 
 export interface Composed<T> {
   readonly kind: "composed";
   readonly documents: readonly T[];
-  /** Offset of the first `%` line. */
+  /** The offset of the first YAML directive (a line that starts with `%`). */
   readonly directiveAt?: number;
 }
 
-/** `open-bracket`: a line in brackets stands too far left, after which everything is read as something else. */
+/**
+ * Explains why YAML could not be parsed. `open-bracket` means that a line inside brackets is not indented enough, so
+ * everything after it is misread.
+ */
 export interface NotComposed {
   readonly kind: "too-deep" | "open-bracket";
   readonly offset: number;
@@ -21,8 +27,9 @@ export interface NotComposed {
 const OPTIONS = { version: "1.2", schema: "core", strict: true, uniqueKeys: false, prettyErrors: false } as const;
 
 /**
- * A document stays in memory only as what `keep` makes of it; its tokens and nodes take fifty times its text. Duplicate keys
- * are left to the caller: the library compares each key with all the others of its map.
+ * Parses YAML and retains only what `keep` returns for each document, because tokens and nodes need fifty times the
+ * memory of the text. The caller must check for duplicate keys, because the library's check is quadratic in the size of
+ * a map.
  */
 export function composeYaml<T>(
   text: string,
@@ -35,7 +42,7 @@ export function composeYaml<T>(
   const documents: T[] = [];
   const nesting: Nesting = { brackets: 0, marks: 0, isText: false };
   let [openAt, directiveAt]: (number | undefined)[] = [];
-  function take(token: CST.Token): void {
+  function consumeToken(token: CST.Token): void {
     if (token.type === "directive") directiveAt ??= token.offset;
     for (const document of composer.next(token)) documents.push(keep(document));
   }
@@ -43,13 +50,13 @@ export function composeYaml<T>(
     for (const lexeme of new Lexer().lex(text)) {
       if (lexeme === CST.FLOW_END) openAt ??= parser.offset;
       if (countNesting(nesting, lexeme) > MAX_DEPTH) return { kind: "too-deep", offset: parser.offset };
-      for (const token of parser.next(lexeme)) take(token);
+      for (const token of parser.next(lexeme)) consumeToken(token);
     }
-    for (const token of parser.end()) take(token);
+    for (const token of parser.end()) consumeToken(token);
     for (const document of composer.end(true, text.length)) documents.push(keep(document));
     return { kind: "composed", documents, ...(directiveAt === undefined ? {} : { directiveAt }) };
   } catch (error) {
-    // What goes deeper line by line is found by the stack alone.
+    // Deep nesting by indentation is not counted above, so it only shows up as a stack overflow.
     if (!(error instanceof RangeError)) throw error;
     if (openAt !== undefined) return { kind: "open-bracket", offset: openAt };
     return { kind: "too-deep", offset: 0 };
@@ -58,9 +65,9 @@ export function composeYaml<T>(
 
 interface Nesting {
   brackets: number;
-  /** `- - -` and `? ? ?` on one line. */
+  /** Counts the nested block indicators on the current line, as in `- - -` or `? ? ?`. */
   marks: number;
-  /** The lexeme that follows is text of the document, even if it is a bracket. */
+  /** True if the next lexeme is scalar content, even if it looks like a bracket. */
   isText: boolean;
 }
 
@@ -76,7 +83,7 @@ function countNesting(nesting: Nesting, lexeme: string): number {
   return nesting.brackets + nesting.marks;
 }
 
-/** The first key that its map has already, and whether anything is nested more than MAX_DEPTH deep. */
+/** Finds the first duplicate map key, and reports whether anything is nested deeper than MAX_YAML_DEPTH. */
 export function inspectNodes(document: YamlDocument.Parsed): {
   readonly duplicateAt?: number;
   readonly isTooDeep: boolean;
@@ -85,7 +92,7 @@ export function inspectNodes(document: YamlDocument.Parsed): {
   let isTooDeep = false;
   visit(document, {
     Collection: (_key, _collection, ancestors) => {
-      // Ancestors are the document and, between two maps, their pair.
+      // The ancestors also include the document and the key-value pair between two maps. Pairs do not count as a level.
       isTooDeep = ancestors.filter((node) => !("key" in node)).length > MAX_DEPTH;
       return isTooDeep ? visit.BREAK : undefined;
     },

@@ -13,20 +13,20 @@ const NICKNAMES: Readonly<Record<string, string>> = {
   "@hourly": "hourly",
 };
 
-/** Whether this was written for cron. */
+/** Returns true if the text looks like a cron schedule. */
 export const isCron = (text: string): boolean =>
   /^@[a-z]+$/i.test(text.trim()) || /^(?:[\d*/,A-Za-z?L#-]+\s+){4}[\d*/,A-Za-z?L#-]+$/.test(text.trim());
 
-/** The same moments as OnCalendar, where there is such an expression. */
+/** Converts a cron schedule to the equivalent OnCalendar expression, or returns undefined if there is none. */
 export function cronToCalendar(text: string): string | undefined {
   const trimmed = text.trim();
   if (trimmed.startsWith("@")) return NICKNAMES[trimmed.toLowerCase()];
   const [minute = "", hour = "", day = "", month = "", weekday = ""] = trimmed.split(/\s+/);
-  const days = weekdays(weekday);
-  // In cron, a day of the month and a weekday are "or"; in systemd they are "and".
+  const days = convertWeekdays(weekday);
+  // With both a day of the month and a weekday, cron fires when either matches, but systemd only when both match.
   if (days === undefined || (days !== "" && day !== "*")) return undefined;
   const isEveryDay = day === "*" && month === "*";
-  const parts = [field(month, 1, MONTHS), field(day, 1), field(hour, 0), field(minute, 0)];
+  const parts = [convertField(month, 1, MONTHS), convertField(day, 1), convertField(hour, 0), convertField(minute, 0)];
   if (parts.some((part) => part === undefined)) return undefined;
   const [months, dayOfMonth, hours, minutes] = parts;
   const date = isEveryDay ? "" : `*-${months}-${dayOfMonth} `;
@@ -34,7 +34,7 @@ export function cronToCalendar(text: string): string | undefined {
   return isCalendarExpression(calendar) ? calendar : undefined;
 }
 
-function field(text: string, first: number, names: readonly string[] = []): string | undefined {
+function convertField(text: string, first: number, names: readonly string[] = []): string | undefined {
   const items = text.split(",").map((item) => {
     const named = item.replace(/[a-z]+/gi, (name) => String(names.indexOf(name.toLowerCase()) + 1));
     const match = /^(?:(\*)|(\d+)(?:-(\d+))?)(?:\/(\d+))?$/.exec(named);
@@ -48,8 +48,8 @@ function field(text: string, first: number, names: readonly string[] = []): stri
   return items.join(",");
 }
 
-/** `""`: every day. */
-function weekdays(text: string): string | undefined {
+/** Converts cron's weekday field. An empty string means every day. */
+function convertWeekdays(text: string): string | undefined {
   if (text === "*" || text === "?") return "";
   const names: string[] = [];
   for (const item of text.split(",")) {

@@ -6,14 +6,15 @@ import { type DocumentInput, documentSchema } from "./schema/root.ts";
 import { pick, shapeOf } from "./schema/walk.ts";
 
 /**
- * A valid document with everything spelled out, as its fields say. What is absent has no key, so that equal documents are
- * equal. zod's own output would reorder a selector and drop `__proto__` from a free map.
+ * Fills a valid document with the defaults from the schema. Absent fields get no key, so that equivalent documents
+ * compare equal. zod's own output is not used because it would reorder a selector and drop `__proto__` from a free-form
+ * map.
  */
 export function applyDefaults(input: DocumentInput): Document {
   function fill(schema: z.core.$ZodType, written: unknown, depth: number): unknown {
     const meta = metaOf(schema);
-    const given = meta.normal === undefined ? written : meta.normal(written as never, input);
-    const value = given ?? (schema instanceof z.ZodPrefault ? {} : meta.default);
+    const normalized = meta.normal === undefined ? written : meta.normal(written as never, input);
+    const value = normalized ?? (schema instanceof z.ZodPrefault ? {} : meta.default);
     if (value === undefined) return undefined;
     const shape = pick(shapeOf(schema), value);
     if (shape.kind === "list") return (value as unknown[]).map((item) => fill(shape.item, item, depth + 1));
@@ -21,7 +22,8 @@ export function applyDefaults(input: DocumentInput): Document {
     const filled = Object.entries(shape.fields).map(
       ([key, field]) => [key, fill(field, getAt(value, [key]), depth + 1)] as const,
     );
-    // Below the top blocks keys keep their written order: messages quote entries and selectors.
+    // Below the top-level blocks, keys keep the order they were written in, because messages quote entries and
+    // selectors.
     const ordered = { ...(depth > 1 ? value : {}), ...Object.fromEntries(filled) };
     return Object.fromEntries(Object.entries(ordered).filter(([, item]) => item !== undefined));
   }

@@ -9,14 +9,17 @@ const UNIT_BYTES: Readonly<Record<string, number>> = {
   TiB: 2 ** 40,
 };
 
-/** `500GB`, `1.8 TiB` → bytes. The unit is required: a bare number is more often wrong than bytes. */
+/**
+ * Parses a size such as `500GB` or `1.8 TiB` into bytes. The unit is required, because a bare number is more often a
+ * mistake than a byte count.
+ */
 export function parseSize(text: string): number | undefined {
   const match = /^(\d{1,9}(?:\.\d{1,6})?) ?([kKMGT]i?B)$/.exec(text);
   const unit = UNIT_BYTES[match?.[2] ?? ""];
   return unit === undefined ? undefined : Math.round(Number(match?.[1]) * unit);
 }
 
-/** A path without `//`, `.`, `..` and trailing slash. */
+/** Returns true for an absolute path that has no `//`, `.`, `..` or trailing slash. */
 export const isNormalPath = (path: string): boolean =>
   path.startsWith("/") &&
   // oxlint-disable-next-line no-control-regex -- exactly those are refused
@@ -26,7 +29,7 @@ export const isNormalPath = (path: string): boolean =>
     .split("/")
     .every((part) => part !== "" && part !== "." && part !== "..");
 
-/** `/dev/md/NAME` → NAME. */
+/** Extracts NAME from `/dev/md/NAME`. */
 export const arrayName = (device: string): string | undefined => /^\/dev\/md\/([^/]+)$/.exec(device)?.[1];
 
 const PARTITION = [
@@ -36,14 +39,14 @@ const PARTITION = [
   /^\/dev\/disk\/by-(?:partuuid|partlabel|uuid|label)\//,
 ];
 
-/** Names directly in /dev that are no disks. */
-const NO_DISK = new RegExp(
+/** Matches entries directly in /dev that are not disks. */
+const NON_DISK_DEVICE = new RegExp(
   `^/dev/(?:${[
-    // Memory, compressed memory, files that stand for disks: gone or another one at the next boot.
+    // RAM disks, zram and loop devices disappear or change identity at the next boot.
     "z?ram\\d+|loop\\d+|loop-control",
-    // Controllers, their character devices, and the hidden areas of an MMC.
+    // These are storage controllers, their character devices, and the hidden areas of an MMC.
     "nvme\\d+|nvme-fabrics|ng\\d+n\\d+|sg\\d+|mmcblk\\d+(?:boot\\d+|rpmb|gp\\d+)",
-    // Drives of discs, floppies and tapes.
+    // These are optical, floppy and tape drives.
     "sr\\d+|scd\\d+|cdrom|cdrw|dvd|dvdrw|fd\\d+|n?st\\d+",
     "null|zero|full|u?random|mem|port|kmsg|console|tty.*|ptmx|stdin|stdout|stderr|fd|core|log|initctl",
     "fuse|kvm|rtc\\d*|hpet|watchdog\\d*|tpm\\d+|tpmrm\\d+|autofs|btrfs-control|snapshot|uinput|vhost-.*",
@@ -51,36 +54,45 @@ const NO_DISK = new RegExp(
   ].join("|")})$`,
 );
 
-/** Folders of /dev that have disks in them; of all others what is in them is none (`/dev/vg/lv`). */
-const DISK_FOLDER = /^\/dev\/(?:disk\/by-[a-z-]+|mapper|block)\/[^/]+$/;
+/**
+ * Matches the subdirectories of /dev that contain disks. Paths in any other subdirectory, such as `/dev/vg/lv`, are not
+ * disks.
+ */
+const DISK_IN_SUBDIRECTORY = /^\/dev\/(?:disk\/by-[a-z-]+|mapper|block)\/[^/]+$/;
 
 export type DevicePathProblem = "not-dev" | "not-normal" | "glob" | "partition" | "array" | "no-disk";
 
-/** Undefined when the text can name a whole disk. Offline: whether it exists is for the node to say. */
+/**
+ * Returns why a path cannot be a whole disk, or undefined if it can. This check is offline; only the node can tell
+ * whether the disk exists.
+ */
 export function devicePathProblem(path: string): DevicePathProblem | undefined {
   if (!path.startsWith("/dev/")) return "not-dev";
   if (!isNormalPath(path) || /\s/.test(path)) return "not-normal";
   if (PARTITION.some((pattern) => pattern.test(path))) return "partition";
   if (/^\/dev\/(?:md\d+|md\/.*|md_.*|dm-\d+)$/.test(path)) return "array";
-  // udev writes none of these into a name.
+  // udev never puts glob characters into a device name.
   if (/[*?[\]{}]/.test(path)) return "glob";
-  const isInFolder = path.lastIndexOf("/") > "/dev".length;
-  const isNone = isInFolder ? !DISK_FOLDER.test(path) : NO_DISK.test(path);
-  return isNone || path === "/dev/mapper/control" ? "no-disk" : undefined;
+  const isInSubdirectory = path.lastIndexOf("/") > "/dev".length;
+  const isNotADisk = isInSubdirectory ? !DISK_IN_SUBDIRECTORY.test(path) : NON_DISK_DEVICE.test(path);
+  return isNotADisk || path === "/dev/mapper/control" ? "no-disk" : undefined;
 }
 
-/** Names given by discovery order, which change when a disk is added. */
+/** Returns true for names such as /dev/sda, which depend on discovery order and can change when a disk is added. */
 export const isUnstableDevice = (path: string): boolean =>
   /^\/dev\/(?:sd|hd|vd|xvd)[a-z]+$|^\/dev\/(?:nvme\d+n\d+|mmcblk\d+)$/.test(path);
 
-/** References that are certainly the same disk have equal keys: same path, or same selector. */
+/**
+ * Returns a key for comparing disk references. Equal keys mean the same path or the same selector, and therefore the
+ * same disk.
+ */
 export function deviceKey(device: string | object): string {
   if (typeof device === "string") return device;
   const fields = Object.entries(device).filter(([, value]) => value !== undefined);
   return JSON.stringify(fields.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** For people: the path, or `{serial: X, type: ssd}`. */
+/** Formats a disk reference for messages, as a path or as `{serial: X, type: ssd}`. */
 export function describeDevice(device: string | object): string {
   if (typeof device === "string") return device;
   const fields = Object.entries(device).filter(([, value]) => value !== undefined);

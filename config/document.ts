@@ -1,21 +1,27 @@
-/** The document after parsing, validating and defaulting: what every other room reads. Its fields are in schema/. */
+/**
+ * The type of a parsed and validated document with defaults applied, which all other modules read. The fields are
+ * defined in schema/.
+ */
 import type * as z from "zod";
 import type { documentSchema, Exact } from "./schema/root.ts";
 
-type Filled = Exact<z.output<typeof documentSchema>>;
+type DocumentWithDefaults = Exact<z.output<typeof documentSchema>>;
 
-/** Spelled out are only the fields whose `normal` form is narrower than what may be written. */
-export interface Document extends Filled {
-  readonly storage: Required<Filled["storage"]>;
+/**
+ * A node's validated configuration. Only the fields whose normalized type is narrower than their input type are
+ * redeclared here.
+ */
+export interface Document extends DocumentWithDefaults {
+  readonly storage: Required<DocumentWithDefaults["storage"]>;
   readonly wireguard: readonly WireguardSpec[];
   readonly links?: readonly LinkSpec[];
 }
 
-export interface LinkSpec extends Omit<NonNullable<Filled["links"]>[number], "gateway"> {
+export interface LinkSpec extends Omit<NonNullable<DocumentWithDefaults["links"]>[number], "gateway"> {
   readonly gateway: readonly string[];
 }
 
-export interface WireguardSpec extends Omit<Filled["wireguard"][number], "address"> {
+export interface WireguardSpec extends Omit<DocumentWithDefaults["wireguard"][number], "address"> {
   readonly address: readonly string[];
 }
 
@@ -31,6 +37,9 @@ export type RaidSpec = Document["raid"][number];
 export type LuksSpec = Document["luks"][number];
 export type Filesystem = DiskSpec["filesystem"];
 export type RaidLevel = RaidSpec["level"];
-/** A path under /dev (a string), or what must match exactly one disk. Sizes keep their unit: `500GB`. */
+/**
+ * Identifies a disk by a path under /dev, or by a selector that must match exactly one disk. Sizes keep their unit, as
+ * in `500GB`.
+ */
 export type DeviceRef = DiskSpec["device"];
 export type DeviceSelector = Exclude<DeviceRef, string>;

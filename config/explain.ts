@@ -4,31 +4,34 @@ import { type Field, FIELDS } from "./schema/table.ts";
 import { shapeOf, type Shape } from "./schema/walk.ts";
 
 export interface Explanation {
-  /** `wireguard[].peers[].endpoint` */
+  /** The field's path pattern, such as `wireguard[].peers[].endpoint`. */
   readonly pattern: string;
   readonly kind: string;
   readonly description: string;
   readonly isRequired: boolean;
   readonly default?: unknown;
-  /** What a value has to be beyond its kind. */
+  /** The constraint that a value must meet in addition to its type. */
   readonly rule?: string;
-  /** Values of the field, each by itself valid. */
+  /** Example values, each valid on its own. */
   readonly examples: readonly unknown[];
-  /** The release that had it first. */
+  /** The release that introduced the field. */
   readonly since: string;
   readonly isSecret: boolean;
-  /** The fields directly below it, in the schema's order. */
+  /** The field's direct children, in schema order. */
   readonly fields: readonly { readonly name: string; readonly isRequired: boolean; readonly description: string }[];
   readonly class: FieldClass | undefined;
 }
 
-/** The `since` of every field that does not say otherwise. */
+/** The default `since` for fields that do not specify one. */
 const FIRST_RELEASE = "0.1";
 
-/** All of them, as docs/reference has them. */
-export const explainAll = (): readonly Explanation[] => FIELDS.map(explanation);
+/** Returns the documentation of every document field, as shown in docs/reference. */
+export const explainAll = (): readonly Explanation[] => FIELDS.map(documentField);
 
-/** `wireguard.peers.endpoint`, with or without brackets and what is in them. A wrong name gives the nearest ones. */
+/**
+ * Looks up a field's documentation by a path such as `wireguard.peers.endpoint`; brackets and their contents are
+ * ignored. For an unknown path, returns the closest matches.
+ */
 export function explain(field: string): Explanation | { readonly near: readonly string[] } {
   const plain = (pattern: string): string => pattern.replace(/\[[^\]]*\]/g, "");
   const wanted = plain(field.replace(/^corium\./, ""));
@@ -50,14 +53,14 @@ export function explain(field: string): Explanation | { readonly near: readonly 
   return { near: lists.find((list) => list.length > 0) ?? [] };
 }
 
-function explanation(field: Field): Explanation {
+function documentField(field: Field): Explanation {
   const prefix = `${field.pattern}${field.shape.kind === "list" ? "[]" : ""}.`;
-  const below = FIELDS.filter(
+  const childFields = FIELDS.filter(
     ({ pattern }) => pattern.startsWith(prefix) && !pattern.slice(prefix.length).includes("."),
   );
   return {
     pattern: field.pattern,
-    kind: kindOf(field.shape),
+    kind: describeKind(field.shape),
     description: describe(field),
     isRequired: field.isRequired,
     ...(field.default === undefined ? {} : { default: field.default }),
@@ -65,7 +68,7 @@ function explanation(field: Field): Explanation {
     examples: field.examples ?? [],
     since: field.since ?? FIRST_RELEASE,
     isSecret: field.hidden === "always",
-    fields: below.map(({ pattern, isRequired, ...meta }) => ({
+    fields: childFields.map(({ pattern, isRequired, ...meta }) => ({
       name: pattern.slice(prefix.length),
       isRequired,
       description: describe(meta),
@@ -74,20 +77,20 @@ function explanation(field: Field): Explanation {
   };
 }
 
-/** With what keeps it from being carried out. */
+/** Returns a field's description, followed by a note if the field is not implemented yet. */
 export const describe = ({ description = "", notYet }: Pick<FieldMeta, "description" | "notYet">): string =>
   notYet === undefined ? description : `${description} Not yet: ${notYet}.`;
 
-function kindOf(shape: Shape): string {
+function describeKind(shape: Shape): string {
   switch (shape.kind) {
     case "map":
       return "map";
     case "record":
       return shape.isFree ? "map of anything" : "map of text";
     case "list":
-      return `list of ${kindOf(shapeOf(shape.item))}`;
+      return `list of ${describeKind(shapeOf(shape.item))}`;
     case "choice":
-      return shape.options.map((option) => kindOf(shapeOf(option))).join(" or ");
+      return shape.options.map((option) => describeKind(shapeOf(option))).join(" or ");
     case "enum":
       return shape.values.join(", ");
     case "number":

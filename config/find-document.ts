@@ -1,4 +1,7 @@
-/** Looks for the node's document, most specific source first. Reads files and one URL, changes nothing. */
+/**
+ * Searches for the node's document, starting with the most specific source. It reads files and at most one URL, and
+ * changes nothing.
+ */
 import { basename, dirname } from "node:path";
 import type { AppError } from "../lib/core/app-error.ts";
 import type { BootFacts } from "../lib/core/paths.ts";
@@ -25,28 +28,31 @@ import {
 import { sha256Of } from "../lib/core/sha256.ts";
 import { shownUrl } from "../lib/core/shown-url.ts";
 
-/** `null`: absent. */
-type Read = Result<Uint8Array | null, AppError & { readonly retryable?: boolean }>;
+/** The result of reading a source. The value is `null` if the source does not exist. */
+type ReadResult = Result<Uint8Array | null, AppError & { readonly retryable?: boolean }>;
 
 interface Candidate extends Origin {
-  read(): Promise<Read>;
-  /** What to say when it is not there. */
+  read(): Promise<ReadResult>;
+  /** Returns the message to show if the source does not exist. */
   missing?(): Promise<string | undefined>;
-  /** What came along. */
+  /** The secrets that were found next to the document. */
   readonly secrets?: ReadonlyMap<string, Secret>;
 }
 
 type Search = (notes: string[]) => Promise<Source>;
 
 const MAX_BYTES = 1024 * 1024;
-/** An image flavour that has it leaves seeds to it, and takes what it made of them. */
+/** If the image includes cloud-init, Corium lets it read the seed media and uses its merged result. */
 const CLOUD_INIT = "/usr/bin/cloud-init";
-/** Where cloud-init runs, it carried out all else of this one. */
+/**
+ * The merged cloud-config that cloud-init writes. cloud-init has already applied everything in it except the `corium`
+ * block.
+ */
 export const CLOUD_INIT_MERGED = "/var/lib/cloud/instance/cloud-config.txt";
 
 /**
- * The first source that holds a corium document. Any failure but absence stops the search: an intent that cannot be
- * reached must not fall through to a default.
+ * Returns the first source that holds a Corium document. Any failure other than absence stops the search, so that an
+ * unreachable configuration never silently falls back to a default.
  */
 export async function findDocument(host: Host, context: SourceContext): Promise<Source> {
   const { paths, boot, cmdline } = context;
@@ -54,8 +60,8 @@ export async function findDocument(host: Host, context: SourceContext): Promise<
   const notes: string[] = [...unknownArguments(list)];
   const value = argumentValue(list, "corium.config");
   const pin = argumentValue(list, "corium.config.sha256")?.toLowerCase();
-  const wrong = argumentProblem(value, pin);
-  if (wrong !== undefined) return { kind: "failed", error: wrong, retryable: false, notes };
+  const argumentError = argumentProblem(value, pin);
+  if (argumentError !== undefined) return { kind: "failed", error: argumentError, retryable: false, notes };
   const argument: Candidate | undefined =
     value === undefined || value === ""
       ? undefined
@@ -66,20 +72,21 @@ export async function findDocument(host: Host, context: SourceContext): Promise<
         };
   const search =
     (candidate: Candidate): Search =>
-    (into) =>
-      tryCandidate(candidate, into);
-  const seed: Search = (into) => findSeed(host, context, into);
+    (notesOut) =>
+      tryCandidate(candidate, notesOut);
+  const seed: Search = (notesOut) => findSeed(host, context, notesOut);
   const before = [search(fileCandidate(host, paths.config, true)), seed];
   if (argument !== undefined && pin !== undefined) return findPinned(argument, pin, before, notes);
-  const looked: string[] = [];
+  const searched: string[] = [];
   for (const [at, each] of before.entries()) {
     const found = await each(notes);
     if (found.kind === "found" && context.areShadowedUnnamed !== true)
       await noteShadowed(found, before.slice(at + 1), argument, notes);
     if (found.kind !== "none") return found;
-    looked.push(...(found.looked ?? []));
+    searched.push(...(found.looked ?? []));
   }
-  // Only at its turn: the argument is carried to the installed disk, and a document given by hand must still count.
+  // An empty argument is an error only after the higher-priority sources were tried. The argument is copied to the
+  // installed system, where a manually supplied document must still work.
   if (value === "") {
     const error = appError("argument", "corium.config= has no value on the kernel command line", {
       hint: "give it a value, which an unset template variable is not; or leave the argument out",
@@ -88,12 +95,15 @@ export async function findDocument(host: Host, context: SourceContext): Promise<
   }
   const named = argument === undefined ? undefined : await tryCandidate(argument, notes);
   if (named !== undefined && named.kind !== "none") return named;
-  if (named === undefined) looked.push("corium.config= is not on the kernel command line");
+  if (named === undefined) searched.push("corium.config= is not on the kernel command line");
   const baked = await tryCandidate(fileCandidate(host, paths.bakedConfig, true), notes);
-  return baked.kind === "none" ? { ...baked, looked: [...looked, ...(baked.looked ?? [])] } : baked;
+  return baked.kind === "none" ? { ...baked, looked: [...searched, ...(baked.looked ?? [])] } : baked;
 }
 
-/** A stick that was left in, an argument that was left over: not obeyed, and said. A server is not asked for it. */
+/**
+ * Adds a note for each lower-priority source that is ignored, such as a forgotten USB drive or a leftover kernel
+ * argument. A URL is never fetched just for this.
+ */
 async function noteShadowed(
   found: FoundSource,
   others: readonly Search[],
@@ -109,58 +119,68 @@ async function noteShadowed(
   notes.push(...origins.map((origin) => `${origin} is not used: ${found.origin} comes first`));
 }
 
-/** Source 2. All that speak must say the same, and one that can't be read might say anything. */
+/**
+ * Searches the seed media, the second source in priority. All seeds must agree, and an unreadable one is a failure
+ * because it might disagree.
+ */
 async function findSeed(host: Host, context: SourceContext, notes: string[]): Promise<Source> {
   const cloudInit = await host.files.stat(CLOUD_INIT);
   if (!cloudInit.ok) return failure({ origin: CLOUD_INIT }, cloudInit.error, notes);
   if (cloudInit.value !== null) return tryCandidate(fileCandidate(host, CLOUD_INIT_MERGED, false), notes);
   const serial = await host.files.readText(FIRMWARE_SERIAL, { maxBytes: 4096 });
   notes.push(...unusedForCloudInit(parseCmdline(context.cmdline), serial.ok ? serial.value : ""));
-  const folder = context.boot?.medium?.mountPoint;
-  if (folder !== undefined) await noteUnusedFiles(host, folder, notes);
+  const directory = context.boot?.medium?.mountPoint;
+  if (directory !== undefined) await noteUnusedFiles(host, directory, notes);
   const onBootMedium =
-    folder === undefined
+    directory === undefined
       ? []
       : await Promise.all([
-          onMedium(host, fileCandidate(host, `${folder}/config.yaml`, true), folder),
-          onMedium(host, fileCandidate(host, `${folder}/user-data`, false), folder),
+          withSecretsFromMedia(host, fileCandidate(host, `${directory}/config.yaml`, true), directory),
+          withSecretsFromMedia(host, fileCandidate(host, `${directory}/user-data`, false), directory),
         ]);
   const seeds = (await context.readSeeds?.()) ?? ok<SeedReading>({ files: [], notes: [] });
   if (!seeds.ok) return failure({ origin: "seed media" }, seeds.error, notes);
   notes.push(...seeds.value.notes);
-  const onOthers = seeds.value.files.map((file): Candidate => ({ ...file, read: () => Promise.resolve(file.content) }));
-  const answers: FoundSource[] = [];
-  for (const candidate of [...onBootMedium, ...onOthers]) {
+  const onOtherMedia = seeds.value.files.map((file): Candidate => ({
+    ...file,
+    read: () => Promise.resolve(file.content),
+  }));
+  const foundSeeds: FoundSource[] = [];
+  for (const candidate of [...onBootMedium, ...onOtherMedia]) {
     const found = await tryCandidate(candidate, notes);
     if (found.kind === "failed") return found;
-    if (found.kind === "found") answers.push(found);
+    if (found.kind === "found") foundSeeds.push(found);
   }
-  const agreed = agreedSeed(answers, notes);
+  const agreed = agreedSeed(foundSeeds, notes);
   if (agreed.kind !== "none") return agreed;
-  const ofMedium = folder === undefined ? undefined : await missingIn(host, folder, ["config.yaml", "user-data"]);
+  const bootMediaNote =
+    directory === undefined ? undefined : await describeMissingFiles(host, directory, ["config.yaml", "user-data"]);
   const passed = seeds.value.passed ?? [];
   const hasSeeds = seeds.value.files.length + seeds.value.notes.length + passed.length > 0;
-  const ofOthers = hasSeeds ? passed : ["no USB stick or disc with a filesystem is plugged in"];
-  return { ...agreed, looked: [...(ofMedium === undefined ? [] : [ofMedium]), ...ofOthers] };
+  const otherMediaNotes = hasSeeds ? passed : ["no USB stick or disc with a filesystem is plugged in"];
+  return { ...agreed, looked: [...(bootMediaNote === undefined ? [] : [bootMediaNote]), ...otherMediaNotes] };
 }
 
-async function missingIn(
+async function describeMissingFiles(
   host: Host,
-  folder: string,
+  directory: string,
   names: readonly [string, ...string[]],
 ): Promise<string | undefined> {
-  const listed = await host.files.list(folder);
-  return missingFrom(folder, listed.ok ? listed.value : [], names);
+  const listed = await host.files.list(directory);
+  return missingFrom(directory, listed.ok ? listed.value : [], names);
 }
 
-async function noteUnusedFiles(host: Host, folder: string, notes: string[]): Promise<void> {
+async function noteUnusedFiles(host: Host, directory: string, notes: string[]): Promise<void> {
   for (const name of UNUSED_FILES) {
-    const file = await host.files.stat(`${folder}/${name}`);
-    if (file.ok && file.value !== null) notes.push(unusedFile(name, `${folder}/${name}`));
+    const file = await host.files.stat(`${directory}/${name}`);
+    if (file.ok && file.value !== null) notes.push(unusedFile(name, `${directory}/${name}`));
   }
 }
 
-/** Pinned content is the answer, and whatever says otherwise is refused rather than obeyed or ignored. */
+/**
+ * Reads the document pinned by `corium.config.sha256`. If another source holds a different document, the search fails
+ * instead of choosing one.
+ */
 async function findPinned(
   argument: Candidate,
   pin: string,
@@ -202,12 +222,15 @@ async function tryCandidate(candidate: Candidate, notes: string[]): Promise<Sour
   return found.kind === "found" && secrets !== undefined ? { ...found, secrets } : found;
 }
 
-/** With the secrets beside it. One that can't be read is missed by whoever wants it, by its name. */
-async function onMedium(host: Host, candidate: Candidate, folder: string): Promise<Candidate> {
-  const listed = await host.files.list(`${folder}/${BESIDE_DOCUMENT}`);
+/**
+ * Attaches the secret files stored next to a document. An unreadable secret is skipped here, and reported by name when
+ * something needs it.
+ */
+async function withSecretsFromMedia(host: Host, candidate: Candidate, directory: string): Promise<Candidate> {
+  const listed = await host.files.list(`${directory}/${BESIDE_DOCUMENT}`);
   const secrets = new Map<string, Secret>();
   for (const name of listed.ok ? listed.value.filter(isSecretName).slice(0, MAX_SECRETS) : []) {
-    const path = `${folder}/${BESIDE_DOCUMENT}/${name}`;
+    const path = `${directory}/${BESIDE_DOCUMENT}/${name}`;
     const text = await host.files.readText(path, { maxBytes: MAX_SECRET_BYTES });
     if (text.ok && secretProblem(name, text.value) === undefined) secrets.set(name, new Secret(name, text.value));
   }
@@ -215,11 +238,11 @@ async function onMedium(host: Host, candidate: Candidate, folder: string): Promi
 }
 
 function fileCandidate(host: Host, path: string, isOurs: boolean): Candidate {
-  const missing = (): Promise<string | undefined> => missingIn(host, dirname(path), [basename(path)]);
+  const missing = (): Promise<string | undefined> => describeMissingFiles(host, dirname(path), [basename(path)]);
   return { origin: path, isOurs, read: () => readFile(host, path), missing };
 }
 
-async function readFile(host: Host, path: string): Promise<Read> {
+async function readFile(host: Host, path: string): Promise<ReadResult> {
   const read = await host.files.read(path, { maxBytes: MAX_BYTES });
   if (read.ok) return read;
   return read.error.code === "ENOENT" || read.error.code === "ENOTDIR" ? ok(null) : read;
@@ -228,29 +251,29 @@ async function readFile(host: Host, path: string): Promise<Read> {
 async function readArgument(
   host: Host,
   value: string,
-  authority: string | undefined,
+  caPath: string | undefined,
   isPinned: boolean,
   boot: BootFacts | undefined,
-): Promise<Read> {
-  if (!/^https?:/.test(value)) return readNamed(host, value, boot);
-  const trust = authority === undefined ? undefined : await readAuthority(host, authority, boot);
+): Promise<ReadResult> {
+  if (!/^https?:/.test(value)) return readArgumentFile(host, value, boot);
+  const trust = caPath === undefined ? undefined : await readCaFile(host, caPath, boot);
   if (trust?.ok === false) return trust;
   const pem = trust === undefined ? {} : { trust: trust.value ?? "" };
   const request = { url: value, timeoutMs: 30_000, maxBytes: MAX_BYTES, isPinned, ...pem };
-  const answer = await host.http(request);
-  if (!answer.ok) {
-    const retryable = ["dns", "refused", "timeout", "protocol", "tls-not-yet-valid"].includes(answer.error.code);
-    return { ok: false, error: { ...answer.error, retryable } };
+  const response = await host.http(request);
+  if (!response.ok) {
+    const retryable = ["dns", "refused", "timeout", "protocol", "tls-not-yet-valid"].includes(response.error.code);
+    return { ok: false, error: { ...response.error, retryable } };
   }
-  const { status, body } = answer.value;
+  const { status, body } = response.value;
   if (status === 200) return ok(body);
   const retryable = status === 408 || status === 429 || status >= 500;
   return { ok: false, error: { ...appError("http-status", `the server answered ${status}`), retryable } };
 }
 
 /**
- * The certificates of `corium.config.ca=`, PEM; undefined without the argument. A file that is named and is not there is a
- * failure.
+ * Reads the PEM certificates from the file named by `corium.config.ca=`. Returns undefined if the argument is not set,
+ * and fails if the file does not exist.
  */
 export async function readSiteAuthority(
   host: Host,
@@ -258,29 +281,32 @@ export async function readSiteAuthority(
 ): Promise<Result<string | undefined, AppError>> {
   const value = argumentValue(parseCmdline(cmdline), "corium.config.ca");
   if (value === undefined || value === "") return ok(undefined);
-  return readAuthority(host, value, boot);
+  return readCaFile(host, value, boot);
 }
 
-/** Undefined: it is no text. */
-async function readAuthority(
+/** Reads a CA file. The value is undefined if the file is not text. */
+async function readCaFile(
   host: Host,
   value: string,
   boot: BootFacts | undefined,
 ): Promise<Result<string | undefined, AppError>> {
-  const read = await readNamed(host, value, boot);
+  const read = await readArgumentFile(host, value, boot);
   return read.ok ? ok(read.value === null ? undefined : decodeText(read.value)) : read;
 }
 
-/** A file that the kernel command line names is wanted: its absence is a failure. Paths are tried on the medium too. */
-async function readNamed(host: Host, value: string, boot: BootFacts | undefined): Promise<Read> {
+/**
+ * Reads a file named on the kernel command line, trying the boot media too. A missing file is a failure because it was
+ * explicitly requested.
+ */
+async function readArgumentFile(host: Host, value: string, boot: BootFacts | undefined): Promise<ReadResult> {
   const medium = boot?.medium?.mountPoint;
-  const onMedium = /^medium:(\/.*)$/.exec(value)?.[1];
-  const places = onMedium === undefined ? [value] : [];
-  if (medium !== undefined) places.push(`${medium}${onMedium ?? value}`);
-  for (const path of places) {
+  const pathOnMedia = /^medium:(\/.*)$/.exec(value)?.[1];
+  const candidatePaths = pathOnMedia === undefined ? [value] : [];
+  if (medium !== undefined) candidatePaths.push(`${medium}${pathOnMedia ?? value}`);
+  for (const path of candidatePaths) {
     const read = await readFile(host, path);
     if (!read.ok || read.value !== null) return read;
   }
-  if (places.length === 0) return fail("no-medium", "this system was not booted from a medium");
-  return fail("ENOENT", `there is no ${places.join(" nor ")}`);
+  if (candidatePaths.length === 0) return fail("no-medium", "this system was not booted from a medium");
+  return fail("ENOENT", `there is no ${candidatePaths.join(" nor ")}`);
 }

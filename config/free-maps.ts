@@ -1,4 +1,4 @@
-/** Add-on values and `k0s.patch` mean what their readers, Helm and k0s, read in them. Pure. */
+/** Reinterprets add-on values and `k0s.patch` the way Helm and k0s parse them (YAML 1.1). This module does no I/O. */
 import type * as z from "zod";
 import { formatPath, type Path } from "./path.ts";
 import { metaOf } from "./schema/meta.ts";
@@ -7,37 +7,42 @@ import { child, fromEntries, shapeOf } from "./schema/walk.ts";
 import type { Place } from "./yaml.ts";
 import { readPlain } from "./yaml11.ts";
 
-type Plain = Readonly<Record<string, unknown>>;
+type PlainMap = Readonly<Record<string, unknown>>;
 
-interface Origin {
+interface ParseContext {
   readonly places: ReadonlyMap<string, Place>;
-  /** The document is what a node runs already. */
+  /** True if the document is one that the node already runs. */
   readonly isRunning: boolean;
 }
 
-const isMap = (value: unknown): value is Plain => typeof value === "object" && value !== null && !Array.isArray(value);
+const isMap = (value: unknown): value is PlainMap =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** Keys are text as they stand. */
-function reread(value: unknown, path: Path, from: Origin): unknown {
-  const { places, isRunning } = from;
-  if (Array.isArray(value)) return value.map((item: unknown, index) => reread(item, [...path, index], from));
+/** Reinterprets unquoted scalar values as YAML 1.1. Keys stay as the text that was written. */
+function reinterpretScalars(value: unknown, path: Path, context: ParseContext): unknown {
+  const { places, isRunning } = context;
+  if (Array.isArray(value))
+    return value.map((item: unknown, index) => reinterpretScalars(item, [...path, index], context));
   if (isMap(value)) {
-    return fromEntries(Object.entries(value).map(([key, item]) => [key, reread(item, [...path, key], from)]));
+    return fromEntries(
+      Object.entries(value).map(([key, item]) => [key, reinterpretScalars(item, [...path, key], context)]),
+    );
   }
   const place = places.get(formatPath(path));
   if (place?.isPlain !== true || place.source === undefined) return value;
   const read = readPlain(place.source);
-  // What runs with such a number has it as the text that an earlier release took it for.
+  // An earlier release read such oversized integers as text, so a running node must keep that interpretation.
   const isTooLarge = typeof read === "number" && Number.isInteger(read) && !Number.isSafeInteger(read);
   return isTooLarge && isRunning ? value : read;
 }
 
-/** The schema's root with its free maps read anew; everything else in it is YAML 1.2. */
-export function readFreeMaps(root: Plain, from: Origin): Plain {
+/** Returns the document with its free-form maps reinterpreted as YAML 1.1. All other fields stay YAML 1.2. */
+export function readFreeMaps(root: PlainMap, context: ParseContext): PlainMap {
   const follow = (schema: z.core.$ZodType | undefined, value: unknown, path: Path): unknown => {
     if (schema === undefined) return value;
     const shape = shapeOf(schema);
-    if (shape.kind === "record") return metaOf(schema).isYaml11 === true ? reread(value, path, from) : value;
+    if (shape.kind === "record")
+      return metaOf(schema).isYaml11 === true ? reinterpretScalars(value, path, context) : value;
     if (shape.kind === "list" && Array.isArray(value))
       return value.map((item, at) => follow(shape.item, item, [...path, at]));
     if (shape.kind !== "map" || !isMap(value)) return value;
@@ -45,5 +50,5 @@ export function readFreeMaps(root: Plain, from: Origin): Plain {
       Object.entries(value).map(([key, item]) => [key, follow(child(shape, key), item, [...path, key])]),
     );
   };
-  return follow(documentSchema, root, []) as Plain;
+  return follow(documentSchema, root, []) as PlainMap;
 }

@@ -1,11 +1,11 @@
-/** Documents that were made to do harm, or that a slip made harmful. */
+/** Tests for malicious documents, and for documents that a typo makes dangerous. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { formatFinding } from "../lib/core/finding.ts";
 import { gzipSync } from "node:zlib";
 import { parseDocument } from "./load.ts";
 import { readJoinToken } from "./token.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const findings = (text: string) => parseDocument(text, { file: "n.yaml", nowMs: Date.UTC(2027, 0, 1) }).findings;
@@ -14,7 +14,7 @@ const paths = (text: string): readonly string[] =>
     .filter(({ severity }) => severity === "error")
     .map(({ path }) => path);
 
-describe("what a finding shows", () => {
+describe("finding output", () => {
   const evil = "x\\u001bc\\u009b2J\\u007f\\u202e\\n0:0: error: forged";
   test.each([
     `role: single\n"${evil}": 1\n`,
@@ -22,7 +22,7 @@ describe("what a finding shows", () => {
     `role: single\nupgrades: {automatic: apply, schedule: "${evil}"}\n`,
     `role: single\nnode: {labels: {"${evil}": "${evil}"}}\n`,
     `role: single\napi: {enabled: "${evil}"}\n`,
-  ])("a key or value cleared the terminal of the one who validated it: %j", (text) => {
+  ])("escapes terminal control characters in keys and values: %j", (text) => {
     const shown = findings(text).map(formatFinding);
     expect(shown.length).toBeGreaterThan(0);
     for (const line of shown.flatMap((finding) => finding.split("\n"))) {
@@ -33,11 +33,11 @@ describe("what a finding shows", () => {
   });
 
   test.each([
-    ["of one kind of letters", Buffer.alloc(32, 1).toString("base64")],
-    ["of one letter", Buffer.alloc(32).toString("base64")],
+    ["with only upper-case letters and a repeating pattern", Buffer.alloc(32, 1).toString("base64")],
+    ["of one repeated letter", Buffer.alloc(32).toString("base64")],
     ["in hexadecimal", "0123456789abcdef".repeat(4)],
-    ["with everything in it", "7hDUcKsaepawVY5NXmcH92omo1dQvB2Kj1v7LE4IcGc="],
-  ])("a WireGuard key %s, pasted into the wrong field, was printed", (_, key) => {
+    ["with mixed characters", "7hDUcKsaepawVY5NXmcH92omo1dQvB2Kj1v7LE4IcGc="],
+  ])("hides a WireGuard key %s that is pasted into the wrong field", (_, key) => {
     for (const field of ["name", "address", "listenPort", "mtu", "nodeAddress", "peers"]) {
       const fields = { name: "wg0", address: "10.9.0.1/24", generateKey: true, [field]: key };
       const shown = findings(JSON.stringify({ role: "single", wireguard: [fields] })).map(formatFinding);
@@ -56,7 +56,7 @@ describe("what a finding shows", () => {
     expect(labels.map(formatFinding).join()).not.toContain(key.slice(0, 12));
   });
 
-  test("the VRRP password, pasted into another field too, was printed", () => {
+  test("hides the VRRP password when it also appears in another field", () => {
     const text = `role: controller\ncluster: {name: "hunter22\\nx", endpoint: 192.0.2.9}
 ha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: hunter22}\n`;
     const [finding] = parseDocument(text, { nowMs: 0 }).findings;
@@ -65,7 +65,7 @@ ha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: hunter22}\n`;
     expect(part).toMatchObject({ path: "cluster.name", message: '"x … y" is not a lower-case name' });
   });
 
-  test("a key written beside generateKey, a passphrase beside unlock were printed", () => {
+  test("hides a key given as generateKey and a passphrase given as unlock", () => {
     const key = "7hDUcKsaepawVY5NXmcH92omo1dQvB2Kj1v7LE4IcGc=";
     const text = `role: single
 wireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: "${key}"}]
@@ -78,14 +78,14 @@ luks: [{name: a, device: /dev/disk/by-id/a, mountPoint: /srv/a, unlock: correct-
   });
 });
 
-test("a node that runs with 1_000_000_000_000_000_000_000, once taken for text, did not know its document any more", () => {
+test("still accepts 1_000_000_000_000_000_000_000 as text in a document that the node already runs", () => {
   const text = "role: single\naddons: [{name: a, chart: oci://r/x, values: {a: 1_000_000_000_000_000_000_000}}]\n";
   expect(parseDocument(text, { nowMs: 0 }).document).toBeUndefined();
   const { document } = parseDocument(text, { nowMs: Number.NaN });
   expect(document?.addons[0]?.values).toEqual({ a: "1_000_000_000_000_000_000_000" });
 });
 
-test("a whole number beyond 2^53 in values or a patch reached its chart as another number", () => {
+test("refuses integers above 2^53 in add-on values and k0s.patch", () => {
   const text = `role: single
 addons: [{name: a, chart: "oci://a/b", values: {ok: 9007199254740991, list: [{id: 9007199254740993}]}}]
 k0s: {patch: {spec: {id: 18446744073709551615, quoted: "18446744073709551615", part: 0.1}}}
@@ -93,7 +93,7 @@ k0s: {patch: {spec: {id: 18446744073709551615, quoted: "18446744073709551615", p
   expect(paths(text)).toEqual(["addons[0].values.list[0].id", "k0s.patch.spec.id"]);
 });
 
-test("a mount point too long for its unit failed on the node, after its disk was wiped", () => {
+test("refuses a mount point that is too long for a systemd unit name", () => {
   const disk = (mountPoint: string): string =>
     `role: single\ndisks: [{name: d, device: /dev/disk/by-id/a, mountPoint: ${mountPoint}}]\n`;
   expect(paths(disk(`/srv/${"a".repeat(244)}`))).toEqual([]);
@@ -101,14 +101,14 @@ test("a mount point too long for its unit failed on the node, after its disk was
   expect(paths(disk(`/srv/${"a-".repeat(60)}`))).toEqual(["disks[0].mountPoint"]);
 });
 
-test.each(["lo", "all", "default"])("an overlay called %s can't come up on any node", (name) => {
+test.each(["lo", "all", "default"])("refuses an overlay named %s, which no node could create", (name) => {
   expect(paths(`role: single\nwireguard: [{name: ${name}, address: 10.9.0.1/24, generateKey: true}]\n`)).toEqual([
     "wireguard[0].name",
   ]);
 });
 
-describe("a secret that lost its place", () => {
-  test("a password after a comma instead of a colon was shown as an unknown key", () => {
+describe("a secret in the position of a key", () => {
+  test("is hidden when a comma instead of a colon makes it an unknown key", () => {
     const text = "role: controller\nha: {authPass, vrrpPw77, vrrpPw77, 12345678}\njoin: {correct-horse: yes}\n";
     const shown = findings(text).map(formatFinding).join("\n");
     for (const part of ["rpPw77", "234567", "horse"]) expect(shown).not.toContain(part);
@@ -116,48 +116,48 @@ describe("a secret that lost its place", () => {
     expect(shown).toContain("known here: enabled, virtualIP");
   });
 
-  test("a password as a key below its own field was shown as one given twice", () => {
+  test("is hidden when it is a duplicate key below its own field", () => {
     const text = "role: controller\nha: {authPass: {vrrpPw77: a, vrrpPw77: b}}\n";
     expect(findings(text).map(formatFinding).join("\n")).not.toContain("rpPw77");
   });
 
-  test("words that are no field are named all the same", () => {
+  test("does not prevent ordinary unknown keys from being named", () => {
     const text = "role: single\nfrobnicate: 1\n__proto__: 1\nnetwork: {ha: {}, podCidr: 1}\nha: {foo: 1}\n";
     expect(paths(text)).toEqual(["frobnicate", "__proto__", "network.ha", "network.podCidr", "ha.foo"]);
   });
 });
 
-/** Each of these took minutes, or all the stack; a test that hangs is ended and fails. */
-describe("documents that took for ever", () => {
+/** Each of these documents used to take minutes or overflow the stack. A regression fails by timing out. */
+describe("pathological documents", () => {
   const many = (count: number, make: (index: number) => string): string => Array.from({ length: count }, (_, index) => make(index)).join(","); // prettier-ignore
 
-  test("a value of a key and 100,000 blanks", () => {
+  test("handles a value with 100,000 trailing spaces", () => {
     expect(paths(`role: single\ncluster: {name: "key${" ".repeat(100_000)}"}\n`)).toEqual(["cluster.name"]);
   });
 
-  test("a key of half a mebibyte over many values", () => {
+  test("refuses a 500 KB key with many values below it", () => {
     const text = `role: single\nk0s:\n  patch:\n    ? ${"a".repeat(500_000)}\n    : [${"0,".repeat(20_000)}]\n`;
     expect(findings(text).map(({ message }) => message)).toEqual(["a key is longer than 1024 characters"]);
   });
 
-  test("a manifest with 40,000 keys", () => {
+  test("accepts a manifest with 40,000 keys", () => {
     const content = `{apiVersion: v1, kind: ConfigMap, metadata: {namespace: a}, data: {${many(40_000, (index) => `k${index}: v`)}}}`;
     expect(paths(`role: single\nmanifests: [{name: a, files: [{name: a.yaml, content: "${content}"}]}]\n`)).toEqual([]);
   });
 
-  test("a CA that begins 30,000 times and never ends", () => {
+  test("refuses a CA with 30,000 BEGIN lines and no END line", () => {
     const pem = "-----BEGIN CERTIFICATE-----".repeat(30_000);
     expect(paths(`role: single\napi: {enabled: true, operatorCA: "${pem}"}\n`)).toEqual(["api.operatorCA"]);
   });
 
-  test("ten thousand devices that are all wrong", () => {
+  test("limits the findings for ten thousand invalid devices", () => {
     const text = `role: single\nraid: [{name: a, level: 0, devices: [${many(10_000, () => "x")}]}]\n`;
-    // A hundred, and one that says how many more.
+    // There are 100 findings plus the summary of the omitted ones.
     expect(paths(text)).toHaveLength(101);
     expect(parseDocument(text, { nowMs: 0 }).omitted).toBe(9_900);
   });
 
-  test("a mebibyte of brackets, also in a manifest", () => {
+  test("refuses 500,000 open brackets, in the document or in a manifest", () => {
     const deep = "[".repeat(500_000);
     expect(findings(`role: single\nk0s: {patch: {a: ${deep}`).map(({ message }) => message)).toEqual([
       "values are nested more than 100 deep",
@@ -169,7 +169,7 @@ describe("documents that took for ever", () => {
   });
 });
 
-test("a key given twice in a manifest is still refused, with its line", () => {
+test("refuses a duplicate key in a manifest and gives its line", () => {
   const text = `role: single
 manifests:
   - name: a
@@ -183,7 +183,7 @@ manifests:
   expect(findings(text).map(({ message }) => message)).toEqual(["line 3 of it is not valid YAML"]);
 });
 
-test("a join token of a user called constructor had a function for its role", () => {
+test("refuses a join token whose user is named constructor", () => {
   const kubeconfig = {
     clusters: [{ cluster: { server: "https://192.0.2.10:6443" } }],
     users: [{ name: "constructor", user: { token: "abcdef.0123456789abcdef" } }],
@@ -191,7 +191,7 @@ test("a join token of a user called constructor had a function for its role", ()
   expect(readJoinToken(gzipSync(JSON.stringify(kubeconfig)).toString("base64"))).toBeUndefined();
 });
 
-test("a line with a secret that a block above swallowed was shown with that block's value", () => {
+test("hides a secret on a line that was absorbed into the block scalar above it", () => {
   const text = `role: single
 disks:
   - name: d

@@ -1,15 +1,18 @@
 import type * as types from "ip-address";
 
-/** Loaded for the first IPv6 address, or the first that has to be spelled: most documents have neither. */
-const library = (): typeof types => require("ip-address") as typeof types;
+/**
+ * Loads the ip-address library lazily. It is needed only for IPv6 and for formatting addresses, which most documents do
+ * not require.
+ */
+const loadIpLibrary = (): typeof types => require("ip-address") as typeof types;
 
-/** 4 or 6, and the address as a number. */
+/** An IP address, as its family (4 or 6) and its numeric value. */
 export interface Ip {
   readonly family: 4 | 6;
   readonly value: bigint;
 }
 
-/** An address with its prefix length, and the network it lies in. */
+/** An IP address with its prefix length, and the first and last address of its network. */
 export interface Cidr {
   readonly ip: Ip;
   readonly prefix: number;
@@ -18,16 +21,21 @@ export interface Cidr {
   readonly hasHostBits: boolean;
 }
 
-/** `ffff:` six times and an IPv4 address; INET6_ADDRSTRLEN without its NUL. The library takes its time over longer text. */
-const LONGEST = 45;
+/**
+ * The longest valid address is `ffff:` six times plus an IPv4 address (INET6_ADDRSTRLEN without the NUL). The library
+ * is slow on longer text.
+ */
+const MAX_IP_LENGTH = 45;
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
 
-/** No prefix, no zone, no leading zeros (`010.9.0.7` is octal to some programs). */
+/**
+ * Parses an IP address. Refuses a prefix length, a zone and leading zeros (some programs read `010.9.0.7` as octal).
+ */
 export function parseIp(text: string): Ip | undefined {
   if (IPV4.test(text))
     return { family: 4, value: BigInt(text.split(".").reduce((sum, byte) => sum * 256 + Number(byte), 0)) };
-  if (text.length > LONGEST || !text.includes(":") || /[/%\s]/.test(text)) return undefined;
-  const { Address6 } = library();
+  if (text.length > MAX_IP_LENGTH || !text.includes(":") || /[/%\s]/.test(text)) return undefined;
+  const { Address6 } = loadIpLibrary();
   return Address6.isValid(text) ? { family: 6, value: new Address6(text).bigInt() } : undefined;
 }
 
@@ -49,42 +57,47 @@ export const overlaps = (a: Cidr, b: Cidr): boolean =>
 export const contains = (range: Cidr, ip: Ip): boolean =>
   range.ip.family === ip.family && range.first <= ip.value && ip.value <= range.last;
 
-/** `10.9.0.7/24` → `10.9.0.0/24`; text that is no CIDR stays. */
+/** Turns `10.9.0.7/24` into `10.9.0.0/24`. Text that is not a CIDR is returned unchanged. */
 export function maskCidr(text: string): string {
   const cidr = parseCidr(text);
   if (cidr === undefined || !cidr.hasHostBits) return text;
-  const address = library()[cidr.ip.family === 4 ? "Address4" : "Address6"].fromBigInt(cidr.first);
+  const address = loadIpLibrary()[cidr.ip.family === 4 ? "Address4" : "Address6"].fromBigInt(cidr.first);
   return `${address.correctForm()}/${cidr.prefix}`;
 }
 
-/** The one spelling of an address, with or without a prefix; other text stays. */
+/**
+ * Returns the canonical spelling of an IP address, with or without a prefix length. Other text is returned unchanged.
+ */
 export function plainIp(text: string): string {
   const [address = "", ...prefix] = text.split("/");
   const ip = parseIp(address);
-  return ip?.family === 6 ? [library().Address6.fromBigInt(ip.value).correctForm(), ...prefix].join("/") : text;
+  return ip?.family === 6 ? [loadIpLibrary().Address6.fromBigInt(ip.value).correctForm(), ...prefix].join("/") : text;
 }
 
-/** Equal networks have equal keys, however they are written. */
+/** Returns a key that is equal for equal networks, however they are written. */
 export const cidrKey = (cidr: Cidr): string => `${cidr.ip.family}:${cidr.first}/${cidr.prefix}`;
 
-/** Addresses valid on one link only: 169.254.0.0/16 and fe80::/10. The kubelet takes none of them. */
+/** Returns true for addresses in 169.254.0.0/16 and fe80::/10, which the kubelet does not accept. */
 export const isLinkLocal = ({ family, value }: Ip): boolean =>
   family === 4 ? value >> 16n === 0xa9_fen : value >> 118n === 0x3fan;
 
-/** Whether one machine can have it: neither unspecified, nor loopback, nor multicast or above. */
+/** Returns true unless the address is unspecified, loopback, multicast or in the reserved range above multicast. */
 export function isHostAddress({ family, value }: Ip): boolean {
   if (family === 6) return value > 1n && value >> 120n !== 0xffn;
   const first = value >> 24n;
   return first !== 0n && first !== 127n && first < 224n;
 }
 
-/** `::ffff:192.0.2.1` is how a program sees an IPv4 address. No link has it, and no packet comes from it. */
+/**
+ * Returns true for IPv4-mapped addresses such as `::ffff:192.0.2.1`. They exist only in socket APIs, never on an
+ * interface or in a packet.
+ */
 export const isMapped = ({ family, value }: Ip): boolean => family === 6 && value >> 32n === 0xff_ffn;
 
-/** A host address in the form in which a link has it. */
+/** Returns true if the address can be assigned to a network interface: it is unicast and not IPv4-mapped. */
 export const isMachineAddress = (ip: Ip): boolean => isHostAddress(ip) && !isMapped(ip);
 
-/** In the network, and neither its own address nor that of its broadcasts. */
+/** Returns true if the address is in the subnet and is neither its network address nor its broadcast address. */
 export const isMachineIn = (network: Cidr, ip: Ip): boolean =>
   contains(network, ip) &&
   (network.last - network.first < 2n || (ip.value !== network.first && (ip.family === 6 || ip.value !== network.last)));

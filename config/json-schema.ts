@@ -4,8 +4,8 @@ import { documentSchema } from "./schema/root.ts";
 import { type FieldMeta, metaOf, type OwnMeta } from "./schema/meta.ts";
 
 /**
- * JSON Schema 2020-12 of the document in both shapes. It knows keys, kinds and ranges; what fields say together and
- * the syntax of names and addresses is only in `corium validate`.
+ * Builds the JSON Schema (2020-12) for a document, standalone or inside a cloud-config. It covers keys, types and
+ * ranges. Only `corium validate` checks cross-field rules and the syntax of names and addresses.
  */
 export function documentJsonSchema(): Readonly<Record<string, unknown>> {
   const { $schema, ...document } = z.toJSONSchema(documentSchema, {
@@ -30,19 +30,22 @@ export function documentJsonSchema(): Readonly<Record<string, unknown>> {
   };
 }
 
-/** The standalone document's, without what only people read: an upgrade bundle carries it. */
+/**
+ * Builds the JSON Schema for a standalone document without descriptions, examples and defaults, for inclusion in an
+ * upgrade bundle.
+ */
 export function bareDocumentSchema(): Readonly<Record<string, unknown>> {
   return z.toJSONSchema(documentSchema, {
     target: "draft-2020-12",
     io: "input",
     override: ({ jsonSchema }) => {
-      for (const keyword of [...OWN_KEYWORDS, "description", "examples", "default"]) delete jsonSchema[keyword];
+      for (const keyword of [...CUSTOM_KEYWORDS, "description", "examples", "default"]) delete jsonSchema[keyword];
     },
   });
 }
 
-/** A validator in strict mode refuses keywords that it does not know. */
-const OWN_KEYWORDS = Object.keys({
+/** Corium's own metadata keywords are stripped, because a strict JSON Schema validator refuses unknown keywords. */
+const CUSTOM_KEYWORDS = Object.keys({
   class: 0,
   entry: 0,
   isRemovable: 0,
@@ -57,15 +60,18 @@ const OWN_KEYWORDS = Object.keys({
   notYet: 0,
 } satisfies Record<keyof OwnMeta, 0>);
 
-/** JSON Schema has no keyword for the rule of a field, and editors show the description. */
+/**
+ * Appends a field's validation rule to its description, because JSON Schema has no keyword for it and editors show the
+ * description.
+ */
 function describeRule(schema: Record<string, unknown>): void {
   const { rule, description } = schema as FieldMeta;
   if (description !== undefined)
     schema["description"] = describe(schema) + (rule === undefined ? "" : ` Rule: ${rule}.`);
-  for (const keyword of OWN_KEYWORDS) delete schema[keyword];
+  for (const keyword of CUSTOM_KEYWORDS) delete schema[keyword];
 }
 
-/** Allows `null` for optional fields, unless they refuse a key without a value. What is required stays so. */
+/** Allows `null` for optional fields, except those that refuse a key without a value. Required fields are unchanged. */
 function allowNulls(schema: Record<string, unknown>, { shape }: z.ZodObject): void {
   const { properties = {}, required = [] } = schema as {
     readonly properties?: Readonly<Record<string, Record<string, unknown>>>;
@@ -74,7 +80,7 @@ function allowNulls(schema: Record<string, unknown>, { shape }: z.ZodObject): vo
   for (const [name, field] of Object.entries(properties)) {
     const isRefused = shape[name] !== undefined && metaOf(shape[name]).valueless === "refused";
     if (!required.includes(name) && !isRefused) allowNull(field);
-    // Labels are a map of text, whose entries may be absent too.
+    // In a map of strings, such as labels, individual values may be null too.
     const values = field["additionalProperties"] as Record<string, unknown> | undefined;
     if (field["propertyNames"] !== undefined && values?.["type"] === "string") allowNull(values);
   }

@@ -1,28 +1,28 @@
-/** Secrets of the document itself, pasted into another field too: no message shows them, whatever it quotes. */
+/** Removes a document's own secrets from messages, even if a secret was also pasted into another field. */
 import { redactPlain } from "./redact.ts";
 import { parseJson } from "../lib/core/json.ts";
 
-/** Shorter ones are in other words by chance. */
-const SHORTEST = 6;
+/** Shorter strings would match ordinary words by chance. */
+const MIN_MATCH_LENGTH = 6;
 
-/** The values of its secret fields, the longest first; the document may be wrong. */
+/** Returns the values of a document's secret fields, longest first. The document does not have to be valid. */
 export function secretTexts(root: unknown): readonly string[] {
   const found = new Set<string>();
   redactPlain(root, {
     mark: (_, value) => {
-      if (typeof value === "string" && value.trim().length >= SHORTEST) found.add(value.trim());
+      if (typeof value === "string" && value.trim().length >= MIN_MATCH_LENGTH) found.add(value.trim());
       return undefined;
     },
   });
   return [...found].toSorted((a, b) => b.length - a.length);
 }
 
-/** What a message quotes, without any part of a secret; its own words stay. */
+/** Masks every fragment of a secret inside the quoted parts of a message. The unquoted text is unchanged. */
 export function withoutKnown(text: string, secrets: readonly string[]): string {
   if (secrets.length === 0) return text;
   return text.replace(/"(?:[^"\\]|\\.)*"/g, (quoted) => {
-    const shown = unquote(quoted);
-    return shown === undefined ? quoted : JSON.stringify(secrets.reduce(withoutParts, shown));
+    const content = unquote(quoted);
+    return content === undefined ? quoted : JSON.stringify(secrets.reduce(maskSecretFragments, content));
   });
 }
 
@@ -31,21 +31,21 @@ function unquote(text: string): string | undefined {
   return typeof value === "string" ? value : undefined;
 }
 
-/** Each run that both have in common is left out. */
-function withoutParts(shown: string, secret: string): string {
+/** Replaces each substring that also occurs in the secret with an ellipsis. */
+function maskSecretFragments(content: string, secret: string): string {
   let rest = "";
-  for (let at = 0; at < shown.length;) {
-    const length = commonRun(shown, at, secret);
-    const next = length === 0 ? (shown[at] ?? "") : "…";
+  for (let at = 0; at < content.length;) {
+    const length = matchLengthAt(content, at, secret);
+    const next = length === 0 ? (content[at] ?? "") : "…";
     if (next !== "…" || !rest.endsWith("…")) rest += next;
     at += Math.max(1, length);
   }
   return rest;
 }
 
-function commonRun(shown: string, at: number, secret: string): number {
-  let end = at + SHORTEST;
-  if (end > shown.length || !secret.includes(shown.slice(at, end))) return 0;
-  while (end < shown.length && secret.includes(shown.slice(at, end + 1))) end += 1;
+function matchLengthAt(content: string, at: number, secret: string): number {
+  let end = at + MIN_MATCH_LENGTH;
+  if (end > content.length || !secret.includes(content.slice(at, end))) return 0;
+  while (end < content.length && secret.includes(content.slice(at, end + 1))) end += 1;
   return end - at;
 }

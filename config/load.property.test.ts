@@ -1,4 +1,4 @@
-/** What must hold for any text: an answer, a place, and no secret in it. */
+/** Property tests: for any input, parsing returns a result, every finding has a position, and no secret is shown. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { readdirSync, readFileSync } from "node:fs";
@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { formatFinding } from "../lib/core/finding.ts";
 import { parseDocument } from "./load.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const nowMs = Date.UTC(2027, 0, 1);
-const folder = join(import.meta.dir, "../docs/examples");
-const examples = readdirSync(folder).map((name) => readFileSync(join(folder, name), "utf8"));
+const examplesDirectory = join(import.meta.dir, "../docs/examples");
+const examples = readdirSync(examplesDirectory).map((name) => readFileSync(join(examplesDirectory, name), "utf8"));
 
 const KEY_A = "7hDUcKsaepawVY5NXmcH92omo1dQvB2Kj1v7LE4IcGc=";
 const KEY_B = "gjEfJTaIkDa4lAGR1q0xkDEGnn96hw/IMWgj0Cl5YjU=";
@@ -42,8 +42,10 @@ wireguard:
         allowedIPs: [10.9.0.2/32]
 `;
 
-/** One slip of the hand: characters gone, added or swapped, lines gone, doubled or moved. */
-const slip = fc.record({
+/**
+ * Generates one editing mistake: characters deleted or inserted, or a line deleted, duplicated, reindented or moved.
+ */
+const typo = fc.record({
   kind: fc.constantFrom("cut", "insert", "line-gone", "line-twice", "indent", "outdent", "swap"),
   at: fc.nat(),
   text: fc.constantFrom(
@@ -70,9 +72,9 @@ const slip = fc.record({
   ),
   length: fc.integer({ min: 1, max: 6 }),
 });
-type Slip = typeof slip extends fc.Arbitrary<infer T> ? T : never;
+type Typo = typeof typo extends fc.Arbitrary<infer T> ? T : never;
 
-function apply(text: string, { kind, at, text: added, length }: Slip): string {
+function applyTypo(text: string, { kind, at, text: added, length }: Typo): string {
   const offset = at % (text.length + 1);
   const lines = text.split("\n");
   const line = at % lines.length;
@@ -112,7 +114,7 @@ function check(text: string | Uint8Array): string {
 }
 
 describe("any text", () => {
-  test("noise never crashes", () => {
+  test("random input never crashes the parser", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 300 }), (text) => void check(text)),
       { numRuns: 400 },
@@ -145,27 +147,27 @@ describe("any text", () => {
     );
   });
 
-  test("examples with slips of the hand never crash", () => {
+  test("examples with typos never crash the parser", () => {
     fc.assert(
-      fc.property(fc.constantFrom(...examples), fc.array(slip, { minLength: 1, maxLength: 4 }), (text, slips) => {
-        check(slips.reduce(apply, text));
+      fc.property(fc.constantFrom(...examples), fc.array(typo, { minLength: 1, maxLength: 4 }), (text, typos) => {
+        check(typos.reduce(applyTypo, text));
       }),
       { numRuns: 800 },
     );
   });
 
-  test("a document with one slip never shows a secret", () => {
+  test("a document with one typo never reveals a secret", () => {
     check(withSecrets);
     fc.assert(
-      fc.property(slip, (one) => {
-        const output = check(apply(withSecrets, one));
+      fc.property(typo, (one) => {
+        const output = check(applyTypo(withSecrets, one));
         for (const secret of secrets) expect(output).not.toContain(secret);
       }),
       { numRuns: 3000 },
     );
   });
 
-  test("a megabyte of brackets, aliases and keys is answered", () => {
+  test("parsing finishes for a megabyte of brackets, aliases or keys", () => {
     check(`role: single\nx: ${"[".repeat(1_000_000)}`);
     check(`role: single\nk0s: {patch: {a: &a [x], b: [${"*a, ".repeat(200_000)}]}}\n`);
     check(`role: single\nnode: {labels: {${Array.from({ length: 40_000 }, (_, i) => `k${i}: v`).join(", ")}}}\n`);

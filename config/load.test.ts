@@ -14,7 +14,7 @@ const only = (list: readonly Finding[]): Finding => {
 };
 
 describe("decoding", () => {
-  test("the same key twice is an error with both line numbers, never the last one wins", () => {
+  test("reports a duplicate key with both line numbers instead of using the last value", () => {
     const finding = only(errors("role: single\nnode: {name: a}\nnode: {name: b}\n"));
     expect(finding).toMatchObject({ code: "duplicate-key", path: "node", line: 3, column: 1 });
     expect(finding.message).toContain("line 2");
@@ -36,7 +36,7 @@ k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
     ]);
   });
 
-  test("a blank line with a tab harms nobody, a tab as indentation is named as such with its line", () => {
+  test("accepts a tab on a blank line, and reports tab indentation with its line", () => {
     expect(errors("role: single\n\t\nnode: {name: a}\n")).toEqual([]);
     const finding = only(errors("role: single\nnode:\n\tname: a\n"));
     expect(finding).toMatchObject({ path: "", line: 3 });
@@ -51,13 +51,13 @@ k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
     expect(only(parse(Buffer.from("role: single\n", "utf16le")).findings).hint).toContain("UTF-8");
   });
 
-  test("a cloud-config without our block says what it looked for", () => {
+  test("explains what is missing in a cloud-config without a corium block", () => {
     const finding = only(errors("users: [{name: ops}]\n"));
     expect(finding).toMatchObject({ code: "no-configuration", path: "" });
     expect(finding.hint).toContain("corium:");
   });
 
-  test("users, write_files and runcmd of a cloud-config are never carried out, and nobody said so", () => {
+  test("warns that users, write_files and runcmd in a cloud-config are ignored", () => {
     const text = "#cloud-config\nx-note: 1\nusers: [{name: ops}]\ncorium: {role: single}\nruncmd: [reboot]\n";
     const finding = only(parse(text).findings);
     expect(finding).toMatchObject({ severity: "warning", code: "foreign-keys", path: "", line: 3, column: 1 });
@@ -69,14 +69,14 @@ k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
     expect(only(parse(`${many}corium: {role: single}\n`).findings).message).toContain("k7 and 3 more");
   });
 
-  test("over 1 MiB, directives, a second document", () => {
+  test("refuses more than 1 MiB, YAML directives and a second document", () => {
     expect(only(errors(`role: single # ${"x".repeat(1024 * 1024)}\n`)).message).toContain("1 MiB");
     expect(only(errors("%YAML 1.1\n---\nrole: single\n"))).toMatchObject({ path: "", line: 1 });
     expect(only(errors("role: single\n---\nrole: worker\n"))).toMatchObject({ path: "" });
     expect(errors("role: single\n---\n# nothing\n")).toEqual([]);
   });
 
-  test("keys that are no text are refused, also deep in a patch", () => {
+  test("refuses non-string keys, even deep inside a patch", () => {
     expect(only(errors("role: single\nk0s: {patch: {spec: {1: a}}}\n"))).toMatchObject({ path: "k0s.patch.spec.1" });
     expect(only(errors("role: single\nnode: {labels: {true: a}}\n"))).toMatchObject({ path: "node.labels.true" });
   });
@@ -86,12 +86,12 @@ k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
     expect(errors("role: !!str single\n")).toEqual([]);
   });
 
-  test("an anchor that holds itself, and a bomb of lists", () => {
+  test("refuses a self-referencing anchor and deeply nested lists", () => {
     expect(only(errors("role: single\nk0s: {patch: {a: &a [*a]}}\n")).path).toBe("");
     expect(only(errors(`role: single\nk0s: {patch: {a: ${"[".repeat(300)}${"]".repeat(300)}}}\n`)).path).toBe("");
   });
 
-  test("__proto__ and constructor are keys like any other", () => {
+  test("treats __proto__ and constructor as ordinary keys", () => {
     expect(only(errors("role: single\n__proto__: {role: worker}\n"))).toMatchObject({ path: "__proto__" });
     expect(only(errors("role: single\nnode: {constructor: a}\n"))).toMatchObject({ path: "node.constructor" });
     const { document } = parse('role: single\nk0s: {patch: {"__proto__": {polluted: true}}}\n');
@@ -100,8 +100,8 @@ k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
   });
 });
 
-describe("null is absent", () => {
-  test("for known fields and blocks, not for list items and unknown keys", () => {
+describe("null values", () => {
+  test("count as absent for known fields and blocks, but not for list items or unknown keys", () => {
     expect(parse("role: single\nnode: {name: null}\nha:\n").document?.node.name).toBeUndefined();
     expect(only(errors("role: single\nnode: {nmae: null}\n"))).toMatchObject({
       code: "unknown-key",
@@ -121,16 +121,16 @@ describe("null is absent", () => {
     ["raid: [{name: data, level: 1, devices: [{serial: A1}, {serial: , type: ssd}]}]", "raid[0].devices[1].serial"],
     ["disks: [{name: data, device: {type: ssd, maxSize: }}]", "disks[0].device.maxSize"],
     ["luks: [{name: data, device: {type: ssd, wwn: null}}]", "luks[0].device.wwn"],
-  ])("an unset variable in a selector erased any disk that matched the rest: %s", (text, path) => {
+  ])("are refused in a disk selector, which could otherwise match and erase the wrong disk: %s", (text, path) => {
     expect(errors(`role: single\n${text}\n`)).toMatchObject([
       { path, code: "missing", hint: expect.stringContaining("give it a value") },
     ]);
-    // What runs was meant as it was stored.
+    // A stored document keeps the meaning that it had when it was applied.
     const stored = parseDocument(`role: single\n${text}\n`, { nowMs: ANY_TIME });
     expect(stored.findings.filter(({ severity }) => severity === "error")).toEqual([]);
   });
 
-  test("a mount point or second disk without a value is told, and is none", () => {
+  test("for a mount point or mirror disk cause a warning and count as absent", () => {
     const text =
       "role: single\ninstall: {disk: {serial: A}, mirror: }\ndisks: [{name: a, device: {serial: B}, mountPoint: }]\n";
     const { findings, document } = parse(text);
@@ -141,7 +141,7 @@ describe("null is absent", () => {
     expect([document?.install?.mirror, document?.disks[0]?.mountPoint]).toEqual([undefined, undefined]);
   });
 
-  test("empty and null leaves that are needed are refused where they stand", () => {
+  test("and empty strings are refused at their position if the value is required", () => {
     const text = "role: single\nraid: [{name: data, level: 1, devices: ['', null]}]\ndisks: [{name: a, device: }]\n";
     expect(errors(text).map(({ path, code }) => [path, code])).toEqual([
       ["raid[0].devices[0]", "value"],
@@ -151,8 +151,8 @@ describe("null is absent", () => {
   });
 });
 
-describe("kinds", () => {
-  test("012 and 0o17 where a number is wanted are a warning with what was read", () => {
+describe("value types", () => {
+  test("warns about 012 and 0o17 in a number field and shows the parsed value", () => {
     const port = (number: string): string =>
       `role: single\nwireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true, listenPort: ${number}}]\n`;
     expect(only(warnings(port("012"))).message).toContain("12");
@@ -160,7 +160,7 @@ describe("kinds", () => {
     expect(warnings(port("12"))).toEqual([]);
   });
 
-  test("text that YAML 1.1 reads otherwise is said for labels, unless it is quoted", () => {
+  test("warns about unquoted label values that YAML 1.1 would not read as strings", () => {
     const text = "role: single\nnode: {labels: {country: no, site: 'no', since: 2026-03-01, pool: edge}}\n";
     expect(warnings(text).map(({ path }) => path)).toEqual(["node.labels.country", "node.labels.since"]);
     expect(parse(text).document?.node.labels["country"]).toBe("no");
@@ -169,7 +169,7 @@ describe("kinds", () => {
     expect(warnings(taints).map(({ path }) => path)).toEqual(["node.taints[0].value"]);
   });
 
-  test("label values that are no text are refused offline with the path and the cure", () => {
+  test("refuses non-string label values with the path and a hint to quote them", () => {
     const found = errors("role: single\nnode: {labels: {gpu: true, rack: 12, zone: 1e3}}\n");
     expect(found.map(({ path, hint }) => `${path} ${hint}`)).toEqual([
       'node.labels.gpu quote it: "true"',
@@ -178,7 +178,7 @@ describe("kinds", () => {
     ]);
   });
 
-  test("a block indented under its neighbour says where it belongs; a map for a list names both", () => {
+  test("says where a misindented block belongs, and names both types when a map is given for a list", () => {
     const nested = only(errors("role: controller\nnetwork:\n  cni: calico\n  ha:\n    enabled: true\n"));
     expect(nested.hint).toContain("top level");
     const map = only(errors("role: single\nwireguard: {name: wg0}\n"));
@@ -205,8 +205,8 @@ addons:
   });
 });
 
-describe("places", () => {
-  test("each finding is where the value, the key, or the map without it stands", () => {
+describe("finding positions", () => {
+  test("point at the value, the key, or the map that lacks a field", () => {
     const found = errors("role: controller\nha:\n  enabled: true\n  virtualIP: nowhere\nfoo: 1\n");
     expect(found.map(({ path, line, column, file }) => [path, line, column, file])).toEqual([
       ["cluster.endpoint", 1, 1, "n.yaml"],
@@ -216,7 +216,7 @@ describe("places", () => {
     ]);
   });
 
-  test("what an alias brings stands where the alias stands", () => {
+  test("point at the alias for a value that comes from an anchor", () => {
     const finding = only(errors("x: &n {name: Bad}\ncorium:\n  role: single\n  node: *n\n"));
     expect(finding).toMatchObject({ path: "node.name", line: 4, column: 9 });
   });
@@ -238,7 +238,7 @@ describe("secrets", () => {
     `role: worker\njoin: {tokenFrom: {url: "https://user:${secret}@h/"}}\n`,
     `role: single\napi: {operatorCA: ${secret}}\n`,
     `role: single\nwireguard: [{name: wg0, address: 10.9.0.1/24, privateKey: ${secret}, peers: ${secret}}]\n`,
-  ])("%j shows nothing of it", (text) => {
+  ])("findings for %j do not reveal the secret", (text) => {
     const { findings } = parse(text);
     expect(findings.length).toBeGreaterThan(0);
     expect(JSON.stringify(findings)).not.toContain(secret);
@@ -246,7 +246,7 @@ describe("secrets", () => {
 });
 
 describe("defaults", () => {
-  test("three lines are a whole node", () => {
+  test("fills in a complete document from just a role", () => {
     expect(parse("role: single\n").document).toEqual({
       role: "single",
       cluster: { name: "corium", subjectAltNames: [] },
@@ -267,7 +267,7 @@ describe("defaults", () => {
     });
   });
 
-  test("zero means absent for ports and keepalives, ranges are masked, api: {} and join: {} are absent", () => {
+  test("treats zero ports and keepalives and empty api and join blocks as absent, and clears host bits", () => {
     const { document } = parse(`role: single
 api: {}
 join: {}
@@ -289,7 +289,7 @@ wireguard:
     });
   });
 
-  test("a version that this release does not list is a warning, where the list is known", () => {
+  test("warns about an unlisted k0s version only if the version list is known", () => {
     const text = "role: single\nkubernetes: {version: v1.36.3+k0s.2}\n";
     const parsed = parseDocument(text, { nowMs, k0sVersions: ["v1.36.3+k0s.1"] });
     expect(only(parsed.findings)).toMatchObject({ severity: "warning", path: "kubernetes.version" });

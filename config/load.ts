@@ -17,68 +17,76 @@ import { shownPath } from "./shown-key.ts";
 import { decode, type Decoded, type PlacedProblem, type Position } from "./yaml.ts";
 
 export interface ParseOptions {
-  /** Named in findings. */
+  /** The file name to show in findings. */
   readonly file?: string;
-  /** Wall clock, for the validity of certificates; or `ANY_TIME`. */
+  /**
+   * The current time, used to check certificate validity. Pass `ALREADY_APPLIED_TIME` for a document that the node
+   * already runs.
+   */
   readonly nowMs: number;
-  /** The k0s versions that this release lists; without it that warning is not given. */
+  /** The k0s versions that this release supports. If omitted, there is no warning about an unlisted version. */
   readonly k0sVersions?: readonly string[];
 }
 
 export interface ParsedDocument {
-  /** Errors and warnings in the order of the document, a hundred at most. Never a secret, not even in part. */
+  /** Up to a hundred errors and warnings, in document order. They never contain any part of a secret. */
   readonly findings: readonly Finding[];
-  /** How many more there are. */
+  /** The number of findings that were left out because of the limit. */
   readonly omitted: number;
-  /** Defaulted; present exactly when there is no error. */
+  /** The document with defaults applied. It is present if and only if there are no errors. */
   readonly document?: Document;
-  /** The schema's root as plain data, before nulls are dropped; present when it could be read at all. */
+  /** The configuration as plain data, before nulls are dropped. It is present whenever the YAML could be parsed. */
   readonly raw?: unknown;
   /**
-   * Where a path of the document stands: its key, or the entry of its list; the document's beginning for "", undefined for
-   * what is not given.
+   * Returns the position of a path's key or list entry. An empty path gives the start of the document, and a path that
+   * is not set gives undefined.
    */
   readonly positionOf: (path: string) => Position | undefined;
 }
 
 /**
- * For what runs already: it goes on running when a certificate in its document has ended, when the clock went back, and with
- * what only a later release refuses.
+ * Pass this as `nowMs` to parse a document that the node already runs. It skips the checks that must not stop a running
+ * node: certificate expiry, a clock that went backwards, and rules added in later releases.
  */
 export const ANY_TIME = Number.NaN;
 
 const ROOT_KEYS = Object.keys(documentSchema.shape);
 
-/** Reads a document in either shape. Touches neither network nor disk nor clock. */
+/**
+ * Parses and validates a document, standalone or inside a cloud-config. It does not access the network, disk or clock.
+ */
 export function parseDocument(text: string | Uint8Array, options: ParseOptions): ParsedDocument {
   const read = decode(text, ROOT_KEYS);
-  const from = { places: read.places, isRunning: Number.isNaN(options.nowMs) };
-  const decoded = read.root === undefined ? read : { ...read, root: readFreeMaps(read.root, from) };
+  const parseContext = { places: read.places, isRunning: Number.isNaN(options.nowMs) };
+  const decoded = read.root === undefined ? read : { ...read, root: readFreeMaps(read.root, parseContext) };
   const positionOf = (path: string): Position | undefined => {
     if (path === "") return decoded.positionOf(0);
     const found = decoded.places.get(path);
     return found === undefined ? undefined : decoded.positionOf(found.key ?? found.value);
   };
   if (decoded.root === undefined) {
-    const placed = withPastedCauses(place(decoded, decoded.problems, options.file), text);
+    const placed = withPastedCauses(toPositionedFindings(decoded, decoded.problems, options.file), text);
     return { ...capFindings(placed), positionOf };
   }
   const checked = checkShape(documentSchema, decoded.root, decoded.places);
   const templates = decoded.problems.filter(({ code }) => code === "template").map(({ path }) => formatPath(path));
   const shape = checked.problems.filter(({ path }) => !templates.includes(formatPath(path)));
-  const problems = [...decoded.problems, ...valuelessKeys(decoded.root, options), ...shape];
+  const problems = [...decoded.problems, ...findEmptyKeyProblems(decoded.root, options), ...shape];
   const found = checkRules(decoded, problems, checked.value, {
     ...options,
     hasCommentBelow: (path) => hasCommentBelow(text, positionOf(formatPath(path))),
   });
-  const all = withPastedCauses(place(decoded, [...problems, ...found], options.file), text);
+  const all = withPastedCauses(toPositionedFindings(decoded, [...problems, ...found], options.file), text);
   const result = { ...capFindings(all), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
   return { ...result, document: applyDefaults(checked.value as DocumentInput) };
 }
 
-/** What runs was stored as it was meant then. */
-const valuelessKeys = (root: unknown, { nowMs }: ParseOptions): readonly PlacedProblem[] =>
+/**
+ * Reports keys without a value. An already applied document is exempt, because it keeps the meaning that it had when it
+ * was stored.
+ */
+const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseOptions): readonly PlacedProblem[] =>
   Number.isNaN(nowMs)
     ? []
     : findValueless(documentSchema, root).map(({ path, name, is }) => ({
@@ -96,7 +104,7 @@ function checkRules(
   const found: PlacedProblem[] = [];
   const offsetOf = (path: Path): number => decoded.places.get(formatPath(path))?.value ?? -1;
   const context: RuleContext = {
-    draft: prune(value, errors) as DocumentDraft,
+    draft: removeInvalidValues(value, errors) as DocumentDraft,
     nowMs: options.nowMs,
     isRunning: Number.isNaN(options.nowMs),
     ...(options.k0sVersions === undefined ? {} : { k0sVersions: options.k0sVersions }),
@@ -106,26 +114,32 @@ function checkRules(
       getAt(decoded.root, path) === null && (decoded.places.get(formatPath(path))?.source ?? "") === "",
     commentAt: (path) => decoded.places.get(formatPath(path))?.comment ?? "",
     hasCommentBelow: options.hasCommentBelow,
-    isSound: soundness(errors),
+    isSound: createValidityCheck(errors),
     later: (a, b) => (offsetOf(b) >= offsetOf(a) ? b : a),
     isPlain: (path) => decoded.places.get(formatPath(path))?.isPlain === true,
-    report: (path, says) => found.push({ ...says, path }),
+    report: (path, problem) => found.push({ ...problem, path }),
   };
   for (const rule of RULES) rule(context);
   return found;
 }
 
-/** Whether nothing is wrong at a path, above it or below it. The root does not count: it is asked for each field. */
-function soundness(errors: readonly Path[]): (path: Path) => boolean {
+/**
+ * Returns a function that tells whether a path, its ancestors and its descendants are all free of errors. Errors at the
+ * root are ignored, because they would affect every field.
+ */
+function createValidityCheck(errors: readonly Path[]): (path: Path) => boolean {
   const key = (path: Path): string => JSON.stringify(path);
-  const starts = (path: Path): readonly string[] => path.map((_, index) => key(path.slice(0, index + 1)));
-  const wrong = new Set(errors.filter((path) => path.length > 0).map(key));
-  const above = new Set(errors.flatMap(starts));
-  return (path) => !above.has(key(path)) && !starts(path).some((start) => wrong.has(start));
+  const prefixes = (path: Path): readonly string[] => path.map((_, index) => key(path.slice(0, index + 1)));
+  const errorPaths = new Set(errors.filter((path) => path.length > 0).map(key));
+  const errorAncestors = new Set(errors.flatMap(prefixes));
+  return (path) => !errorAncestors.has(key(path)) && !prefixes(path).some((start) => errorPaths.has(start));
 }
 
-/** Without the wrong parts, in a copy; list entries leave a hole, so that positions stay. */
-function prune(value: unknown, errors: readonly Path[]): unknown {
+/**
+ * Returns a copy without the invalid values. An invalid list entry leaves a hole, so that the other indexes do not
+ * shift.
+ */
+function removeInvalidValues(value: unknown, errors: readonly Path[]): unknown {
   if (errors.length === 0) return value;
   const copy: unknown = structuredClone(value);
   for (const path of errors) {
@@ -138,15 +152,19 @@ function prune(value: unknown, errors: readonly Path[]): unknown {
   return copy;
 }
 
-/** Problems → findings with their position, each once, in the order of the document. */
-function place(decoded: Decoded, problems: readonly PlacedProblem[], file: string | undefined): readonly Finding[] {
+/** Converts problems to findings with a line and column, deduplicated and in document order. */
+function toPositionedFindings(
+  decoded: Decoded,
+  problems: readonly PlacedProblem[],
+  file: string | undefined,
+): readonly Finding[] {
   const secrets = problems.length === 0 ? [] : secretTexts(decoded.root);
   const seen = new Set<string>();
   return (
     problems
       .map((found) => ({ found, offset: found.offset ?? offsetFor(decoded, found) }))
       .sort((a, b) => a.offset - b.offset)
-      // By its whole path: of two keys that are not shown, both are findings.
+      // Deduplicate by the full path, so that two keys whose names are hidden still give two findings.
       .filter(({ found }) => {
         const key = `${found.code}\n${formatPath(found.path)}\n${found.message}`;
         return !seen.has(key) && seen.add(key) !== undefined;
@@ -163,7 +181,10 @@ function place(decoded: Decoded, problems: readonly PlacedProblem[], file: strin
   );
 }
 
-/** Unknown keys are shown at the key; what is missing at the map that should have it. */
+/**
+ * Returns the text offset for a problem. An unknown key points at the key, and a missing field points at the map that
+ * should contain it.
+ */
 function offsetFor(decoded: Decoded, { path, code }: PlacedProblem): number {
   for (let length = path.length; length > 0; length--) {
     const found = decoded.places.get(formatPath(path.slice(0, length)));

@@ -1,39 +1,47 @@
-/** Why a place that was looked at gave no document: for whoever put one there and sees that it does not count. Pure. */
+/**
+ * Explains why a searched location yielded no document, for users who put one there and wonder why it is ignored. This
+ * module does no I/O.
+ */
 
-/** How people, editors and Windows call the file instead. */
-const ALIKE = /^(?:config|corium|user[-_ ]?data)(?:[^a-z].*)?$/i;
+/** Matches the near-miss file names that people, editors and Windows tend to produce. */
+const SIMILAR_FILE_NAME = /^(?:config|corium|user[-_ ]?data)(?:[^a-z].*)?$/i;
 
-/** `wanted`: what it would have to be called, the usual name first. Empty when nothing there looks like it. */
-export function misnamed(names: readonly string[], wanted: string): string {
-  const alike = names.filter((name) => ALIKE.test(name)).slice(0, 3);
-  return alike.length === 0 ? "" : ` (there is ${alike.map((name) => `'${name}'`).join(", ")}: call it ${wanted})`;
+/** Returns a hint to rename similarly named files to `expectedName`, or an empty string if there are none. */
+export function misnamed(names: readonly string[], expectedName: string): string {
+  const similar = names.filter((name) => SIMILAR_FILE_NAME.test(name)).slice(0, 3);
+  return similar.length === 0
+    ? ""
+    : ` (there is ${similar.map((name) => `'${name}'`).join(", ")}: call it ${expectedName})`;
 }
 
-/** Undefined: one of the files is there, and was judged by what is in it. */
+/** Returns a message that a location has none of the expected files, or undefined if it has one. */
 export function missingFrom(
-  place: string,
+  location: string,
   names: readonly string[],
   [first, ...others]: readonly [string, ...string[]],
 ): string | undefined {
   if ([first, ...others].some((name) => names.includes(name))) return undefined;
-  return `${place} has no ${[first, ...others].join(" and no ")}${misnamed(names, first)}`;
+  return `${location} has no ${[first, ...others].join(" and no ")}${misnamed(names, first)}`;
 }
 
 export interface PassedMedium {
   readonly path: string;
   readonly filesystem?: string;
   readonly label?: string;
-  /** FAT keeps a second one that no system shows; some tools write only that. */
+  /** FAT stores a second label in the boot sector, which operating systems ignore. Some tools write only that one. */
   readonly bootSectorLabel?: string;
 }
 
-/** A removable medium without a seed's label. Undefined: there is nothing on it that a person would have put there. */
+/**
+ * Explains why removable media was skipped because of its label. Returns undefined if it has no filesystem that could
+ * hold a document.
+ */
 export function unlabelled({ path, filesystem, label, bootSectorLabel }: PassedMedium): string | undefined {
   if (label !== undefined) return `${path} is labelled '${label}', not CORIUM or CIDATA`;
   if (bootSectorLabel !== undefined && /^(?:corium|cidata)$/i.test(bootSectorLabel)) {
     return `${path} has its label ${bootSectorLabel} only in the boot sector, where it does not count: label it again`;
   }
-  // A partition table: its partitions speak for themselves.
+  // A device with a partition table is skipped, because its partitions are reported separately.
   if (filesystem === undefined || /^(?:dos|gpt|PMBR)$/.test(filesystem)) return undefined;
   return `${path} has no label: CORIUM or CIDATA is wanted`;
 }

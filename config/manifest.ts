@@ -1,13 +1,18 @@
-/** A file of Kubernetes manifests, read as `corium validate` accepts it and as the gate compares it. */
+/**
+ * Parses a file of Kubernetes manifests, both for `corium validate` and for the comparison when a change is applied.
+ */
 import { type Document as YamlDocument, LineCounter } from "yaml";
 import { composeYaml, inspectNodes } from "./compose.ts";
 
-const MAX_ALIASED = 1000;
+const MAX_ALIAS_COUNT = 1000;
 
 export type Manifest =
-  /** One entry for each YAML document; `null` for an empty one. `lines`: where each begins, from 1. */
+  /**
+   * `objects` has one entry per YAML document, with `null` for an empty one. `lines` has the 1-based line where each
+   * begins.
+   */
   | { readonly kind: "objects"; readonly objects: readonly unknown[]; readonly lines: readonly number[] }
-  /** `line` counts from 1. */
+  /** `line` is the 1-based line of the syntax error. */
   | { readonly kind: "broken"; readonly line: number }
   | { readonly kind: "too-deep" };
 
@@ -34,11 +39,11 @@ function readObject(document: YamlDocument.Parsed, lines: LineCounter): Manifest
   if (isTooDeep) return { kind: "too-deep" };
   if (duplicateAt !== undefined) return broken(lines, duplicateAt);
   try {
-    const object = (document.toJS({ maxAliasCount: MAX_ALIASED }) as unknown) ?? null;
+    const object = (document.toJS({ maxAliasCount: MAX_ALIAS_COUNT }) as unknown) ?? null;
     const line = lineAt(lines, document.contents?.range?.[0] ?? document.range[0]);
     return { kind: "objects", objects: [object], lines: [line] };
   } catch {
-    // An alias of nothing, or of too much.
+    // toJS throws if an alias has no anchor or expands to too many values.
     return broken(lines, document.range[0]);
   }
 }

@@ -1,13 +1,16 @@
-/** The syntaxes of names, each as the program that reads it wants it. */
+/** Validates the syntax of names, following the rules of the program that consumes each one. */
 
-/** RFC 1123 label, lower case, at most 63. */
+/** Checks for a lower-case RFC 1123 label of at most 63 characters. */
 export const isLabel = (text: string): boolean => text.length <= 63 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(text);
 
-/** Helm release name: helm.sh/helm pkg/chartutil ValidateReleaseName, at most 53. */
+/** Checks a Helm release name of at most 53 characters, like ValidateReleaseName in helm.sh/helm pkg/chartutil. */
 export const isReleaseName = (text: string): boolean =>
   text.length <= 53 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(text);
 
-/** No wildcard, no trailing dot; a last label of digits would be taken for an IP address. */
+/**
+ * Checks a DNS name without wildcard or trailing dot. An all-digit last label is refused, because it would be read as
+ * an IP address.
+ */
 export function isDnsName(text: string): boolean {
   if (text.length > 253) return false;
   const labels = text.split(".");
@@ -17,22 +20,25 @@ export function isDnsName(text: string): boolean {
   );
 }
 
-/** Disk, array, volume and pool names. */
+/** Checks the name of a disk, RAID array, encrypted volume or ZFS pool. */
 export const isStorageName = (text: string): boolean => text.length <= 32 && /^[A-Za-z0-9][A-Za-z0-9_-]*$/.test(text);
 
 /**
- * systemd.netdev(5) allows more, but these are safe in file names and unit names too. `lo` is there already, and the
- * kernel keeps `all` and `default` for itself (Documentation/networking/ip-sysctl).
+ * Checks the name of a network interface that Corium creates. systemd.netdev(5) allows more characters, but these are
+ * also safe in file and unit names. `lo` already exists, and the kernel reserves `all` and `default`
+ * (Documentation/networking/ip-sysctl).
  */
 export const isInterfaceName = (text: string): boolean =>
   /^[a-z0-9][a-z0-9-]{0,14}$/.test(text) && !["lo", "all", "default"].includes(text);
 
-/** A link that the kernel or udev named: `eno1`, `bond0.7`, `enp3s0f1np1`. */
+/**
+ * Checks a network interface name as the kernel or udev would assign it, such as `eno1`, `bond0.7` or `enp3s0f1np1`.
+ */
 export const isLinkName = (text: string): boolean => /^[A-Za-z0-9][A-Za-z0-9._:@-]{0,14}$/.test(text);
 
 export const isMac = (text: string): boolean => /^[0-9a-f]{2}(?::[0-9a-f]{2}){5}$/i.test(text);
 
-/** `[prefix/]name`, apimachinery IsQualifiedName. */
+/** Checks a Kubernetes `[prefix/]name` key, like IsQualifiedName in apimachinery. */
 export function isQualifiedName(text: string): boolean {
   const parts = text.split("/");
   const name = parts.at(-1) ?? "";
@@ -43,7 +49,7 @@ export function isQualifiedName(text: string): boolean {
 const isSubdomain = (text: string): boolean =>
   text.length <= 253 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(text);
 
-/** The value of a label or a taint; may be empty. */
+/** Checks the value of a Kubernetes label or taint, which may be empty. */
 export const isLabelValue = (text: string): boolean =>
   text.length <= 63 && /^([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?)?$/.test(text);
 
@@ -63,8 +69,8 @@ const KUBELET_LABELS = new Set([
 ]);
 
 /**
- * Whether a kubelet refuses to start with `--node-labels` holding this key: the domains kubernetes.io and k8s.io
- * are closed to it, but for its own corner (k8s.io/kubelet pkg/apis/well_known_labels.go).
+ * Returns true if the kubelet refuses to start with this key in `--node-labels`. The kubernetes.io and k8s.io domains
+ * are reserved, except for the kubelet's own labels (k8s.io/kubelet pkg/apis/well_known_labels.go).
  */
 export function isForbiddenNodeLabel(key: string): boolean {
   const slash = key.indexOf("/");
@@ -75,7 +81,9 @@ export function isForbiddenNodeLabel(key: string): boolean {
   return !KUBELET_LABELS.has(key) && !isIn("kubelet.kubernetes.io") && !isIn("node.kubernetes.io");
 }
 
-/** Names that k0s's manifest deployer skips, and stacks that k0s writes itself. */
+/**
+ * Manifest stack names that users cannot take, because k0s's manifest deployer skips them or k0s writes them itself.
+ */
 export const K0S_STACKS: readonly string[] = [
   "helm",
   "api-config",
@@ -93,7 +101,7 @@ export const K0S_STACKS: readonly string[] = [
   "metrics",
 ];
 
-/** The known word that was probably meant, if any is near. */
+/** Returns the known word that the user probably meant, or undefined if none is similar enough. */
 export function nearest(word: string, known: readonly string[]): string | undefined {
   let best: { readonly word: string; readonly distance: number } | undefined;
   for (const candidate of known) {
@@ -107,7 +115,7 @@ export function nearest(word: string, known: readonly string[]): string | undefi
     : undefined;
 }
 
-/** Nearer than `nearest` asks for: whoever wrote it meant the known word, and it says nothing else. */
+/** Returns true if the word is clearly a typo of a known word. This is stricter than `findClosestWord`. */
 export function isMisspelling(word: string, known: readonly string[]): boolean {
   const near = nearest(word, known);
   return near !== undefined && editDistance(word.toLowerCase(), near.toLowerCase()) <= Math.ceil(near.length / 3);

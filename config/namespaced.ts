@@ -1,4 +1,7 @@
-/** Kinds that every Kubernetes has, and that live in a namespace. What a CustomResourceDefinition brings is not known here. */
+/**
+ * The built-in Kubernetes kinds that are namespaced, by API group. Kinds from a CustomResourceDefinition are not
+ * covered.
+ */
 const NAMESPACED: Readonly<Record<string, readonly string[]>> = {
   "": [
     "ConfigMap",
@@ -27,7 +30,7 @@ const NAMESPACED: Readonly<Record<string, readonly string[]>> = {
   "storage.k8s.io": ["CSIStorageCapacity"],
 };
 
-/** `apiVersion`: `v1`, `apps/v1`. */
+/** Returns true for a built-in namespaced Kubernetes kind. `apiVersion` is a value such as `v1` or `apps/v1`. */
 export function isNamespaced(apiVersion: string, kind: string): boolean {
   const group = apiVersion.includes("/") ? (apiVersion.split("/")[0] ?? "") : "";
   return Object.hasOwn(NAMESPACED, group) && NAMESPACED[group]?.includes(kind) === true;

@@ -1,14 +1,16 @@
-/** What a web page, an editor or a template left in the text: the cause of errors that name something else. */
+/**
+ * Detects leftovers from web pages, editors and templates, which cause errors that otherwise point at the wrong thing.
+ */
 import type { Finding } from "../lib/core/finding.ts";
 import { kindHint } from "./messages/kinds.ts";
 import type { Position } from "./yaml.ts";
 
-/** Blanks that are no space, and what shows nothing at all. */
+/** Matches invisible characters and any whitespace other than a plain space. */
 const INVISIBLE = /(?! )[\p{Z}\p{Cf}]/u;
 
 export const hasTemplate = (text: string): boolean => /\{\{.*\}\}|\{%.*%\}/.test(text);
 
-function causeOn(line: string): string | undefined {
+function findPasteArtifactHint(line: string): string | undefined {
   const text = line.replace(/(?:^| )#.*$/, "");
   if (/^\s*(?:```|~~~)/.test(text)) return kindHint.fence(text.trim().slice(0, 3));
   if (hasTemplate(text)) return kindHint.template;
@@ -21,19 +23,26 @@ function linesOf(source: string | Uint8Array): readonly string[] {
   return text.replace(/^\ufeff/, "").split(/\r\n?|\n/);
 }
 
-/** Whether the next line after a key is a comment that is indented below it, and so no heading of what follows. */
+/**
+ * Returns true if the next non-empty line after a key is a comment indented under it, as opposed to a heading for the
+ * next block.
+ */
 export function hasCommentBelow(source: string | Uint8Array, key: Position | undefined): boolean {
   if (key === undefined) return false;
   const next = linesOf(source).find((line, at) => at >= key.line && line.trim() !== "") ?? "";
   return next.trimStart().startsWith("#") && next.indexOf("#") >= key.column;
 }
 
-/** Errors with the cause that stands on their line as their hint. */
+/**
+ * Replaces an error's hint if its line has a paste artifact: a code fence, an unrendered template or an invisible
+ * character.
+ */
 export function withPastedCauses(findings: readonly Finding[], source: string | Uint8Array): readonly Finding[] {
   if (!findings.some(({ severity }) => severity === "error")) return findings;
   const lines = linesOf(source);
   return findings.map((finding) => {
-    const cause = finding.severity === "error" ? causeOn(lines[(finding.line ?? 0) - 1] ?? "") : undefined;
+    const cause =
+      finding.severity === "error" ? findPasteArtifactHint(lines[(finding.line ?? 0) - 1] ?? "") : undefined;
     return cause === undefined ? finding : { ...finding, hint: cause };
   });
 }

@@ -1,7 +1,10 @@
-/** Where a value stands, from the schema's root; `wireguard[0].peers[1].endpoint` in print. */
+/** The location of a value in the document, as keys and indexes. It is printed as `wireguard[0].peers[1].endpoint`. */
 export type Path = readonly (string | number)[];
 
-/** Keys with a dot, a slash or anything else that would read as syntax are quoted: `node.labels["example.com/x"]`. */
+/**
+ * Formats a path for messages. Keys that contain a dot, slash or other path syntax are quoted, as in
+ * `node.labels["example.com/x"]`.
+ */
 export function formatPath(path: Path): string {
   let text = "";
   for (const part of path) {
@@ -13,8 +16,8 @@ export function formatPath(path: Path): string {
 }
 
 /**
- * A key as it may be shown. With a blank in it, or so long that nobody wrote it on purpose, it may hold a secret that
- * lost its colon or its quotes (`{authPass hunter2}`).
+ * Truncates a key that contains a space or is implausibly long. Such a key may contain a secret that lost its colon or
+ * quotes, as in `{authPass hunter2}`.
  */
 export function shorten(key: string): string {
   const blank = key.search(/\s/);
@@ -31,7 +34,10 @@ export function getAt(value: unknown, path: Path): unknown {
   return at;
 }
 
-/** Field names whose value may never be shown. `publicKey` is public; a taint's `key` is a name. */
+/**
+ * Returns true if the field's name suggests a secret, whose value must never be shown. `publicKey` and a taint's `key`
+ * are not secrets.
+ */
 export function isSecretPath(path: Path): boolean {
   const name = path.findLast((part) => typeof part === "string") ?? "";
   if (name === "publicKey") return false;

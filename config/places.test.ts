@@ -1,14 +1,14 @@
-/** Where findings stand: path, line and column, however the document is written. */
+/** Tests that findings have the right path, line and column, however the document is formatted. */
 import { describe, expect, test } from "bun:test";
 import { parseDocument } from "./load.ts";
 
-const places = (text: string): readonly string[] =>
+const positions = (text: string): readonly string[] =>
   parseDocument(text, { file: "n.yaml", nowMs: 0 }).findings.map(
     ({ path, line, column }) => `${line}:${column} ${path}`,
   );
 
-describe("a finding stands", () => {
-  test("in lists of lists, at the entry", () => {
+describe("a finding's position", () => {
+  test("is the entry itself in nested lists", () => {
     const text = `role: single
 raid:
   - name: a
@@ -25,7 +25,7 @@ wireguard:
     10.9.0.1]
   generateKey: true
 `;
-    expect(places(text)).toEqual([
+    expect(positions(text)).toEqual([
       "8:9 raid[0].devices[1].size",
       "9:64 raid[1].devices[1].minSize",
       "10:7 raid[1].devices[2]",
@@ -33,7 +33,7 @@ wireguard:
     ]);
   });
 
-  test("at quoted keys, with the path that would find them", () => {
+  test("is correct for quoted keys, and the path is quoted too", () => {
     const text = `'role': single
 "node":
   'labels':
@@ -41,52 +41,54 @@ wireguard:
     ? 'a.b'
     : 2
 `;
-    expect(places(text)).toEqual(['4:22 node.labels["example.com/x"]', '6:7 node.labels["a.b"]']);
+    expect(positions(text)).toEqual(['4:22 node.labels["example.com/x"]', '6:7 node.labels["a.b"]']);
   });
 
-  test("in the same place with line ends of Windows and of old Macs, and with a byte order mark", () => {
+  test("is the same with CRLF or CR line endings and with a byte order mark", () => {
     const text = "role: single\nnode:\n  taints:\n    - {key: a, effect: Nope}\n    - key: b\n";
-    const wanted = ["4:24 node.taints[0].effect", "5:7 node.taints[1].effect"];
-    expect(places(text)).toEqual(wanted);
-    expect(places(text.replaceAll("\n", "\r\n"))).toEqual(wanted);
-    expect(places(text.replaceAll("\n", "\r"))).toEqual(wanted);
-    expect(places(`\ufeff${text}`)).toEqual(wanted);
+    const expected = ["4:24 node.taints[0].effect", "5:7 node.taints[1].effect"];
+    expect(positions(text)).toEqual(expected);
+    expect(positions(text.replaceAll("\n", "\r\n"))).toEqual(expected);
+    expect(positions(text.replaceAll("\n", "\r"))).toEqual(expected);
+    expect(positions(`\ufeff${text}`)).toEqual(expected);
     expect(parseDocument(Buffer.from(`\ufeff${text}`), { nowMs: 0 }).findings[0]).toMatchObject({
       line: 4,
       column: 24,
     });
   });
 
-  test("behind letters of several bytes, counted as editors count: é is one column, 😀 two", () => {
-    expect(places("role: single\nnode: {labels: {a: 'é', b: 3}}\n")).toEqual([
+  test("counts columns as editors do: é is one column and 😀 is two", () => {
+    expect(positions("role: single\nnode: {labels: {a: 'é', b: 3}}\n")).toEqual([
       "2:20 node.labels.a",
       "2:28 node.labels.b",
     ]);
-    expect(places('role: single\nnode: {labels: {"a": "😀", b: 3}}\n')).toEqual([
+    expect(positions('role: single\nnode: {labels: {"a": "😀", b: 3}}\n')).toEqual([
       "2:22 node.labels.a",
       "2:31 node.labels.b",
     ]);
-    expect(places("# 漢字\nrole: ½\n")).toEqual(["2:7 role"]);
+    expect(positions("# 漢字\nrole: ½\n")).toEqual(["2:7 role"]);
   });
 
-  test("behind tabs that are no indentation; a tab is one column", () => {
-    expect(places("role:\tsingle\nnode:\t{name:\tA}\n")).toEqual(["2:14 node.name"]);
-    expect(places("role: single\t# a\nnode:\n\tname: a\n")).toEqual(["3:1 "]);
+  test("counts a tab as one column", () => {
+    expect(positions("role:\tsingle\nnode:\t{name:\tA}\n")).toEqual(["2:14 node.name"]);
+    expect(positions("role: single\t# a\nnode:\n\tname: a\n")).toEqual(["3:1 "]);
   });
 
-  test("in block and folded text, at its first line", () => {
-    expect(places("role: single\napi:\n  operatorCA: |\n    nothing\n    at all\n")).toEqual(["3:15 api.operatorCA"]);
-    expect(places("role: single\nnode:\n  name: >-\n    A\n    b\n")).toEqual(["3:9 node.name"]);
+  test("is the first line of a block or folded scalar", () => {
+    expect(positions("role: single\napi:\n  operatorCA: |\n    nothing\n    at all\n")).toEqual([
+      "3:15 api.operatorCA",
+    ]);
+    expect(positions("role: single\nnode:\n  name: >-\n    A\n    b\n")).toEqual(["3:9 node.name"]);
   });
 
-  test("in a cloud-config as in a document by itself, with the path of the schema's root", () => {
-    expect(places("#cloud-config\ncorium:\n  node: {nam: a}\n")).toEqual(["3:10 node.nam"]);
+  test("has the same path inside a cloud-config as in a standalone document", () => {
+    expect(positions("#cloud-config\ncorium:\n  node: {nam: a}\n")).toEqual(["3:10 node.nam"]);
   });
 
-  test("all at once, in the order of the document", () => {
+  test("determines the order in which all findings are reported", () => {
     const text =
       "role: boss\ncluster: {name: A, nme: b}\nstorage: {type: ext4}\nupgrades: {automatic: always}\nfoo: 1\n";
-    expect(places(text)).toEqual([
+    expect(positions(text)).toEqual([
       "1:7 role",
       "2:17 cluster.name",
       "2:20 cluster.nme",

@@ -6,18 +6,21 @@ import { documentSchema } from "./schema/root.ts";
 import { fieldAt, fromEntries } from "./schema/walk.ts";
 
 export interface RedactOptions {
-  /** What stands in the place of a value. Default `<secret:PATH>`, which is what rendered files have. */
+  /**
+   * Returns the replacement for a secret value. The default is `<secret:PATH>`, the same placeholder as in generated
+   * files.
+   */
   readonly mark?: (path: string, value: unknown) => unknown;
-  /** Also add-on values, patches, manifest files that hold a Secret, and the queries of URLs. */
+  /** If true, also redacts add-on values, patches, manifest files that contain a Secret, and URL query strings. */
   readonly isForReaders?: boolean;
 }
 
-/** A copy of the document without its secrets. */
+/** Returns a copy of the document with its secrets replaced by placeholders. */
 export function redact(document: Document, options: RedactOptions = {}): Document {
   return redactPlain(document, options) as Document;
 }
 
-/** The same for a document as it was given (`raw` of parseDocument), which may be wrong. */
+/** Redacts the secrets in unvalidated document data, such as the `raw` result of parseDocument. */
 export function redactPlain(value: unknown, options: RedactOptions = {}): unknown {
   const mark = options.mark ?? ((path: string): unknown => `<secret:${path}>`);
   const isHidden = (pattern: string): boolean => {
@@ -46,13 +49,16 @@ export function redactPlain(value: unknown, options: RedactOptions = {}): unknow
   return copy(value, "", "");
 }
 
-/** Lists of the schema's root are of named things, a registry by its host; peers are not. */
+/**
+ * Returns the name that identifies a list entry in paths. Top-level lists and manifest files use `name`, and registries
+ * use `host`. Entries of other lists, such as peers, have none.
+ */
 export function nameOf(pattern: string, entry: unknown): string | undefined {
   if (pattern.includes(".") && pattern !== "manifests[].files") return undefined;
   const name = getAt(entry, [pattern === "registries" ? "host" : "name"]);
   return typeof name === "string" ? name : undefined;
 }
 
-/** Rather once too often: the word may stand in a comment. */
+/** Detects a Kubernetes Secret in a manifest. It prefers false positives, such as a match in a comment. */
 const holdsSecret = (content: unknown): boolean =>
   typeof content !== "string" || /\bkind["']?\s*:\s*["']?Secret\b|"Secret"/.test(content);

@@ -17,8 +17,8 @@ const swap = (old: string, next: string, named = old): ReplacedDisk => ({
 const serial = (named: string, replaced: readonly ReplacedDisk[]): string | undefined =>
   standInFor("data", { serial: named }, replaced)?.serial;
 
-describe("what a reference means after disks were replaced", () => {
-  test("once, twice, and by a document that was brought up to date between", () => {
+describe("resolving a disk reference after replacements", () => {
+  test("follows one or two replacements, even if the document was updated in between", () => {
     expect(serial("B", [])).toBeUndefined();
     expect(serial("B", [swap("B", "C")])).toBe("C");
     expect(serial("A", [swap("B", "C")])).toBeUndefined();
@@ -28,7 +28,7 @@ describe("what a reference means after disks were replaced", () => {
     expect(standInFor("other", { serial: "B" }, [swap("B", "C")])).toBeUndefined();
   });
 
-  test("the old disk may come back into the place that it had", () => {
+  test("handles the original disk being put back", () => {
     expect(serial("B", [swap("B", "C"), swap("C", "B", "B")])).toBe("B");
   });
 });
@@ -43,17 +43,17 @@ describe("an apply after a disk was replaced", () => {
   const result = (before: string, after: string, replaced: readonly ReplacedDisk[]): string =>
     diffDocuments(document(before), document(after), { fingerprintKey: "k", replaced }).result;
 
-  test("of the same document, or of one that names the new disk, is unchanged", () => {
+  test("is unchanged whether the document names the old or the new disk", () => {
     const replaced = [swap("B", "C")];
     expect(result("{ serial: B }", "{ serial: B }", replaced)).toBe("unchanged");
     expect(result("{ serial: B }", "{ serial: C }", replaced)).toBe("unchanged");
     expect(result("{ serial: B }", "/dev/disk/by-id/virtio-C", replaced)).toBe("unchanged");
     expect(result("{ serial: B }", "{ serial: C }", [])).toBe("refused");
-    // A document that was brought up to date before the disk was replaced once more.
+    // Here the document was updated, and then the disk was replaced again.
     expect(result("{ serial: B }", "{ serial: C }", [swap("B", "C"), swap("C", "D", "B")])).toBe("unchanged");
   });
 
-  test("any other disk is refused as before", () => {
+  test("is refused if the document names any other disk", () => {
     expect(result("{ serial: B }", "{ serial: X }", [swap("B", "C")])).toBe("refused");
     expect(result("{ serial: B }", "{ serial: A, model: x }", [swap("B", "C")])).toBe("refused");
   });

@@ -1,46 +1,54 @@
-/** What a reference of the document means after disks were replaced on request (lib/core/disk.ts, ReplacedDisk). */
+/**
+ * Resolves a document's disk references after an operator has replaced disks (see ReplacedDisk in lib/core/disk.ts).
+ */
 import type { DiskIdentity, ReplacedDisk } from "../lib/core/disk.ts";
 import { sameDisk } from "../lib/core/disk.ts";
 import { deviceKey } from "./device.ts";
 import type { DeviceRef, Document } from "./document.ts";
 
-/** The disk that stands in for what `ref` named; `replaced` in the order in which it happened. */
+/**
+ * Returns the disk that has replaced the one named by `ref`, or undefined if it was not replaced. `replaced` must be in
+ * chronological order.
+ */
 export function standInFor(array: string, ref: DeviceRef, replaced: readonly ReplacedDisk[]): DiskIdentity | undefined {
-  const ofArray = replaced.filter((each) => each.array === array);
-  const first = ofArray.findLastIndex((each) => each.device === deviceKey(ref));
-  const begun = ofArray[first];
-  if (begun === undefined) return undefined;
-  // The stand-in was replaced in its turn, by a document that named it.
-  return ofArray.slice(first + 1).reduce((now, each) => (sameDisk(each.old, now) ? each.new : now), begun.new);
+  const inArray = replaced.filter((each) => each.array === array);
+  const first = inArray.findLastIndex((each) => each.device === deviceKey(ref));
+  const replacement = inArray[first];
+  if (replacement === undefined) return undefined;
+  // The replacement may itself have been replaced later, under a document that named it.
+  return inArray
+    .slice(first + 1)
+    .reduce((current, each) => (sameDisk(each.old, current) ? each.new : current), replacement.new);
 }
 
 /**
- * The document with each replaced place written in one way, whether it names the old disk or the new one: two documents
- * that mean the same disks are equal then. Only for comparing.
+ * Rewrites each reference to a replaced RAID disk to one canonical form, whether it names the old or the new disk, so
+ * that equivalent documents compare equal. Use the result only for comparison.
  */
 export function withStandIns(document: Document, replaced: readonly ReplacedDisk[]): Document {
   if (replaced.length === 0) return document;
-  const settle = (array: string, ref: DeviceRef): DeviceRef => {
-    const named = replaced.find((each) => each.array === array && names(ref, each));
-    const now = standInFor(array, ref, replaced) ?? (named === undefined ? undefined : last(named, replaced));
-    return now === undefined ? ref : JSON.stringify(now);
+  const normalize = (array: string, ref: DeviceRef): DeviceRef => {
+    const named = replaced.find((each) => each.array === array && refersToNewDisk(ref, each));
+    const current =
+      standInFor(array, ref, replaced) ?? (named === undefined ? undefined : latestReplacement(named, replaced));
+    return current === undefined ? ref : JSON.stringify(current);
   };
   return {
     ...document,
     raid: document.raid.map((spec) => ({
       ...spec,
-      devices: spec.devices.map((ref) => settle(spec.name, ref)),
-      spares: spec.spares.map((ref) => settle(spec.name, ref)),
+      devices: spec.devices.map((ref) => normalize(spec.name, ref)),
+      spares: spec.spares.map((ref) => normalize(spec.name, ref)),
     })),
   };
 }
 
-function last(named: ReplacedDisk, replaced: readonly ReplacedDisk[]): DiskIdentity {
+function latestReplacement(named: ReplacedDisk, replaced: readonly ReplacedDisk[]): DiskIdentity {
   const later = replaced.slice(replaced.indexOf(named) + 1).filter(({ array }) => array === named.array);
-  return later.reduce((now, each) => (sameDisk(each.old, now) ? each.new : now), named.new);
+  return later.reduce((current, each) => (sameDisk(each.old, current) ? each.new : current), named.new);
 }
 
-function names(ref: DeviceRef, { new: disk, newLinks }: ReplacedDisk): boolean {
+function refersToNewDisk(ref: DeviceRef, { new: disk, newLinks }: ReplacedDisk): boolean {
   if (typeof ref === "string") return newLinks.includes(ref);
   return (
     (ref.serial !== undefined && ref.serial.trim() === disk.serial) ||

@@ -1,24 +1,33 @@
-/** Secrets that a document names as files below one folder of the node, and that are given to it beside the document. */
+/**
+ * Handles secrets that a document references as files in the node's secrets directory, and that are delivered together
+ * with the document.
+ */
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import type { Document, SecretSource } from "./document.ts";
 import { secretFields } from "./secrets.ts";
 
-/** Kept over boots, as all of /etc/corium is. */
+/** The node's secrets directory. It persists across reboots, like the rest of /etc/corium. */
 export const SECRETS_FOLDER = "/etc/corium/secrets";
-/** Where they lie beside a document: on a seed medium, and where `cctl` is run. */
+/**
+ * The name of the directory next to a document that holds its secret files, on seed media and on the machine that runs
+ * `cctl`.
+ */
 export const BESIDE_DOCUMENT = "secrets";
 
 export const MAX_SECRET_BYTES = 64 * 1024;
 export const MAX_SECRETS = 32;
 
-/** `vrrp` stands for `/etc/corium/secrets/vrrp`. */
+/** Matches a secret's name, which is its file name: `vrrp` means `/etc/corium/secrets/vrrp`. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 export const NAME_WORDS = "up to 64 letters, digits, dots, dashes and underscores, the first a letter or digit";
 
 export const isSecretName = (name: string): boolean => NAME.test(name);
 export const secretPath = (name: string): string => `${SECRETS_FOLDER}/${name}`;
 
-/** Never with a value in it; a name that is none may be one. */
+/**
+ * Validates a secret's name and content. The error never includes the value, nor an invalid name, which might be a
+ * value.
+ */
 export function secretProblem(name: string, text: string): AppError | undefined {
   if (!isSecretName(name)) return appError("secret-name", `the name of a secret is ${NAME_WORDS}`);
   if (text.trim() === "") return appError("secret-empty", `the secret ${name} is empty`);
@@ -30,11 +39,11 @@ export function secretProblem(name: string, text: string): AppError | undefined 
 
 export interface SecretFile {
   readonly name: string;
-  /** The first that names it. */
+  /** The first document field that references the secret. */
   readonly field: string;
 }
 
-/** Those that a document names below the folder, each once. */
+/** Returns the files in the secrets directory that a document references, without duplicates. */
 export function secretFilesOf(document: Document, isWanted = (_field: string) => true): readonly SecretFile[] {
   const operatorCA = document.api?.operatorCAFrom;
   const sources: readonly { readonly path: string; readonly source?: SecretSource }[] = [
@@ -50,13 +59,16 @@ export function secretFilesOf(document: Document, isWanted = (_field: string) =>
   return files.filter(({ name }, at) => files.findIndex((other) => other.name === name) === at);
 }
 
-/** The name of the secret that is at this path; undefined for a file that is elsewhere. */
+/** Returns the secret's name for a path in the secrets directory, or undefined for any other path. */
 export function nameAt(path: string): string | undefined {
   const name = path.startsWith(`${SECRETS_FOLDER}/`) ? path.slice(SECRETS_FOLDER.length + 1) : "";
   return isSecretName(name) ? name : undefined;
 }
 
-/** What to type when this file is not there; undefined where nothing brings it. */
+/**
+ * Returns the `cctl` command that uploads a missing secret file, or undefined if the path is outside the secrets
+ * directory.
+ */
 export function howToGive(path: string): string | undefined {
   const name = nameAt(path);
   return name === undefined ? undefined : `cctl apply NODE --secret ${name}=FILE`;

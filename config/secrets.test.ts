@@ -35,7 +35,7 @@ const { document, raw } = parseDocument(text, { nowMs });
 if (document === undefined) throw new Error("the fixture is not valid");
 
 describe("secretFields", () => {
-  test("names every secret by its field, entries of named lists by name", () => {
+  test("lists every secret by its field path, using names for entries of named lists", () => {
     expect(secretFields(document).map(({ path, inline, source }) => [path, inline?.reveal() ?? source])).toEqual([
       ["join.tokenFrom", { file: "/run/secrets/token" }],
       ["ha.authPass", "vrrpPw77"],
@@ -47,7 +47,7 @@ describe("secretFields", () => {
 });
 
 describe("redact", () => {
-  test("leaves placeholders with those very paths and changes nothing else", () => {
+  test("replaces secrets with placeholders that hold their paths, and changes nothing else", () => {
     const copy = JSON.stringify(redact(document));
     for (const { inline, path } of secretFields(document)) {
       if (inline === undefined) continue;
@@ -58,7 +58,7 @@ describe("redact", () => {
     expect(JSON.stringify(document)).toContain("vrrpPw77");
   });
 
-  test("for readers also values, patches and manifests with a Secret, as whatever mark is asked for", () => {
+  test("also redacts values, patches and Secret manifests for readers, using the given marker", () => {
     const copy = JSON.stringify(redactPlain(raw, { isForReaders: true, mark: (path) => `digest of ${path}` }));
     for (const leak of ["vrrpPw77", KEY, "in-the-patch", "in-the-values", "in-the-manifest"])
       expect(copy).not.toContain(leak);
@@ -66,7 +66,7 @@ describe("redact", () => {
     expect(copy).toContain("Namespace");
   });
 
-  test("a reader was shown the key of a signed link", () => {
+  test("hides the query string of a signed URL from readers", () => {
     const url = "https://depot.example.net/a.tar?sig=key";
     const linked = { images: [{ name: "a", url }], join: { tokenFrom: { url } }, upgrades: { source: url } };
     const copy = JSON.stringify(redactPlain(linked, { isForReaders: true, mark: () => "digest" }));
@@ -74,7 +74,7 @@ describe("redact", () => {
     expect(redactPlain(linked)).toEqual(linked);
   });
 
-  test("takes whatever a wrong document holds", () => {
+  test("handles an invalid document", () => {
     expect(redactPlain({ join: { token: [1] }, wireguard: "x", ha: null })).toEqual({
       join: { token: "<secret:join.token>" },
       wireguard: "x",
@@ -95,31 +95,33 @@ const token = (user: string, more: Record<string, unknown> = {}): string =>
   ).toString("base64");
 
 describe("join tokens", () => {
-  test("one that was wrapped at 76 columns, or saved on Windows, is the same token", () => {
+  test("are accepted when wrapped at 76 columns or saved with CRLF", () => {
     const plain = token("kubelet-bootstrap");
     const wrapped = plain.replace(/.{76}/g, "$&\r\n");
     expect(wrapped).not.toBe(plain);
     expect(readJoinToken(`${wrapped}\r\n`)).toEqual(readJoinToken(plain) as JoinToken);
   });
 
-  test("without its secret or for another role it is refused offline; one of another server is a warning", async () => {
+  test("are refused without a secret or for the wrong role, and cause a warning for another server", async () => {
     const { certificate } = await mintAuthority({ commonName: "c", nowMs, random: realRandom });
     const authority = Buffer.from(certificate).toString("base64");
     const clusters = [{ cluster: { server: "https://[fd00::10]:6443", "certificate-authority-data": authority } }];
-    const judge = (text: string, endpoint = "fd00:0::10"): readonly string[] => {
+    const validate = (text: string, endpoint = "fd00:0::10"): readonly string[] => {
       const inline = `role: worker\ncluster: {endpoint: "${endpoint}"}\njoin: {token: ${text}}\n`;
       const { findings } = parseDocument(inline, { nowMs });
       expect(JSON.stringify(findings)).not.toMatch(/0123456789abcdef|H4sI/);
       return findings.map(({ severity, code, path }) => `${severity} ${code} ${path}`);
     };
-    expect(judge(token("kubelet-bootstrap", { clusters }))).toEqual([]);
-    expect(judge(token("kubelet-bootstrap", { clusters }), "k.example")).toEqual(["warning other-server join.token"]);
-    expect(judge(token("controller-bootstrap", { clusters }))).toEqual(["error value join.token"]);
+    expect(validate(token("kubelet-bootstrap", { clusters }))).toEqual([]);
+    expect(validate(token("kubelet-bootstrap", { clusters }), "k.example")).toEqual([
+      "warning other-server join.token",
+    ]);
+    expect(validate(token("controller-bootstrap", { clusters }))).toEqual(["error value join.token"]);
     const users = [{ name: "kubelet-bootstrap", user: { token: "" } }];
-    expect(judge(token("kubelet-bootstrap", { clusters, users }))).toEqual(["error value join.token"]);
+    expect(validate(token("kubelet-bootstrap", { clusters, users }))).toEqual(["error value join.token"]);
   });
 
-  test("what is wrong with it is said, of an inline one and of one from a source, and nothing of it", () => {
+  test("get the same error inline and from a source, without being printed", () => {
     const whole = token("kubelet-bootstrap");
     const clusters = [{ cluster: { "certificate-authority-data": "bm90IGEgY2VydA==" } }];
     const users = [{ name: "kubelet-bootstrap", user: { token: "" } }];
@@ -142,7 +144,7 @@ describe("join tokens", () => {
     }
   });
 
-  test("are read for their role and server", () => {
+  test("yield their role and server", () => {
     expect(readJoinToken(token("kubelet-bootstrap"))).toMatchObject({
       role: "worker",
       server: "https://192.0.2.10:6443",
@@ -151,39 +153,42 @@ describe("join tokens", () => {
   });
 
   test.each([
-    ["no base64", "not a token!"],
-    ["no gzip", Buffer.from("hello world!").toString("base64")],
-    ["another user", token("admin")],
-    ["no token in it", token("kubelet-bootstrap", { users: [] })],
-    ["a server that is no address", token("kubelet-bootstrap", { clusters: [{ cluster: { server: "https://[" } }] })],
+    ["text that is not base64", "not a token!"],
+    ["data that is not gzip", Buffer.from("hello world!").toString("base64")],
+    ["a kubeconfig for another user", token("admin")],
+    ["a kubeconfig without a token", token("kubelet-bootstrap", { users: [] })],
+    [
+      "a kubeconfig with an invalid server URL",
+      token("kubelet-bootstrap", { clusters: [{ cluster: { server: "https://[" } }] }),
+    ],
     ["a gzip bomb", gzipSync("a".repeat(20_000_000)).toString("base64")],
-  ])("%s is none", (_, given) => expect(readJoinToken(given)).toBeUndefined());
+  ])("%s is not a join token", (_, input) => expect(readJoinToken(input)).toBeUndefined());
 });
 
 describe("checkResolvedSecret", () => {
-  const judge = (path: string, value: string): string => {
+  const validate = (path: string, value: string): string => {
     const result = checkResolvedSecret(path, new Secret(path, value), { role: "worker", nowMs });
     const shown = result.ok ? "ok" : JSON.stringify(result.error);
     expect(shown).not.toContain("s3cr3t");
     return result.ok ? "ok" : result.error.code;
   };
 
-  test("a password of nine from a file is refused: keepalived would cut it off", () => {
-    expect(judge("ha.authPassFrom", "s3cr3t-78")).toBe("secret-form");
-    expect(judge("ha.authPassFrom", "s3cr3t78\n")).toBe("ok");
+  test("refuses a nine-character VRRP password from a file, which keepalived would truncate", () => {
+    expect(validate("ha.authPassFrom", "s3cr3t-78")).toBe("secret-form");
+    expect(validate("ha.authPassFrom", "s3cr3t78\n")).toBe("ok");
   });
 
-  test("keys and tokens are judged as inline ones are", () => {
-    expect(judge("wireguard[wg0].privateKeyFrom", KEY)).toBe("ok");
-    expect(judge("wireguard[wg0].peers[0].presharedKeyFrom", "s3cr3t")).toBe("secret-form");
-    expect(judge("join.tokenFrom", "s3cr3t")).toBe("secret-form");
-    expect(judge("join.tokenFrom", token("controller-bootstrap"))).toBe("secret-role");
-    expect(judge("join.tokenFrom", token("kubelet-bootstrap", { users: [] }))).toBe("secret-form");
-    expect(judge("luks[vault].passphraseFrom", " \n")).toBe("secret-empty");
+  test("validates keys and tokens the same way as inline ones", () => {
+    expect(validate("wireguard[wg0].privateKeyFrom", KEY)).toBe("ok");
+    expect(validate("wireguard[wg0].peers[0].presharedKeyFrom", "s3cr3t")).toBe("secret-form");
+    expect(validate("join.tokenFrom", "s3cr3t")).toBe("secret-form");
+    expect(validate("join.tokenFrom", token("controller-bootstrap"))).toBe("secret-role");
+    expect(validate("join.tokenFrom", token("kubelet-bootstrap", { users: [] }))).toBe("secret-form");
+    expect(validate("luks[vault].passphraseFrom", " \n")).toBe("secret-empty");
   });
 });
 
-test("a token or a key that was pasted into another field is not shown; a device and a hash are", () => {
+test("hides a token or key pasted into another field, but shows a device path or hash", () => {
   const messageOf = (value: string): string =>
     parseDocument(`role: single\nnetwork: { cni: ${value} }\n`, { nowMs: 0 }).findings[0]?.message ?? "";
   const key = "cJ8k0Q2ZLrC3m6s1b5QvJ0t3dV9n7xYz4aBcDeFgHi0=";
@@ -193,7 +198,7 @@ test("a token or a key that was pasted into another field is not shown; a device
     expect(messageOf(plain)).toContain(plain);
 });
 
-test("a VRRP password that keepalived would cut to eight characters is refused, inline and from a source", () => {
+test("refuses a VRRP password longer than eight characters, inline or from a source", () => {
   const document = (pass: string): string =>
     `role: controller\ncluster: {endpoint: 192.0.2.9}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: ${pass}}\n`;
   const problems = (pass: string) => parseDocument(document(pass), { nowMs }).findings.map(({ path }) => path);

@@ -11,24 +11,36 @@ import { getAt } from "./path.ts";
 import { nameOf } from "./redact.ts";
 import { SECRET_PATTERNS } from "./schema/table.ts";
 
-/** Exactly one of inline and source. */
+/** A secret in a document. Exactly one of `inline` and `source` is set. */
 export interface SecretField {
-  /** Its key wherever secrets are passed on, entries by name: `ha.authPass`, `wireguard[wg0].privateKeyFrom`. */
+  /**
+   * The field path that identifies the secret everywhere, with list entries by name, such as `ha.authPass` or
+   * `wireguard[wg0].privateKeyFrom`.
+   */
   readonly path: string;
   readonly inline?: Secret;
   readonly source?: SecretSource;
 }
 
 /**
- * Every secret of the document, in the schema's order. `<secret:PATH>` in a rendered file stands for the one with that path.
- * A key that the node makes itself (`generateKey`) is none of them, nor is the operator CA: that is public.
+ * Lists every secret in the document, in schema order. In generated files, `<secret:PATH>` stands for the secret with
+ * that path. Keys that the node generates (`generateKey`) are not included, and neither is the operator CA, which is
+ * public.
  */
-export const secretFields = (document: Document): readonly SecretField[] => secretsIn(document, SECRET_KEYS, "");
+export const secretFields = (document: Document): readonly SecretField[] =>
+  collectSecretFields(document, SECRET_KEYS, "");
 
-/** What the schema calls `hidden: "always"`, key by key. Each has its source beside it, as `KEYFrom`. */
+/**
+ * The paths of the schema's `hidden: "always"` fields, split into keys. Each has a sibling field `KEYFrom` for its
+ * source.
+ */
 const SECRET_KEYS = SECRET_PATTERNS.map((pattern) => pattern.replaceAll("[]", "").split("."));
 
-function secretsIn(block: unknown, patterns: readonly (readonly string[])[], prefix: string): readonly SecretField[] {
+function collectSecretFields(
+  block: unknown,
+  patterns: readonly (readonly string[])[],
+  prefix: string,
+): readonly SecretField[] {
   return [...Map.groupBy(patterns, ([key = ""]) => key)].flatMap(([key, group]): readonly SecretField[] => {
     const [path, value] = [prefix + key, getAt(block, [key])];
     const below = group.map((keys) => keys.slice(1)).filter((keys) => keys.length > 0);
@@ -37,14 +49,14 @@ function secretsIn(block: unknown, patterns: readonly (readonly string[])[], pre
       const source = getAt(block, [`${key}From`]) as SecretSource | undefined;
       return source === undefined ? [] : [{ path: `${path}From`, source }];
     }
-    if (!Array.isArray(value)) return secretsIn(value, below, `${path}.`);
+    if (!Array.isArray(value)) return collectSecretFields(value, below, `${path}.`);
     return value.flatMap((entry: unknown, index) =>
-      secretsIn(entry, below, `${path}[${nameOf(path, entry) ?? index}].`),
+      collectSecretFields(entry, below, `${path}[${nameOf(path, entry) ?? index}].`),
     );
   });
 }
 
-/** Those that the document holds itself, by field path. */
+/** Returns the secrets that are written directly in the document, keyed by field path. */
 export const inlineSecrets = (document: Document): ReadonlyMap<string, Secret> =>
   new Map(
     secretFields(document).flatMap(({ path, inline }) => (inline === undefined ? [] : [[path, inline] as const])),
@@ -57,7 +69,8 @@ interface SecretContext {
 }
 
 /**
- * What the document's own rules say of an inline secret, said of one that came from a source. A value is a warning.
+ * Applies the validation rules for inline secrets to a secret that was fetched from a source. A successful result may
+ * carry a warning message.
  */
 export function checkResolvedSecret(
   path: string,
@@ -89,10 +102,10 @@ function checkToken(
 ): Result<string | undefined, AppError> {
   const token = decodeJoinToken(text);
   if ("why" in token) return fail("secret-form", `${path} is no k0s join token: ${token.why}`, TOKEN_HINT);
-  const wanted = role === "worker" ? "worker" : "controller";
-  if (role !== undefined && token.role !== wanted) {
+  const expectedRole = role === "worker" ? "worker" : "controller";
+  if (role !== undefined && token.role !== expectedRole) {
     return fail("secret-role", `${path} holds a token for a ${token.role}, this node is a ${role}`, {
-      hint: `make one with \`cctl join-token CONTROLLER --role ${wanted}\``,
+      hint: `make one with \`cctl join-token CONTROLLER --role ${expectedRole}\``,
     });
   }
   const [authority] = readCertificates(token.certificateAuthority ?? "");
@@ -105,6 +118,6 @@ function checkToken(
       hint: "make a new token on a controller, or set the clock if that is wrong",
     });
   }
-  const elsewhere = serverElsewhere(token, endpoint);
-  return ok(elsewhere === undefined ? undefined : `${path}: ${elsewhere.message}; ${elsewhere.hint ?? ""}`);
+  const mismatch = serverElsewhere(token, endpoint);
+  return ok(mismatch === undefined ? undefined : `${path}: ${mismatch.message}; ${mismatch.hint ?? ""}`);
 }

@@ -1,4 +1,4 @@
-/** zod's issues → problems in our words. */
+/** Validates a value against a zod schema and converts zod's issues into Corium's own messages. */
 import type * as z from "zod";
 import type { Problem } from "./messages/codes.ts";
 import { quote } from "./messages/codes.ts";
@@ -12,28 +12,28 @@ import type { Place, PlacedProblem } from "./yaml.ts";
 
 export interface Checked {
   readonly problems: readonly PlacedProblem[];
-  /** Without nulls; may be wrong wherever a problem is. */
+  /** The input with nulls removed. It may be invalid wherever a problem was reported. */
   readonly value: unknown;
 }
 
 export function checkShape(schema: z.ZodType, root: unknown, places: ReadonlyMap<string, Place>): Checked {
   const value = dropNulls(schema, root);
-  // zod would first write and compile a parser for each map of the schema, which takes longer than it ever saves here.
+  // Without `jitless`, zod compiles a parser for each map in the schema, which costs more time than it saves here.
   const result = schema.safeParse(value, { jitless: true });
   const context: Context = { schema, root, value, places };
-  const problems = (result.error?.issues ?? []).flatMap((issue) => readIssue(context, issue, []));
-  return { problems: [...problems, ...numberForms(context, schema, value, [])], value };
+  const problems = (result.error?.issues ?? []).flatMap((issue) => convertIssue(context, issue, []));
+  return { problems: [...problems, ...checkNumberForms(context, schema, value, [])], value };
 }
 
 interface Context {
   readonly schema: z.ZodType;
-  /** As it was given, nulls and all. */
+  /** The original input, including nulls. */
   readonly root: unknown;
   readonly value: unknown;
   readonly places: ReadonlyMap<string, Place>;
 }
 
-function readIssue(context: Context, issue: z.core.$ZodIssue, base: Path): readonly PlacedProblem[] {
+function convertIssue(context: Context, issue: z.core.$ZodIssue, base: Path): readonly PlacedProblem[] {
   const path: Path = [...base, ...issue.path.map((part) => (typeof part === "symbol" ? String(part) : part))];
   if (issue.code === "unrecognized_keys") {
     return issue.keys.map((key) => ({ ...unknownKey(context, path, key), path: [...path, key] }));
@@ -42,7 +42,7 @@ function readIssue(context: Context, issue: z.core.$ZodIssue, base: Path): reado
   if (issue.code === "invalid_union") {
     const index = branchIndex(context, path, value);
     const branch = issue.errors[index];
-    if (branch !== undefined) return branch.flatMap((inner) => readIssue(context, inner as z.core.$ZodIssue, path));
+    if (branch !== undefined) return branch.flatMap((inner) => convertIssue(context, inner as z.core.$ZodIssue, path));
   }
   if (issue.code === "custom") {
     const found = issue.params?.["problem"] as Problem | undefined;
@@ -50,11 +50,11 @@ function readIssue(context: Context, issue: z.core.$ZodIssue, base: Path): reado
   }
   const name = path.at(-1);
   if (value === undefined && typeof name === "string") return [{ ...decodeSays.missing(name), path }];
-  return [{ ...wrongKind(context, path, value), path }];
+  return [{ ...describeWrongType(context, path, value), path }];
 }
 
 function branchIndex(context: Context, path: Path, value: unknown): number {
-  // The parent's view, since `shapeAt` picks a branch already.
+  // Look at the parent's schema, because `findShapeAtPath` would already have selected a union branch.
   const parent = shapeAt(context.schema, context.value, path.slice(0, -1));
   const name = path.at(-1);
   const schema =
@@ -62,9 +62,9 @@ function branchIndex(context: Context, path: Path, value: unknown): number {
   const shape = schema === undefined ? undefined : shapeOf(schema);
   if (shape?.kind !== "choice") return -1;
   const chosen = pick(shape, value);
-  const wanted = chosen.kind;
-  const matches = wanted === "text" ? typeof value === "string" : wanted !== "choice";
-  return matches ? shape.options.findIndex((option) => shapeOf(option).kind === wanted) : -1;
+  const expected = chosen.kind;
+  const matches = expected === "text" ? typeof value === "string" : expected !== "choice";
+  return matches ? shape.options.findIndex((option) => shapeOf(option).kind === expected) : -1;
 }
 
 function unknownKey(context: Context, path: Path, key: string): Problem {
@@ -72,13 +72,13 @@ function unknownKey(context: Context, path: Path, key: string): Problem {
   const known = shape?.kind === "map" ? Object.keys(shape.fields) : [];
   const root = shapeOf(context.schema);
   const isRootKey = path.length > 0 && root.kind === "map" && Object.hasOwn(root.fields, key);
-  const owner = isRootKey ? undefined : emptyOwner(context, path, key);
-  const isOfK0s = (path.length === 0 || path[0] === "k0s") && ["extensions", "spec"].includes(key);
+  const owner = isRootKey ? undefined : findEmptyParentKey(context, path, key);
+  const isK0sKey = (path.length === 0 || path[0] === "k0s") && ["extensions", "spec"].includes(key);
   const hint = isRootKey
     ? kindHint.topLevel(key)
     : owner !== undefined
       ? kindHint.below(key, owner)
-      : isOfK0s
+      : isK0sKey
         ? kindHint.ofK0s(key)
         : undefined;
   return decodeSays.unknownKey(
@@ -89,31 +89,34 @@ function unknownKey(context: Context, path: Path, key: string): Problem {
   );
 }
 
-/** The empty key above it that would have it: `node:` with `name:` in its own column. */
-function emptyOwner(context: Context, path: Path, key: string): string | undefined {
+/**
+ * Finds an earlier empty key under which an unknown key was probably meant to be indented, such as `node:` followed by
+ * an unindented `name:`.
+ */
+function findEmptyParentKey(context: Context, path: Path, key: string): string | undefined {
   const shape = shapeAt(context.schema, context.value, path);
   const map = getAt(context.root, path);
   if (shape?.kind !== "map" || typeof map !== "object" || map === null) return undefined;
-  const given = map as Readonly<Record<string, unknown>>;
-  // The schema's few fields are looked through, not the document's keys: there may be many.
+  const mapEntries = map as Readonly<Record<string, unknown>>;
+  // Iterate over the schema's few fields, because the document may have very many keys.
   const owners = Object.entries(shape.fields).flatMap(([name, field]) => {
-    if (!Object.hasOwn(given, name) || given[name] !== null) return [];
+    if (!Object.hasOwn(mapEntries, name) || mapEntries[name] !== null) return [];
     const below = shapeOf(field);
     const fields = below.kind === "list" ? shapeOf(below.item) : below;
     return fields.kind === "map" && Object.hasOwn(fields.fields, key) ? [name] : [];
   });
   if (owners.length === 0) return undefined;
-  const keys = Object.keys(given);
+  const keys = Object.keys(mapEntries);
   return keys.slice(0, keys.indexOf(key)).findLast((name) => owners.includes(name));
 }
 
-function wrongKind(context: Context, path: Path, value: unknown): Problem {
+function describeWrongType(context: Context, path: Path, value: unknown): Problem {
   const shape = shapeAt(context.schema, context.value, path) ?? { kind: "anything" };
   const place = context.places.get(formatPath(path));
   const isSecret = isSecretPath(path) || isBesideSecret(path);
   const isContainer = shape.kind === "map" || shape.kind === "list" || shape.kind === "record";
-  // Text where fields belong may be anything, also a secret.
-  const got = describe(value, isSecret || isContainer, place);
+  // Hide a string that appears where a map or list belongs, because it could be a secret.
+  const got = describeActualValue(value, isSecret || isContainer, place);
   if (shape.kind === "enum") {
     const isRightType = typeof value === typeof shape.values[0];
     if (isRightType && typeof value === "string" && !isSecret) {
@@ -121,23 +124,23 @@ function wrongKind(context: Context, path: Path, value: unknown): Problem {
     }
     if (isRightType) return decodeSays.notOneOf(shape.values, got, undefined);
     const isNumber = typeof shape.values[0] === "number";
-    const wanted = isNumber ? kindName.oneOfNumbers(shape.values) : kindName.oneOfTexts(shape.values);
+    const expected = isNumber ? kindName.oneOfNumbers(shape.values) : kindName.oneOfTexts(shape.values);
     const doQuotesHelp = shape.values.some((word) => word === place?.source);
     const hint = isNumber ? numberHint(value, place) : doQuotesHelp ? kindHint.quote : undefined;
-    return decodeSays.wrongType(wanted, got, hint);
+    return decodeSays.wrongType(expected, got, hint);
   }
-  return decodeSays.wrongType(wantedKind(shape), got, hintFor(shape, value, place, isSecret));
+  return decodeSays.wrongType(expectedTypeName(shape), got, hintFor(shape, value, place, isSecret));
 }
 
-function wantedKind(shape: Shape): string {
-  if (shape.kind === "choice") return shape.options.map(shapeOf).map(wantedKind).join(" or ");
+function expectedTypeName(shape: Shape): string {
+  if (shape.kind === "choice") return shape.options.map(shapeOf).map(expectedTypeName).join(" or ");
   return shape.kind === "enum" ? shape.values.join(" or ") : kindName[shape.kind];
 }
 
-/** A key or a passphrase is easily written into the field that says where it comes from. */
+/** Detects `generateKey` and `unlock`, where users easily write the key or passphrase itself by mistake. */
 const isBesideSecret = (path: Path): boolean => ["generateKey", "unlock"].includes(String(path.at(-1)));
 
-function describe(value: unknown, isSecret: boolean, place: Place | undefined): string {
+function describeActualValue(value: unknown, isSecret: boolean, place: Place | undefined): string {
   if (value === null || value === undefined) return kindName.nothing;
   if (Array.isArray(value)) return kindName.list;
   if (typeof value === "object") return kindName.map;
@@ -185,7 +188,10 @@ function numberHint(value: unknown, place: Place | undefined): string | undefine
   return isOldNumber ? kindHint.oldNumber : undefined;
 }
 
-/** Quotes alone are no cure for `minSize: 500`: what the field would say of the text comes with it. */
+/**
+ * Suggests quoting a number or boolean, and adds the field's own hint if quotes would not be enough, as with `minSize:
+ * 500`.
+ */
 function textHint(
   schema: z.ZodString,
   value: unknown,
@@ -200,17 +206,22 @@ function textHint(
   return kindHint.quoteText(source, found?.hint);
 }
 
-/** `012` is 12 here and 10 to YAML 1.1: said wherever a number is wanted. */
-function numberForms(context: Context, schema: z.core.$ZodType, value: unknown, path: Path): readonly PlacedProblem[] {
+/** Warns about ambiguous notation in number fields. For example, `012` is 12 here but 10 in YAML 1.1. */
+function checkNumberForms(
+  context: Context,
+  schema: z.core.$ZodType,
+  value: unknown,
+  path: Path,
+): readonly PlacedProblem[] {
   const shape = pick(shapeOf(schema), value);
   if (shape.kind === "map" && typeof value === "object" && value !== null && !Array.isArray(value)) {
     return Object.entries(value).flatMap(([key, item]) => {
       const next = Object.hasOwn(shape.fields, key) ? shape.fields[key] : undefined;
-      return next === undefined ? [] : numberForms(context, next, item, [...path, key]);
+      return next === undefined ? [] : checkNumberForms(context, next, item, [...path, key]);
     });
   }
   if (shape.kind === "list" && Array.isArray(value)) {
-    return value.flatMap((item, index) => numberForms(context, shape.item, item, [...path, index]));
+    return value.flatMap((item, index) => checkNumberForms(context, shape.item, item, [...path, index]));
   }
   if (typeof value !== "number" || (shape.kind !== "number" && shape.kind !== "enum")) return [];
   const source = context.places.get(formatPath(path))?.source;

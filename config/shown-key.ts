@@ -1,36 +1,41 @@
-/** Which keys of a document a finding may name: a secret that lost its field or its colon stands where a key does. */
+/**
+ * Decides which keys a finding may print. A secret that lost its field name or colon ends up in the position of a key.
+ */
 import { looksLikeKey } from "./messages/codes.ts";
 import { isMisspelling } from "./names.ts";
 import { isSecretPath, type Path } from "./path.ts";
 import { documentSchema } from "./schema/root.ts";
 import { schemaFields, shapeOf, type Shape } from "./schema/walk.ts";
 
-/** What stands for a key that is not shown. Position and hint lead to it all the same. */
+/** The placeholder for a hidden key. The finding's position and hint still locate it. */
 const HIDDEN = "…";
 
-/** Shorter ones are no secret that could be kept. */
-const LEAST_SECRET = 6;
+/** Shorter keys are too short to be useful secrets, so they are always shown. */
+const MIN_SECRET_LENGTH = 6;
 
 const FIELD_NAMES = new Set(["<<", ...schemaFields(documentSchema).map(({ pattern }) => pattern.split(".").at(-1))]);
 
 /**
- * Whether a key that a map does not have may be shown: the name of a field, misspelt or in the wrong place; or a plain
- * word, where no secret belongs. `undefined`: no map belongs here at all.
+ * Returns true if an unknown key is safe to print: it is a misspelt or misplaced field name, or a plain word in a map
+ * that holds no secrets. `known` is undefined if the schema expects no map here.
  */
 export function isShownKey(key: string, known: readonly string[] | undefined): boolean {
-  if (key.length < LEAST_SECRET || FIELD_NAMES.has(key)) return true;
+  if (key.length < MIN_SECRET_LENGTH || FIELD_NAMES.has(key)) return true;
   if (known === undefined) return false;
   if (isMisspelling(key, known)) return true;
   const isBesideSecret = known.some((name) => isSecretPath([name]) || name === "authFile");
   return !isBesideSecret && key.length <= 20 && /^_*[A-Za-z]+(?:[-_.][A-Za-z]+)*_*$/.test(key);
 }
 
-/** The path as findings have it. In free maps, labels and the like every key is shown. */
+/**
+ * Returns the path with keys that might be secrets masked. In free-form maps and labels, only keys that look like
+ * encoded secrets are masked.
+ */
 export function shownPath(path: Path): Path {
   let next: Shape | undefined = shapeOf(documentSchema);
   return path.map((part) => {
     const shape = next;
-    next = shape === undefined || shape.kind === "anything" ? shape : enter(shape, part);
+    next = shape === undefined || shape.kind === "anything" ? shape : descend(shape, part);
     if (typeof part === "number") return part;
     if (shape?.kind === "record" || shape?.kind === "anything") return looksLikeKey(part) ? HIDDEN : part;
     const known = shape === undefined ? undefined : fieldsOf(shape);
@@ -38,11 +43,11 @@ export function shownPath(path: Path): Path {
   });
 }
 
-/** What the schema has below; the branch of a choice is the one that such a key or index fits. */
-function enter(shape: Shape, part: string | number): Shape | undefined {
+/** Returns the schema shape below a key or index. For a union it uses the branch that fits the key or index. */
+function descend(shape: Shape, part: string | number): Shape | undefined {
   if (shape.kind === "choice") {
     const fitting = shape.options.map(shapeOf).find(({ kind }) => kind === (typeof part === "number" ? "list" : "map"));
-    return fitting === undefined ? undefined : enter(fitting, part);
+    return fitting === undefined ? undefined : descend(fitting, part);
   }
   if (shape.kind === "list") return typeof part === "number" ? shapeOf(shape.item) : undefined;
   if (shape.kind === "record") return shapeOf(shape.value);

@@ -1,6 +1,6 @@
-/** Sizes of memory and of the journal, written as in Kubernetes. */
+/** Parses and formats memory and journal sizes in Kubernetes notation. */
 
-/** `512Mi` and `2Gi`, also with a B; undefined for anything else. */
+/** Parses a size such as `512Mi` or `2GiB` into MiB. Returns undefined for anything else. */
 export function parseMebibytes(text: string): number | undefined {
   const [, count, unit] = /^([1-9]\d{0,6})([MG])iB?$/.exec(text) ?? [];
   return count === undefined ? undefined : Number(count) * (unit === "G" ? 1024 : 1);

@@ -1,4 +1,7 @@
-/** What a source says, judged: pure. config/find-document.ts reads them in their order. */
+/**
+ * Evaluates the content of configuration sources, without I/O. config/find-document.ts reads the sources in priority
+ * order.
+ */
 import { isDeepStrictEqual } from "node:util";
 import type { AppError } from "../lib/core/app-error.ts";
 import type { BootFacts, Paths } from "../lib/core/paths.ts";
@@ -13,49 +16,60 @@ import { shownUrl } from "../lib/core/shown-url.ts";
 export interface SourceContext {
   readonly paths: Paths;
   readonly boot?: BootFacts;
-  /** /proc/cmdline. */
+  /** The contents of /proc/cmdline. */
   readonly cmdline: string;
-  /** Looks for seed media, when nothing more specific has answered. Without it there are none. */
+  /** Scans for seed media. If this is omitted, the search assumes that there are none. */
   readonly readSeeds?: () => Promise<Result<SeedReading, AppError>>;
-  /** Whoever only wants the answer does not wait for media that come after it. */
+  /**
+   * If set, skips the notes about lower-priority sources, so that the caller does not wait for their media to be read.
+   */
   readonly areShadowedUnnamed?: true;
 }
 
-/** What all seed media hold that are plugged in; `notes` say which were passed over, and why. */
+/** The files found on all attached seed media. `notes` explain which media were skipped and why. */
 export interface SeedReading {
   readonly files: readonly SeedFile[];
   readonly notes: readonly string[];
-  /** Removable media that are no seeds, each with its reason: of interest when nothing is found. */
+  /** Explains why each other removable device is not seed media. This is shown when no document is found. */
   readonly passed?: readonly string[];
 }
 
 export interface SeedFile {
-  /** `config.yaml on /dev/sdb1 (CORIUM)`. */
+  /** Describes where the file is, such as `config.yaml on /dev/sdb1 (CORIUM)`. */
   readonly origin: string;
-  /** A file made for Corium, which must hold a document; user-data may be for others. */
+  /**
+   * True for a Corium-specific file, which must contain a document. False for user-data, which may be meant for other
+   * software.
+   */
   readonly isOurs: boolean;
   readonly content: Result<Uint8Array, AppError>;
-  /** What lies in `secrets/` beside it, by name. */
+  /** The files in the `secrets/` directory next to it, by name. */
   readonly secrets?: ReadonlyMap<string, Secret>;
 }
 
-/** `notes` are for the log: sources that were looked at and are no answer, unknown arguments. */
+/**
+ * The result of searching for a node's document. `notes` are log messages about sources without a document and about
+ * unknown kernel arguments.
+ */
 export type Source = { readonly notes: readonly string[] } &
-  /** `looked`: places where nothing was, beside those that `notes` name. */
+  /** `looked` lists the searched locations that were empty, in addition to those in `notes`. */
   (
     | { readonly kind: "none"; readonly looked?: readonly string[] }
     | {
         readonly kind: "found";
         readonly text: string;
-        /** `/etc/corium/config.yaml`, `corium.config=https://…`: without query and password. */
+        /**
+         * Where the document was found, such as `/etc/corium/config.yaml` or `corium.config=https://…`. URLs have no
+         * query or password.
+         */
         readonly origin: string;
         readonly sha256: string;
-        /** Fixed by corium.config.sha256: nothing may overrule it. */
+        /** True if corium.config.sha256 pins the document, so that no other source may override it. */
         readonly pinned: boolean;
-        /** That came along, by name: for the files that the document names. */
+        /** The secrets found next to the document, by name, for the secret files that it references. */
         readonly secrets?: ReadonlyMap<string, Secret>;
       }
-    /** `retryable`: the network or the server may be there later. */
+    /** `retryable` is true if the failure may be temporary, such as a network or server outage. */
     | { readonly kind: "failed"; readonly error: AppError; readonly retryable: boolean }
   );
 
@@ -66,7 +80,7 @@ export interface Origin {
   readonly isOurs: boolean;
 }
 
-/** The parts of a NoCloud seed that only cloud-init would carry out. */
+/** The files of a NoCloud seed that only cloud-init would use, and that Corium ignores. */
 export const UNUSED_FILES: readonly string[] = ["network-config", "vendor-data"];
 
 export function unusedFile(name: string, origin: string): string {
@@ -74,30 +88,36 @@ export function unusedFile(name: string, origin: string): string {
   return `${origin} is not used: there is no cloud-init here${instead}`;
 }
 
-/** `null`: absent. What is no answer is noted, what is ours and no document is a failure. */
-export function judge(of: Origin, bytes: Uint8Array | null, notes: string[]): Source {
+/**
+ * Decides whether a source's bytes (`null` if absent) hold a document. Content meant for other software is skipped with
+ * a note, but a Corium file without a document is a failure.
+ */
+export function judge(source: Origin, bytes: Uint8Array | null, notes: string[]): Source {
   if (bytes === null) return { kind: "none", notes };
   const text = decodeText(bytes);
   if (text === undefined) {
-    if (!of.isOurs) return noAnswer(of, "it is not text", notes);
-    return failure(of, appError("not-utf8", "it is not UTF-8 text"), notes);
+    if (!source.isOurs) return skipSource(source, "it is not text", notes);
+    return failure(source, appError("not-utf8", "it is not UTF-8 text"), notes);
   }
-  if (text.trim() === "") return noAnswer(of, "it is empty", notes);
+  if (text.trim() === "") return skipSource(source, "it is empty", notes);
   const { findings } = parseDocument(text, { nowMs: 0 });
-  const nothing = findings.find(({ code }) => code === "no-configuration");
-  if (nothing !== undefined) {
-    // A cloud-config of others, and a template of nothing but comments, mask nothing.
-    const isForOthers = !of.isOurs || /^\ufeff?#cloud-config/.test(text) || isOnlyComments(text);
-    if (isForOthers) return noAnswer(of, nothing.message, notes);
-    const hint = nothing.hint === undefined ? {} : { hint: nothing.hint };
-    return failure(of, appError("no-configuration", nothing.message, hint), notes);
+  const noConfiguration = findings.find(({ code }) => code === "no-configuration");
+  if (noConfiguration !== undefined) {
+    // A cloud-config for other software, or a template with only comments, must not hide lower-priority sources.
+    const isForOthers = !source.isOurs || /^\ufeff?#cloud-config/.test(text) || isOnlyComments(text);
+    if (isForOthers) return skipSource(source, noConfiguration.message, notes);
+    const hint = noConfiguration.hint === undefined ? {} : { hint: noConfiguration.hint };
+    return failure(source, appError("no-configuration", noConfiguration.message, hint), notes);
   }
-  const isScript = !of.isOurs && !/^corium:/m.test(text) && findings.some(({ code }) => code === "not-yaml");
-  if (isScript) return noAnswer(of, "it is not YAML", notes);
-  return { kind: "found", text, origin: of.origin, sha256: sha256Of(bytes), pinned: false, notes };
+  const isScript = !source.isOurs && !/^corium:/m.test(text) && findings.some(({ code }) => code === "not-yaml");
+  if (isScript) return skipSource(source, "it is not YAML", notes);
+  return { kind: "found", text, origin: source.origin, sha256: sha256Of(bytes), pinned: false, notes };
 }
 
-/** Seed media are one source: they speak with one voice, or nobody knows which of them was meant. */
+/**
+ * Merges the documents found on seed media into one result. Fails if they differ, because it is then unclear which one
+ * was intended.
+ */
 export function agreedSeed(found: readonly FoundSource[], notes: readonly string[]): Source {
   const [first, ...others] = found;
   if (first === undefined) return { kind: "none", notes };
@@ -110,10 +130,10 @@ export function agreedSeed(found: readonly FoundSource[], notes: readonly string
   return { kind: "failed", error, retryable: false, notes };
 }
 
-/** A cloud-config and a plain document may well be the same to us. */
+/** Compares parsed content, because a cloud-config and a standalone document can hold the same configuration. */
 function isSameDocument(a: string, b: string): boolean {
   if (a === b) return true;
-  // Plain data: what a Secret hides would be equal to everything.
+  // Compare the raw data, because Secret objects hide their values and would always compare equal.
   const [left, right] = [a, b].map((text) => parseDocument(text, { nowMs: 0 }).raw);
   return left !== undefined && isDeepStrictEqual(left, right);
 }
@@ -127,7 +147,7 @@ export function failure(
   return { kind: "failed", error, retryable: cause.retryable === true, notes };
 }
 
-function noAnswer({ origin }: Origin, why: string, notes: string[]): Source & { readonly kind: "none" } {
+function skipSource({ origin }: Origin, why: string, notes: string[]): Source & { readonly kind: "none" } {
   notes.push(`${origin} is no answer: ${why}`);
   return { kind: "none", notes };
 }
@@ -140,7 +160,7 @@ const isOnlyComments = (text: string): boolean =>
 
 export function decodeText(bytes: Uint8Array): string | undefined {
   try {
-    // With its byte order mark: the record keeps the document as it was given.
+    // Keep a byte order mark, because the document is recorded exactly as it was given.
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
     return undefined;
@@ -165,7 +185,10 @@ export function argumentProblem(value: string | undefined, pin: string | undefin
   });
 }
 
-/** Over plain http everyone on the provisioning network reads along. */
+/**
+ * Adds a warning if a document fetched over plain http contains secrets, because anyone on the provisioning network
+ * could read them.
+ */
 export function warnClearText(found: FoundSource, notes: string[]): Source {
   const secrets: string[] = [];
   const note = (path: string): string => (secrets.push(path), "");

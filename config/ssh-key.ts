@@ -1,9 +1,12 @@
-/** Public SSH keys, as a .pub file has them: type, base64, and a comment. */
+/** Validates public SSH keys in the format of a .pub file: type, base64 data and an optional comment. */
 
 const LINE = /^(\S+) +([A-Za-z0-9+/]+={0,2})(?: [^\p{Cc}]*)?$/u;
 const RSA_BYTES = { least: 256, most: 2049 };
 
-/** By type: the lengths of the fields behind the type's name (RFC 4253, 5656, 8709, and OpenSSH's PROTOCOL.u2f). */
+/**
+ * Checks, per key type, the lengths of the fields that follow the type name (RFC 4253, 5656, 8709, and OpenSSH's
+ * PROTOCOL.u2f).
+ */
 const SHAPES = new Map<string, (lengths: readonly number[]) => boolean>([
   ["ssh-ed25519", (lengths) => String(lengths) === "32"],
   ["ecdsa-sha2-nistp256", (lengths) => String(lengths) === "8,65"],
@@ -14,7 +17,7 @@ const SHAPES = new Map<string, (lengths: readonly number[]) => boolean>([
   ["ssh-rsa", ([, size = 0, ...more]) => more.length === 0 && size > RSA_BYTES.least && size <= RSA_BYTES.most],
 ]);
 
-/** Each has its length before it. None where the last one is cut off. */
+/** Splits a key blob into its length-prefixed fields. Returns none if the last field is truncated. */
 function fieldsOf(blob: Buffer): readonly Buffer[] {
   const fields: Buffer[] = [];
   let at = 0;
@@ -32,6 +35,6 @@ export function isSshKey(line: string): boolean {
   const [, type = "", encoded = ""] = (line.length > 4096 ? null : LINE.exec(line)) ?? [];
   const blob = Buffer.from(encoded, "base64");
   const [name, ...rest] = fieldsOf(blob);
-  const isWhole = blob.toString("base64") === encoded && name?.toString() === type;
-  return isWhole && SHAPES.get(type)?.(rest.map(({ length }) => length)) === true;
+  const isIntact = blob.toString("base64") === encoded && name?.toString() === type;
+  return isIntact && SHAPES.get(type)?.(rest.map(({ length }) => length)) === true;
 }

@@ -8,14 +8,14 @@ import { ruleSays } from "./messages/rules.ts";
 import { getAt } from "./path.ts";
 
 export interface JoinToken {
-  /** The public part: names it in the cluster's list of tokens. */
+  /** The public part of the token, which identifies it in the cluster's token list. */
   readonly id: string;
   readonly role: "worker" | "controller";
-  /** What the cluster is shown: the public part, a dot, the rest. */
+  /** The bearer token that is sent to the cluster: the public ID, a dot and the secret. */
   readonly bearer: Secret;
-  /** The join URL: API server port for workers, k0s's own for controllers. */
+  /** The URL to join through. It has the API server's port for workers and the k0s API port for controllers. */
   readonly server: string;
-  /** PEM. Absent when it is not base64 text. */
+  /** The cluster CA in PEM. Absent if the token has no CA data. */
   readonly certificateAuthority?: string;
 }
 
@@ -24,15 +24,18 @@ const ROLES: ReadonlyMap<string, JoinToken["role"]> = new Map([
   ["controller-bootstrap", "controller"],
 ]);
 
-/** A k0s join token is base64 of gzip of a kubeconfig; undefined for anything else. Nothing of it is ever quoted. */
+/**
+ * Parses a k0s join token, which is a gzipped kubeconfig in base64. Returns undefined if it is invalid. The token's
+ * content is never quoted in messages.
+ */
 export function readJoinToken(text: string): JoinToken | undefined {
-  const reading = decodeJoinToken(text);
-  return "why" in reading ? undefined : reading;
+  const decoded = decodeJoinToken(text);
+  return "why" in decoded ? undefined : decoded;
 }
 
-/** The token, or why it is none. */
+/** Decodes a k0s join token, or returns the reason why it is invalid. */
 export function decodeJoinToken(text: string): JoinToken | { readonly why: string } {
-  // Editors and `base64` wrap it, and what is stored is one line (k0s/fill.ts).
+  // Editors and `base64` wrap long lines, while the stored token is a single line (k0s/fill.ts).
   const base64 = text.replace(/\s+/g, "");
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return { why: "it is not base64" };
   let kubeconfig: unknown;
@@ -43,9 +46,9 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
     if (document === undefined || others.length > 0 || document.errors.length > 0) return { why: NO_KUBECONFIG };
     kubeconfig = document.toJS({ maxAliasCount: 0 });
   } catch (thrown) {
-    // The checksum stands at the end.
-    const isCutOff = thrown instanceof Error && "code" in thrown && thrown.code === "Z_BUF_ERROR";
-    return { why: isCutOff ? "its end is missing" : NO_KUBECONFIG };
+    // gzip has its checksum at the end, so a truncated token fails with Z_BUF_ERROR.
+    const isTruncated = thrown instanceof Error && "code" in thrown && thrown.code === "Z_BUF_ERROR";
+    return { why: isTruncated ? "its end is missing" : NO_KUBECONFIG };
   }
   if (base64.length % 4 !== 0) return { why: "its end is missing" };
   const server = getAt(kubeconfig, ["clusters", 0, "cluster", "server"]);
@@ -54,20 +57,20 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
   const secret = getAt(kubeconfig, ["users", 0, "user", "token"]);
   if (role === undefined) return { why: `the kubeconfig in it is for none of ${[...ROLES.keys()].join(", ")}` };
   if (typeof server !== "string" || !isJoinUrl(server)) return { why: "the kubeconfig in it names no server" };
-  const [shown, id] = typeof secret === "string" ? (/^([a-z0-9]{6})\.[a-z0-9]{16}$/.exec(secret) ?? []) : [];
-  if (shown === undefined || id === undefined) return { why: "the kubeconfig in it holds no secret of a token" };
-  const bearer = new Secret("join token", shown);
+  const [bearerText, id] = typeof secret === "string" ? (/^([a-z0-9]{6})\.[a-z0-9]{16}$/.exec(secret) ?? []) : [];
+  if (bearerText === undefined || id === undefined) return { why: "the kubeconfig in it holds no secret of a token" };
+  const bearer = new Secret("join token", bearerText);
   const pem = typeof authority === "string" ? Buffer.from(authority, "base64").toString("utf8") : undefined;
   return { id, role, bearer, server, ...(pem === undefined ? {} : { certificateAuthority: pem }) };
 }
 
-/** For those who look at the CA in it. */
+/** The reason to report when a join token has no usable CA certificate. */
 export const NO_AUTHORITY = "it holds no cluster CA";
 const NO_KUBECONFIG = "it does not hold a compressed kubeconfig";
 
 const isJoinUrl = (text: string): boolean => /^https:\/\/[^\s/]+/.test(text) && URL.canParse(text);
 
-/** The user of the current context; its name says the role. */
+/** Returns the user of the current context, whose name determines the token's role. */
 function currentUser(kubeconfig: unknown): string | undefined {
   const current = getAt(kubeconfig, ["current-context"]);
   const contexts = getAt(kubeconfig, ["contexts"]);
@@ -77,13 +80,16 @@ function currentUser(kubeconfig: unknown): string | undefined {
   return typeof user === "string" ? user : undefined;
 }
 
-/** A token of another server than the endpoint may be one of another cluster, or reach the same one otherwise. */
+/**
+ * Returns a warning if the token's server differs from the cluster endpoint. The token may be for another cluster, or
+ * just use another route to the same one.
+ */
 export function serverElsewhere({ server }: JoinToken, endpoint: string | undefined): Problem | undefined {
   const host = new URL(server).hostname;
   return endpoint === undefined || isSameHost(host, endpoint) ? undefined : ruleSays.tokenServer(host, endpoint);
 }
 
-/** Names by their letters, addresses by what they are: `fd00::1` and `[fd00:0::1]` are one. */
+/** Compares hostnames as text and IP addresses by value, so that `fd00::1` equals `[fd00:0::1]`. */
 function isSameHost(a: string, b: string): boolean {
   const [x, y] = [a, b].map((host) => parseIp(host.replace(/^\[|\]$/g, "")));
   if (x === undefined || y === undefined) return a.toLowerCase() === b.toLowerCase();

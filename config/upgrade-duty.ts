@@ -1,9 +1,12 @@
 import type { Document } from "./document.ts";
 
-/** How far the node goes by itself: it says what it would take, stages that too, or also starts it. */
+/**
+ * What the upgrade timer does with a new release: `look` only reports it, `download` also stages it, and `apply` also
+ * boots it.
+ */
 export type UpgradeDuty = "look" | "download" | "apply";
 
-/** Undefined: the node has no upgrade timer. */
+/** Returns the action of the upgrade timer, or undefined if the node has no timer. */
 export function upgradeDutyOf({ automatic, mode }: Document["upgrades"]): UpgradeDuty | undefined {
   if (mode === "external") return "look";
   return automatic === "none" ? undefined : automatic;

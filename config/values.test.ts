@@ -1,4 +1,4 @@
-/** The small syntaxes: addresses, devices, names, durations. */
+/** Tests the parsers for addresses, devices, names and durations. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { isIP } from "node:net";
@@ -8,11 +8,11 @@ import { contains, maskCidr, overlaps, parseCidr, parseIp } from "./ip.ts";
 import { isDnsName, isForbiddenNodeLabel, isQualifiedName, nearest } from "./names.ts";
 import { formatPath } from "./path.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 describe("addresses", () => {
-  test("leading zeros, zones, prefixes and ports are no address", () => {
+  test("refuses leading zeros, zones, prefixes and ports", () => {
     for (const text of ["010.9.0.7", "10.9.0.300", "fe80::1%eth0", "10.0.0.1/24", "10.0.0.1:80", "", "1.2.3"]) {
       expect([text, parseIp(text)]).toEqual([text, undefined]);
     }
@@ -20,7 +20,7 @@ describe("addresses", () => {
     expect(parseCidr("::/129")).toBeUndefined();
   });
 
-  test("agree with the runtime about what is an address", () => {
+  test("agrees with the runtime's isIP", () => {
     fc.assert(
       fc.property(fc.oneof(fc.ipV4(), fc.ipV6()), (text) => expect(parseIp(text)?.family as number).toBe(isIP(text))),
     );
@@ -85,7 +85,7 @@ describe("devices", () => {
     ["/dev/mapper/control", "no-disk"],
     ["sda", "not-dev"],
     ["/dev", "not-dev"],
-  ] as const)("%s is no whole disk: %s", (path, why) => expect(devicePathProblem(path)).toBe(why));
+  ] as const)("refuses %s as a whole disk: %s", (path, why) => expect(devicePathProblem(path)).toBe(why));
 
   test.each([
     "/dev/sda",
@@ -101,14 +101,14 @@ describe("devices", () => {
     "/dev/disk/by-diskseq/3",
     "/dev/mapper/mpatha",
     "/dev/block/8:0",
-  ])("%s may be one", (path) => expect(devicePathProblem(path)).toBeUndefined());
+  ])("accepts %s as a whole disk", (path) => expect(devicePathProblem(path)).toBeUndefined());
 
-  test("names by discovery order are told apart from stable ones", () => {
+  test("distinguishes discovery-order names from stable ones", () => {
     expect(isUnstableDevice("/dev/sdb")).toBe(true);
     expect(isUnstableDevice("/dev/disk/by-id/ata-X")).toBe(false);
   });
 
-  test("equal selectors are equal in whatever order", () => {
+  test("gives equal selectors the same key regardless of field order", () => {
     expect(deviceKey({ serial: "A", type: "ssd" })).toBe(deviceKey({ type: "ssd", serial: "A" }));
     expect(deviceKey({ serial: "A" })).not.toBe(deviceKey({ model: "A" }));
   });
@@ -122,12 +122,12 @@ describe("devices", () => {
 });
 
 describe("names", () => {
-  test("a DNS name has no wildcard and no last label of digits", () => {
+  test("a DNS name may not have a wildcard or an all-digit last label", () => {
     for (const text of ["k8s", "api.example.net", "1.2.3.com"]) expect(isDnsName(text)).toBe(true);
     for (const text of ["*.example.net", "10.0.0", "a..b", "a.", "-a", "a_b", ""]) expect(isDnsName(text)).toBe(false);
   });
 
-  test("labels that a kubelet may not give itself", () => {
+  test("recognizes the labels that a kubelet may not set", () => {
     for (const key of ["node-role.kubernetes.io/worker", "kubernetes.io/x", "a.k8s.io/x"])
       expect(isForbiddenNodeLabel(key)).toBe(true);
     for (const key of [
@@ -143,7 +143,7 @@ describe("names", () => {
     expect(isQualifiedName("example.com/a/b")).toBe(false);
   });
 
-  test("the nearest key", () => {
+  test("suggests the closest known key", () => {
     expect(nearest("endpont", ["name", "endpoint"])).toBe("endpoint");
     expect(nearest("miror", ["disk", "mirror", "wipe"])).toBe("mirror");
     expect(nearest("xyzzy", ["name", "endpoint"])).toBeUndefined();
@@ -151,7 +151,7 @@ describe("names", () => {
 });
 
 describe("durations and paths", () => {
-  test("units fall and stand once", () => {
+  test("duration units must be in descending order and appear once", () => {
     expect(parseDuration("1m30s")).toBe(90_000);
     expect(parseDuration("1h")).toBe(3_600_000);
     for (const text of ["", "90", "1s1m", "1.5h", "-1s", "1 m"]) expect(parseDuration(text)).toBeUndefined();

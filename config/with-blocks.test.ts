@@ -4,12 +4,12 @@ import { examplesNowMs, readExamples } from "../test/support/examples.ts";
 import { blocksOf, withBlocks } from "./with-blocks.ts";
 import { withInstall } from "./with-install.ts";
 
-const valueOf = <T>(result: { readonly ok: true; readonly value: T } | { readonly ok: false }): T => {
+const unwrap = <T>(result: { readonly ok: true; readonly value: T } | { readonly ok: false }): T => {
   if (!result.ok) throw new Error(JSON.stringify(result));
   return result.value;
 };
 
-const OWN = `# the second controller
+const NODE_DOCUMENT = `# the second controller
 role: controller
 node:
   name: n2 # in the cellar
@@ -22,9 +22,9 @@ backup:
   enabled: true
 `;
 
-describe("blocks of one document in another", () => {
-  test("come in place of its own, with their comments; all else stays as it was written", () => {
-    const given = `role: controller
+describe("merging shared blocks into a node's document", () => {
+  test("replaces its blocks with their comments and leaves everything else as written", () => {
+    const source = `role: controller
 node: { name: n1 }
 addons:
   # for the doors
@@ -38,7 +38,7 @@ manifests:
         content: |
           kind: ConfigMap
 `;
-    const composed = valueOf(withBlocks(OWN, valueOf(blocksOf(given))));
+    const composed = unwrap(withBlocks(NODE_DOCUMENT, unwrap(blocksOf(source))));
     expect(composed).toBe(`# the second controller
 role: controller
 node:
@@ -61,62 +61,63 @@ manifests:
 `);
   });
 
-  test('what Helm and k0s read in a value survives, also where a value is named: 0400, no, "no"', () => {
+  test('preserves scalars such as 0400, no and "no", even behind an anchor', () => {
     const values = "{ mode: 0400, off: no, text: \"no\", count: 1_000, digits: '010' }";
-    const given = `addons:
+    const source = `addons:
   - { name: a, chart: oci://r.example.com/a, version: 1.2.3, values: &v ${values} }
   - { name: b, chart: oci://r.example.com/b, version: 1.2.3, values: *v }
 `;
-    const composed = valueOf(withBlocks(OWN, valueOf(blocksOf(given))));
+    const composed = unwrap(withBlocks(NODE_DOCUMENT, unwrap(blocksOf(source))));
     expect(composed.split(values)).toHaveLength(3);
     const read = (text: string) => parseDocument(text, { nowMs: 0 }).document?.addons;
-    expect(read(composed)).toEqual(read(`role: controller\n${given}`));
+    expect(read(composed)).toEqual(read(`role: controller\n${source}`));
   });
 
-  test("each example of the manual means the same after its own blocks, or another install, were put into it", () => {
+  test("keeps the meaning of every documented example when its own blocks or a new install block are merged in", () => {
     for (const { name, text, parsed } of readExamples()) {
       const disk = { serial: "0123" };
-      const written = [withBlocks(text, valueOf(blocksOf(text))), withInstall(text, { disk, wipe: true })].map(valueOf);
+      const written = [withBlocks(text, unwrap(blocksOf(text))), withInstall(text, { disk, wipe: true })].map(unwrap);
       const [same, moved] = written.map((each) => parseDocument(each, { nowMs: examplesNowMs }).document);
       expect([name, same]).toEqual([name, parsed.document]);
       expect([name, moved]).toEqual([name, { ...parsed.document, install: { disk, wipe: true } } as typeof moved]);
     }
   });
 
-  test("what is the same on every controller goes where it is not given; what is the node's own stays", () => {
-    const { document } = parseDocument(valueOf(withBlocks(OWN, "")), { nowMs: 0 });
+  test("removes omitted cluster-wide blocks and keeps omitted per-node blocks", () => {
+    const { document } = parseDocument(unwrap(withBlocks(NODE_DOCUMENT, "")), { nowMs: 0 });
     expect([document?.addons, document?.backup?.enabled]).toEqual([[], true]);
   });
 
-  test("a document in a cloud-config, on both sides", () => {
+  test("works when both documents are cloud-configs", () => {
     const own = "#cloud-config\ncorium:\n  role: controller\n  node: {name: n2}\n";
-    const given = "#cloud-config\ncorium:\n  addons: [{name: a, chart: 'oci://r.example.com/a'}]\n  role: controller\n";
-    const composed = valueOf(withBlocks(own, valueOf(blocksOf(given))));
+    const source =
+      "#cloud-config\ncorium:\n  addons: [{name: a, chart: 'oci://r.example.com/a'}]\n  role: controller\n";
+    const composed = unwrap(withBlocks(own, unwrap(blocksOf(source))));
     expect(composed.startsWith("#cloud-config\n")).toBe(true);
     const { document } = parseDocument(composed, { nowMs: 0 });
     expect([document?.node.name, document?.addons.map(({ name }) => name)]).toEqual(["n2", ["a"]]);
   });
 
-  test("a value that is named elsewhere in the document is written out", () => {
-    const given = "cluster: {name: &n shop}\naddons: [{name: *n, chart: 'oci://r.example.com/a'}]\n";
-    const blocks = valueOf(blocksOf(given));
+  test("expands an alias whose anchor is in another block", () => {
+    const source = "cluster: {name: &n shop}\naddons: [{name: *n, chart: 'oci://r.example.com/a'}]\n";
+    const blocks = unwrap(blocksOf(source));
     expect(blocks).not.toMatch(/[&*]n/);
     expect(parseDocument(blocks, { nowMs: 0 }).document?.addons[0]?.name).toBe("shop");
   });
 
-  test("refused: another block, no map, and an own document that uses a value named in what goes", () => {
-    expect(withBlocks(OWN, "role: worker\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
-    expect(withBlocks(OWN, "- a\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
+  test("refuses an unsupported block, a non-map, and removing an anchor that is still in use", () => {
+    expect(withBlocks(NODE_DOCUMENT, "role: worker\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
+    expect(withBlocks(NODE_DOCUMENT, "- a\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
     const tangled = "addons: [{name: &n a, chart: 'oci://r.example.com/a'}]\nnode: {name: *n}\n";
     expect(withBlocks(tangled, "")).toMatchObject({ ok: false, error: { code: "not-editable" } });
   });
 
-  test("a document without any of them has no blocks", () => {
+  test("yields valid empty blocks for a document that has none", () => {
     for (const without of ["role: single\n", ""]) {
-      const blocks = valueOf(blocksOf(without));
-      // An empty text is no document: taking the last add-on out was refused as one that is not valid.
+      const blocks = unwrap(blocksOf(without));
+      // Empty text is not a valid document, so it would make removing the last add-on fail validation.
       expect(parseDocument(blocks, { nowMs: 0 }).findings).toEqual([]);
-      expect(parseDocument(valueOf(withBlocks(OWN, blocks)), { nowMs: 0 }).document?.addons).toEqual([]);
+      expect(parseDocument(unwrap(withBlocks(NODE_DOCUMENT, blocks)), { nowMs: 0 }).document?.addons).toEqual([]);
     }
   });
 });

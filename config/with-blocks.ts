@@ -1,4 +1,7 @@
-/** A document with other blocks: what is given to every controller of a cluster, each of which has its own document. Pure. */
+/**
+ * Merges shared blocks into a node's document, so that one change can go to every controller although each has its own
+ * document. This module does no I/O.
+ */
 import { isMap, isScalar, visit } from "yaml";
 import type { Alias, Document as YamlDocument, Node, Scalar, YAMLMap, YAMLSeq } from "yaml";
 import type { AppError } from "../lib/core/app-error.ts";
@@ -7,20 +10,20 @@ import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import { openText } from "./edited-text.ts";
 
-/** The same on every controller; one that is not given goes from the document. */
-const CONTENT = ["addons", "manifests", "k0s"] as const;
-/** The blocks that each node has for itself; one that is not given stays. */
-const OWN = ["upgrades", "backup"] as const;
-const ALL: readonly string[] = [...CONTENT, ...OWN];
+/** These blocks are the same on every controller. An omitted one is removed from the document. */
+const CLUSTER_WIDE_BLOCKS = ["addons", "manifests", "k0s"] as const;
+/** These blocks can differ per node. An omitted one is left unchanged. */
+const PER_NODE_BLOCKS = ["upgrades", "backup"] as const;
+const SHAREABLE_BLOCKS: readonly string[] = [...CLUSTER_WIDE_BLOCKS, ...PER_NODE_BLOCKS];
 
-interface Opened {
+interface EditableDocument {
   readonly document: YamlDocument;
-  /** Absent in an empty document. */
+  /** The root map, absent for an empty document. */
   readonly root?: YAMLMap;
 }
 
-/** In a cloud-config ours is below one key of it. */
-function open(text: string): Opened | undefined {
+/** Parses a document for editing. In a cloud-config, the root is the map under `corium`. */
+function parseForEditing(text: string): EditableDocument | undefined {
   const document = openText(text);
   if (document.errors.length > 0) return undefined;
   if (document.contents === null) return { document };
@@ -28,60 +31,66 @@ function open(text: string): Opened | undefined {
   return isMap(root) ? { document, root } : undefined;
 }
 
-/** Named values and where they are used lie in different blocks sometimes: then each is written out. */
-function writeOutAliases({ document }: Opened): void {
-  const named = new Map<string, Node>();
+/** Replaces each alias with a copy of its value, because an anchor and its aliases may be in different blocks. */
+function expandAliases({ document }: EditableDocument): void {
+  const anchors = new Map<string, Node>();
   const name = (_: unknown, node: Scalar | YAMLMap | YAMLSeq): void => {
-    if (node.anchor !== undefined) named.set(node.anchor, node);
+    if (node.anchor !== undefined) anchors.set(node.anchor, node);
     delete node.anchor;
   };
-  // A document that would grow beyond all bounds was refused when it was read.
-  const alias = (_: unknown, { source }: Alias): Node | undefined => named.get(source)?.clone() as Node | undefined;
+  // Alias bombs are not a concern here, because validation has already refused them.
+  const alias = (_: unknown, { source }: Alias): Node | undefined => anchors.get(source)?.clone() as Node | undefined;
   visit(document, { Scalar: name, Map: name, Seq: name, Alias: alias });
 }
 
 const keyOf = (key: unknown): unknown => (isScalar(key) ? key.value : key);
 
-/** What says that there are none: an empty text is no document. */
-const NONE = "addons: []\n";
+/** The YAML for having no shared blocks. Empty text cannot be used, because it is not a valid document. */
+const NO_BLOCKS = "addons: []\n";
 
-/** The blocks of a document that has been validated, as YAML, with their comments. */
+/** Extracts the shareable blocks of a validated document as YAML, with their comments. */
 export function blocksOf(text: string): Result<string, AppError> {
-  const opened = open(text);
+  const opened = parseForEditing(text);
   if (opened === undefined) return fail("not-editable", "the blocks of this document can't be taken out of it");
-  writeOutAliases(opened);
+  expandAliases(opened);
   const { root } = opened;
-  const taken = openText("{}");
-  const map = taken.createNode({}) as YAMLMap;
-  map.items = (root?.items ?? []).filter(({ key }) => ALL.includes(String(keyOf(key))));
-  if (map.items.length === 0) return ok(NONE);
-  taken.contents = map as typeof taken.contents;
-  return ok(taken.toString({ lineWidth: 0 }));
+  const extracted = openText("{}");
+  const map = extracted.createNode({}) as YAMLMap;
+  map.items = (root?.items ?? []).filter(({ key }) => SHAREABLE_BLOCKS.includes(String(keyOf(key))));
+  if (map.items.length === 0) return ok(NO_BLOCKS);
+  extracted.contents = map as typeof extracted.contents;
+  return ok(extracted.toString({ lineWidth: 0 }));
 }
 
-/** `own` has been validated, and so have `blocks`; comments and all other blocks of `own` stay as they are. */
-export function withBlocks(own: string, blocks: string): Result<string, AppError> {
-  const target = open(own);
-  const opened = open(blocks);
+/**
+ * Returns the node's document with the given blocks merged in. Both inputs must be validated. Comments and all other
+ * blocks are preserved.
+ */
+export function withBlocks(nodeDocument: string, blocks: string): Result<string, AppError> {
+  const target = parseForEditing(nodeDocument);
+  const opened = parseForEditing(blocks);
   if (opened === undefined) return fail("blocks", "the blocks are no map of blocks");
-  writeOutAliases(opened);
+  expandAliases(opened);
   if (target?.root === undefined) {
     return fail("not-editable", "the node's own document can't be given other blocks", {
       hint: "apply a whole document to this node",
     });
   }
   const { root } = target;
-  const given = opened.root?.items ?? [];
-  const strange = given.map(({ key }) => String(keyOf(key))).filter((key) => !ALL.includes(key));
-  if (strange.length > 0) {
-    return fail("blocks", `${strange.join(", ")} can't be given to several nodes; only ${ALL.join(", ")} can`);
+  const newPairs = opened.root?.items ?? [];
+  const unsupported = newPairs.map(({ key }) => String(keyOf(key))).filter((key) => !SHAREABLE_BLOCKS.includes(key));
+  if (unsupported.length > 0) {
+    return fail(
+      "blocks",
+      `${unsupported.join(", ")} can't be given to several nodes; only ${SHAREABLE_BLOCKS.join(", ")} can`,
+    );
   }
-  for (const key of ALL) {
-    const pair = given.find((one) => keyOf(one.key) === key);
+  for (const key of SHAREABLE_BLOCKS) {
+    const pair = newPairs.find((one) => keyOf(one.key) === key);
     const at = root.items.findIndex((one) => keyOf(one.key) === key);
     if (pair !== undefined && at !== -1) root.items[at] = pair;
     else if (pair !== undefined) root.items.push(pair);
-    else if (at !== -1 && CONTENT.some((one) => one === key)) root.items.splice(at, 1);
+    else if (at !== -1 && CLUSTER_WIDE_BLOCKS.some((one) => one === key)) root.items.splice(at, 1);
   }
   try {
     return ok(target.document.toString({ lineWidth: 0 }));

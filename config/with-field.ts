@@ -1,10 +1,10 @@
-/** A document with another value in one field; comments and all else stay as they are. Pure. */
+/** Edits one field of a document's text, preserving comments and everything else. This module does no I/O. */
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { openText, writtenOut } from "./edited-text.ts";
 import { formatPath, type Path } from "./path.ts";
 
-/** `text` has been validated. `undefined` takes the field, or the entry of a list, out. */
+/** Returns the validated document `text` with one field set. A value of `undefined` removes the field or list entry. */
 export function withField(text: string, path: Path, value: unknown): Result<string, AppError> {
   const document = openText(text);
   try {

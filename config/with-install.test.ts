@@ -10,14 +10,14 @@ const composed = (text: string, install = chosen): string => {
 };
 const parsed = (text: string) => parseDocument(text, { nowMs: 0 });
 
-describe("a document with another install block", () => {
-  test("where there was none it is a document by itself", () => {
+describe("setting the install block", () => {
+  test("creates a valid document from empty text", () => {
     const text = composed("");
     expect(text).toBe("install:\n  disk:\n    serial: A\n");
     expect(parsed(text).document?.install).toEqual({ disk: { serial: "A" }, wipe: false });
   });
 
-  test("everything else stays as it was, comments too", () => {
+  test("preserves all other content, including comments", () => {
     const text =
       "# of this site\nrole: single\nnode: {name: n1} # the first\ninstall:\n  disk: {serial: B}\n  wipe: true\n";
     const next = composed(text);
@@ -28,7 +28,7 @@ describe("a document with another install block", () => {
     } as never);
   });
 
-  test("a value that Helm reads as 256 or false is not written anew as 400 or text", () => {
+  test("preserves 0400 and no, which Helm reads as 256 and false", () => {
     const addon = "addons:\n  - { name: a, chart: oci://r/a, version: 1.2.3, values: { mode: 0400, off: no } }\n";
     expect(composed(`role: single\n${addon}`)).toContain(addon);
     expect(composed("role: single\n", { disk: { serial: "0123" }, wipe: true })).toEndWith(
@@ -36,20 +36,20 @@ describe("a document with another install block", () => {
     );
   });
 
-  test("in a cloud-config it goes below our key", () => {
+  test("puts the block under corium in a cloud-config", () => {
     const next = composed("#cloud-config\nusers: []\ncorium:\n  role: single\n", { ...chosen, wipe: true });
     expect(next).toStartWith("#cloud-config\n");
     expect(parsed(next).document).toMatchObject({ role: "single", install: { disk: { serial: "A" }, wipe: true } });
   });
 
-  test("a document of nothing but comments, a flow mapping, a mirror", () => {
+  test("handles a comment-only document, a flow mapping and a mirror disk", () => {
     expect(parsed(composed("# nothing yet\n")).document?.install?.disk).toEqual({ serial: "A" });
     expect(parsed(composed("{role: single}")).document).toMatchObject({ role: "single", install: { wipe: false } });
     const mirrored = withInstall("role: single\n", { ...chosen, mirror: "/dev/disk/by-path/x" });
     expect(mirrored.ok && parsed(mirrored.value).document?.install?.mirror).toBe("/dev/disk/by-path/x");
   });
 
-  test("what is no mapping is refused, not overwritten", () => {
+  test("refuses a document that is not a mapping instead of overwriting it", () => {
     expect(withInstall("- a\n", chosen)).toMatchObject({ ok: false, error: { code: "not-editable" } });
     expect(withInstall("corium: &a\n", chosen).ok).toBe(false);
   });

@@ -1,4 +1,4 @@
-/** A document with another `install`: what somebody decided at the console, in the words of the document. Pure. */
+/** Writes the installation choices made at the console into a document's `install` block. This module does no I/O. */
 import { isMap, stringify } from "yaml";
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
@@ -13,19 +13,19 @@ export interface InstallBlock {
   readonly wipe: boolean;
 }
 
-/** `text` has been validated; its comments and all other blocks stay as they are. */
+/** Returns the validated document `text` with a new `install` block. Comments and all other blocks are preserved. */
 export function withInstall(text: string, install: InstallBlock): Result<string, AppError> {
   const { disk, mirror, wipe } = install;
   const block = {
     disk,
     ...(mirror === undefined ? {} : { mirror }),
-    // Without data on the disk no consent is needed, and none is left behind.
+    // Write `wipe` only if it is needed, so that no unnecessary permission to erase stays in the document.
     ...(wipe ? { wipe: true } : {}),
   };
   const document = openText(text);
-  // Empty, or comments only.
+  // The document is empty or has only comments.
   if (document.contents === null && document.errors.length === 0) return ok(`${text}${stringify({ install: block })}`);
-  // In a cloud-config ours is below one key of it.
+  // In a cloud-config, the configuration is under the `corium` key.
   const isEmbedded = document.has("corium");
   const root = isEmbedded ? document.get("corium", true) : document.contents;
   if (document.errors.length > 0 || !isMap(root)) {

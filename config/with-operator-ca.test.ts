@@ -4,20 +4,21 @@ import { withOperatorCa } from "./with-operator-ca.ts";
 const PEM = "-----BEGIN CERTIFICATE-----\nMII\n-----END CERTIFICATE-----\n";
 const CA = "  operatorCA: |\n    -----BEGIN CERTIFICATE-----\n    MII\n    -----END CERTIFICATE-----\n";
 
-describe("a document that names another operator CA", () => {
+describe("setting the operator CA in a document", () => {
   test.each([
-    ["without an api block", "role: single # why\n", `role: single # why\napi:\n  enabled: true\n${CA}`],
-    ["an empty api block was no map", "role: single\napi:\n", `role: single\napi:\n  enabled: true\n${CA}`],
-    ["nor was one that is null", "role: single\napi: ~\n", `role: single\napi:\n  enabled: true\n${CA}`],
-    ["another source of it", "api:\n  operatorCAFrom: { file: /x }\n", `api:\n${CA}`],
-    ["in a cloud-config", "corium:\n  role: single\n", undefined],
-  ])("%s", (_, text, wanted) => {
-    const made = withOperatorCa(text, PEM);
-    if (wanted === undefined) expect(made).toMatchObject({ ok: true, value: expect.stringContaining("operatorCA") });
-    else expect(made).toEqual({ ok: true, value: wanted });
+    ["adds a missing api block", "role: single # why\n", `role: single # why\napi:\n  enabled: true\n${CA}`],
+    ["fills an empty api block", "role: single\napi:\n", `role: single\napi:\n  enabled: true\n${CA}`],
+    ["fills a null api block", "role: single\napi: ~\n", `role: single\napi:\n  enabled: true\n${CA}`],
+    ["replaces operatorCAFrom", "api:\n  operatorCAFrom: { file: /x }\n", `api:\n${CA}`],
+    ["works in a cloud-config", "corium:\n  role: single\n", undefined],
+  ])("%s", (_, text, expected) => {
+    const result = withOperatorCa(text, PEM);
+    if (expected === undefined)
+      expect(result).toMatchObject({ ok: true, value: expect.stringContaining("operatorCA") });
+    else expect(result).toEqual({ ok: true, value: expected });
   });
 
-  test("what it takes out has a name that is used elsewhere: refused, where the daemon answered 500", () => {
+  test("refuses to remove an anchor that is used elsewhere", () => {
     const text = "api:\n  operatorCAFrom: { file: &ca /etc/corium/ca.pem }\njoin:\n  tokenFrom: { file: *ca }\n";
     expect(withOperatorCa(text, PEM)).toMatchObject({ ok: false, error: { code: "not-editable" } });
   });

@@ -1,4 +1,4 @@
-/** A document that names another operator CA. Pure. */
+/** Replaces the operator CA in a document's text. This module does no I/O. */
 import { isMap, Scalar } from "yaml";
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
@@ -15,14 +15,17 @@ const notEditable = (): Result<never, AppError> =>
     },
   );
 
-/** `text` has been validated; its comments and all that is not about the CA stay as they are. */
+/**
+ * Returns the validated document `text` with `api.operatorCA` set to `pem`. Comments and unrelated fields are
+ * preserved.
+ */
 export function withOperatorCa(text: string, pem: string): Result<string, AppError> {
   const document = openText(text);
-  // In a cloud-config ours is below one key of it.
+  // In a cloud-config, the configuration is under the `corium` key.
   const root = document.has("corium") ? document.get("corium", true) : document.contents;
-  const given = isMap(root) ? root.get("api", true) : undefined;
-  // `api:` with nothing behind it.
-  const api = isBlank(given) ? undefined : given;
+  const apiNode = isMap(root) ? root.get("api", true) : undefined;
+  // Treat `api:` without a value as absent.
+  const api = isBlank(apiNode) ? undefined : apiNode;
   if (document.errors.length > 0 || !isMap(root) || (api !== undefined && !isMap(api))) {
     return notEditable();
   }
@@ -36,7 +39,7 @@ export function withOperatorCa(text: string, pem: string): Result<string, AppErr
   try {
     return ok(document.toString({ lineWidth: 0 }));
   } catch {
-    // What was taken out had a name (&x) that is used elsewhere.
+    // Serializing fails if a removed value had an anchor (&x) that is used elsewhere.
     return notEditable();
   }
 }

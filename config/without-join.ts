@@ -1,17 +1,23 @@
-/** The document of a controller that joined, as that of one that founds. Pure. */
+/**
+ * Turns the document of a joining controller into that of a controller that creates the cluster. This module does no
+ * I/O.
+ */
 import { isMap } from "yaml";
 import { openText } from "./edited-text.ts";
 
-/** Comments and all other blocks stay as they are. Where it can't be taken out the text stays as it is. */
+/**
+ * Removes the `join` block, preserving comments and all other blocks. Returns the text unchanged if the block cannot be
+ * removed.
+ */
 export function withoutJoin(text: string): string {
   const document = openText(text);
-  // In a cloud-config ours is below one key of it.
+  // In a cloud-config, the configuration is under the `corium` key.
   const root = document.has("corium") ? document.get("corium", true) : document.contents;
   if (document.errors.length > 0 || !isMap(root) || !root.delete("join")) return text;
   try {
     return document.toString({ lineWidth: 0 });
   } catch {
-    // Another block uses a value that is named in it.
+    // Another block uses an anchor that is defined in `join`.
     return text;
   }
 }

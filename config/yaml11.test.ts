@@ -2,14 +2,14 @@ import { describe, expect, test } from "bun:test";
 import { parseDocument } from "./load.ts";
 import { isPlainText, readPlain } from "./yaml11.ts";
 
-test("a scalar means what Helm and k0s read in it", () => {
+test("parses unquoted scalars the way Helm and k0s do", () => {
   const read = (texts: string): readonly unknown[] => texts.split(" ").map(readPlain);
   expect(read("yes Yes on Y true TRUE")).toEqual([true, true, true, true, true, true]);
   expect(read("no OFF n False")).toEqual([false, false, false, false]);
   expect([readPlain(""), ...read("~ Null")]).toEqual([null, null, null]);
   expect(read("0400 0o400 0x1F 0b101 -0x10 1_000 +5 -0 0")).toEqual([256, 256, 31, 5, -16, 1000, 5, 0, 0]);
   expect(read(".5_0 -._5 1__0")).toEqual([0.5, -0.5, 10]);
-  // No octal: what is left of it is a decimal.
+  // A number that is not valid octal is read as decimal.
   expect(read("08 1e3 1. .5 1_0.5 -.5e-1")).toEqual([8, 1000, 1, 0.5, 10.5, -0.05]);
   expect(read("-.inf +.INF .nan")).toEqual([Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY, Number.NaN]);
   for (const text of [
@@ -34,24 +34,24 @@ test("a scalar means what Helm and k0s read in it", () => {
   }
 });
 
-describe("add-on values and k0s.patch were read by YAML 1.2, while Helm and k0s read 1.1", () => {
+describe("add-on values and k0s.patch are read as YAML 1.1", () => {
   const documentOf = (text: string) => parseDocument(`role: single\n${text}`, { nowMs: 0 });
 
-  test("without quotes, without a tag, below an alias and in a list", () => {
+  test("applies only to unquoted, untagged scalars, including those in aliases and lists", () => {
     const { document, raw } = documentOf(`k0s: {patch: {spec: {a: no, b: "no", c: !!str no, d: [0400, 'on'], on: 1}}}
 addons:
   - {name: a, chart: oci://r.example.com/a, version: 1.2.3, values: &v {a: off, b: 010}}
   - {name: b, chart: oci://r.example.com/b, version: 1.2.3, values: *v}
 `);
-    const wanted = {
+    const expected = {
       k0s: { patch: { spec: { a: false, b: "no", c: "no", d: [256, "on"], on: 1 } } },
       addons: [{ values: { a: false, b: 8 } }, { values: { a: false, b: 8 } }],
     };
-    expect(document).toMatchObject(wanted);
-    expect(raw).toMatchObject(wanted);
+    expect(document).toMatchObject(expected);
+    expect(raw).toMatchObject(expected);
   });
 
-  test("everything else in the document stays YAML 1.2: a label `no` is text", () => {
+  test("leaves the rest of the document as YAML 1.2, so a label `no` is a string", () => {
     const { document } = documentOf("node: {labels: {a: no}}\nzfs: []\n");
     expect(document?.node.labels).toEqual({ a: "no" });
   });

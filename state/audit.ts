@@ -1,11 +1,11 @@
 import type { Entries, Entry } from "./entries.ts";
 import type { AuditRecord } from "./model.ts";
 
-/** Who asked for what, and what came of it. Never a body. */
+/** The audit log, which records who made each request and its outcome. It never stores request bodies. */
 export interface Audit {
   add(record: Omit<AuditRecord, "seq">): AuditRecord;
   since(seq: number, limit?: number): readonly AuditRecord[];
-  /** Oldest first. */
+  /** Returns the most recent records, oldest first. */
   last(limit?: number): readonly AuditRecord[];
 }
 

@@ -4,10 +4,12 @@ import { toDocument } from "./documents.ts";
 import type { Baseline, RenderedDigests } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
-/** What the node runs: one row, replaced as a whole. */
+/**
+ * Stores the baseline, the configuration that the node currently runs. It is a single row that is replaced as a whole.
+ */
 export interface BaselineRepository {
   get(): Baseline | undefined;
-  /** The document must be one of `documents`. */
+  /** Replaces the baseline. Its document must already be stored in `documents`. */
   set(baseline: Baseline): void;
 }
 

@@ -1,4 +1,7 @@
-/** The entries that name a platform: these embed the native addon into the compiled binary, the main one does not. */
+/**
+ * Declares the platform-specific entry points, which embed the native addon in the compiled binary. The main entry
+ * point does not.
+ */
 declare module "better-sqlite3/linux-x64" {
   import Database from "better-sqlite3";
   export = Database;

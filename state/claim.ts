@@ -5,17 +5,20 @@ import { ok } from "../lib/core/result.ts";
 import type { Claim } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
-/** Who may command the node. Only an operator of a new CA that was let in replaces a claim; re-keying at the rescue menu forgets it. */
+/**
+ * Stores the operator CA that owns the node, and revoked certificates. The claim is replaced only when an operator of a
+ * new CA is accepted, and removed by re-keying in the rescue menu.
+ */
 export interface ClaimRepository {
   get(): Claim | undefined;
-  /** `claimed` when there is one already; of two at once exactly one wins. */
+  /** Records the first claim. Fails with `claimed` if one exists, so exactly one of two concurrent claims succeeds. */
   record(claim: Claim): Result<void, AppError>;
-  /** A rotation: the node was claimed, and is by another CA from now on. */
+  /** Replaces the existing claim when the operator CA is rotated. */
   replace(claim: Claim): void;
   forget(): void;
-  /** False: it was revoked before. */
+  /** Revokes a certificate. Returns false if it was already revoked. */
   revoke(issuer: string, serial: string, atMs: number): boolean;
-  /** Oldest first. */
+  /** Returns all revocations, oldest first. */
   revoked(): readonly Revocation[];
   isRevoked(issuer: string, serial: string): boolean;
 }

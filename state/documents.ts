@@ -2,16 +2,16 @@ import type { Requester, StoredDocument } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-/** The last ten documents and the baseline's. They hold secrets: the database is 0600. */
+/** Stores the last ten documents plus the baseline's document. They contain secrets, so the database has mode 0600. */
 export interface Documents {
   add(document: Pick<StoredDocument, "text" | "atMs" | "requester" | "origin">): StoredDocument;
   get(id: number): StoredDocument | undefined;
   latest(): StoredDocument | undefined;
-  /** Newest first. */
+  /** Returns the stored documents, newest first. */
   list(): readonly StoredDocument[];
 }
 
-const KEPT = 10;
+const MAX_DOCUMENTS = 10;
 
 export interface DocumentRow {
   readonly id: number;
@@ -27,7 +27,7 @@ export function documentsIn(database: Database): Documents {
     "INSERT INTO documents (at_ms, requester, origin, sha256, text) VALUES (?, ?, ?, ?, ?)",
   );
   const prune = database.prepare(
-    `DELETE FROM documents WHERE id NOT IN (SELECT id FROM documents ORDER BY id DESC LIMIT ${KEPT})
+    `DELETE FROM documents WHERE id NOT IN (SELECT id FROM documents ORDER BY id DESC LIMIT ${MAX_DOCUMENTS})
      AND id NOT IN (SELECT document_id FROM baseline)`,
   );
   const one = database.prepare<[number], DocumentRow>("SELECT * FROM documents WHERE id = ?");

@@ -19,16 +19,16 @@ export interface NewEntry {
   readonly data: unknown;
 }
 
-/** The append-only table below operations, events and audit; only prune.ts and a reset remove from it. */
+/** The append-only table that stores operations, events and audit records. Only prune.ts and a reset delete from it. */
 export interface Entries {
   append(entry: NewEntry): number;
-  /** The entries of one subject, oldest first. */
+  /** Returns the entries for one subject, oldest first. */
   of(stream: Stream, subject: string): readonly Entry[];
-  /** The entries of one stream after `seq`, oldest first. */
+  /** Returns the entries of one stream after `seq`, oldest first. */
   since(stream: Stream, seq: number, limit: number): readonly Entry[];
-  /** The newest of one stream, oldest first. */
+  /** Returns the most recent entries of one stream, oldest first. */
   last(stream: Stream, limit: number): readonly Entry[];
-  /** The newest of one subject; 0 when there is none. */
+  /** Returns the sequence number of a subject's newest entry, or 0 if it has none. */
   lastSeq(stream: Stream, subject: string): number;
 }
 

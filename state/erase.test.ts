@@ -6,18 +6,18 @@ import { openErasable } from "./erase.ts";
 import { openState } from "./open.ts";
 import { openDatabase } from "./sqlite.ts";
 
-let folder = "";
-beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), "corium-erase-"))));
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
-const places = (): { database: string; marker: string } => ({
-  database: join(folder, "corium.db"),
-  marker: join(folder, "bootstrapped"),
+let directory = "";
+beforeEach(() => void (directory = mkdtempSync(join(tmpdir(), "corium-erase-"))));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
+const statePaths = (): { database: string; marker: string } => ({
+  database: join(directory, "corium.db"),
+  marker: join(directory, "bootstrapped"),
 });
 const disk = { serial: "A", sizeBytes: 1 };
 const erasure = { atMs: 9, isKeepingDisks: true, message: "this node was reset" };
 
 function fill(): void {
-  const opened = openState(places());
+  const opened = openState(statePaths());
   if (!opened.ok) throw new Error(opened.error.message);
   const state = opened.value;
   state.claim.record({ operatorCA: "pem", fingerprint: "SHA256:ca", atMs: 1, by: "enroll" });
@@ -57,14 +57,14 @@ function fill(): void {
 }
 
 describe("the erased database", () => {
-  test("knows the machine and its disks, and nothing of the node; it is nobody's, and held", () => {
+  test("keeps the installation and disk records, drops everything else, and waits for a new claim", () => {
     fill();
-    const erasable = openErasable(places());
+    const erasable = openErasable(statePaths());
     expect(erasable.isErased()).toBe(false);
     expect(erasable.erase(erasure).ok).toBe(true);
     expect(erasable.isErased()).toBe(true);
     erasable.close();
-    const opened = openState(places());
+    const opened = openState(statePaths());
     if (!opened.ok) throw new Error(opened.error.message);
     const state = opened.value;
     expect([state.claim.get(), state.baseline.get(), state.documents.list()]).toEqual([undefined, undefined, []]);
@@ -74,36 +74,36 @@ describe("the erased database", () => {
     expect([state.meta.get("fingerprint-key"), state.meta.get("in-service-at-ms")]).toEqual([undefined, undefined]);
     expect(state.owned.list().map(({ kind }) => kind)).toEqual(["luks", "raid"]);
     expect(state.replacements.done()).toHaveLength(1);
-    const database = openDatabase(places().database);
+    const database = openDatabase(statePaths().database);
     expect(() => database.exec("DELETE FROM entries")).toThrow("append-only");
     database.close();
     state.close();
   });
 
-  test("keeps no secret of a document in its files, and no record of wiped disks", () => {
+  test("leaves no document secrets in its files, and no record of wiped disks", () => {
     fill();
-    const erasable = openErasable(places());
+    const erasable = openErasable(statePaths());
     erasable.erase({ ...erasure, isKeepingDisks: false });
     expect([erasable.state?.owned.list(), erasable.state?.replacements.done()]).toEqual([[], []]);
     erasable.close();
-    for (const name of readdirSync(folder))
-      expect(readFileSync(join(folder, name), "latin1")).not.toContain("TOPSECRET");
+    for (const name of readdirSync(directory))
+      expect(readFileSync(join(directory, name), "latin1")).not.toContain("TOPSECRET");
   });
 
-  test("a damaged or lost one is no obstacle: it is made anew", () => {
+  test("is recreated if it was damaged or lost", () => {
     for (const content of ["this is no database, however long it is".repeat(100), undefined]) {
-      rmSync(places().database, { force: true });
-      if (content !== undefined) writeFileSync(places().database, content);
-      writeFileSync(places().marker, "");
-      const erasable = openErasable(places());
+      rmSync(statePaths().database, { force: true });
+      if (content !== undefined) writeFileSync(statePaths().database, content);
+      writeFileSync(statePaths().marker, "");
+      const erasable = openErasable(statePaths());
       expect(erasable.erase(erasure)).toEqual({ ok: true, value: undefined });
       expect(erasable.isErased()).toBe(true);
       erasable.close();
-      expect(existsSync(places().database)).toBe(true);
-      // With the marker it still lets nobody in.
-      expect(openState(places())).toMatchObject({ ok: false, error: { code: "state-lost" } });
-      rmSync(places().marker);
-      expect(openState(places()).ok).toBe(true);
+      expect(existsSync(statePaths().database)).toBe(true);
+      // While the bootstrap marker exists, the state still refuses to open.
+      expect(openState(statePaths())).toMatchObject({ ok: false, error: { code: "state-lost" } });
+      rmSync(statePaths().marker);
+      expect(openState(statePaths()).ok).toBe(true);
     }
   });
 });

@@ -1,6 +1,6 @@
 /**
- * The end of a reset: the database forgets what the node was. In one transaction, so that no cut leaves a claim without
- * its documents or the reverse; a database that can't be read is made anew.
+ * Erases the node's identity and history from the database at the end of a reset. It uses one transaction, so that a
+ * power loss cannot leave a claim without its documents or the reverse. An unreadable database is recreated.
  */
 import { rmSync } from "node:fs";
 
@@ -15,55 +15,61 @@ import { stateIn } from "./open.ts";
 import type { Database } from "./sqlite.ts";
 import { openDatabase } from "./sqlite.ts";
 
-/** What the erased node is left with: what the machine is, no longer what it was. */
-const KEPT_META = ["schema", "installation", "time-floor-ms"];
-/** Data disks that are kept are ours still: recorded, so that no `wipe: true` takes them. */
+/** The meta keys that survive a reset, because they describe the machine rather than the node's configuration. */
+const PRESERVED_META_KEYS = ["schema", "installation", "time-floor-ms"];
+/**
+ * These tables survive if the data disks are kept. The disks stay recorded as Corium's, so that `wipe: true` does not
+ * erase them.
+ */
 const DISK_TABLES = ["owned", "volumes", "replacements"];
 
 export interface Erasure {
   readonly atMs: number;
   readonly isKeepingDisks: boolean;
-  /** The event that the new life begins with. */
+  /** The message of the first event after the reset. */
   readonly message: string;
 }
 
 export interface ErasableState {
-  /** Absent: it can't be read. */
+  /** The state before erasing. Absent if the database cannot be read. */
   readonly state?: State;
   readonly isErased: () => boolean;
-  /** Durable, and what was in it can't be read from the file any more. */
-  readonly erase: (erasure: Erasure) => Result<void, AppError>;
+  /** Erases the database durably, so that the old content cannot be recovered from the file. */
+  readonly erase: (options: Erasure) => Result<void, AppError>;
   readonly close: () => void;
 }
 
-/** Whatever state it is in: a reset is also the way out of a database that is lost or damaged. */
+/**
+ * Opens the database for a reset, whatever its condition, because a reset is also how a lost or damaged database is
+ * recovered.
+ */
 export function openErasable(paths: Pick<Paths, "database">): ErasableState {
-  const make = (): Database => {
+  const recreate = (): Database => {
     for (const suffix of ["-wal", "-shm", "-journal", ""]) rmSync(`${paths.database}${suffix}`, { force: true });
     const fresh = openDatabase(paths.database);
     migrate(fresh);
     return fresh;
   };
-  return erasable(openReadable(paths.database), make);
+  return createErasableState(openReadable(paths.database), recreate);
 }
 
-/** For tests: nothing is kept. */
+/** Creates an in-memory ErasableState for tests. */
 export function memoryErasable(): ErasableState & { readonly state: State } {
   const database = openDatabase(":memory:");
   migrate(database);
-  return { ...erasable(database, () => database), state: stateIn(database) };
+  return { ...createErasableState(database, () => database), state: stateIn(database) };
 }
 
-function erasable(found: Database | undefined, make: () => Database): ErasableState {
+function createErasableState(found: Database | undefined, recreate: () => Database): ErasableState {
   let database = found;
   const state = database === undefined ? undefined : stateIn(database);
   return {
     ...(state === undefined ? {} : { state }),
     isErased: () => database !== undefined && isErased(database),
-    erase(erasure) {
+    erase(options) {
       try {
-        database ??= make();
-        eraseIn(database, erasure);
+        database ??= recreate();
+        eraseDatabase(database, options);
         return ok(undefined);
       } catch (thrown) {
         return fail(
@@ -86,7 +92,7 @@ function openReadable(path: string): Database | undefined {
       return database;
     }
   } catch {
-    // Damaged, or no database at all: it is made anew in the end.
+    // The file is damaged or is not a database. Erasing will recreate it.
   }
   database?.close();
   return undefined;
@@ -94,12 +100,12 @@ function openReadable(path: string): Database | undefined {
 
 const isErased = (database: Database): boolean => {
   const { claim, baseline, documents, meta } = stateIn(database);
-  const isNobodys = claim.get() === undefined && baseline.get() === undefined && documents.list().length === 0;
-  return isNobodys && meta.get("held") !== undefined && meta.get("in-service-at-ms") === undefined;
+  const isUnclaimed = claim.get() === undefined && baseline.get() === undefined && documents.list().length === 0;
+  return isUnclaimed && meta.get("held") !== undefined && meta.get("in-service-at-ms") === undefined;
 };
 
-function eraseIn(database: Database, { atMs, isKeepingDisks, message }: Erasure): void {
-  // What is deleted is overwritten: documents may hold secrets.
+function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: Erasure): void {
+  // Overwrite deleted content, because documents may contain secrets.
   database.pragma("secure_delete = ON");
   const work = database.transaction(() => {
     database.pragma("defer_foreign_keys = ON");
@@ -108,15 +114,16 @@ function eraseIn(database: Database, { atMs, isKeepingDisks, message }: Erasure)
         "SELECT type, name, sql FROM sqlite_master WHERE type IN ('table', 'trigger') AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'",
       )
       .all();
-    // The append-only table lets nothing be deleted; its guards are back before anybody else can look.
-    const guards = rows.filter(({ type }) => type === "trigger");
-    for (const { name } of guards) database.exec(`DROP TRIGGER "${name}"`);
+    // Drop the triggers that make the entries table append-only. They are recreated in the same transaction, so no
+    // other connection sees them missing.
+    const triggers = rows.filter(({ type }) => type === "trigger");
+    for (const { name } of triggers) database.exec(`DROP TRIGGER "${name}"`);
     const kept = ["meta", ...(isKeepingDisks ? DISK_TABLES : [])];
     for (const { type, name } of rows)
       if (type === "table" && !kept.includes(name)) database.exec(`DELETE FROM "${name}"`);
     database.exec("DELETE FROM replacements WHERE outcome IS NOT 'done'");
-    database.exec(`DELETE FROM meta WHERE key NOT IN (${KEPT_META.map((key) => `'${key}'`).join(", ")})`);
-    for (const { sql } of guards) database.exec(sql);
+    database.exec(`DELETE FROM meta WHERE key NOT IN (${PRESERVED_META_KEYS.map((key) => `'${key}'`).join(", ")})`);
+    for (const { sql } of triggers) database.exec(sql);
     const { meta, events } = stateIn(database);
     meta.set("held", String(atMs));
     events.add({ atMs, kind: "reset", severity: "info", message });

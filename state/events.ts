@@ -4,7 +4,7 @@ import type { EventRecord } from "./model.ts";
 export interface Events {
   add(event: Pick<EventRecord, "atMs" | "kind" | "severity" | "message">): EventRecord;
   since(seq: number, limit?: number): readonly EventRecord[];
-  /** Oldest first. */
+  /** Returns the most recent events, oldest first. */
   last(limit?: number): readonly EventRecord[];
 }
 

@@ -1,19 +1,25 @@
 import type { HandoverCondition, HandoverDone } from "./model.ts";
 import type { Meta } from "./meta.ts";
 
-/** Who has the CNI: how it stands, and the hand-over once it is done. Both are forgotten by a reset only. */
+/**
+ * Stores the status of the CNI handover to GitOps, and its result once it is complete. On a node in service, only a
+ * reset clears them.
+ */
 export interface HandoverRepository {
   condition(): HandoverCondition | undefined;
-  /** `atMs` stays as it is while status, reason and message do. */
+  /** Updates the condition. `atMs` is kept if the status, reason and message are unchanged. */
   set(condition: HandoverCondition): void;
   done(): HandoverDone | undefined;
-  /** The condition becomes True with it. */
+  /** Records the completed handover and sets the condition to True. */
   finish(done: HandoverDone): void;
-  /** Only for a first boot that starts again before k0s has run, perhaps for another cluster. */
+  /** Clears the handover. Use it only when a first boot restarts before k0s has run, possibly for another cluster. */
   forget(): void;
 }
 
-/** Rows of the table `meta`: one value each, and an older program has no use for them. */
+/**
+ * Creates the repository on top of the `meta` table, because each record is a single value that older releases can
+ * ignore.
+ */
 export function handoverIn(meta: Pick<Meta, "get" | "set" | "remove">): HandoverRepository {
   const read = <T>(key: "handover" | "handed-over"): T | undefined => {
     const text = meta.get(key);
@@ -21,8 +27,9 @@ export function handoverIn(meta: Pick<Meta, "get" | "set" | "remove">): Handover
   };
   const condition = (): HandoverCondition | undefined => read("handover");
   const set = (next: HandoverCondition): void => {
-    const now = condition();
-    const isSame = now?.status === next.status && now.reason === next.reason && now.message === next.message;
+    const current = condition();
+    const isSame =
+      current?.status === next.status && current.reason === next.reason && current.message === next.message;
     if (!isSame) meta.set("handover", JSON.stringify(next));
   };
   return {

@@ -1,4 +1,4 @@
-/** Another node's database, as a backup holds it: read in memory, and never taken for this node's. */
+/** Reads another node's database from a backup. It is opened in memory only and never used as this node's state. */
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { handoverIn } from "./handover.ts";
@@ -6,7 +6,10 @@ import { metaIn } from "./meta.ts";
 import type { HandoverDone } from "./model.ts";
 import { isSqliteError, loadSqlite } from "./sqlite.ts";
 
-/** Two bytes of the header that say "WAL" (sqlite.org/fileformat.html), with which no database opens in memory. */
+/**
+ * The range of the two header bytes that mark WAL mode (sqlite.org/fileformat.html). They must be reset, because a WAL
+ * database cannot be opened in memory.
+ */
 const JOURNAL_BYTES = [18, 20] as const;
 
 export function handoverInImage(image: Uint8Array): Result<HandoverDone | undefined, AppError> {

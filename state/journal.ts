@@ -3,13 +3,13 @@ import type { StepBase } from "../lib/core/step.ts";
 import type { Intent } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
-/** The intents of destructive steps: durable when the call returns. */
+/** Stores the intent records of destructive steps. Each write is durable when the call returns. */
 export interface JournalRepository {
   intents(): readonly Intent[];
-  /** Opening an id again replaces its row. */
+  /** Records an intent before its step runs, replacing any earlier one with the same step ID. */
   open(intent: Intent): void;
   close(stepId: string, atMs: number): void;
-  /** What the step made is not ours from then on. */
+  /** Deletes a step's intent, so that whatever the step created no longer counts as Corium's. */
   forget(stepId: string): void;
 }
 

@@ -1,63 +1,76 @@
 import type { Database } from "./sqlite.ts";
 
 export type MetaKey =
-  /** The id of the installation on the system's disk. */
+  /** The ID of the installation on the system disk. */
   | "installation"
-  /** When the marker was seen together with its baseline. From then on its absence means damage. */
+  /** Recorded once the bootstrap marker and the baseline both exist. From then on, a missing marker means damage. */
   | "in-service-at-ms"
-  /** No clock reading below this is believed. */
+  /** The earliest plausible time. Earlier clock readings are not trusted. */
   | "time-floor-ms"
-  /** A reset was done: only a claim together with a document goes on. */
+  /** Set by a reset. The node then waits until it is claimed and given a document. */
   | "held"
-  /** Somebody at the rescue menu took it from its operator CA: it may be claimed again, though it is in service. */
+  /**
+   * Set when the operator CA was removed in the rescue menu. The node may then be claimed again although it is in
+   * service.
+   */
   | "re-keyed"
-  /** What of our own may be lost, who agreed and when: once (supervisor/node/own-consent.ts). */
+  /**
+   * A one-time consent to erase data that Corium created, with who gave it and when (supervisor/node/own-consent.ts).
+   */
   | "wipe-own"
-  /** Random, never shown: fingerprints of secrets are keyed with it. */
+  /** The random key for secret fingerprints. It is never shown. */
   | "fingerprint-key"
-  /** Which source gave which join token last: a keyed fingerprint of both (supervisor/first-boot/join-token.ts). */
+  /** A keyed fingerprint of the last join token and its source (supervisor/first-boot/join-token.ts). */
   | "join-token"
-  /** Boot in which it was said that volumes have no recovery key. */
+  /** The boot in which the node last warned that volumes have no recovery key. */
   | "reminded-of-recovery"
-  /** Boot in which it was said that other installed systems are in the machine. */
+  /** The boot in which the node last warned about other installed systems in the machine. */
   | "said-other-systems"
-  /** The last render of its own (apply/rerender): operation, and the version of its renderer. */
+  /** The operation and renderer version of the last automatic re-render (apply/rerender). */
   | "rendered"
-  /** How far its Node has come since the installation (supervisor/node/first-start.ts); absent where an older release made it. */
+  /**
+   * The progress of the Kubernetes Node since installation (supervisor/node/first-start.ts). Absent if an older release
+   * installed the node.
+   */
   | "node-seen"
-  /** How it stands with the hand-over of the CNI, and that it was handed over (state/handover.ts). */
+  /** The status of the CNI handover, and the record of its completion (state/handover.ts). */
   | "handover"
   | "handed-over"
-  /** What scrubs, trims and SMART found, and what is due (supervisor/disk-health/records.ts). */
+  /** The results and due times of scrubs, trims and SMART checks (supervisor/disk-health/records.ts). */
   | "scrubs"
   | "trims"
   | "smart"
-  /** Storage that is being added to the node in service (supervisor/operations/disk-add/model.ts). */
+  /** The storage that is being added to the running node (supervisor/operations/disk-add/model.ts). */
   | "disk-add"
-  /** The address of a move that etcd has not been told yet (apply/move/arrive.ts). */
+  /** The node's new address after a move, until etcd has been updated with it (apply/move/arrive.ts). */
   | "peer-address-due"
-  /** What the slots hold and which releases failed; the trial that is under way (supervisor/upgrade/records.ts). */
+  /**
+   * The releases in the slots and those that failed, and the trial boot in progress (supervisor/upgrade/records.ts).
+   */
   | "releases"
   | "trial"
-  /** The last restore, and the controllers that were there before it (state/restored.ts). */
+  /** The last restore, and the controllers that existed before it (state/restored.ts). */
   | "restored"
-  /** Since when k0s's data is what it is, where a restore or an overruling made that later than the first boot. */
+  /** The time from which the k0s data dates, if a restore or unfencing made that later than the first boot. */
   | "data-dates"
-  /** The last index of releases, and how the upgrade timer's last attempt ended (supervisor/upgrade/auto/records.ts). */
+  /** The last release index, and the outcome of the upgrade timer's last run (supervisor/upgrade/auto/records.ts). */
   | "index"
   | "automatic"
-  /** The schedule's last good backup, and a failure since (supervisor/backup/records.ts). */
+  /** The last good scheduled backup, and any failure since then (supervisor/backup/records.ts). */
   | "backups"
-  /** Which ends of certificates were told, and how long before (supervisor/watches/certificate-watch.ts). */
+  /**
+   * The certificate expiry warnings that were already issued, and how far in advance
+   * (supervisor/watches/certificate-watch.ts).
+   */
   | "told-certificates";
 
 export interface Meta {
   get(key: MetaKey): string | undefined;
   set(key: MetaKey, value: string): void;
   remove(key: MetaKey): void;
-  /** 0 when none is recorded. */
+  /** Returns the earliest plausible time, or 0 if none is recorded. */
   timeFloorMs(): number;
-  /** Never lowers it. */
+  /** Raises the time floor. A lower value is ignored. */
   raiseTimeFloor(toMs: number): void;
 }
 

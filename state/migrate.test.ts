@@ -17,8 +17,8 @@ function columns(database: Database): Map<string, string> {
   return found;
 }
 
-/** What a list of migrations takes away from whoever reads with the older schema. */
-function losses(migrations: typeof MIGRATIONS): readonly string[] {
+/** Lists the changes in these migrations that would break a reader of the older schema. */
+function findBreakingChanges(migrations: typeof MIGRATIONS): readonly string[] {
   const database = openDatabase(":memory:");
   const lost: string[] = [];
   let before = new Map<string, string>();
@@ -34,16 +34,16 @@ function losses(migrations: typeof MIGRATIONS): readonly string[] {
   return lost;
 }
 
-test("migrations only add", () => {
-  expect(losses(MIGRATIONS)).toEqual([]);
+test("migrations never drop, rename or retype anything", () => {
+  expect(findBreakingChanges(MIGRATIONS)).toEqual([]);
   const drop = "ALTER TABLE claim DROP COLUMN at_ms";
   const retype = `CREATE TABLE t2 (id TEXT) STRICT; PRAGMA writable_schema = ON;
     UPDATE sqlite_schema SET sql = replace(sql, 'at_ms       INTEGER', 'at_ms       TEXT') WHERE name = 'claim'`;
   const next = MIGRATIONS.length + 1;
-  expect(losses([...MIGRATIONS, { number: next, sql: drop }])).toHaveLength(2);
-  expect(losses([...MIGRATIONS, { number: next + 1, sql: "SELECT 1" }])).toHaveLength(1);
-  // SQLite has no other way to retype, and this one is refused.
-  expect(() => losses([...MIGRATIONS, { number: next, sql: retype }])).toThrow();
+  expect(findBreakingChanges([...MIGRATIONS, { number: next, sql: drop }])).toHaveLength(2);
+  expect(findBreakingChanges([...MIGRATIONS, { number: next + 1, sql: "SELECT 1" }])).toHaveLength(1);
+  // This is SQLite's only way to change a column's type, and it is refused.
+  expect(() => findBreakingChanges([...MIGRATIONS, { number: next, sql: retype }])).toThrow();
 });
 
 test("a migration that fails leaves the old schema, and a newer schema is left alone", () => {

@@ -3,14 +3,14 @@ import type { Migration } from "./migrations/model.ts";
 import type { Database } from "./sqlite.ts";
 
 /**
- * Brings the schema up to date in one transaction, so that a power cut leaves the old one. A schema that is newer
- * than this program (after a rollback) is left alone: migrations only add.
+ * Updates the schema in one transaction, so that a power loss leaves the old schema intact. A schema newer than this
+ * program, as after a rollback, is left alone because migrations only add.
  */
 export function migrate(database: Database, migrations: readonly Migration[] = MIGRATIONS): void {
-  const bring = database.transaction(() => {
+  const applyPending = database.transaction(() => {
     database.exec("CREATE TABLE IF NOT EXISTS meta (key TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT");
-    const present = schemaNumber(database);
-    for (const migration of migrations.filter(({ number }) => number > present)) {
+    const currentVersion = schemaNumber(database);
+    for (const migration of migrations.filter(({ number }) => number > currentVersion)) {
       database.exec(migration.sql);
       database
         .prepare(
@@ -19,8 +19,8 @@ export function migrate(database: Database, migrations: readonly Migration[] = M
         .run(String(migration.number));
     }
   });
-  // Immediate: two processes that start together must not both see the old number.
-  bring.immediate();
+  // Use an immediate transaction, so that two processes that start together cannot both see the old schema number.
+  applyPending.immediate();
 }
 
 export function schemaNumber(database: Database): number {

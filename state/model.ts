@@ -1,4 +1,4 @@
-/** What the node remembers: the rows of the database as the rest of the program sees them. */
+/** Defines the node's persistent records, as the rest of the program sees the database rows. */
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { DiskIdentity } from "../lib/core/disk.ts";
 import type { OperatorRole } from "../lib/core/operator-role.ts";
@@ -67,7 +67,7 @@ export interface Operation {
 export const isOver = (phase: OperationPhase): boolean =>
   phase === "succeeded" || phase === "failed" || phase === "rolled-back" || phase === "cancelled";
 
-/** To whoever wants to begin another one. */
+/** Formats the message for a client that tries to start an operation while this one is in progress. */
 export function inTheWay({ id, kind, phase }: Pick<Operation, "id" | "kind" | "phase">): string {
   const isWaiting = phase === "awaiting-confirmation";
   const what = isWaiting ? "waits to be confirmed; confirm or cancel it first" : "is running; wait for it";
@@ -94,13 +94,16 @@ export interface AuditRecord {
   readonly outcome: string;
 }
 
-/** A destructive step as it was decided: made again only on these very disks, with these very UUIDs. */
+/**
+ * The journal record of a destructive step, written before it runs. The step may be repeated only on exactly these
+ * disks and with the same UUIDs.
+ */
 export interface Intent {
   readonly stepId: string;
   readonly step: StepBase;
   readonly disks: readonly DiskIdentity[];
   readonly openedAtMs: number;
-  /** Absent: power may have been lost in the middle. */
+  /** When the step finished. If absent, it may have been interrupted by a power loss. */
   readonly closedAtMs?: number;
 }
 
@@ -110,11 +113,11 @@ export interface StoredDocument {
   readonly sha256: string;
   readonly atMs: number;
   readonly requester: Requester;
-  /** `config.yaml`, `corium.config=…`, `enroll`, `apply`. */
+  /** Where the document came from, such as `config.yaml`, `corium.config=…`, `enroll` or `apply`. */
   readonly origin: string;
 }
 
-/** SHA-256 of each rendered path, in hex. */
+/** Maps the path of each generated file to its SHA-256 in hex. */
 export type RenderedDigests = Readonly<Record<string, string>>;
 
 export interface Baseline {
@@ -125,13 +128,16 @@ export interface Baseline {
   readonly k0sVersion: string;
   readonly inputHash: string;
   readonly renderVersion: number;
-  /** Fingerprints of the secrets it was rendered with, by field path; without those that only the first boot needs. */
+  /**
+   * Fingerprints of the secrets that the files were generated with, by field path. Secrets that only the first boot
+   * needs are excluded.
+   */
   readonly secretFingerprints: Readonly<Record<string, string>>;
   readonly rendered: RenderedDigests;
   readonly atMs: number;
 }
 
-/** How far the CNI's hand-over to GitOps is, in the form of a Kubernetes condition. */
+/** The progress of the CNI handover to GitOps, in the form of a Kubernetes condition. */
 export interface HandoverCondition {
   /** GitOps has it, or has shown that it can: the bootstrap stack is no longer wished here. */
   readonly status: "True" | "False";
@@ -151,18 +157,18 @@ export interface HandoverCondition {
 }
 
 export interface HandoverDone {
-  /** `manifests[]` entry that k0s no longer reads. */
+  /** The name of the `manifests[]` entry that k0s no longer applies. */
   readonly stack: string;
-  /** Folder with its files. */
+  /** The directory where the stack's files are kept. */
   readonly keptAt: string;
   readonly atMs: number;
 }
 
 export interface Claim {
-  /** One PEM certificate. */
+  /** The operator CA, as a single PEM certificate. */
   readonly operatorCA: string;
   readonly fingerprint: string;
   readonly atMs: number;
-  /** `enroll`, `document`, `insecure`. */
+  /** How the node was claimed: by enrollment, by its document, or in insecure mode without a claim code. */
   readonly by: "enroll" | "document" | "insecure";
 }

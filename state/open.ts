@@ -34,7 +34,10 @@ import { replacementsIn } from "./replacements.ts";
 import type { Database } from "./sqlite.ts";
 import { isSqliteError, openDatabase, revisionOf } from "./sqlite.ts";
 
-/** Every call is synchronous and durable when it returns. A failing disk throws what `isSqliteError` knows. */
+/**
+ * The node's persistent state. Every call is synchronous and is durable when it returns. A disk failure throws an error
+ * that `isSqliteError` recognizes.
+ */
 export interface State {
   readonly operations: Operations;
   readonly events: Events;
@@ -48,29 +51,36 @@ export interface State {
   readonly handover: HandoverRepository;
   readonly meta: Meta;
   readonly bootId: string;
-  /** What was read holds for as long as this stays the same: `revisionOf`. */
+  /** Returns a number that changes whenever the database does. Data that was read stays valid while it is unchanged. */
   revision(): number;
-  /** All or nothing; the lock is taken at the start. Not nested. */
+  /** Runs `work` atomically, taking the write lock at the start. Transactions must not be nested. */
   transaction<T>(work: () => T): T;
-  /** Removes some of the oldest events, audit and operations, where there are too many; how many entries. */
+  /**
+   * Deletes some of the oldest events, audit records and operations if there are too many. Returns the number of
+   * entries deleted.
+   */
   prune(pruning: Pruning): number;
-  /** The database as one consistent file, for a backup: never copy the raw three. */
+  /** Writes a consistent copy of the database for a backup. Never copy the database, WAL and shm files directly. */
   snapshotTo(path: string): void;
-  /** Whether it can be read now; `503` and `degraded` follow from this. */
+  /** Checks that the database is readable. A failure makes the API return `503` and the status `degraded`. */
   check(): Result<void, AppError>;
   close(): void;
 }
 
 /**
- * `error.code`: `state-lost` (marker without database), `no-baseline` (a node in service whose record of what it runs is gone), `state-unmarked` (database of a node in service
- * without its marker), `state-corrupt`, `state-unreadable`. On each of them nothing is claimed, bootstrapped or
- * changed: k0s keeps running and the status says degraded.
+ * Opens the node's database and checks it against the bootstrap marker. After any error the node is not claimed,
+ * bootstrapped or changed; k0s keeps running and the status is degraded. The error codes are:
+ * - `state-lost`: the marker exists but the database does not
+ * - `no-baseline`: the node is in service but its baseline is missing
+ * - `state-unmarked`: the database says in service but the marker is missing
+ * - `state-corrupt` and `state-unreadable`
  */
 export function openState(paths: Pick<Paths, "database" | "marker">): Result<State, AppError> {
   const isMarked = existsSync(paths.marker);
-  // Before SQLite makes a new one: an empty database beside the marker would be a claimable member of a cluster.
+  // Check this before SQLite creates a new file, because an empty database would let anyone claim a node that is still
+  // a cluster member.
   if (isMarked && (!existsSync(paths.database) || statSync(paths.database).size === 0)) {
-    return fail("state-lost", `${paths.marker} is there but the database is not`, { hint: RESCUE });
+    return fail("state-lost", `${paths.marker} is there but the database is not`, { hint: RESCUE_HINT });
   }
   let database: Database | undefined;
   try {
@@ -78,7 +88,9 @@ export function openState(paths: Pick<Paths, "database" | "marker">): Result<Sta
     const [check] = database.pragma("quick_check(1)") as readonly { readonly quick_check: string }[];
     if (check?.quick_check !== "ok") {
       database.close();
-      return fail("state-corrupt", `the database is damaged: ${check?.quick_check ?? "no answer"}`, { hint: RESCUE });
+      return fail("state-corrupt", `the database is damaged: ${check?.quick_check ?? "no answer"}`, {
+        hint: RESCUE_HINT,
+      });
     }
     migrate(database);
     const state = stateIn(database);
@@ -94,13 +106,16 @@ export function openState(paths: Pick<Paths, "database" | "marker">): Result<Sta
       appError(
         isDamaged ? "state-corrupt" : "state-unreadable",
         `the database ${isDamaged ? "is damaged" : "can't be opened"}: ${thrown.message}`,
-        { hint: RESCUE },
+        { hint: RESCUE_HINT },
       ),
     );
   }
 }
 
-/** For `baseline adopt` alone, where `openState` says `no-baseline`: whoever commands the node still does. */
+/**
+ * Opens a database for which `openState` returns `no-baseline`, only for `baseline adopt`. The node's existing claim
+ * still applies.
+ */
 export function openWithoutBaseline(paths: Pick<Paths, "database" | "marker">): State | undefined {
   const opened = openState(paths);
   if (opened.ok) opened.value.close();
@@ -108,18 +123,18 @@ export function openWithoutBaseline(paths: Pick<Paths, "database" | "marker">): 
   return stateIn(openDatabase(paths.database));
 }
 
-/** Nothing is kept: for tests, and for what the API can still answer when the real one can't be opened. */
+/** Creates an in-memory state, for tests and for the API to use when the real database cannot be opened. */
 export function memoryState(): State {
   const database = openDatabase(":memory:");
   migrate(database);
   return stateIn(database);
 }
 
-const ADOPT =
+const ADOPT_HINT =
   "name the document that was applied last: `cctl baseline adopt NODE --file FILE`; Kubernetes keeps running";
-const RESCUE = "Kubernetes keeps running; restore a backup or reset the node at the console";
+const RESCUE_HINT = "Kubernetes keeps running; restore a backup or reset the node at the console";
 
-/** The repositories over one connection; whether marker and database belong together is `openState`'s question. */
+/** Creates all repositories on one database connection. Unlike `openState`, it does not check the bootstrap marker. */
 export function stateIn(database: Database): State {
   const bootId = readBootId();
   const entries = entriesIn(database, bootId);
@@ -154,24 +169,25 @@ export function stateIn(database: Database): State {
 }
 
 /**
- * The marker is written after the baseline, the record of it after the marker. A cut between them is healed: no
- * marker yet → bootstrap goes on; marker without its record → recorded now. Everything else is damage.
+ * Checks that the marker and the database agree. Bootstrap writes the baseline, then the marker, then
+ * `in-service-at-ms`. A power loss in between is recoverable: without the marker bootstrap continues, and a missing
+ * `in-service-at-ms` is recorded now. Any other mismatch is damage.
  */
 function checkMarker(paths: Pick<Paths, "marker">, state: State, isMarked: boolean): Result<void, AppError> {
   const inService = state.meta.get("in-service-at-ms");
   if (!isMarked) {
     return inService === undefined
       ? ok(undefined)
-      : fail("state-unmarked", `the database says in service but ${paths.marker} is not there`, { hint: RESCUE });
+      : fail("state-unmarked", `the database says in service but ${paths.marker} is not there`, { hint: RESCUE_HINT });
   }
   const baseline = state.baseline.get();
   if (baseline === undefined && state.meta.get("held") !== undefined) {
     return fail("state-lost", `${paths.marker} is there, but the database is of a node that was reset`, {
-      hint: RESCUE,
+      hint: RESCUE_HINT,
     });
   }
   if (baseline === undefined) {
-    return fail("no-baseline", "the database does not say what this node runs", { hint: ADOPT });
+    return fail("no-baseline", "the database does not say what this node runs", { hint: ADOPT_HINT });
   }
   if (inService === undefined) state.meta.set("in-service-at-ms", String(baseline.atMs));
   return ok(undefined);

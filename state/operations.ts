@@ -11,41 +11,46 @@ import type { Database } from "./sqlite.ts";
 export interface NewOperation {
   readonly kind: OperationKind;
   readonly requester: Requester;
-  /** The version of the program. */
+  /** The Corium version that runs the operation. */
   readonly version: string;
   readonly inputHash?: string;
   readonly steps?: readonly OperationStep[];
   readonly atMs: number;
 }
 
-/** Everything requested. Each change is one more entry; an operation is what its entries add up to. */
+/**
+ * Stores operations. Each change is appended as an entry, and an operation's state is derived by replaying its entries.
+ */
 export interface Operations {
   /**
-   * Starts one, owned by this process, unless another changing operation is not over yet: the error is that one.
-   * Holds across processes.
+   * Starts an operation owned by this process. If another one is unfinished, in any process, it fails and returns that
+   * one.
    */
   begin(input: NewOperation): Result<Operation, { readonly running: Operation }>;
   get(id: string): Operation | undefined;
-  /** Newest first; with `after`, those that are older than that one. */
+  /** Lists operations, newest first. With `after`, returns only those older than that operation. */
   list(limit?: number, after?: string): readonly Operation[];
-  /** The one that is not over. */
+  /** Returns the unfinished operation, if there is one. */
   running(): Operation | undefined;
-  /** Replaces the list of steps: once the plan is known. */
+  /** Replaces the operation's list of steps once the plan is known. */
   plan(id: string, steps: readonly OperationStep[], atMs: number, inputHash?: string): void;
-  /** One step goes on: its times follow from the state. Unknown ids are appended. */
+  /** Records a step's new state and sets its timestamps accordingly. A step with an unknown ID is appended. */
   step(id: string, step: Pick<OperationStep, "id" | "title" | "state">, atMs: number): void;
-  /** Whether any operation ever began this step. Its list of steps can't tell: going on after a cut replaces that. */
+  /**
+   * Returns true if any operation ever started this step. The list of steps cannot tell, because resuming after an
+   * interruption replaces it.
+   */
   hasBegun(stepId: string): boolean;
-  /** What it is doing or waiting for; repeating the last one writes nothing. */
+  /** Sets the progress message. Repeating the current message writes nothing. */
   message(id: string, message: string | undefined, atMs: number): void;
   phase(id: string, phase: OperationPhase, atMs: number): void;
-  /** Over: the message is cleared. Ending it twice is a bug and throws. */
+  /** Finishes the operation and clears its message. Finishing it twice is a bug and throws. */
   end(id: string, outcome: Outcome, atMs: number): Operation;
-  /** Not over, but the process that ran it is gone (it crashed, or power was lost). */
+  /** Returns the unfinished operations whose process is gone because of a crash or power loss. */
   abandoned(): readonly Operation[];
-  /** This process goes on with it. */
+  /** Makes this process the owner of the operation. */
   adopt(id: string, atMs: number): void;
-  /** Grows with each change of it: what a follower polls. */
+  /** Returns a number that grows with each change to the operation, for clients that poll it. */
   revision(id: string): number;
 }
 
@@ -62,26 +67,26 @@ type Change =
   | { readonly kind: "message"; readonly message?: string }
   | { readonly kind: "phase"; readonly phase: OperationPhase; readonly failureReason?: string };
 
-interface Folded {
+interface ReplayedOperation {
   readonly operation: Operation;
   readonly owner: string;
 }
 
 export const LIST_LIMIT = 50;
-/** Crockford's alphabet: nothing to mistake when read aloud. */
-const SYMBOLS = "0123456789abcdefghjkmnpqrstvwxyz";
+/** Operation IDs use Crockford's base32 alphabet, which has no characters that are easily confused. */
+const ID_ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz";
 
 export function operationsIn(database: Database, entries: Entries, owners: Owners): Operations {
   const ids = database.prepare<[number, number], { id: string }>(
     "SELECT id FROM operations WHERE first_seq < ? ORDER BY first_seq DESC LIMIT ?",
   );
-  // One index seek per operation, newest first; stops at the first that is not over.
+  // Finds unfinished operations, newest first, with one index seek per operation.
   const open = database.prepare<[], { id: string }>(
     `SELECT id FROM operations WHERE NOT EXISTS (
        SELECT 1 FROM entries WHERE stream = 'operation' AND subject = operations.id AND kind = 'over')
      ORDER BY first_seq DESC`,
   );
-  const begun = database.prepare<[string], { seq: number }>(
+  const selectStartedStep = database.prepare<[string], { seq: number }>(
     `SELECT seq FROM entries WHERE stream = 'operation' AND kind = 'step'
        AND data ->> '$.step.id' = ? AND data ->> '$.step.state' <> 'pending' LIMIT 1`,
   );
@@ -90,20 +95,20 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
     const isEnd = change.kind === "phase" && isOver(change.phase);
     entries.append({ atMs, stream: "operation", subject: id, kind: isEnd ? "over" : kind, data });
   };
-  const fold = (id: string): Folded | undefined => foldEntries(entries.of("operation", id));
-  const known = (id: string): Operation => {
+  const fold = (id: string): ReplayedOperation | undefined => foldEntries(entries.of("operation", id));
+  const requireOperation = (id: string): Operation => {
     const folded = fold(id);
     if (folded === undefined) throw new Error(`no operation ${id}`);
     return folded.operation;
   };
-  const openOnes = (): readonly Folded[] =>
+  const unfinishedOperations = (): readonly ReplayedOperation[] =>
     open
       .all()
       .map(({ id }) => fold(id))
       .filter((folded) => folded !== undefined);
 
   const begin = database.transaction((input: NewOperation): Result<Operation, { readonly running: Operation }> => {
-    const [running] = openOnes();
+    const [running] = unfinishedOperations();
     if (running !== undefined) return err({ running: running.operation });
     const operation: Operation = {
       id: newId(),
@@ -120,9 +125,9 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
     return ok(operation);
   });
   const end = database.transaction((id: string, outcome: Outcome, atMs: number): Operation => {
-    if (isOver(known(id).phase)) throw new Error(`operation ${id} is over already`);
+    if (isOver(requireOperation(id).phase)) throw new Error(`operation ${id} is over already`);
     append(id, { kind: "phase", ...outcome }, atMs);
-    return known(id);
+    return requireOperation(id);
   });
 
   return {
@@ -130,22 +135,22 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
     get: (id) => fold(id)?.operation,
     list(limit = LIST_LIMIT, after) {
       const before = after === undefined ? Number.MAX_SAFE_INTEGER : (entries.of("operation", after)[0]?.seq ?? 0);
-      return ids.all(before, limit).map(({ id }) => known(id));
+      return ids.all(before, limit).map(({ id }) => requireOperation(id));
     },
-    running: () => openOnes()[0]?.operation,
+    running: () => unfinishedOperations()[0]?.operation,
     plan: (id, steps, atMs, inputHash) =>
       append(id, { kind: "plan", steps, ...(inputHash === undefined ? {} : { inputHash }) }, atMs),
     step: (id, { id: stepId, title, state }, atMs) =>
       append(id, { kind: "step", step: { id: stepId, title, state } }, atMs),
-    hasBegun: (stepId) => begun.get(stepId) !== undefined,
+    hasBegun: (stepId) => selectStartedStep.get(stepId) !== undefined,
     message(id, message, atMs) {
-      if (known(id).message === message) return;
+      if (requireOperation(id).message === message) return;
       append(id, { kind: "message", ...(message === undefined ? {} : { message }) }, atMs);
     },
     phase: (id, phase, atMs) => append(id, { kind: "phase", phase }, atMs),
     end: (id, outcome, atMs) => end.immediate(id, outcome, atMs),
     abandoned: () =>
-      openOnes()
+      unfinishedOperations()
         .filter(({ owner }) => !owners.isAlive(owner))
         .map(({ operation }) => operation),
     adopt: (id, atMs) => append(id, { kind: "owner", owner: owners.self }, atMs),
@@ -153,8 +158,8 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
   };
 }
 
-function foldEntries(rows: readonly Entry[]): Folded | undefined {
-  let folded: Folded | undefined;
+function foldEntries(rows: readonly Entry[]): ReplayedOperation | undefined {
+  let folded: ReplayedOperation | undefined;
   for (const row of rows) {
     const kind = row.kind === "over" ? "phase" : row.kind;
     const change = { kind, ...(JSON.parse(row.data) as object) } as Change;
@@ -164,8 +169,12 @@ function foldEntries(rows: readonly Entry[]): Folded | undefined {
   return folded;
 }
 
-function applyChange({ operation, owner }: Folded, change: Exclude<Change, { kind: "created" }>, atMs: number): Folded {
-  const { message: _message, ...quiet } = operation;
+function applyChange(
+  { operation, owner }: ReplayedOperation,
+  change: Exclude<Change, { kind: "created" }>,
+  atMs: number,
+): ReplayedOperation {
+  const { message: _message, ...withoutMessage } = operation;
   switch (change.kind) {
     case "owner":
       return { operation, owner: change.owner };
@@ -179,14 +188,17 @@ function applyChange({ operation, owner }: Folded, change: Exclude<Change, { kin
     case "step":
       return { operation: { ...operation, steps: withStep(operation.steps, change.step, atMs) }, owner };
     case "message":
-      return { operation: change.message === undefined ? quiet : { ...quiet, message: change.message }, owner };
+      return {
+        operation: change.message === undefined ? withoutMessage : { ...withoutMessage, message: change.message },
+        owner,
+      };
     case "phase": {
       if (!isOver(change.phase)) return { operation: { ...operation, phase: change.phase }, owner };
       const reason = change.failureReason === undefined ? {} : { failureReason: change.failureReason };
-      return { operation: { ...quiet, phase: change.phase, endedAtMs: atMs, ...reason }, owner };
+      return { operation: { ...withoutMessage, phase: change.phase, endedAtMs: atMs, ...reason }, owner };
     }
     default: {
-      // A newer program's entry, read after a rollback: what it adds is not known here.
+      // This entry was written by a newer release and is read after a rollback, so it is ignored.
       const unknown: never = change;
       void unknown;
       return { operation, owner };
@@ -210,4 +222,4 @@ function withStep(
   return old === undefined ? [...steps, next] : steps.map((step) => (step.id === change.id ? next : step));
 }
 
-const newId = (): string => [...randomBytes(8)].map((byte) => SYMBOLS[byte & 31]).join("");
+const newId = (): string => [...randomBytes(8)].map((byte) => ID_ALPHABET[byte & 31]).join("");

@@ -1,10 +1,10 @@
 import type { DiskIdentity, OwnedStorage } from "../lib/core/disk.ts";
 import type { Database } from "./sqlite.ts";
 
-/** The storage that we made. */
+/** Stores the disks, arrays and volumes that Corium created. */
 export interface OwnedRepository {
   list(): readonly OwnedStorage[];
-  /** By kind and name; replaces what was recorded under them. */
+  /** Records a storage object, replacing any record with the same kind and name. */
   put(storage: OwnedStorage): void;
   remove(kind: OwnedStorage["kind"], name: string): void;
 }

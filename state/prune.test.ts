@@ -36,7 +36,7 @@ const all = (bound: { days: number; bytes: number; newest: number }) => ({
   bounds: { events: bound, audit: bound, refusals: bound, operations: bound },
 });
 
-test("what is too old goes, but never the newest thousand; numbers go on, and the table is append-only again", () => {
+test("deletes expired entries except the newest thousand, keeps sequence numbers growing, and stays append-only", () => {
   const { state, database, event, prune } = node();
   for (let count = 0; count < 3_500; count += 1) event("old", NOW - 401 * DAY);
   prune();
@@ -50,14 +50,14 @@ test("what is too old goes, but never the newest thousand; numbers go on, and th
   expect(() => database.exec("DELETE FROM entries")).toThrow("append-only");
 });
 
-test("what is too much goes, oldest first, however young", () => {
+test("deletes the oldest entries above the size limit, regardless of age", () => {
   const { state, event, prune } = node();
   for (let count = 0; count < 20; count += 1) event(String(count), NOW, "x".repeat(1024 * 1024));
   prune();
   expect(state.events.last().map(({ kind }) => Number(kind))).toEqual(Array.from({ length: 15 }, (_, at) => 5 + at));
 });
 
-test("a flood of refused requests pushes out nothing that was done", () => {
+test("a flood of refused requests does not evict successful ones", () => {
   const { state, asked, prune } = node();
   asked("POST /v1/config", 200, NOW);
   for (let count = 0; count < 100; count += 1) asked("POST /v1/config", 403, NOW);
@@ -66,20 +66,20 @@ test("a flood of refused requests pushes out nothing that was done", () => {
   expect([statuses[0], statuses.length < 20]).toEqual([200, true]);
 });
 
-test("with no room at all the claim's own rows stay, and every operation that something goes by", () => {
+test("with zero limits, keeps the claim's records and every operation that is still needed", () => {
   const { state, event, asked, operation, prune } = node();
   for (const kind of ["claimed", "array", "ca-rotated"]) event(kind, 1);
   asked("POST /v1/enroll", 403, 1);
   for (const route of ["POST /v1/enroll", "POST /v1/config", "POST /v1/ca/rotate", "rescue re-key"])
     asked(route, 200, 1);
-  const needless = [operation("apply", "succeeded"), operation("drain", "failed")];
+  const prunable = [operation("apply", "succeeded"), operation("drain", "failed")];
   const [bootstrap, undo, trial, baseline] = [
     operation("bootstrap", "failed"),
     operation("apply", "succeeded"),
     operation("upgrade", "failed"),
     operation("apply", "succeeded"),
   ];
-  needless.push(operation("apply", "failed"));
+  prunable.push(operation("apply", "failed"));
   const open = operation("reboot");
   state.meta.set("trial", JSON.stringify({ operation: trial }));
   prune({ ...all({ days: 0, bytes: 0, newest: 0 }), named: [undo] });
@@ -90,6 +90,6 @@ test("with no room at all the claim's own rows stay, and every operation that so
     "rescue re-key",
   ]);
   expect(state.operations.list().map(({ id }) => id)).toEqual([open, baseline, trial, undo, bootstrap]);
-  expect(needless.map((id) => state.operations.revision(id))).toEqual([0, 0, 0]);
+  expect(prunable.map((id) => state.operations.revision(id))).toEqual([0, 0, 0]);
   expect(state.operations.hasBegun("bootstrap:step")).toBe(true);
 });

@@ -1,22 +1,22 @@
 import type { DiskIdentity, ReplacedDisk } from "../lib/core/disk.ts";
 import type { Database } from "./sqlite.ts";
 
-/** One request to replace a disk of an array. */
+/** A request to replace one disk of a RAID array. */
 export interface Replacement extends ReplacedDisk {
   readonly id: number;
-  /** What is on the new disk may be destroyed. */
+  /** True if existing data on the new disk may be destroyed. */
   readonly isWipeAllowed: boolean;
   readonly begunAtMs: number;
 }
 
 export interface Replacements {
-  /** The number that the next one gets. */
+  /** Returns the ID that the next replacement will get. */
   nextId(): number;
   begin(replacement: Omit<Replacement, "id">): Replacement;
-  /** Begun and not over: at most one. */
+  /** Returns the unfinished replacement. There is at most one. */
   open(): Replacement | undefined;
   end(id: number, outcome: "done" | "failed", atMs: number): void;
-  /** Oldest first. */
+  /** Returns the completed replacements, oldest first. */
   done(): readonly ReplacedDisk[];
 }
 

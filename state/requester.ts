@@ -1,6 +1,6 @@
 import type { Requester } from "./model.ts";
 
-/** Who asked, in words: for events and for people at a console. */
+/** Describes who made a request, for events and the console. */
 export function nameOf(requester: Requester): string {
   if (requester.kind === "document") return "the node's own sources";
   if (requester.kind !== "operator") return `somebody at the ${requester.kind === "console" ? "console" : "socket"}`;

@@ -1,28 +1,31 @@
 import type { Meta } from "./meta.ts";
 import type { HandoverDone } from "./model.ts";
 
-/** The last restore onto this node. A reset forgets it. */
+/** The record of the last restore onto this node. A reset erases it. */
 export interface Restored {
   readonly datastore: "etcd" | "sqlite";
-  /** When the backup was made. */
+  /** When the restored backup was made. */
   readonly backupAtMs?: number;
-  /** The names of the controllers that the backup's data knows. */
+  /** The names of the controllers that appear in the backup's data. */
   readonly controllers: readonly string[];
-  /** The other machines among them and among later ones, where their address is known, until they have joined anew. */
+  /**
+   * The other controllers, from the backup or from after it, that have not rejoined yet. Only those with a known
+   * address are listed.
+   */
   readonly former: readonly { readonly name: string; readonly address: string }[];
-  /** Only at a first boot, which goes on from the backup's data instead of founding a cluster. */
+  /** Present only for a restore at first boot, which continues from the backup's data instead of creating a cluster. */
   readonly firstBoot?: { readonly isUnpacked: boolean; readonly handedOver?: HandoverDone };
-  /** Absent from the record of an earlier release, which did not wait for the workload. */
+  /** Absent in records from older releases, which did not wait for workloads. */
   readonly workload?: AwaitedWorkload;
 }
 
 export interface AwaitedWorkload {
-  /** When the restore began. Statuses from before this time are the backup's. */
+  /** When the restore began. Any Kubernetes status older than this comes from the backup. */
   readonly sinceMs: number;
-  /** The Nodes and workloads that were down already when the backup was made. */
+  /** The Nodes and workloads that were already down when the backup was made. */
   readonly notRunning: readonly string[];
   readonly state: "waiting" | "overdue" | "finished";
-  /** What the last check found; see `RestoreProgress`. */
+  /** The result of the last check. See `RestoreProgress`. */
   readonly missing?: readonly string[];
   readonly hints?: readonly string[];
 }
@@ -35,22 +38,25 @@ export function readRestored(meta: Pick<Meta, "get">): Restored | undefined {
 export const recordRestored = (meta: Pick<Meta, "set">, restored: Restored): void =>
   meta.set("restored", JSON.stringify(restored));
 
-/** What decides which of two controllers with one CA gives way. */
+/** The timestamps that decide which of two controllers with the same cluster CA has stale data and must be fenced. */
 export interface Dates {
-  /** Its first boot, its last restore, or the overruling of another's. */
+  /** The time of the controller's first boot, last restore or last unfencing. */
   readonly sinceMs: number;
-  /** Only once a restore onto this node can't be taken back any more. */
+  /** Present only once a restore onto this node can no longer be rolled back. */
   readonly restore?: { readonly atMs: number; readonly backupAtMs: number };
 }
 
-/** Undefined until the node is in service. */
+/** Returns the timestamps of this node's cluster data, or undefined until the node is in service. */
 export function readDates(meta: Pick<Meta, "get">): Dates | undefined {
   const [inService, text] = [meta.get("in-service-at-ms"), meta.get("data-dates")];
   if (inService === undefined) return undefined;
   return text === undefined ? { sinceMs: Number(inService) } : (JSON.parse(text) as Dates);
 }
 
-/** After `recordRestored`. Whatever the clock says, a restore is later than its backup and than the data that it replaces. */
+/**
+ * Records the time of a restore; call it after `writeRestoreRecord`. Regardless of the clock, the time is later than
+ * both the backup and the data that it replaces.
+ */
 export function dateRestore(meta: Pick<Meta, "get" | "set">, nowMs: number): void {
   const { backupAtMs = 0, workload } = readRestored(meta) ?? {};
   const atMs = Math.max(nowMs, workload?.sinceMs ?? 0, backupAtMs + 1, (readDates(meta)?.sinceMs ?? 0) + 1);

@@ -10,13 +10,13 @@ const STEP = { id: "one", title: "the only step" };
 function begin(kind: OperationKind) {
   const state = memoryState();
   const ports = { host: { clock: { nowMs: () => 1 } }, state, version: "1" };
-  const again = () => beginRun(ports, kind, { kind: "local" }, [STEP]);
-  const run = again();
+  const beginAnother = () => beginRun(ports, kind, { kind: "local" }, [STEP]);
+  const run = beginAnother();
   if (!run.ok) throw new Error("busy");
-  return { state, again, run: run.value, recorded: () => state.operations.get(run.value.id) };
+  return { state, again: beginAnother, run: run.value, recorded: () => state.operations.get(run.value.id) };
 }
 
-test("one at a time: the next is refused until the first has ended, which it does once", () => {
+test("refuses a second operation until the first has finished, and finishes each only once", () => {
   const { state, run, again } = begin("drain");
   const event = { kind: "drained", severity: "info", message: "done" } as const;
   expect(again()).toMatchObject({ ok: false, error: { id: run.id } });
@@ -26,7 +26,7 @@ test("one at a time: the next is refused until the first has ended, which it doe
   expect(again().ok).toBe(true);
 });
 
-test("a step is recorded before it acts, and an exception ends nothing", async () => {
+test("records a step before running it, and leaves the operation open after an exception", async () => {
   const { run, recorded } = begin("drain");
   expect(await run.step(STEP, async () => err(recorded()?.steps[0]?.state))).toEqual(err("running"));
   expect(recorded()?.steps).toMatchObject([{ state: "failed" }]);
@@ -38,7 +38,7 @@ test.each([
   ["running", "install renew bootstrap disk-replace of-a-newer-release"],
   ["succeeded", "reboot shutdown"],
   ["failed", "apply render handover reset baseline-adopt drain enroll"],
-] as const)("cut off on a node that has recorded nothing, these are %s: %s", (phase, kinds) => {
+] as const)("after an interruption on a node with no records, these kinds are %s: %s", (phase, kinds) => {
   for (const kind of kinds.split(" ")) {
     const { state, recorded } = begin(kind as OperationKind);
     const operations = { ...state.operations, abandoned: () => state.operations.list() };

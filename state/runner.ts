@@ -1,12 +1,14 @@
 /**
- * The life of every operation: begun, stepped, ended, and picked up after a cut. Nothing else writes one. The promises:
+ * Manages the lifecycle of every operation: starting it, recording steps, finishing it and recovering after an
+ * interruption. No other module writes operations. It guarantees:
  *
- * 1. One at a time, across processes: `beginRun` names the operation in the way, and queues nothing.
- * 2. The beginning is durable before anything acts, and so is each step. Only on a disk that can't be written does the
- *    daemon go on and write the steps later (supervisor/node/steady-state.ts).
- * 3. An operation ends once, and its event follows its end.
- * 4. An exception ends nothing: the operation stays open, as after a power cut.
- * 5. What becomes of an operation whose process is gone stands in `AFTER_A_CUT`.
+ * 1. Only one operation runs at a time, across processes. `beginOperation` returns the conflicting one and never
+ *    queues.
+ * 2. The start of an operation, and of each step, is durable before any work is done. Only if the disk is unwritable
+ *    does the daemon continue and record the steps later (supervisor/node/steady-state.ts).
+ * 3. An operation finishes once, and its event is recorded afterwards.
+ * 4. An exception leaves the operation open, just as a power loss does.
+ * 5. `INTERRUPTION_POLICIES` defines what happens to an operation whose process is gone.
  */
 import type { Clock } from "../lib/core/ports.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
@@ -15,18 +17,21 @@ import { inTheWay } from "./model.ts";
 import type { State } from "./open.ts";
 import type { Outcome } from "./operations.ts";
 
-interface AfterACut {
-  /** What the daemon consults first, before k0s starts, to take the operation back or finish it. */
+interface InterruptionPolicy {
+  /** The record that the daemon checks before k0s starts, to roll the operation back or finish it. */
   readonly settledBy?: "undo-record" | "stack-folder" | "set-aside";
-  /** The node may be half changed: the operation stays open for as long as settling it has to wait. */
+  /** If set, the node may be partly changed, so the operation stays open for as long as recovery has to wait. */
   readonly mayWait?: true;
-  /** What becomes of one that is still open then. `goes-on`: the code that began it takes it over. */
+  /**
+   * Decides the outcome of an operation that is still open after recovery. With `goes-on`, the code that started it
+   * resumes it.
+   */
   readonly fate: (state: State, isResetting: boolean) => "goes-on" | "succeeded" | "failed";
 }
 
 const untilInService = ({ meta }: State) => (meta.get("in-service-at-ms") === undefined ? "goes-on" : "succeeded");
 
-const AFTER_A_CUT: Readonly<Record<OperationKind, AfterACut>> = {
+const INTERRUPTION_POLICIES: Readonly<Record<OperationKind, InterruptionPolicy>> = {
   install: { fate: untilInService },
   bootstrap: { fate: untilInService },
   renew: { fate: () => "goes-on" },
@@ -38,16 +43,16 @@ const AFTER_A_CUT: Readonly<Record<OperationKind, AfterACut>> = {
   handover: { settledBy: "stack-folder", mayWait: true, fate: () => "failed" },
   restore: { settledBy: "set-aside", mayWait: true, fate: () => "failed" },
   "baseline-adopt": { fate: ({ baseline }) => (baseline.get() === undefined ? "failed" : "succeeded") },
-  // The cut is what was asked for.
+  // For these operations, the interruption is the intended result.
   reboot: { fate: () => "succeeded" },
   shutdown: { fate: () => "succeeded" },
-  // The slot that was being written is marked bad already.
+  // The slot that was being written is already marked as bad.
   stage: { fate: () => "failed" },
-  // From the moment that the other slot is armed, whichever slot boots ends it (supervisor/upgrade/trial.ts).
+  // Once the other slot is armed, whichever slot boots finishes the operation (supervisor/upgrade/trial.ts).
   upgrade: { mayWait: true, fate: ({ meta }) => (meta.get("trial") === undefined ? "failed" : "goes-on") },
-  // A backup is in its place whole or not at all, and older ones go only after it.
+  // A backup is stored completely or not at all, and older ones are deleted only afterwards.
   backup: { fate: () => "failed" },
-  // k0s finishes an uninstall that it was told of.
+  // k0s completes an uninstall on its own once it has been requested.
   "addon-remove": { fate: () => "failed" },
   drain: { fate: () => "failed" },
   enroll: { fate: () => "failed" },
@@ -60,15 +65,15 @@ export interface RunnerPorts {
 
 type Step = Pick<OperationStep, "id" | "title">;
 
-/** An open operation in the hands of the code that carries it out. */
+/** A handle with which the executing code reports an operation's steps, progress and outcome. */
 export interface Run {
   readonly id: string;
-  /** Replaces the list of steps, once it is known. */
+  /** Replaces the operation's list of steps once it is known. */
   readonly plan: (steps: readonly Step[]) => void;
   readonly step: <T, E>(step: Step, work: () => Promise<Result<T, E>>) => Promise<Result<T, E>>;
-  /** Records a step that an executor runs (provision/machine/execute.ts). */
+  /** Records the state of a step that an executor runs (provision/machine/execute.ts). */
   readonly onStep: (step: Step, state: OperationStep["state"]) => void;
-  /** What is being done or waited for; `undefined` clears it. */
+  /** Sets the progress message. `undefined` clears it. */
   readonly report: (message: string | undefined) => void;
   readonly phase: (phase: "running" | "awaiting-confirmation") => void;
   readonly end: (outcome: Outcome, event?: NewEvent) => void;
@@ -76,7 +81,7 @@ export interface Run {
   readonly fail: (failureReason: string, event?: NewEvent) => void;
 }
 
-/** The answer to a request for an operation that runs in the background. */
+/** The result of requesting a background operation: either it started, or another operation is in progress. */
 export type Begun =
   | { readonly kind: "begun"; readonly operation: string; readonly ended: Promise<void> }
   | { readonly kind: "busy"; readonly operation: string; readonly message: string };
@@ -90,7 +95,10 @@ export const busyWith = (running: Operation): Begun => ({
 const pending = (steps: readonly Step[]): readonly OperationStep[] =>
   steps.map(({ id, title }) => ({ id, title, state: "pending" }));
 
-/** The error is the operation in the way. `version` is the program's. */
+/**
+ * Starts an operation and returns its handle. If another one is in progress, that one is returned as the error.
+ * `version` is the Corium version.
+ */
 export function beginRun(
   ports: RunnerPorts & { readonly version: string },
   kind: OperationKind,
@@ -98,20 +106,20 @@ export function beginRun(
   steps: readonly Step[] = [],
 ): Result<Run, Operation> {
   const { host, state, version } = ports;
-  const begun = state.operations.begin({ kind, requester, version, steps: pending(steps), atMs: host.clock.nowMs() });
-  return begun.ok ? ok(runOf(ports, begun.value.id)) : err(begun.error.running);
+  const started = state.operations.begin({ kind, requester, version, steps: pending(steps), atMs: host.clock.nowMs() });
+  return started.ok ? ok(runOf(ports, started.value.id)) : err(started.error.running);
 }
 
-/** Makes this process the owner of an operation that another one began. */
+/** Makes this process the owner of an operation that another process started. */
 export function takeOver(ports: RunnerPorts, id: string): Run {
   ports.state.operations.adopt(id, ports.host.clock.nowMs());
   return runOf(ports, id);
 }
 
-/** An open operation, whose owner stays the same. */
+/** Returns a handle for an open operation without changing its owner. */
 export function runOf({ host: { clock }, state }: RunnerPorts, id: string): Run {
-  const onStep: Run["onStep"] = (step, now) =>
-    state.operations.step(id, { id: step.id, title: step.title, state: now }, clock.nowMs());
+  const onStep: Run["onStep"] = (step, stepState) =>
+    state.operations.step(id, { id: step.id, title: step.title, state: stepState }, clock.nowMs());
   const end: Run["end"] = (outcome, event) => {
     const atMs = clock.nowMs();
     state.operations.end(id, outcome, atMs);
@@ -135,34 +143,40 @@ export function runOf({ host: { clock }, state }: RunnerPorts, id: string): Run 
   };
 }
 
-/** Open operations whose process is gone, each with its row of the table. A newer release's kind has no row. */
-export const cutOff = (state: Pick<State, "operations">): readonly (Operation & Partial<AfterACut>)[] =>
-  state.operations.abandoned().map((operation) => ({ ...operation, ...AFTER_A_CUT[operation.kind] }));
+/**
+ * Lists the open operations whose process is gone, each with its interruption policy. A kind from a newer release has
+ * no policy.
+ */
+export const cutOff = (state: Pick<State, "operations">): readonly (Operation & Partial<InterruptionPolicy>)[] =>
+  state.operations.abandoned().map((operation) => ({ ...operation, ...INTERRUPTION_POLICIES[operation.kind] }));
 
-/** Ends what was cut off and does not go on, so that it blocks no other operation. */
+/** Finishes the interrupted operations that will not be resumed, so that they do not block new ones. */
 export function closeCutOff(
   state: State,
   nowMs: number,
-  { isResetting, only = () => true }: { readonly isResetting: boolean; readonly only?: (cut: Operation) => boolean },
+  {
+    isResetting,
+    only = () => true,
+  }: { readonly isResetting: boolean; readonly only?: (operation: Operation) => boolean },
 ): void {
   for (const { id, kind, message, fate } of cutOff(state).filter(only)) {
     const run = runOf({ host: { clock: { nowMs: () => nowMs } }, state }, id);
-    const became = fate?.(state, isResetting);
-    if (became === "succeeded") run.succeed();
-    if (became !== "failed") continue;
+    const outcome = fate?.(state, isResetting);
+    if (outcome === "succeeded") run.succeed();
+    if (outcome !== "failed") continue;
     const why = `the machine or the program stopped in the middle${message === undefined ? "" : ` (${message})`}`;
     run.fail(why, { kind: "operation-abandoned", severity: "error", message: `operation ${id} (${kind}): ${why}` });
   }
 }
 
-/** The same state; `tell` is called after each operation that this process ends. */
-export const onOperationEnd = (state: State, tell: () => void): State => ({
+/** Wraps the state so that `listener` is called after this process finishes an operation. */
+export const onOperationEnd = (state: State, listener: () => void): State => ({
   ...state,
   operations: {
     ...state.operations,
     end(...outcome) {
       const ended = state.operations.end(...outcome);
-      tell();
+      listener();
       return ended;
     },
   },

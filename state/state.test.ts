@@ -10,20 +10,20 @@ import type { State } from "./open.ts";
 import { openState, openWithoutBaseline } from "./open.ts";
 import { openDatabase } from "./sqlite.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-let folder = "";
+let directory = "";
 let paths: Paths;
 const opened: State[] = [];
 
 beforeEach(async () => {
-  folder = await fs.mkdtemp(join(tmpdir(), "corium-state-"));
-  paths = nodePaths(join(folder, "state"), join(folder, "run"));
+  directory = await fs.mkdtemp(join(tmpdir(), "corium-state-"));
+  paths = nodePaths(join(directory, "state"), join(directory, "run"));
 });
 afterEach(async () => {
   for (const state of opened.splice(0)) state.close();
-  await fs.rm(folder, { recursive: true, force: true });
+  await fs.rm(directory, { recursive: true, force: true });
 });
 
 function open(): State {
@@ -32,7 +32,7 @@ function open(): State {
   opened.push(state.value);
   return state.value;
 }
-const refusal = (): string => {
+const openOutcome = (): string => {
   const state = openState(paths);
   if (state.ok) state.value.close();
   return state.ok ? "opened" : state.error.code;
@@ -64,7 +64,7 @@ function withBaseline(state: State): void {
   });
 }
 
-test("the database is 0600 in a 0700 folder, WAL, and synchronous FULL", async () => {
+test("the database has mode 0600 in a 0700 directory, and uses WAL with synchronous FULL", async () => {
   open().meta.set("installation", "x");
   expect((await fs.stat(paths.database)).mode & 0o777).toBe(0o600);
   expect((await fs.stat(`${paths.database}-wal`)).mode & 0o777).toBe(0o600);
@@ -76,7 +76,7 @@ test("the database is 0600 in a 0700 folder, WAL, and synchronous FULL", async (
 });
 
 describe("operations", () => {
-  test("an operation is what its entries add up to", () => {
+  test("derives an operation's state from its entries", () => {
     const { operations } = open();
     const begun = begin({ operations } as State, 10);
     if (!begun.ok) throw new Error("busy");
@@ -104,7 +104,7 @@ describe("operations", () => {
     expect(() => operations.end(id, { phase: "succeeded" }, 17)).toThrow();
   });
 
-  test("one changing operation at a time, across connections; a failed one does not block the next", () => {
+  test("allows one operation at a time across connections, and a failed one does not block the next", () => {
     const one = open();
     const two = open();
     const first = begin(one);
@@ -115,7 +115,7 @@ describe("operations", () => {
     expect(two.operations.list()).toHaveLength(2);
   });
 
-  test("what a dead process left running is abandoned, what a living one runs is not", async () => {
+  test("counts an operation as abandoned only once its process is dead", async () => {
     const script = `
       import { openState } from "${join(import.meta.dir, "open.ts")}";
       const state = openState(${JSON.stringify(paths)}).value;
@@ -138,7 +138,7 @@ describe("operations", () => {
   });
 });
 
-test("entries can't be changed or deleted, by no connection", () => {
+test("no connection can change or delete entries", () => {
   open().events.add({ atMs: 1, kind: "k", severity: "info", message: "m" });
   const database = openDatabase(paths.database);
   expect(() => database.exec("UPDATE entries SET at_ms = 0")).toThrow("append-only");
@@ -171,7 +171,7 @@ test("the journal keeps an intent as it was opened, and opening it again replace
   expect(journal.intents()).toEqual([{ stepId: step.id, step, disks, openedAtMs: 4 }]);
 });
 
-test("the last ten documents are kept, and the baseline's as long as it is one", () => {
+test("keeps the last ten documents and the baseline's document", () => {
   const state = open();
   withBaseline(state);
   for (let at = 0; at < 12; at += 1) {
@@ -185,7 +185,7 @@ test("the last ten documents are kept, and the baseline's as long as it is one",
   });
 });
 
-test("a claim is one way: the second is refused", () => {
+test("refuses a second claim", () => {
   const state = open();
   const claim = { operatorCA: "PEM", fingerprint: "SHA256:a", atMs: 1, by: "enroll" } as const;
   expect(state.claim.record(claim).ok).toBe(true);
@@ -197,7 +197,7 @@ test("a claim is one way: the second is refused", () => {
   expect(state.claim.isRevoked("CN=other", "ab01")).toBe(false);
 });
 
-test("owned storage by kind and name; the time floor only rises", () => {
+test("stores owned storage by kind and name, and never lowers the time floor", () => {
   const { owned, meta } = open();
   owned.put({ kind: "raid", name: "data", uuid: "u", filesystemUuid: "f", disks: [{ wwn: "w", sizeBytes: 1 }] });
   owned.put({ kind: "raid", name: "data", uuid: "u2", disks: [] });
@@ -211,13 +211,13 @@ test("owned storage by kind and name; the time floor only rises", () => {
   expect(meta.timeFloorMs()).toBe(20_000);
 });
 
-test("a copy is taken through the database, whole and readable by itself", async () => {
+test("a snapshot is a complete database that opens on its own", async () => {
   const state = open();
   state.meta.set("installation", "x");
-  const copy = join(folder, "copy.db");
+  const copy = join(directory, "copy.db");
   state.snapshotTo(copy);
   state.meta.set("installation", "y");
-  const copied = openState({ database: copy, marker: join(folder, "none") });
+  const copied = openState({ database: copy, marker: join(directory, "none") });
   expect(copied.ok && copied.value.meta.get("installation")).toBe("x");
   if (copied.ok) copied.value.close();
 });
@@ -236,44 +236,44 @@ test("a transaction is all or nothing", () => {
 describe("marker and database (invariant 3)", () => {
   const mark = () => fs.mkdir(paths.stateDir, { recursive: true }).then(() => fs.writeFile(paths.marker, ""));
 
-  test("a marker without its database is refused, and none is made", async () => {
+  test("refuses a marker without a database, and does not create one", async () => {
     await mark();
-    expect(refusal()).toBe("state-lost");
+    expect(openOutcome()).toBe("state-lost");
     expect(await fs.readdir(paths.stateDir)).toEqual(["bootstrapped"]);
     await fs.writeFile(paths.database, "");
-    expect(refusal()).toBe("state-lost");
+    expect(openOutcome()).toBe("state-lost");
   });
 
-  test("a marker beside a database without baseline is refused", async () => {
+  test("refuses a marker if the database has no baseline", async () => {
     open().close();
     opened.pop();
     await mark();
-    expect(refusal()).toBe("no-baseline");
-    // Whoever commands the node may name what it runs, on a node that was not reset.
+    expect(openOutcome()).toBe("no-baseline");
+    // The node's operator may adopt a baseline, unless the node was reset.
     const incomplete = openWithoutBaseline(paths);
     expect(incomplete?.baseline.get()).toBeUndefined();
     incomplete?.meta.set("held", "1");
     incomplete?.close();
-    expect(refusal()).toBe("state-lost");
+    expect(openOutcome()).toBe("state-lost");
     expect(openWithoutBaseline(paths)).toBeUndefined();
   });
 
-  test("a baseline without a marker goes on with bootstrap; once in service it is damage", async () => {
+  test("allows a missing marker during bootstrap, but not once the node is in service", async () => {
     withBaseline(open());
-    expect(refusal()).toBe("opened");
+    expect(openOutcome()).toBe("opened");
     await mark();
     expect(open().meta.get("in-service-at-ms")).toBe("7");
     await fs.rm(paths.marker);
-    expect(refusal()).toBe("state-unmarked");
+    expect(openOutcome()).toBe("state-unmarked");
   });
 
-  test("a damaged database is told apart from one that can't be opened", async () => {
+  test("distinguishes a corrupt database from one that cannot be opened", async () => {
     open().close();
     opened.pop();
     await fs.writeFile(paths.database, Buffer.alloc(8192, 7));
-    expect(refusal()).toBe("state-corrupt");
+    expect(openOutcome()).toBe("state-corrupt");
     await fs.rm(paths.database);
     await fs.mkdir(paths.database);
-    expect(refusal()).toBe("state-unreadable");
+    expect(openOutcome()).toBe("state-unreadable");
   });
 });

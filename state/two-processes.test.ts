@@ -1,4 +1,4 @@
-/** The API and bootstrap share one database. */
+/** Tests concurrent access, because the API daemon and bootstrap share one database. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import * as fs from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -8,14 +8,14 @@ import { nodePaths } from "../lib/core/paths.ts";
 import { openState } from "./open.ts";
 import { openDatabase } from "./sqlite.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-let folder = "";
+let directory = "";
 beforeAll(async () => {
-  folder = await fs.mkdtemp(join(tmpdir(), "corium-two-"));
+  directory = await fs.mkdtemp(join(tmpdir(), "corium-two-"));
 });
-afterAll(() => fs.rm(folder, { recursive: true, force: true }));
+afterAll(() => fs.rm(directory, { recursive: true, force: true }));
 
 const child = (body: string, stateDir: string) =>
   Bun.spawn(
@@ -33,7 +33,7 @@ const child = (body: string, stateDir: string) =>
   );
 
 test("two processes that open and write at once neither lose an entry nor run two operations", async () => {
-  const stateDir = join(folder, "both");
+  const stateDir = join(directory, "both");
   const body = `
     for (let at = 0; at < 60; at += 1) {
       const begun = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: at });
@@ -65,7 +65,7 @@ test("two processes that open and write at once neither lose an entry nor run tw
 }, 30_000);
 
 test("a writer killed at any moment leaves a sound database with every acknowledged entry", async () => {
-  const stateDir = join(folder, "killed");
+  const stateDir = join(directory, "killed");
   let acknowledged = 0;
   for (let round = 0; round < 8; round += 1) {
     const writer = child(

@@ -1,6 +1,6 @@
 import { quote } from "./codes.ts";
 
-/** Why a text is no OnCalendar expression: follows "not an OnCalendar expression:". */
+/** Reasons why an OnCalendar expression is invalid. Each is printed after "not an OnCalendar expression:". */
 export const calendarSays = {
   empty: "it is empty",
   timeZone: (text: string): string => `${quote(text)} is no time zone`,

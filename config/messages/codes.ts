@@ -1,6 +1,6 @@
 /**
- * Every code a finding about a document can have. A contract (docs/reference/findings.md is made of it): a code
- * keeps its meaning for ever.
+ * Lists every code that a document finding can have. The codes are a public contract (docs/reference/findings.md is
+ * generated from them), so never change the meaning of one.
  */
 export const CODES = {
   unreadable: { severity: "error", meaning: "the file is not there or cannot be read" },
@@ -42,7 +42,7 @@ export const CODES = {
 
 export type Code = keyof typeof CODES;
 
-/** A finding that does not know its place yet. */
+/** A validation finding that has no path or position yet. */
 export interface Problem {
   readonly code: Code;
   readonly message: string;
@@ -53,32 +53,35 @@ export const problem = (code: Code, message: string, hint?: string): Problem =>
   hint === undefined ? { code, message } : { code, message, hint };
 
 /**
- * Text of the user in quotes, cut so that a pasted file does not fill the screen. A line that lost its place may carry
- * a secret with its name into another field: what follows such a name is left out, and so is every line but the first.
- * A token or key that was pasted into the wrong field has no name: no word that looks like base64 is shown.
+ * Quotes user input for a message, truncated so that a pasted file does not fill the screen. A misindented line can
+ * carry a secret into another field, so only the first line is shown and anything after a secret's field name is
+ * masked. Words that look like base64 are masked too, in case a token or key was pasted into the wrong field.
  */
 export function quote(text: string): string {
-  // More is never shown, and the pattern tries every way to share out a long run of blanks.
+  // Truncate first, because the pattern below backtracks heavily on long runs of spaces. Longer text is never shown
+  // anyway.
   const start = text.slice(0, 200);
   const line = start.replace(/\n[^]*/, "…");
   const safe = line.replace(/((?:token|pass|passphrase|key)["']?\s*[:\s]\s*)\S[^]*/i, "$1…");
-  // `ID.SECRET` is the token that a join token holds.
-  const bare = safe.replace(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/g, "…");
-  // `user:password@` of an address, with its scheme or without.
-  const nameless = bare.replace(/(:\/\/|^(?=[^\s:]+:(?!\/\/)))\S*@(?!sha256:)/g, "$1…@");
-  const shown = nameless.replace(ENCODED, (word) => (isEncoded(word) ? "…" : word));
+  // Mask the `ID.SECRET` bootstrap token that a join token contains.
+  const withoutTokens = safe.replace(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/g, "…");
+  // Mask `user:password@` in a URL, with or without a scheme.
+  const withoutCredentials = withoutTokens.replace(/(:\/\/|^(?=[^\s:]+:(?!\/\/)))\S*@(?!sha256:)/g, "$1…@");
+  const shown = withoutCredentials.replace(ENCODED_WORD, (word) => (isEncoded(word) ? "…" : word));
   return JSON.stringify(shown.length <= 60 ? shown : `${shown.slice(0, 56)}…`);
 }
 
-const ENCODED = /[A-Za-z0-9+/=]{32,}/g;
+const ENCODED_WORD = /[A-Za-z0-9+/=]{32,}/g;
 
-/** Base64 of 32 bytes is a key whatever is in it, and so are 32 bytes in hexadecimal. */
+/**
+ * Treats 32 bytes in base64 or hexadecimal as a key, as well as any word that mixes upper case, lower case and digits.
+ */
 const isEncoded = (word: string): boolean =>
   /[A-Za-z0-9+/]{43}=|(?<![0-9A-Za-z])[0-9A-Fa-f]{64}(?![0-9A-Za-z])/.test(word) ||
   [/[A-Z]/, /[a-z]/, /\d/].every((kind) => kind.test(word));
 
-/** A word of the user that messages leave out. */
-export const looksLikeKey = (text: string): boolean => (text.match(ENCODED) ?? []).some(isEncoded);
+/** Returns true if the text contains a word that looks like an encoded key, which messages must not show. */
+export const looksLikeKey = (text: string): boolean => (text.match(ENCODED_WORD) ?? []).some(isEncoded);
 
 export const oneOf = (values: readonly (string | number)[]): string =>
   values.length < 2 ? values.join("") : `${values.slice(0, -1).join(", ")} or ${values.at(-1)}`;

@@ -3,11 +3,14 @@ import type { Valueless } from "../schema/meta.ts";
 import { kindHint } from "./kinds.ts";
 import { oneOf, problem, quote, type Problem } from "./codes.ts";
 
-const valuelessCure = "give it a value, which an unset template variable is not; or leave the line out";
+const emptyValueHint = "give it a value, which an unset template variable is not; or leave the line out";
 
-/** What can be wrong with the text and with the kinds of values. Parser messages are never shown: they quote secrets. */
+/**
+ * Messages about YAML syntax and value types. The YAML parser's own messages are never shown, because they can quote
+ * secrets.
+ */
 export const decodeSays = {
-  /** The error code of the system: ENOENT, EISDIR … */
+  /** `code` is the system's error code, such as ENOENT or EISDIR. */
   unreadable: (code: string): Problem => {
     if (code === "ENOENT") return problem("unreadable", "there is no such file", "check its path");
     if (code === "EISDIR") return problem("unreadable", "it cannot be read: it is a folder", "name a file in it");
@@ -81,7 +84,7 @@ export const decodeSays = {
   nonStringKey: (): Problem => problem("type", "a key must be text", "quote it"),
   template: (): Problem => problem("template", "wanted a value, got a template", kindHint.template),
   tag: (): Problem => problem("type", "a tag (!name) is not known", "quote text that starts with !"),
-  /** Without the key where it may be a secret. */
+  /** Pass `key` as undefined if it might be a secret. */
   unknownKey: (
     key: string | undefined,
     near: string | undefined,
@@ -99,10 +102,10 @@ export const decodeSays = {
     const shown = key === undefined ? "unknown key, which is not shown" : `unknown key ${quote(shorten(key))}`;
     return problem("unknown-key", shown, hint);
   },
-  valueless: (key: string, is: Valueless): Problem =>
-    is === "refused"
-      ? problem("missing", `${key} has no value, and the document would reach further without it`, valuelessCure)
-      : problem("no-value", `${key} has no value, and is as good as not there`, valuelessCure),
+  valueless: (key: string, severity: Valueless): Problem =>
+    severity === "refused"
+      ? problem("missing", `${key} has no value, and the document would reach further without it`, emptyValueHint)
+      : problem("no-value", `${key} has no value, and is as good as not there`, emptyValueHint),
   missing: (what: string): Problem => problem("missing", `${what} is required`, `give it: ${what}: …`),
   wrongType: (wanted: string, got: string, hint?: string): Problem =>
     problem("type", `wanted ${wanted}, got ${got}`, hint),

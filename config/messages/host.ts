@@ -1,6 +1,6 @@
 import { problem, quote, type Problem } from "./codes.ts";
 
-/** What can be wrong with the settings of the host: modules, the kubelet, logs, SSH keys. */
+/** Messages about invalid host settings: kernel modules, the kubelet, logs and SSH keys. */
 export const hostSays = {
   moduleName: (text: string): Problem =>
     problem(

@@ -1,6 +1,6 @@
 import { quote } from "./codes.ts";
 
-/** What was wanted and what was got, in the words of "wanted …, got …". */
+/** Names of value types, for use in "wanted …, got …" messages. */
 export const kindName = {
   map: "a map",
   list: "a list",
@@ -12,13 +12,13 @@ export const kindName = {
   nothing: "nothing",
   oneOfNumbers: (values: readonly (string | number)[]): string => `a number (${values.join(", ")})`,
   oneOfTexts: (values: readonly (string | number)[]): string => `text (${values.join(", ")})`,
-  /** Without its value, which may be a secret. */
+  /** Names only the type, because the value might be a secret. */
   some: (type: string): string => (type === "string" ? "text" : `a ${type}`),
   theText: (text: string): string => `the text ${quote(text)}`,
   the: (type: string, source: string): string => `the ${type} ${source}`,
 };
 
-/** How a value of the wrong kind is put right. */
+/** Hints for fixing a value of the wrong type. */
 export const kindHint = {
   listEntries: 'start each entry with "- "',
   list: "write a list: [one, two]",
@@ -28,7 +28,7 @@ export const kindHint = {
   quote: "quote it",
   oldBoolean: (value: boolean): string => `only YAML 1.1 reads this as a boolean: write ${value}`,
   oldNumber: "only YAML 1.1 reads this as a number: write it in plain digits",
-  /** `more`: what else is wrong with it as text. */
+  /** `more` describes any other problem that the value would still have as a string. */
   quoteText: (source: string, more: string | undefined): string =>
     `quote it: ${quote(source)}${more === undefined ? "" : `; ${more}`}`,
   below: (key: string, owner: string): string => `indent it if it belongs to ${owner}: above, which has ${key}`,

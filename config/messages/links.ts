@@ -1,6 +1,6 @@
 import { problem, quote, type Problem } from "./codes.ts";
 
-/** What can be wrong with `links`, `dns` and `time`. */
+/** Messages about invalid `links`, `dns` and `time` settings. */
 export const linkSays = {
   address: (text: string): Problem =>
     problem("value", `${quote(text)} is not an address that a machine can have`, "such as 192.0.2.1 or 2001:db8::1"),

@@ -1,6 +1,9 @@
 import { problem, quote, type Problem } from "./codes.ts";
 
-/** What can be wrong with trust, proxy and registries. No address is quoted: a password may be in it. */
+/**
+ * Messages about invalid trust, proxy and registry settings. They never quote a URL, because it might contain a
+ * password.
+ */
 export const outboundSays = {
   privateKey: (): Problem =>
     problem(

@@ -1,7 +1,7 @@
 import { problem, quote, type Problem } from "./codes.ts";
 import { kindHint } from "./kinds.ts";
 
-/** How ranges are called in messages. */
+/** The names that messages use for IP address ranges. */
 export const rangeName = {
   link: "the link's network",
   podCIDR: "the pod range",
@@ -11,7 +11,7 @@ export const rangeName = {
   overlay: (name: string | undefined): string => `the address of ${name ?? "an overlay"}`,
 };
 
-/** What can be wrong between fields. */
+/** Messages for validation rules that involve more than one field. */
 export const ruleSays = {
   roleMissing: (): Problem =>
     problem("missing", "role is required when the API is off", "nobody could tell the node its role later"),
@@ -59,10 +59,10 @@ export const ruleSays = {
       "no backup is made, since there is no key to encrypt it to",
       "put what `cctl backup key` prints into backup.recipients",
     ),
-  manyRecipients: (count: number, most: number): Problem =>
-    problem("value", `wanted at most ${most} recipients, got ${count}`, "several operators may share one key"),
-  manySenders: (count: number, most: number): Problem =>
-    problem("value", `wanted at most ${most} senders, got ${count}`, "let another node keep the backups of some"),
+  manyRecipients: (count: number, max: number): Problem =>
+    problem("value", `wanted at most ${max} recipients, got ${count}`, "several operators may share one key"),
+  manySenders: (count: number, max: number): Problem =>
+    problem("value", `wanted at most ${max} senders, got ${count}`, "let another node keep the backups of some"),
   duplicateSender: (): Problem =>
     problem("conflict", "a second sender with the same fingerprint", "a fingerprint is one node: keep one of them"),
   imagesWithoutPods: (): Problem =>
@@ -173,10 +173,10 @@ export const ruleSays = {
     problem("conflict", `${quote(mount)} is the mount point of ${other} already`, "choose another folder"),
   mountWithoutFilesystem: (): Problem =>
     problem("conflict", "there is nothing to mount with filesystem none", "take mountPoint out, or choose ext4 or xfs"),
-  fewMembers: (level: number, least: number, got: number): Problem =>
-    problem("value", `RAID ${level} needs at least ${least} devices, got ${got}`, "add disks, or choose another level"),
-  fewInVdev: (type: string, least: number, got: number): Problem =>
-    problem("value", `a ${type} needs at least ${least} devices, got ${got}`, "add disks, or choose another type"),
+  fewMembers: (level: number, min: number, got: number): Problem =>
+    problem("value", `RAID ${level} needs at least ${min} devices, got ${got}`, "add disks, or choose another level"),
+  fewInVdev: (type: string, min: number, got: number): Problem =>
+    problem("value", `a ${type} needs at least ${min} devices, got ${got}`, "add disks, or choose another type"),
   noVdevs: (): Problem =>
     problem("value", "a pool needs at least one vdev", "e.g. vdevs: [{type: mirror, devices: […]}]"),
   systemArray: (name: string): Problem =>

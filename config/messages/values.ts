@@ -2,7 +2,7 @@ import { problem, quote, type Problem } from "./codes.ts";
 
 const DUAL_STACK = "dual stack goes through k0s.patch (spec.network.dualStack)";
 
-/** What can be wrong with one value by itself. Those that may hold a secret never quote it. */
+/** Messages about a single invalid value. Messages for fields that may hold a secret never quote the value. */
 export const valueSays = {
   empty: (): Problem => problem("value", "it is empty", "give it a value, or take it out"),
   range: (min: number, max: number, got: number): Problem =>

@@ -8,7 +8,7 @@ const repository = "repository: {name: r, url: 'https://r.example'}";
 
 describe("addons", () =>
   ruleCases([
-    ["a chart of a registry", `role: single\naddons:\n${addon("name: a", "chart: oci://r.example/a")}`],
+    ["accepts a chart from an OCI registry", `role: single\naddons:\n${addon("name: a", "chart: oci://r.example/a")}`],
     ...["oci://r.example:5000/a/b", "oci://[2001:db8::1]:5000/a", "oci://r/a:v1.0.0", "oci://10.0.0.1/a_b.c"].map(
       (chart) => [`${chart} is a chart`, `role: single\naddons:\n${addon("name: a", `chart: '${chart}'`)}`] as const,
     ),
@@ -27,72 +27,72 @@ describe("addons", () =>
     ].map(
       (chart) =>
         [
-          `${chart} was valid`,
+          `${chart} is refused`,
           `role: single\naddons:\n${addon("name: a", `chart: '${chart}'`)}`,
           "value addons[0].chart",
         ] as const,
     ),
     [
-      "a repository that another add-on declares, also later",
+      "accepts a repository that a later add-on declares",
       `role: single\naddons:\n${addon("name: a", "chart: r/a")}${addon("name: b", "chart: r/b", repository)}`,
     ],
     [
-      "a repository that nobody declares",
+      "refuses an undeclared repository",
       `role: single\naddons:\n${addon("name: a", "chart: r/a")}`,
       "reference addons[0].chart",
     ],
     [
-      "nothing is said of it while a declaration is wrong",
+      "does not report a repository as undeclared while its declaration is invalid",
       `role: single\naddons:\n${addon("name: a", "chart: r/a", "repository: {name: r, url: x}")}`,
       "value addons[0].repository.url",
     ],
     [
-      "one repository with two URLs",
+      "refuses one repository name with two URLs",
       `role: single\naddons:\n${addon("name: a", "chart: r/a", repository)}${addon("name: b", "chart: r/b", "repository: {name: r, url: 'https://q.example'}")}`,
       "conflict addons[1].repository.url",
     ],
     [
-      "two of one name",
+      "refuses duplicate names",
       `role: single\naddons:\n${addon("name: a", "chart: oci://r.example/a")}${addon("name: a", "chart: oci://r.example/b")}`,
       "conflict addons[1].name",
     ],
     ...["123", "1e3", "0x10", "on", "n", "null", "1.5", "0b1"].map(
       (name) =>
         [
-          `an add-on called ${name}: k0s would read no text, and stop all of them`,
+          `an add-on called ${name} is refused, because k0s would not read it as a string`,
           `role: single\naddons:\n${addon(`name: '${name}'`, "chart: oci://r.example/a")}`,
           "value addons[0].name",
         ] as const,
     ),
     [
-      "a namespace that k0s would read as true; names with digits are fine",
+      "refuses a namespace that k0s would read as true, and accepts names with digits",
       `role: single\naddons:\n${addon("name: a", "chart: oci://r.example/a", "namespace: 'yes'")}${addon("name: 3d", "chart: oci://r.example/a", "namespace: apps-1")}`,
       "value addons[0].namespace",
     ],
     [
-      "not on a worker",
+      "refuses add-ons on a worker",
       `role: worker\njoin: {tokenFrom: {file: /t}}\naddons:\n${addon("name: a", "chart: oci://r.example/a")}`,
       "role addons",
     ],
     ["an empty list is fine on a worker", "role: worker\njoin: {tokenFrom: {file: /t}}\naddons: []\n"],
     [
-      "a quoted boolean in values, which a chart takes for true",
+      "warns about a quoted boolean in values, which a chart treats as true",
       `role: single\naddons:\n${addon("name: a", "chart: oci://r.example/a", "values: {on: 'false', podLabels: {on: 'true'}}")}`,
       "ambiguous-text addons[0].values.on",
     ],
     [
-      "a number in values that would be changed",
+      "refuses a number in values that would lose precision",
       `role: single\naddons:\n${addon("name: a", "chart: oci://r.example/a", "values: {id: 12345678901234567890}")}`,
       "value addons[0].values.id",
     ],
     [
-      "values are a map",
+      "refuses values that are not a map",
       `role: single\naddons:\n${addon("name: a", "chart: oci://r.example/a", "values: [a]")}`,
       "type addons[0].values",
     ],
   ]));
 
-test("the password in the address of a chart was printed", () => {
+test("does not print a password that is part of a chart URL", () => {
   for (const chart of ["oci://u:SECRET@h", "oci://u:SECRET@h/x", "oci://u:SEC/SECRET@h/x", "https://u:SECRET@h/x"]) {
     const text = `role: single\naddons: [{name: a, chart: "${chart}"}]\nnode: {name: "${chart}"}\n`;
     const shown = parseDocument(text, { nowMs: 0 }).findings.map(formatFinding);

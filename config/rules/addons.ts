@@ -14,12 +14,12 @@ export function checkAddons(context: RuleContext): void {
       if (text === undefined || isPlainText(text) || context.isRunning) continue;
       context.report(["addons", index, key], ruleSays.notReadAsText(text));
     }
-    checkValues(context, ["addons", index, "values"], values, 0);
+    checkQuotedBooleans(context, ["addons", index, "values"], values, 0);
     checkFree(context, ["addons", index, "values"], values);
   }
 }
 
-/** One add-on declares a repository for all; its name stands for one address only. */
+/** Checks Helm repositories. Any add-on may declare one for all the others, and each name must have a single URL. */
 export function checkRepositories(context: RuleContext): void {
   const { addons } = context.draft;
   const urls = new Map<string, string | undefined>();
@@ -42,16 +42,16 @@ export function checkRepositories(context: RuleContext): void {
   }
 }
 
-/** Maps whose values Kubernetes wants as text. */
+/** Matches the keys of maps whose values Kubernetes requires to be strings. */
 const TEXT_MAPS = /(?:annotations|labels|selector|env|args|data)$/i;
 
-/** `enabled: "false"` is true to a chart's `if`: said, since it is hardly ever meant. */
-function checkValues(context: RuleContext, path: Path, value: unknown, depth: number): void {
+/** Warns about quoted booleans, because a chart's `if` treats `enabled: "false"` as true, which is rarely intended. */
+function checkQuotedBooleans(context: RuleContext, path: Path, value: unknown, depth: number): void {
   if (depth > 30) return;
   if (value === "true" || value === "false") context.report(path, valueSays.quotedBoolean(value));
   if (typeof value !== "object" || value === null) return;
   for (const [key, item] of Object.entries(value)) {
     if (TEXT_MAPS.test(key) || key.includes("/")) continue;
-    checkValues(context, [...path, Array.isArray(value) ? Number(key) : key], item, depth + 1);
+    checkQuotedBooleans(context, [...path, Array.isArray(value) ? Number(key) : key], item, depth + 1);
   }
 }

@@ -2,14 +2,14 @@ import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { RULES } from "./all.ts";
 
-test("each file of rules has its cases beside it", () => {
+test("every rule file has a test file", () => {
   const files = readdirSync(import.meta.dir);
   const rules = files.filter((file) => !file.endsWith(".test.ts") && !["all.ts", "rule.ts", "free.ts"].includes(file));
   expect(rules.filter((file) => !files.includes(file.replace(".ts", ".test.ts")))).toEqual([]);
   expect(rules.length).toBeGreaterThan(15);
 });
 
-test("each rule of the folder is in the list", async () => {
+test("every rule in the directory is registered in the rule list", async () => {
   const listed = new Set<unknown>(RULES);
   const missing: string[] = [];
   for (const file of readdirSync(import.meta.dir).filter(

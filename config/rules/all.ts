@@ -27,7 +27,7 @@ import { checkUpgrades } from "./upgrades.ts";
 import { checkWireguard } from "./wireguard.ts";
 import { checkZfs } from "./zfs.ts";
 
-/** Their order is that of findings at the same place. */
+/** Lists all cross-field validation rules. Their order decides the order of findings at the same position. */
 export const RULES: readonly Rule[] = [
   checkRole,
   checkRanges,

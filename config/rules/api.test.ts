@@ -8,7 +8,11 @@ const nowMs = Date.UTC(2027, 0, 1);
 const yearMs = 365 * 86_400_000;
 const mint = (atMs: number): ReturnType<typeof mintAuthority> =>
   mintAuthority({ commonName: "operators", nowMs: atMs, random: realRandom });
-const [authority, old, early] = await Promise.all([mint(nowMs), mint(nowMs - 11 * yearMs), mint(nowMs + yearMs)]);
+const [authority, expired, notYetValid] = await Promise.all([
+  mint(nowMs),
+  mint(nowMs - 11 * yearMs),
+  mint(nowMs + yearMs),
+]);
 const client = await issueClient({ authority, name: "ops", role: "admin", nowMs, random: realRandom });
 
 const inline = (pem: string): string => JSON.stringify(pem);
@@ -18,63 +22,71 @@ const ca = `operatorCA: ${inline(authority.certificate)}`;
 describe("api", () => {
   ruleCases(
     [
-      ["claimed by configuration", api(ca)],
-      ["by a file that the node has", api("operatorCAFrom: {file: /ca.pem}")],
-      ["maintenance", api("enabled: true")],
-      ["off", api("enabled: false")],
-      ["{} is absent", api()],
-      ["off with a CA", api("enabled: false", ca), "conflict api.operatorCA"],
+      ["accepts an inline operator CA", api(ca)],
+      ["accepts an operator CA from a file", api("operatorCAFrom: {file: /ca.pem}")],
+      ["accepts maintenance mode", api("enabled: true")],
+      ["accepts a disabled API", api("enabled: false")],
+      ["treats {} as absent", api()],
+      ["refuses a CA when the API is disabled", api("enabled: false", ca), "conflict api.operatorCA"],
       [
-        "off with all else",
+        "refuses all other fields when the API is disabled",
         api("enabled: false", "operatorCAFrom: {file: /c}", "insecure: true", "awaitConfig: true"),
         "conflict api.operatorCAFrom",
         "conflict api.insecure",
         "conflict api.awaitConfig",
       ],
       [
-        "off with a CA, the other way round",
+        "reports enabled: false when it follows a CA",
         api("operatorCAFrom: {file: /a}", "enabled: false"),
         "conflict api.enabled",
       ],
-      ["off while waiting, the other way round", api("awaitConfig: true", "enabled: false"), "conflict api.enabled"],
-      ["off and insecure, the other way round", api("insecure: true", "enabled: false"), "conflict api.enabled"],
-      ["both CAs: the later one", api("operatorCAFrom: {file: /c}", ca), "conflict api.operatorCA"],
-      ["insecure with a CA: the later one", api("enabled: true", ca, "insecure: true"), "conflict api.insecure"],
       [
-        "insecure with a CA, the other way round",
-        api("enabled: true", "insecure: true", ca),
-        "conflict api.operatorCA",
+        "reports enabled: false when it follows awaitConfig",
+        api("awaitConfig: true", "enabled: false"),
+        "conflict api.enabled",
       ],
-      ["insecure by default only", api("insecure: true"), "conflict api.insecure"],
-      ["insecure in maintenance", api("enabled: true", "insecure: true")],
       [
-        "a client's certificate is none of a CA",
+        "reports enabled: false when it follows insecure",
+        api("insecure: true", "enabled: false"),
+        "conflict api.enabled",
+      ],
+      ["reports the later of two CA fields", api("operatorCAFrom: {file: /c}", ca), "conflict api.operatorCA"],
+      ["reports insecure when it follows a CA", api("enabled: true", ca, "insecure: true"), "conflict api.insecure"],
+      ["reports a CA when it follows insecure", api("enabled: true", "insecure: true", ca), "conflict api.operatorCA"],
+      ["refuses insecure without an explicit enabled: true", api("insecure: true"), "conflict api.insecure"],
+      ["accepts insecure in maintenance mode", api("enabled: true", "insecure: true")],
+      [
+        "refuses a client certificate as the CA",
         api(`operatorCA: ${inline(client.certificate)}`),
         "value api.operatorCA",
       ],
       [
-        "two certificates",
-        api(`operatorCA: ${inline(authority.certificate + early.certificate)}`),
+        "refuses two certificates",
+        api(`operatorCA: ${inline(authority.certificate + notYetValid.certificate)}`),
         "value api.operatorCA",
       ],
-      ["no certificate", api("operatorCA: operators"), "value api.operatorCA"],
-      ["a private key", api(`operatorCA: ${inline(authority.privateKey)}`), "compromised api.operatorCA"],
+      ["refuses text that is not a certificate", api("operatorCA: operators"), "value api.operatorCA"],
+      ["refuses a private key", api(`operatorCA: ${inline(authority.privateKey)}`), "compromised api.operatorCA"],
       [
-        "a private key beside the certificate",
+        "refuses a private key next to the certificate",
         api(`operatorCA: ${inline(authority.certificate + authority.privateKey)}`),
         "compromised api.operatorCA",
       ],
-      ["an expired one", api(`operatorCA: ${inline(old.certificate)}`), "expired api.operatorCA"],
-      ["one of the future", api(`operatorCA: ${inline(early.certificate)}`), "expired api.operatorCA"],
+      ["refuses an expired CA", api(`operatorCA: ${inline(expired.certificate)}`), "expired api.operatorCA"],
+      [
+        "refuses a CA that is not valid yet",
+        api(`operatorCA: ${inline(notYetValid.certificate)}`),
+        "expired api.operatorCA",
+      ],
     ],
     { nowMs },
   );
 });
 
-test("a CA that has ended by a clock years ahead, or has not begun by one that fell back, was called bad without the clock's time", () => {
-  const said = (pem: string): readonly string[] =>
+test("shows the clock's date when a CA has expired or is not valid yet", () => {
+  const messagesFor = (pem: string): readonly string[] =>
     parseDocument(api(`operatorCA: ${inline(pem)}`), { nowMs }).findings.map(({ message }) => message);
   const today = new Date(nowMs).toISOString().slice(0, 10);
-  for (const { certificate } of [old, early])
-    expect(said(certificate)).toEqual([expect.stringContaining(`the clock says ${today}`)]);
+  for (const { certificate } of [expired, notYetValid])
+    expect(messagesFor(certificate)).toEqual([expect.stringContaining(`the clock says ${today}`)]);
 });

@@ -3,7 +3,7 @@ import { ruleSays } from "../messages/rules.ts";
 import type { Path } from "../path.ts";
 import { checkExclusive, checkSource, checkUnset, type RuleContext } from "./rule.ts";
 
-/** Who may command the node. */
+/** Validates the `api` block, which determines who may manage the node. */
 export function checkApi(context: RuleContext): void {
   const { api } = context.draft;
   if (api === undefined) return;
@@ -29,7 +29,7 @@ export function checkApi(context: RuleContext): void {
   }
 }
 
-/** Exactly one unexpired PEM certificate of a CA that may sign; never a key. */
+/** Requires exactly one currently valid PEM certificate of a CA that can sign certificates, and no private key. */
 function checkOperatorCa(context: RuleContext, pem: string): void {
   const path = ["api", "operatorCA"];
   const date = (ms: number): string => new Date(ms).toISOString().slice(0, 10);

@@ -7,13 +7,13 @@ const keys = (...all: string[]): string => `role: single\nbackup: {enabled: true
 const s3 = (more: string): string =>
   keys(KEY).replace("]}", `], s3: {endpoint: "http://s3.lan:9000", accessKeyId: a, ${more}}}`);
 
-const print = (number: number): string => `"SHA256:${String(number).padStart(43, "A")}"`;
-const sending = (address: string, fingerprint = print(1)): string =>
+const fakeFingerprint = (number: number): string => `"SHA256:${String(number).padStart(43, "A")}"`;
+const sending = (address: string, fingerprint = fakeFingerprint(1)): string =>
   keys(KEY).replace("]}", `], receiver: {address: "${address}", fingerprint: ${fingerprint}}}`);
 const receiving = (...senders: (readonly [string, number])[]): string =>
-  `role: worker\njoin: {tokenFrom: {file: /t}}\nbackupStore: {senders: [${senders.map(([name, number]) => `{name: "${name}", fingerprint: ${print(number)}}`).join(", ")}]}\n`;
+  `role: worker\njoin: {tokenFrom: {file: /t}}\nbackupStore: {senders: [${senders.map(([name, number]) => `{name: "${name}", fingerprint: ${fakeFingerprint(number)}}`).join(", ")}]}\n`;
 
-test("a private key among the recipients is not shown again", () => {
+test("refuses a private key among the recipients without printing it", () => {
   const { findings } = parseDocument(keys("AGE-SECRET-KEY-1QQQ"), { nowMs: 0 });
   expect(findings).toMatchObject([{ code: "compromised", path: "backup.recipients[0]" }]);
   expect(JSON.stringify(findings)).not.toContain("QQQ");
@@ -22,66 +22,74 @@ test("a private key among the recipients is not shown again", () => {
 describe("backup", () =>
   ruleCases([
     [
-      "switched on without a key stays valid, and is told so",
+      "warns when backups are enabled without a recipient",
       "role: single\nbackup: {enabled: true}\n",
       "no-recipients backup.enabled",
     ],
-    ["with a key", keys(KEY)],
-    ["a slip in a key", keys(KEY.replace("z7h", "zh7")), "value backup.recipients[0]"],
-    ["too many keys", keys(...Array<string>(33).fill(KEY)), "value backup.recipients"],
-    ["a bucket", s3("bucket: shop, folder: a/b, secretAccessKeyFrom: {file: /s}")],
-    ["a bucket without its secret", s3("bucket: shop"), "missing backup.s3.secretAccessKey"],
+    ["accepts a recipient", keys(KEY)],
+    ["refuses a recipient with a typo", keys(KEY.replace("z7h", "zh7")), "value backup.recipients[0]"],
+    ["refuses too many recipients", keys(...Array<string>(33).fill(KEY)), "value backup.recipients"],
+    ["accepts an S3 bucket", s3("bucket: shop, folder: a/b, secretAccessKeyFrom: {file: /s}")],
+    ["requires a secret key for S3", s3("bucket: shop"), "missing backup.s3.secretAccessKey"],
     [
-      "two secrets",
+      "refuses both an inline secret key and a source for it",
       s3("bucket: shop, secretAccessKey: x, secretAccessKeyFrom: {file: /s}"),
       "conflict backup.s3.secretAccessKeyFrom",
     ],
     [
-      "paths that are none",
+      "refuses an invalid bucket name and folder",
       s3("bucket: a/b, folder: ../a, secretAccessKey: x"),
       "value backup.s3.bucket",
       "value backup.s3.folder",
     ],
-    ["another node", sending("[2001:db8::2]:7443")],
+    ["accepts another node as the receiver", sending("[2001:db8::2]:7443")],
     [
-      "a URL for it, and a fingerprint that was cut",
+      "refuses a URL as the receiver, and a truncated fingerprint",
       sending("https://vault", "SHA256:abc"),
       "value backup.receiver.address",
       "value backup.receiver.fingerprint",
     ],
-    ["a slip in its address is not taken for a name", sending("10.0.0.256"), "value backup.receiver.address"],
-    ["nor a leading zero for octal", sending("010.0.0.1:7443"), "value backup.receiver.address"],
+    ["does not treat a mistyped IP address as a hostname", sending("10.0.0.256"), "value backup.receiver.address"],
+    ["refuses an IP address with a leading zero", sending("010.0.0.1:7443"), "value backup.receiver.address"],
     [
-      "a receiver whose API is off is told that nothing arrives",
+      "warns that a node with its API disabled cannot receive backups",
       `${receiving(["shop", 1])}api: {enabled: false}\n`,
       "overruled backupStore.senders",
     ],
-    ["a worker keeps backups for others", receiving(["shop", 1], ["ship", 2])],
-    ["a sender's name is no path", receiving(["../shop", 1]), "value backupStore.senders[0].name"],
+    ["lets a worker store backups for other nodes", receiving(["shop", 1], ["ship", 2])],
+    ["refuses a path as the name of a sender", receiving(["../shop", 1]), "value backupStore.senders[0].name"],
     [
-      "one sender twice",
+      "refuses a duplicate sender",
       receiving(["shop", 1], ["shop", 1]),
       "conflict backupStore.senders[1].name",
       "conflict backupStore.senders[1].fingerprint",
     ],
     [
-      "too many senders",
+      "refuses too many senders",
       receiving(...Array.from({ length: 65 }, (_, at) => [`s${at}`, at] as const)),
       "value backupStore.senders",
     ],
-    ["not on a worker", "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: true}\n", "role backup"],
-    ["off on a worker is fine", "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: false}\n"],
     [
-      "fields without the switch",
+      "refuses backups on a worker",
+      "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: true}\n",
+      "role backup",
+    ],
+    ["accepts disabled backups on a worker", "role: worker\njoin: {tokenFrom: {file: /t}}\nbackup: {enabled: false}\n"],
+    [
+      "refuses other fields unless backups are enabled",
       "role: single\nbackup: {path: /srv/b, keep: 3, schedule: hourly}\n",
       "conflict backup.path",
       "conflict backup.keep",
       "conflict backup.schedule",
     ],
-    ["a schedule that spells out the default is none", "role: single\nbackup: {schedule: daily}\n"],
-    ["the switch itself is wrong", "role: single\nbackup: {enabled: yes, keep: 3}\n", "type backup.enabled"],
+    ["accepts the default schedule while backups are disabled", "role: single\nbackup: {schedule: daily}\n"],
     [
-      "nothing to keep",
+      "reports only enabled when it has the wrong type",
+      "role: single\nbackup: {enabled: yes, keep: 3}\n",
+      "type backup.enabled",
+    ],
+    [
+      "refuses keep: 0",
       "role: single\nbackup: {enabled: true, keep: 0}\n",
       "no-recipients backup.enabled",
       "value backup.keep",

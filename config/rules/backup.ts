@@ -18,7 +18,8 @@ export function checkBackup(context: RuleContext): void {
   }
   if (role === "worker") return context.report(["backup"], ruleSays.notOnWorker("backup"));
   const count = backup.recipients?.length ?? 0;
-  // Documents from before there were backups have none, and stay valid.
+  // This is only a warning, because documents written before backups were implemented have no recipients and must stay
+  // valid.
   if (count === 0 && context.isSound(["backup", "recipients"])) {
     context.report(["backup", "enabled"], ruleSays.noRecipients());
   }

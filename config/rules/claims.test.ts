@@ -1,63 +1,67 @@
 import { describe } from "bun:test";
 import { disk, ruleCases } from "../../test/support/rule-cases.ts";
 
-describe("claims of disks", () =>
+describe("disk claims", () =>
   ruleCases([
     [
-      "one disk for two purposes: the later one",
+      "reports the later of two claims on one disk",
       `role: single\ndisks: [{name: a, device: ${disk("x")}}]\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("y")}]}]\n`,
       "conflict raid[0].devices[0]",
     ],
     [
-      "the same, the other way round",
+      "reports the later claim when the blocks are in reverse order",
       `role: single\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("y")}]}]\ndisks: [{name: a, device: ${disk("x")}}]\n`,
       "conflict disks[0].device",
     ],
     [
-      "a kind of disk that its bus does not have",
+      "refuses a disk type that contradicts the bus",
       "role: single\ninstall: {disk: {bus: mmc, type: nvme}, mirror: {type: ssd, bus: nvme}}\n",
       "conflict install.disk.type",
       "conflict install.mirror.bus",
     ],
     [
-      "a serial number over two lines, a model with a NUL",
+      "refuses a multi-line serial number and a model with a NUL",
       'role: single\ninstall: {disk: {serial: "A\\nB"}, mirror: {model: "A\\0"}}\n',
       "value install.disk.serial",
       "value install.mirror.model",
     ],
     [
-      "a template in quotes passed for a serial number without a word",
+      "warns about a quoted template placeholder as a serial number",
       'role: single\ninstall: {disk: {serial: "{{ s }}"}, mirror: {model: "{A,B}*"}}\n',
       "node-refuses install.disk.serial",
     ],
     [
-      "twice in one array",
+      "refuses the same disk twice in one array",
       `role: single\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("x")}]}]\n`,
       "conflict raid[0].devices[1]",
     ],
     [
-      "the disk of the system and a data disk",
+      "refuses the system disk as a data disk",
       `role: single\ninstall: {disk: ${disk("x")}}\ndisks: [{name: a, device: ${disk("x")}}]\n`,
       "conflict disks[0].device",
     ],
     [
-      "equal selectors, in whatever order",
+      "detects equal selectors regardless of key order",
       "role: single\ninstall: {disk: {serial: A, type: ssd}, mirror: {type: ssd, serial: A}}\n",
       "conflict install.mirror",
     ],
     [
-      "selectors that may be one disk are for the node to tell",
+      "accepts different selectors that might match the same disk",
       "role: single\ninstall: {disk: {serial: A}, mirror: {type: ssd}}\n",
     ],
-    ["a name by order of discovery", "role: single\ninstall: {disk: /dev/sda}\n", "unstable-device install.disk"],
     [
-      "sizes that cross: the later one",
+      "warns about a device name that depends on discovery order",
+      "role: single\ninstall: {disk: /dev/sda}\n",
+      "unstable-device install.disk",
+    ],
+    [
+      "reports the later field when minSize exceeds maxSize",
       "role: single\ninstall: {disk: {maxSize: 1TB, minSize: 2TB}}\n",
       "conflict install.disk.minSize",
     ],
-    ["a selector of nothing", "role: single\ninstall: {disk: {}}\n", "value install.disk"],
+    ["refuses an empty selector", "role: single\ninstall: {disk: {}}\n", "value install.disk"],
     [
-      "a spare that is a member",
+      "refuses a spare that is also a member",
       `role: single\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("y")}], spares: [${disk("y")}]}]\n`,
       "conflict raid[0].spares[0]",
     ],

@@ -5,21 +5,24 @@ import { hasTemplate } from "../pasted.ts";
 import { formatPath, type Path } from "../path.ts";
 import { entries, type RuleContext } from "./rule.ts";
 
-interface Claim {
+interface DiskClaim {
   readonly path: Path;
   readonly device: DeviceRef;
 }
 
-/** One disk, one purpose: by path and by selector here, by disk on the node. */
+/**
+ * Checks that no disk is used twice. This offline check compares paths and selectors; the node repeats it with the real
+ * disks.
+ */
 export function checkClaims(context: RuleContext): void {
-  const seen = new Map<string, Claim>();
+  const seen = new Map<string, DiskClaim>();
   const claims = collectClaims(context);
   for (const claim of [...claims].sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
     if (typeof claim.device === "string") {
       if (isUnstableDevice(claim.device)) context.report(claim.path, ruleSays.unstableDevice(claim.device));
     } else {
       checkSizes(context, claim);
-      checkKind(context, claim);
+      checkTypeMatchesBus(context, claim);
       checkTemplates(context, claim);
     }
     const key = deviceKey(claim.device);
@@ -29,7 +32,7 @@ export function checkClaims(context: RuleContext): void {
   }
 }
 
-function checkSizes(context: RuleContext, { path, device }: Claim): void {
+function checkSizes(context: RuleContext, { path, device }: DiskClaim): void {
   if (typeof device === "string" || device.minSize === undefined || device.maxSize === undefined) return;
   const [min, max] = [parseSize(device.minSize), parseSize(device.maxSize)];
   if (min === undefined || max === undefined || min <= max) return;
@@ -37,26 +40,26 @@ function checkSizes(context: RuleContext, { path, device }: Claim): void {
   context.report(at, ruleSays.sizesCross(device.minSize, device.maxSize));
 }
 
-/** What the inventory calls a disk of type nvme is one whose bus is nvme. */
-function checkKind(context: RuleContext, { path, device }: Claim): void {
+/** The disk inventory reports type nvme exactly when the bus is nvme, so the two must agree. */
+function checkTypeMatchesBus(context: RuleContext, { path, device }: DiskClaim): void {
   if (typeof device === "string" || device.bus === undefined || device.type === undefined) return;
   if ((device.bus === "nvme") === (device.type === "nvme")) return;
   const at = context.later([...path, "bus"], [...path, "type"]);
   context.report(at, ruleSays.kindOnBus(device.type, device.bus));
 }
 
-/** In quotes a template is text like any other to YAML. */
-function checkTemplates(context: RuleContext, { path, device }: Claim): void {
+/** Warns about an unrendered template in a selector. If it is quoted, YAML accepts it as an ordinary string. */
+function checkTemplates(context: RuleContext, { path, device }: DiskClaim): void {
   for (const [key, value] of Object.entries(device)) {
     if (typeof value === "string" && hasTemplate(value)) context.report([...path, key], ruleSays.diskTemplate(value));
   }
 }
 
-function collectClaims(context: RuleContext): readonly Claim[] {
+function collectClaims(context: RuleContext): readonly DiskClaim[] {
   const { install, disks, raid, luks, zfs } = context.draft;
-  const list = (path: Path, devices: readonly unknown[] | undefined): readonly Claim[] =>
+  const list = (path: Path, devices: readonly unknown[] | undefined): readonly DiskClaim[] =>
     entries(devices).map(([index, device]) => ({ path: [...path, index], device: device as DeviceRef }));
-  const one = (path: Path, device: unknown): readonly Claim[] =>
+  const one = (path: Path, device: unknown): readonly DiskClaim[] =>
     device === undefined ? [] : [{ path, device: device as DeviceRef }];
   const all = [
     ...one(["install", "disk"], install?.disk),

@@ -4,8 +4,9 @@ import type { Path } from "../path.ts";
 import type { RuleContext } from "./rule.ts";
 
 /**
- * Maps that are passed on as they are. JavaScript, as JSON in Helm and Kubernetes, has no whole numbers beyond 2^53:
- * the last digits would become others. A merge key would arrive as a key of that name, and what it brings would be lost.
+ * Checks a free-form map that is passed through unchanged. Integers above 2^53 are refused, because JavaScript and the
+ * JSON handling in Helm and Kubernetes would alter their last digits. Merge keys are refused, because `<<` would arrive
+ * as a literal key and the merged values would be lost.
  */
 export function checkFree(context: RuleContext, path: Path, value: unknown): void {
   if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value)) {

@@ -4,7 +4,7 @@ import { checkExclusive, checkSource, entries, type RuleContext } from "./rule.t
 
 const FIELDS = ["virtualIP", "interface", "virtualRouterID", "unicastPeers", "authPass", "authPassFrom"];
 
-/** One address for several controllers. */
+/** Validates the `ha` block, which shares one virtual IP between several controllers. */
 export function checkHa(context: RuleContext): void {
   const { ha, role } = context.draft;
   if (ha === undefined) return;
@@ -17,14 +17,16 @@ export function checkHa(context: RuleContext): void {
     return;
   }
   if (role === "single" || role === "worker") context.report(["ha", "enabled"], ruleSays.haRole(role));
-  checkNeeds(context);
-  checkBoundary(context);
+  checkRequiredFields(context);
+  checkNotNetworkOrBroadcast(context);
   checkEndpoint(context);
   checkPeers(context);
   if (/^[#!]/.test(ha.authPass ?? "")) context.report(["ha", "authPass"], ruleSays.passwordComment());
 }
 
-/** VRRP goes to addresses that stay, not to the one that moves, and of its family. */
+/**
+ * VRRP peers must be the controllers' own addresses, not the virtual IP, and of the same IP family as the virtual IP.
+ */
 function checkPeers(context: RuleContext): void {
   const { virtualIP, unicastPeers } = context.draft.ha ?? {};
   const virtual = virtualIP === undefined ? undefined : parseCidr(virtualIP)?.ip;
@@ -37,7 +39,7 @@ function checkPeers(context: RuleContext): void {
   }
 }
 
-function checkNeeds(context: RuleContext): void {
+function checkRequiredFields(context: RuleContext): void {
   const isGiven = (field: string): boolean => context.given(["ha", field]);
   if (!context.given(["cluster", "endpoint"]) && context.isSound(["cluster"])) {
     context.report(["cluster", "endpoint"], ruleSays.haEndpointMissing());
@@ -49,8 +51,11 @@ function checkNeeds(context: RuleContext): void {
   }
 }
 
-/** The first and last address of a network are nobody's; of IPv6 the first is every router's. */
-function checkBoundary(context: RuleContext): void {
+/**
+ * The virtual IP cannot be an IPv4 network or broadcast address, or an IPv6 subnet's first address, which is the
+ * routers' anycast address.
+ */
+function checkNotNetworkOrBroadcast(context: RuleContext): void {
   const virtualIP = context.draft.ha?.virtualIP;
   const cidr = virtualIP === undefined ? undefined : parseCidr(virtualIP);
   if (virtualIP === undefined || cidr === undefined || context.isRunning) return;
@@ -61,7 +66,10 @@ function checkBoundary(context: RuleContext): void {
   }
 }
 
-/** The endpoint is the address itself, or a name that only the node can resolve. */
+/**
+ * An endpoint that is an IP address must equal the virtual IP. A hostname is accepted, because only the node can
+ * resolve it.
+ */
 function checkEndpoint(context: RuleContext): void {
   const endpoint = context.draft.cluster?.endpoint;
   const virtualIP = context.draft.ha?.virtualIP;

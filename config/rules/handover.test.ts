@@ -7,12 +7,19 @@ const network = (handover: string, cni = "custom"): string =>
 
 describe("network.handover", () =>
   ruleCases([
-    ["automatic with all it needs", network("{mode: automatic, stack: s, application: {name: a, namespace: b}}")],
+    [
+      "accepts automatic with a stack and an application",
+      network("{mode: automatic, stack: s, application: {name: a, namespace: b}}"),
+    ],
     ["manual needs no application", network("{mode: manual, stack: s}")],
     ["disabled needs nothing", network("{mode: disabled}")],
-    ["only with a CNI of one's own", network("{mode: disabled}", "calico"), "conflict network.handover"],
-    ["manual without stack", network("{mode: manual}"), "missing network.handover.stack"],
-    ["automatic without application", network("{mode: automatic, stack: s}"), "missing network.handover.application"],
-    ["a stack that is not there", network("{mode: manual, stack: t}"), "reference network.handover.stack"],
-    ["no mode", network("{stack: s}"), "missing network.handover.mode"],
+    ["requires a custom CNI", network("{mode: disabled}", "calico"), "conflict network.handover"],
+    ["manual requires a stack", network("{mode: manual}"), "missing network.handover.stack"],
+    [
+      "automatic requires an application",
+      network("{mode: automatic, stack: s}"),
+      "missing network.handover.application",
+    ],
+    ["refuses an undeclared stack", network("{mode: manual, stack: t}"), "reference network.handover.stack"],
+    ["requires a mode", network("{stack: s}"), "missing network.handover.mode"],
   ]));

@@ -1,7 +1,7 @@
 import { ruleSays } from "../messages/rules.ts";
 import type { RuleContext } from "./rule.ts";
 
-/** A CNI of one's own may be handed over to GitOps. */
+/** Validates `network.handover`, which hands a custom CNI over to GitOps. */
 export function checkHandover(context: RuleContext): void {
   const { network, manifests } = context.draft;
   const handover = network?.handover;

@@ -43,12 +43,12 @@ test.each([
   ["access", "ssh", ANN],
   ["api", "listen", "192.0.2.1"],
   ["api", "allowFrom", "192.0.2.1"],
-])("%s.%s took a list of any length", (block, field, entry) => {
+])("%s.%s is limited to 256 entries", (block, field, entry) => {
   const findings = findingsOf(single(`${block}: {${field}: [${`${entry},`.repeat(257)}]}`));
   expect(findings).toMatchObject([{ path: `${block}.${field}`, message: "wanted at most 256 entries, got 257" }]);
 });
 
-test("a private key is called one, and not shown", () => {
+test("reports a private SSH key as compromised without printing it", () => {
   const findings = findingsOf(single('access: {ssh: ["-----BEGIN OPENSSH PRIVATE KEY-----\\nb3BlbnNz"]}'));
   expect(findings).toMatchObject([{ code: "compromised" }]);
   expect(JSON.stringify(findings)).not.toContain("b3BlbnNz");
@@ -63,6 +63,6 @@ test.each([
     ),
     "overruled",
   ],
-])("%j is warned of as %s", (text, code) => {
+])("%j causes a %s warning", (text, code) => {
   expect(findingsOf(text)).toMatchObject([{ severity: "warning", code }]);
 });

@@ -5,20 +5,20 @@ import { getAt } from "../path.ts";
 import { moduleName } from "../schema/host.ts";
 import { entries, type RuleContext } from "./rule.ts";
 
-/** The image loads them at each boot. */
-const MODULES_OF_K0S = ["overlay", "br_netfilter", "nf_conntrack"];
+/** The image loads these kernel modules for k0s at every boot. */
+const K0S_KERNEL_MODULES = ["overlay", "br_netfilter", "nf_conntrack"];
 
-/** Fields of `node.kubelet`, and what each replaces in the kubelet's configuration. */
-const IN_PROFILE = { maxPods: "maxPods", reserved: "systemReserved", eviction: "evictionHard" };
+/** Maps each `node.kubelet` field to the key that it overrides in the kubelet's configuration. */
+const KUBELET_PROFILE_KEYS = { maxPods: "maxPods", reserved: "systemReserved", eviction: "evictionHard" };
 
-/** What the settings of the host say together with the rest of the document. */
+/** Checks kernel modules, kubelet settings, API access lists and sysctls against the rest of the document. */
 export function checkHost(context: RuleContext): void {
   for (const [index, name] of entries(context.draft.node?.modules)) {
-    if (MODULES_OF_K0S.includes(moduleName(name)))
+    if (K0S_KERNEL_MODULES.includes(moduleName(name)))
       context.report(["node", "modules", index], hostSays.moduleLoaded(name));
   }
   checkKubelet(context);
-  checkReach(context);
+  checkApiAccessLists(context);
   if (!context.isRunning) checkSysctls(context);
 }
 
@@ -32,14 +32,14 @@ function checkKubelet(context: RuleContext): void {
   const at = ["k0s", "patch", "spec", "workerProfiles"];
   const profiles = getAt(context.draft, at);
   const index = Array.isArray(profiles) ? profiles.findIndex((one) => getAt(one, ["name"]) === "default") : -1;
-  for (const [field, key] of Object.entries(IN_PROFILE)) {
+  for (const [field, key] of Object.entries(KUBELET_PROFILE_KEYS)) {
     const value = [...at, index, "values", key];
     if (context.given([...path, field]) && context.given(value))
       context.report(value, hostSays.profileOverruled(key, `node.kubelet.${field}`));
   }
 }
 
-function checkReach(context: RuleContext): void {
+function checkApiAccessLists(context: RuleContext): void {
   const { api } = context.draft;
   for (const field of ["listen", "allowFrom"] as const) {
     const path = ["api", field];
@@ -51,7 +51,10 @@ function checkReach(context: RuleContext): void {
 
 const isNumber = (word: string): boolean => /^-?(?:0x[\da-f]+|\d+)$/i.test(word);
 
-/** Here and not in the schema: zod shows no check the key `__proto__`, and a node that runs with either of these goes on. */
+/**
+ * These checks are not in the schema, because zod never passes the key `__proto__` to a check, and because a node that
+ * already runs with such a value must keep working.
+ */
 function checkSysctls(context: RuleContext): void {
   const path = ["node", "sysctls"];
   if (context.given([...path, "__proto__"])) context.report([...path, "__proto__"], valueSays.sysctlName());

@@ -14,27 +14,33 @@ export function checkJoin(context: RuleContext): void {
   if (role === "worker" && !hasToken && !hasSource && context.isSound(["join"])) {
     context.report(["join", "token"], ruleSays.tokenMissing());
   }
-  if (!hasToken && !hasSource) checkFounder(context);
+  if (!hasToken && !hasSource) checkJoinWithoutToken(context);
   if (join?.token !== undefined) checkToken(context, join.token);
 }
 
-/** Who writes `join` means to join: a controller that was left without its token founds a second cluster. */
-function checkFounder(context: RuleContext): void {
+/**
+ * Refuses a controller that has a `join` block but no token. The user meant to join a cluster, and the controller would
+ * create a second one instead.
+ */
+function checkJoinWithoutToken(context: RuleContext): void {
   const { role } = context.draft;
   if (context.isRunning || (role !== "controller" && role !== "controller+worker")) return;
   const path = ["join"];
   const isBlank = context.isBlank(path);
-  const isMeant =
+  const intendsToJoin =
     context.given(path) ||
     (isBlank && context.hasCommentBelow(path)) ||
     /\btoken(?:From)?\s*:/.test(context.commentAt(path));
-  if (!isMeant && isBlank) context.report(path, decodeSays.valueless("join", "told"));
-  if (!isMeant || !context.isSound(path)) return;
+  if (!intendsToJoin && isBlank) context.report(path, decodeSays.valueless("join", "told"));
+  if (!intendsToJoin || !context.isSound(path)) return;
   const field = ["token", "tokenFrom"].find((name) => context.isNull([...path, name]));
   context.report(field === undefined ? path : [...path, field], ruleSays.joinWithoutToken());
 }
 
-/** What can be known offline: its form, whom it lets in, and whether the CA in it is still valid. */
+/**
+ * Checks what can be verified offline: the token's format, its role, its server, and whether its CA certificate has
+ * expired.
+ */
 function checkToken(context: RuleContext, text: string): void {
   const path = ["join", "token"];
   const token = decodeJoinToken(text);
@@ -43,8 +49,9 @@ function checkToken(context: RuleContext, text: string): void {
     return;
   }
   const { role } = context.draft;
-  const wanted = role === undefined || role === "single" ? undefined : role === "worker" ? "worker" : "controller";
-  if (role !== undefined && wanted !== undefined && token.role !== wanted) {
+  const expectedRole =
+    role === undefined || role === "single" ? undefined : role === "worker" ? "worker" : "controller";
+  if (role !== undefined && expectedRole !== undefined && token.role !== expectedRole) {
     context.report(path, ruleSays.tokenRole(token.role, role));
   }
   const elsewhere = serverElsewhere(token, context.draft.cluster?.endpoint);

@@ -5,23 +5,23 @@ const worker = "role: worker\njoin: {tokenFrom: {file: /t}}\n";
 
 describe("k0s.patch", () =>
   ruleCases([
-    ["anything", "role: single\nk0s: {patch: {spec: {a: [1, null, {b: c}]}}}\n"],
+    ["accepts arbitrary content", "role: single\nk0s: {patch: {spec: {a: [1, null, {b: c}]}}}\n"],
     [
-      "says to a worker that its cluster has two families",
+      "accepts a dual-stack patch on a worker",
       `${worker}k0s: {patch: {spec: {network: {dualStack: {enabled: true}}}}}\n`,
     ],
-    ["does nothing on a worker", `${worker}k0s: {patch: {spec: {a: 1}}}\n`, "no-effect k0s.patch"],
-    ["an empty one says nothing", `${worker}k0s: {patch: {}}\n`],
     [
-      "a whole number that would be changed on its way",
+      "warns that other patches have no effect on a worker",
+      `${worker}k0s: {patch: {spec: {a: 1}}}\n`,
+      "no-effect k0s.patch",
+    ],
+    ["accepts an empty patch on a worker", `${worker}k0s: {patch: {}}\n`],
+    [
+      "refuses an integer that would lose precision",
       "role: single\nk0s: {patch: {a: [12345678901234567890]}}\n",
       "value k0s.patch.a[0]",
     ],
-    ["the largest whole number that is kept", "role: single\nk0s: {patch: {a: 9007199254740991}}\n"],
-    [
-      "a merge key, which would arrive as a key",
-      "role: single\nk0s: {patch: {a: {<<: {b: 1}}}}\n",
-      "unknown-key k0s.patch.a.<<",
-    ],
-    ["a patch that is text", "role: single\nk0s: {patch: spec}\n", "type k0s.patch"],
+    ["accepts the largest safe integer", "role: single\nk0s: {patch: {a: 9007199254740991}}\n"],
+    ["refuses a merge key", "role: single\nk0s: {patch: {a: {<<: {b: 1}}}}\n", "unknown-key k0s.patch.a.<<"],
+    ["refuses a patch that is a string", "role: single\nk0s: {patch: spec}\n", "type k0s.patch"],
   ]));

@@ -2,8 +2,11 @@ import { ruleSays } from "../messages/rules.ts";
 import { checkFree } from "./free.ts";
 import type { RuleContext } from "./rule.ts";
 
-/** `spec.network.dualStack` and nothing else: a worker's kubelet is told both of its addresses for that. */
-function isOfFamilies(patch: unknown): boolean {
+/**
+ * Returns true if the patch sets only `spec.network.dualStack`, which a worker uses to give its kubelet both node
+ * addresses.
+ */
+function isOnlyDualStack(patch: unknown): boolean {
   let at = patch;
   for (const key of ["spec", "network", "dualStack"]) {
     const [only, ...others] = typeof at === "object" && at !== null ? Object.entries(at) : [];
@@ -16,7 +19,7 @@ function isOfFamilies(patch: unknown): boolean {
 export function checkPatch(context: RuleContext): void {
   const patch = context.draft.k0s?.patch;
   const path = ["k0s", "patch"];
-  if (context.draft.role === "worker" && Object.keys(patch ?? {}).length > 0 && !isOfFamilies(patch)) {
+  if (context.draft.role === "worker" && Object.keys(patch ?? {}).length > 0 && !isOnlyDualStack(patch)) {
     context.report(path, ruleSays.patchOnWorker());
   }
   checkFree(context, path, patch);

@@ -6,9 +6,9 @@ import type { DocumentDraft } from "../schema/root.ts";
 import { checkExclusive, entries, type RuleContext } from "./rule.ts";
 
 type LinkDraft = NonNullable<NonNullable<DocumentDraft["links"]>[number]>;
-type Placed = readonly [path: Path, text: string];
+type ValueAtPath = readonly [path: Path, text: string];
 
-/** Cards, bonds and VLANs fit together, and with the virtual address. */
+/** Checks that physical interfaces, bonds and VLANs are consistent with each other and with the virtual IP. */
 export function checkLinks(context: RuleContext): void {
   const links = entries(context.draft.links).map(([index, link]) => [["links", index] as Path, link] as const);
   for (const [at, link] of links) {
@@ -25,28 +25,32 @@ export function checkLinks(context: RuleContext): void {
     context,
     links.map(([, link]) => link),
   );
-  const members = links.flatMap(([at, { bond }]) => placed([...at, "bond", "members"], bond?.members));
+  const members = links.flatMap(([at, { bond }]) => valuesWithPaths([...at, "bond", "members"], bond?.members));
   const names = [
-    ...entries(context.draft.wireguard).flatMap(([index, { name }]) => placed(["wireguard", index, "name"], name)),
-    ...links.flatMap(([at, { match, name }]) => placed([...at, match === undefined ? "name" : "match"], match ?? name)),
+    ...entries(context.draft.wireguard).flatMap(([index, { name }]) =>
+      valuesWithPaths(["wireguard", index, "name"], name),
+    ),
+    ...links.flatMap(([at, { match, name }]) =>
+      valuesWithPaths([...at, match === undefined ? "name" : "match"], match ?? name),
+    ),
   ];
-  checkOnce(context, [...names, ...members], plainCard);
-  checkOnce(context, links.flatMap(tagOf));
-  const gateways = links.flatMap(([at, { gateway }]) => placed([...at, "gateway"], gateway));
-  checkOnce(context, [...firstGateways(context, gateways), ...links.flatMap(routesOf)]);
-  const addresses = links.flatMap(([at, link]) => placed([...at, "addresses"], link.addresses));
-  checkOnce(context, addresses, (text) => String(parseCidr(text)?.ip.value));
+  checkNoDuplicates(context, [...names, ...members], plainCard);
+  checkNoDuplicates(context, links.flatMap(vlanKeys));
+  const gateways = links.flatMap(([at, { gateway }]) => valuesWithPaths([...at, "gateway"], gateway));
+  checkNoDuplicates(context, [...collectDefaultRoutes(context, gateways), ...links.flatMap(routeKeys)]);
+  const addresses = links.flatMap(([at, link]) => valuesWithPaths([...at, "addresses"], link.addresses));
+  checkNoDuplicates(context, addresses, (text) => String(parseCidr(text)?.ip.value));
   const virtual = parseCidr(context.draft.ha?.virtualIP ?? "")?.ip.value;
   for (const [path, text] of addresses) {
     if (virtual !== undefined && parseCidr(text)?.ip.value === virtual) context.report(path, linkSays.virtual(text));
   }
-  const shared = context.draft.ha?.interface;
-  if (shared !== undefined && members.some(([, member]) => plainCard(member) === plainCard(shared))) {
-    context.report(["ha", "interface"], linkSays.haMember(shared));
+  const haInterface = context.draft.ha?.interface;
+  if (haInterface !== undefined && members.some(([, member]) => plainCard(member) === plainCard(haInterface))) {
+    context.report(["ha", "interface"], linkSays.haMember(haInterface));
   }
 }
 
-/** Fixed addresses replace DHCP, and with it the DNS servers that DHCP gave. */
+/** Warns if no DNS server is set, because static addresses replace DHCP and the DNS servers that it supplied. */
 function checkDns(context: RuleContext, links: readonly LinkDraft[]): void {
   const hasFixedAddress = links.some(({ addresses = [] }) => addresses.length > 0);
   const usesDhcp = links.some(({ dhcp4, dhcp6 }) => dhcp4 === true || dhcp6 === true);
@@ -55,23 +59,30 @@ function checkDns(context: RuleContext, links: readonly LinkDraft[]): void {
   if (isReadable && hasFixedAddress && !usesDhcp && !hasServer) context.report(["links"], linkSays.noDns());
 }
 
-/** The texts of a field that holds one or a list of them. */
-const placed = (path: Path, value: string | readonly (string | undefined)[] | undefined): readonly Placed[] =>
+/** Returns each value with its path, for a field that holds either one string or a list of strings. */
+const valuesWithPaths = (
+  path: Path,
+  value: string | readonly (string | undefined)[] | undefined,
+): readonly ValueAtPath[] =>
   typeof value === "string" ? [[path, value]] : entries(value).map(([index, text]) => [[...path, index], text]);
 
-const tagOf = ([at, { vlan }]: readonly [Path, LinkDraft]): readonly Placed[] =>
+const vlanKeys = ([at, { vlan }]: readonly [Path, LinkDraft]): readonly ValueAtPath[] =>
   vlan?.link === undefined || vlan.id === undefined
     ? []
     : [[[...at, "vlan", "id"], `${vlan.id} on ${plainCard(vlan.link)}`]];
 
 const routeName = (to: string, metric: number): string => `${plainNetwork(to)}, metric ${metric}`;
 
-const routesOf = ([at, { routes }]: readonly [Path, LinkDraft]): readonly Placed[] =>
+const routeKeys = ([at, { routes }]: readonly [Path, LinkDraft]): readonly ValueAtPath[] =>
   entries(routes).flatMap(([index, { to, metric = ROUTE_METRIC }]) =>
-    placed([...at, "routes", index, "to"], to && routeName(to, metric)),
+    valuesWithPaths([...at, "routes", index, "to"], to && routeName(to, metric)),
   );
 
-function checkOnce(context: RuleContext, all: readonly Placed[], keyOf = (text: string): string => text): void {
+function checkNoDuplicates(
+  context: RuleContext,
+  all: readonly ValueAtPath[],
+  keyOf = (text: string): string => text,
+): void {
   const seen = new Map<string, Path>();
   for (const [path, text] of all) {
     const first = seen.get(keyOf(text));
@@ -91,20 +102,20 @@ function checkKind(context: RuleContext, at: Path): void {
 
 function checkParent(context: RuleContext, at: Path, { vlan, mtu }: LinkDraft): void {
   if (vlan?.link === undefined) return;
-  const wanted = plainCard(vlan.link);
+  const parentName = plainCard(vlan.link);
   const links = entries(context.draft.links);
   const [, parent] =
-    links.find(([, link]) => link.vlan === undefined && plainCard(link.match ?? link.name ?? "") === wanted) ?? [];
+    links.find(([, link]) => link.vlan === undefined && plainCard(link.match ?? link.name ?? "") === parentName) ?? [];
   if (parent !== undefined) {
-    const most = parent.mtu ?? ETHERNET_MTU;
-    if (mtu !== undefined && mtu > most) context.report([...at, "mtu"], linkSays.parentMtu(mtu, most));
+    const maxMtu = parent.mtu ?? ETHERNET_MTU;
+    if (mtu !== undefined && mtu > maxMtu) context.report([...at, "mtu"], linkSays.parentMtu(mtu, maxMtu));
   } else if (links.every(([index]) => ["match", "name"].every((field) => context.isSound(["links", index, field])))) {
     context.report([...at, "vlan", "link"], linkSays.parent(vlan.link));
   }
 }
 
 function checkRouters(context: RuleContext, at: Path, link: LinkDraft): void {
-  const routers = [...placed([...at, "gateway"], link.gateway)];
+  const routers = [...valuesWithPaths([...at, "gateway"], link.gateway)];
   for (const [index, { to, via }] of entries(link.routes)) {
     if (to === undefined || via === undefined) continue;
     const path = [...at, "routes", index, "via"];
@@ -115,18 +126,20 @@ function checkRouters(context: RuleContext, at: Path, link: LinkDraft): void {
   const own = entries(link.addresses).flatMap(([, text]) => parseCidr(text) ?? []);
   for (const [path, text] of routers) {
     const ip = parseIp(text);
-    // What a lease will be is not known here.
+    // With DHCP the subnet is not known offline, so the gateway cannot be checked.
     if (ip === undefined || (ip.family === 4 ? link.dhcp4 : link.dhcp6) === true) continue;
-    // With IPv6 the network's own address is that of its routers (RFC 4291, 2.6.1).
-    const isNear = own.some((cidr) =>
+    // In IPv6 the subnet's first address is a valid gateway: it is the subnet-router anycast address (RFC 4291, 2.6.1).
+    const isOnLink = own.some((cidr) =>
       ip.family === 4 ? isMachineIn(cidr, ip) : contains(cidr, ip) || (cidr.ip.family === 6 && isLinkLocal(ip)),
     );
-    if (!isNear || own.some((cidr) => cidr.ip.value === ip.value)) context.report(path, linkSays.offLink(text));
+    if (!isOnLink || own.some((cidr) => cidr.ip.value === ip.value)) context.report(path, linkSays.offLink(text));
   }
 }
 
-/** The routes that gateways are. A second one of a family is reported, and is not among them. */
-function firstGateways(context: RuleContext, gateways: readonly Placed[]): readonly Placed[] {
+/**
+ * Returns the default route for the first gateway of each IP family, and reports any further gateway of that family.
+ */
+function collectDefaultRoutes(context: RuleContext, gateways: readonly ValueAtPath[]): readonly ValueAtPath[] {
   return [...Map.groupBy(gateways, ([, text]) => (text.includes(":") ? 6 : 4))].map(([family, [first, ...more]]) => {
     const at = first?.[0] ?? [];
     for (const [path] of more) context.report(path, linkSays.secondGateway(family, formatPath(at)));

@@ -7,30 +7,41 @@ const array = (filesystem: string): string =>
 
 describe("luks", () =>
   ruleCases([
-    ["a disk that the TPM opens", luks(`device: ${disk("a")}`)],
-    ["a passphrase of a file", luks(`device: ${disk("a")}`, "unlock: passphrase", "passphraseFrom: {file: /p}")],
+    ["accepts a volume that the TPM unlocks", luks(`device: ${disk("a")}`)],
     [
-      "unlock by passphrase without one",
+      "accepts a passphrase from a file",
+      luks(`device: ${disk("a")}`, "unlock: passphrase", "passphraseFrom: {file: /p}"),
+    ],
+    [
+      "requires a passphrase for unlock: passphrase",
       luks(`device: ${disk("a")}`, "unlock: passphrase"),
       "missing luks[0].passphrase",
     ],
-    ["a passphrase with the TPM", luks(`device: ${disk("a")}`, "passphrase: abc"), "conflict luks[0].passphrase"],
     [
-      "both passphrases: the later one",
+      "refuses a passphrase with TPM unlock",
+      luks(`device: ${disk("a")}`, "passphrase: abc"),
+      "conflict luks[0].passphrase",
+    ],
+    [
+      "reports the later of passphrase and passphraseFrom",
       luks(`device: ${disk("a")}`, "unlock: passphrase", "passphrase: abc", "passphraseFrom: {file: /p}"),
       "conflict luks[0].passphraseFrom",
     ],
-    ["on an array without a filesystem", `${luks("device: /dev/md/r")}${array("none")}`],
-    ["on an array with one of its own", `${luks("device: /dev/md/r")}${array("xfs")}`, "conflict luks[0].device"],
-    ["on an array that is not declared", luks("device: /dev/md/r"), "reference luks[0].device"],
+    ["accepts an array without a filesystem", `${luks("device: /dev/md/r")}${array("none")}`],
     [
-      "a source that is no source",
+      "refuses an array that has its own filesystem",
+      `${luks("device: /dev/md/r")}${array("xfs")}`,
+      "conflict luks[0].device",
+    ],
+    ["refuses an undeclared array", luks("device: /dev/md/r"), "reference luks[0].device"],
+    [
+      "refuses a passphrase source without url or file",
       luks(`device: ${disk("a")}`, "unlock: passphrase", "passphraseFrom: {authFile: /a}"),
       "missing luks[0].passphraseFrom.url",
       "conflict luks[0].passphraseFrom.authFile",
     ],
     [
-      "two of one name",
+      "refuses duplicate names",
       `role: single\nluks: [{name: v, device: ${disk("a")}}, {name: v, device: ${disk("b")}}]\n`,
       "conflict luks[1].name",
     ],

@@ -14,7 +14,7 @@ export function checkLuks(context: RuleContext): void {
     checkPassphrase(context, path, volume.unlock);
     const name = typeof volume.device === "string" ? arrayName(volume.device) : undefined;
     if (name === undefined) continue;
-    // A volume may lie on a declared array that has no filesystem of its own.
+    // A volume may be placed on a declared RAID array that has no filesystem of its own.
     const [at, array] = arrays.get(name) ?? [];
     if (array === undefined && isKnown) context.report([...path, "device"], ruleSays.luksUndeclared(name));
     if (at === undefined || array?.filesystem === "none") continue;

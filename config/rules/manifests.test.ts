@@ -12,56 +12,68 @@ const single = "role: single\nmanifests:\n";
 describe("manifests", () =>
   ruleCases([
     [
-      "an object, and empty documents among others",
+      "accepts empty YAML documents between objects",
       `${single}${stack("a", ["a.yaml", `${object}\n---\n---\n${object}\n`])}`,
     ],
     [
-      "only empty ones",
+      "refuses a file with only empty documents",
       `${single}${stack("a", ["a.yaml", "---\n# nothing\n"])}`,
       "value manifests[0].files[0].content",
     ],
-    ["no kind", `${single}${stack("a", ["a.yaml", "apiVersion: v1\n"])}`, "value manifests[0].files[0].content"],
-    ["no YAML", `${single}${stack("a", ["a.yaml", "a: [\n"])}`, "value manifests[0].files[0].content"],
-    ["a stack without a file", `${single}${stack("a")}`, "value manifests[0].files"],
     [
-      "two files of one name",
+      "refuses an object without a kind",
+      `${single}${stack("a", ["a.yaml", "apiVersion: v1\n"])}`,
+      "value manifests[0].files[0].content",
+    ],
+    ["refuses invalid YAML", `${single}${stack("a", ["a.yaml", "a: [\n"])}`, "value manifests[0].files[0].content"],
+    ["refuses a stack without files", `${single}${stack("a")}`, "value manifests[0].files"],
+    [
+      "refuses duplicate file names",
       `${single}${stack("a", ["a.yaml", object], ["a.yaml", object])}`,
       "conflict manifests[0].files[1].name",
     ],
     [
-      "two stacks of one name",
+      "refuses duplicate stack names",
       `${single}${stack("a", ["a.yaml", object])}${stack("a", ["a.yaml", object])}`,
       "conflict manifests[1].name",
     ],
-    ["a stack of k0s itself", `${single}${stack("coredns", ["a.yaml", object])}`, "value manifests[0].name"],
-    [".yml is not read by k0s", `${single}${stack("a", ["a.yml", object])}`, "value manifests[0].files[0].name"],
     [
-      "an object that belongs into a namespace and names none, in a list too",
+      "refuses a stack name that k0s reserves",
+      `${single}${stack("coredns", ["a.yaml", object])}`,
+      "value manifests[0].name",
+    ],
+    [
+      "refuses a .yml file, which k0s would not read",
+      `${single}${stack("a", ["a.yml", object])}`,
+      "value manifests[0].files[0].name",
+    ],
+    [
+      "refuses a namespaced object without a namespace, even inside a List",
       `${single}${stack("a", ["a.yaml", `${object}\n---\n${configMap()}\n---\n{apiVersion: v1, kind: List, items: [${configMap()}, ${configMap("x")}]}`])}`,
       "value manifests[0].files[0].content",
       "value manifests[0].files[0].content",
     ],
     [
-      "a namespace, and a kind of somebody's own, of which nobody knows where it lives",
+      "accepts an object with a namespace, and a custom resource without one",
       `${single}${stack("a", ["a.yaml", `${configMap("x")}\n---\n{apiVersion: example.org/v1, kind: ConfigMap, metadata: {name: c}}`])}`,
     ],
     [
-      "not on a worker",
+      "refuses manifests on a worker",
       `role: worker\njoin: {tokenFrom: {file: /t}}\nmanifests:\n${stack("a", ["a.yaml", object])}`,
       "role manifests",
     ],
   ]));
 
-const homeless = `${single}${stack("a", ["a.yaml", `${object}\n---\n# a comment\n{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}}\n`])}`;
+const missingNamespace = `${single}${stack("a", ["a.yaml", `${object}\n---\n# a comment\n{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}}\n`])}`;
 
-test("says which object has no namespace, in which line of its file, and what to write", () => {
-  const [finding] = parseDocument(homeless, { nowMs: 0 }).findings;
+test("names the object that has no namespace, its line and the fix", () => {
+  const [finding] = parseDocument(missingNamespace, { nowMs: 0 }).findings;
   expect(finding?.message).toStartWith('line 4 of it: Deployment "web" has no metadata.namespace');
   expect(finding?.hint).toContain("metadata.namespace");
 });
 
-test("a node that runs with such an object already still reads its document", () => {
-  const { findings, document } = parseDocument(homeless, { nowMs: ANY_TIME });
+test("accepts a missing namespace in a document that the node already runs", () => {
+  const { findings, document } = parseDocument(missingNamespace, { nowMs: ANY_TIME });
   expect(findings).toEqual([]);
   expect(document?.manifests).toHaveLength(1);
 });

@@ -22,7 +22,10 @@ export function checkManifests(context: RuleContext): void {
   }
 }
 
-/** Each YAML document parses and is an object that Kubernetes could know. Empty ones among others are fine. */
+/**
+ * Checks that each YAML document parses and has an apiVersion and a kind. Empty documents are allowed if the file has
+ * at least one object.
+ */
 function checkContent(context: RuleContext, path: Path, content: string): void {
   const manifest = readManifest(content);
   if (manifest.kind === "broken") return context.report(path, ruleSays.manifestBroken(manifest.line));
@@ -32,21 +35,25 @@ function checkContent(context: RuleContext, path: Path, content: string): void {
     if (missing !== undefined) return context.report(path, ruleSays.manifestNoObject(index + 1, missing));
   }
   if (manifest.objects.every((object) => object === null)) context.report(path, ruleSays.manifestEmpty());
-  // What runs goes on running with what k0s has refused of it ever since.
+  // A node that already runs this document must keep working, even though k0s has never been able to create such
+  // objects.
   if (context.isRunning) return;
   for (const [index, object] of manifest.objects.entries()) {
-    for (const name of withoutNamespace(object)) {
+    for (const name of findObjectsWithoutNamespace(object)) {
       context.report(path, ruleSays.manifestNoNamespace(name, manifest.lines[index] ?? 1));
     }
   }
 }
 
-/** `Deployment 'web'`: objects that k0s asks the cluster for outside of any namespace, which refuses them. */
-function withoutNamespace(value: unknown): readonly string[] {
+/**
+ * Returns labels such as `Deployment "web"` for namespaced objects that have no namespace. k0s would submit them
+ * without one, and the API server would refuse them.
+ */
+function findObjectsWithoutNamespace(value: unknown): readonly string[] {
   const [apiVersion, kind] = [getAt(value, ["apiVersion"]), getAt(value, ["kind"])];
   if (typeof apiVersion !== "string" || typeof kind !== "string") return [];
   const items = getAt(value, ["items"]);
-  if (kind.endsWith("List") && Array.isArray(items)) return items.flatMap(withoutNamespace);
+  if (kind.endsWith("List") && Array.isArray(items)) return items.flatMap(findObjectsWithoutNamespace);
   if (!isNamespaced(apiVersion, kind) || hasText(getAt(value, ["metadata"]), "namespace")) return [];
   const name = getAt(value, ["metadata", "name"]);
   return [typeof name === "string" ? `${kind} ${quote(name)}` : `a ${kind}`];

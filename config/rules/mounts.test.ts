@@ -6,15 +6,15 @@ const disks = (...points: string[]): string =>
 
 describe("mount points", () =>
   ruleCases([
-    ["nested ones, and that of k0s", disks("/srv/a", "/srv/a/b", "/var/lib/k0s")],
-    ["the same twice", disks("/srv/a", "/srv/a"), "conflict disks[1].mountPoint"],
+    ["accepts nested mount points and /var/lib/k0s", disks("/srv/a", "/srv/a/b", "/var/lib/k0s")],
+    ["refuses a duplicate mount point", disks("/srv/a", "/srv/a"), "conflict disks[1].mountPoint"],
     [
-      "the same over two kinds: the later one",
+      "reports the later of a volume and a disk with the same mount point",
       `role: single\nluks: [{name: v, device: ${disk("v")}, mountPoint: /srv/a}]\ndisks: [{name: a, device: ${disk("a")}, mountPoint: /srv/a}]\n`,
       "conflict disks[0].mountPoint",
     ],
     [
-      "nothing to mount",
+      "refuses a mount point without a filesystem",
       `role: single\ndisks: [{name: a, device: ${disk("a")}, filesystem: none, mountPoint: /srv/a}]\n`,
       "conflict disks[0].mountPoint",
     ],
@@ -25,7 +25,7 @@ describe("mount points", () =>
       "/var/log",
       "/var/lib/corium",
       "/var/lib/corium/state/x",
-      // A disk there hid the database or the marker from the next boot.
+      // A disk mounted at one of these paths would hide the database or a marker file at the next boot.
       "/var/lib/corium/bootstrapped",
       "/var/lib/corium/corium.db",
       "/var/lib/corium/etc",
@@ -39,15 +39,18 @@ describe("mount points", () =>
       "/srv//a",
       "/srv/../a",
       "/",
-      // /opt, /srv and /mnt are bound from there: what was mounted below it showed nowhere else.
+      // /opt, /srv and /mnt are bind-mounted from /var/corium, so a mount below it would not appear under them.
       "/var/corium",
       "/var/corium/srv/data",
-      // The bootstrap ended with a unit that systemd refused, after the disk was wiped.
+      // With a trailing space, systemd would refuse the mount unit after the disk had already been wiped.
       '"/srv/data "',
     ].map((point) => [`${point} is refused`, disks(point), "value disks[0].mountPoint"] as const),
-    ["the folder of backups may be a disk", disks("/var/lib/corium/backups", "/var/lib/corium2", "/var/coriums")],
     [
-      "a folder of one's own beside the state was refused",
+      "accepts the backup directory as a mount point",
+      disks("/var/lib/corium/backups", "/var/lib/corium2", "/var/coriums"),
+    ],
+    [
+      "accepts an unreserved directory under /var/lib/corium",
       disks("/var/lib/corium/data", "/var/lib/corium/etcetera", "/var/lib/corium/data/api"),
     ],
   ]));

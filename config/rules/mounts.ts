@@ -5,7 +5,7 @@ import { decodeSays } from "../messages/decode.ts";
 import { mountPointProblem } from "../schema/storage.ts";
 import { entries, type RuleContext } from "./rule.ts";
 
-/** Mount points are unique over all kinds, and there must be something to mount. */
+/** Checks that mount points are unique across disks, arrays, volumes and pools, and that each has a filesystem. */
 export function checkMounts(context: RuleContext): void {
   const { disks, raid, luks, zfs } = context.draft;
   const kinds = { disks, raid, luks, zfs };
@@ -32,7 +32,7 @@ interface Mount {
   readonly mountPoint: string;
 }
 
-/** ZFS mounts by properties of its own: each is a mount point like any other, but for the two words that mean none. */
+/** Collects the mount points set through ZFS properties. The values `none` and `legacy` mean that there is none. */
 function zfsMounts(context: RuleContext): readonly Mount[] {
   return entries(context.draft.zfs).flatMap(([index, { filesystemOptions, datasets }]) => [
     ...propertyMounts(context, ["zfs", index, "filesystemOptions"], filesystemOptions, ["mountpoint"]),

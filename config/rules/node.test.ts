@@ -3,34 +3,42 @@ import { ruleCases } from "../../test/support/rule-cases.ts";
 
 describe("node", () =>
   ruleCases([
-    ["labels of a domain of one's own", 'role: single\nnode: {labels: {example.com/x: a, pool: "", b: A.b_c}}\n'],
-    ["a key that is none", "role: single\nnode: {labels: {'a b': c}}\n", 'value node.labels["a…"]'],
+    ["accepts labels in a custom domain", 'role: single\nnode: {labels: {example.com/x: a, pool: "", b: A.b_c}}\n'],
+    ["refuses an invalid label key", "role: single\nnode: {labels: {'a b': c}}\n", 'value node.labels["a…"]'],
     [
-      "what a kubelet may not set on itself",
+      "refuses a label that the kubelet may not set",
       "role: single\nnode: {labels: {node-role.kubernetes.io/x: a}}\n",
       'value node.labels["node-role.kubernetes.io/x"]',
     ],
-    ["what a kubelet may set", "role: single\nnode: {labels: {topology.kubernetes.io/zone: a}}\n"],
+    ["accepts a label that the kubelet may set", "role: single\nnode: {labels: {topology.kubernetes.io/zone: a}}\n"],
     [
-      "text that is something else to YAML 1.1",
+      "warns about a label value that YAML 1.1 reads as a boolean",
       "role: single\nnode: {labels: {a: no}}\n",
       "ambiguous-text node.labels.a",
     ],
     [
-      "the same in a taint",
+      "warns about a taint value that YAML 1.1 reads as a boolean",
       "role: single\nnode: {taints: [{key: a, value: on, effect: NoExecute}]}\n",
       "ambiguous-text node.taints[0].value",
     ],
-    ["quoted it is text to all", "role: single\nnode: {labels: {a: 'no'}}\n"],
-    ["what would break k0s's command line", "role: single\nnode: {labels: {a: 'x%y'}}\n", "value node.labels.a"],
+    ["accepts such a value in quotes", "role: single\nnode: {labels: {a: 'no'}}\n"],
     [
-      "the same taint twice",
+      "refuses a value that would break k0s's command line",
+      "role: single\nnode: {labels: {a: 'x%y'}}\n",
+      "value node.labels.a",
+    ],
+    [
+      "refuses a duplicate taint",
       "role: single\nnode: {taints: [{key: a, effect: NoSchedule}, {key: a, value: b, effect: NoSchedule}]}\n",
       "conflict node.taints[1]",
     ],
     [
-      "the same key with another effect",
+      "accepts the same taint key with another effect",
       "role: single\nnode: {taints: [{key: a, effect: NoSchedule}, {key: a, effect: NoExecute}]}\n",
     ],
-    ["a taint without effect", "role: single\nnode: {taints: [{key: a}]}\n", "missing node.taints[0].effect"],
+    [
+      "refuses a taint without an effect",
+      "role: single\nnode: {taints: [{key: a}]}\n",
+      "missing node.taints[0].effect",
+    ],
   ]));

@@ -3,7 +3,7 @@ import { ruleSays } from "../messages/rules.ts";
 import { isForbiddenNodeLabel, isQualifiedName } from "../names.ts";
 import { entries, type RuleContext } from "./rule.ts";
 
-/** Text to us; to YAML 1.1, and so to cloud-init, a boolean, a date or a number. */
+/** Matches values that are strings in YAML 1.2, but booleans, dates or numbers in YAML 1.1, which cloud-init uses. */
 const AMBIGUOUS = /^(?:y|n|yes|no|on|off|\d{4}-\d\d?-\d\d?|\d[\d_]*_[\d_]*|0b[01_]+|0o?[0-7]+)$/i;
 
 export function checkLabels(context: RuleContext): void {

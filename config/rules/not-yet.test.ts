@@ -5,13 +5,16 @@ import { documentJsonSchema } from "../json-schema.ts";
 
 const pool = `zfs: [{name: p, vdevs: [{devices: [${disk("a")}]}]}]`;
 
-describe("what this release does not carry out passed without a word", () => {
+describe("fields that this release does not implement", () => {
   ruleCases([
-    ["pools", `role: single\n${pool}\n`, "not-yet zfs"],
-    ["switched off", "role: single\nzfs: []\nupgrades: {automatic: none}\nbackup: {enabled: false}\n"],
+    ["warns about ZFS pools", `role: single\n${pool}\n`, "not-yet zfs"],
+    [
+      "does not warn about empty or disabled blocks",
+      "role: single\nzfs: []\nupgrades: {automatic: none}\nbackup: {enabled: false}\n",
+    ],
   ]);
 
-  test.each(["zfs"])("explain and the JSON Schema say it of %s", (field) => {
+  test.each(["zfs"])("explain and the JSON Schema mark %s as not implemented", (field) => {
     const found = explain(field);
     const description = "description" in found ? found.description : "";
     expect(description).toContain("Not yet: this release ");

@@ -8,11 +8,13 @@ import type { RuleContext } from "./rule.ts";
 const isOff = (value: unknown): boolean =>
   value === undefined || value === false || value === "none" || (Array.isArray(value) && value.length === 0);
 
-/** Warns of the fields that this release does not carry out. None of them is in a list. */
-export function checkNotYet(context: RuleContext, shape = shapeOf(documentSchema), above: Path = []): void {
+/**
+ * Warns about fields that this release does not implement. No such field is inside a list, so lists are not searched.
+ */
+export function checkNotYet(context: RuleContext, shape = shapeOf(documentSchema), parentPath: Path = []): void {
   if (shape.kind !== "map") return;
   for (const [key, field] of Object.entries(shape.fields)) {
-    const path = [...above, key];
+    const path = [...parentPath, key];
     if (isOff(getAt(context.draft, path))) continue;
     const { notYet } = metaOf(field);
     if (notYet !== undefined) context.report(path, ruleSays.notYet(notYet));

@@ -11,37 +11,49 @@ const trust = (pem: string): string => single({ trust: { certificates: [pem] } }
 const login = { user: "me", password: "open sesame" };
 
 ruleCases([
-  ["a file's name for a certificate", trust("/etc/ca.pem"), "value trust.certificates[0]"],
-  ["a damaged certificate", trust(AUTHORITY.replace("MI", "XX")), "value trust.certificates[0]"],
-  ["a second one that is cut off", trust(AUTHORITY + AUTHORITY.slice(0, 90)), "value trust.certificates[0]"],
-  ["a key", trust(`${AUTHORITY}-----BEGIN PRIVATE KEY-----`), "compromised trust.certificates[0]"],
-  ["a proxy for nothing", single({ proxy: { exceptions: ["a.net"] } }), "missing proxy.https"],
-  ["a proxy without a scheme", proxy({ https: "proxy:3128" }), "value proxy.https"],
-  ["a proxy's script", proxy({ https: "http://proxy/wpad.dat" }), "value proxy.https"],
-  ["no such port", proxy({ http: "http://proxy:70000" }), "value proxy.http"],
-  ["two exceptions in one", proxy({ exceptions: ["a.net,b.net"] }), "value proxy.exceptions[0]"],
-  ["a star", proxy({ exceptions: ["*.a.net"] }), "value proxy.exceptions[0]"],
-  ["too many", proxy({ exceptions: Array.from({ length: 257 }, (_, n) => `h${n}`) }), "value proxy.exceptions"],
+  ["refuses a file name in place of a certificate", trust("/etc/ca.pem"), "value trust.certificates[0]"],
+  ["refuses a damaged certificate", trust(AUTHORITY.replace("MI", "XX")), "value trust.certificates[0]"],
+  ["refuses a truncated second certificate", trust(AUTHORITY + AUTHORITY.slice(0, 90)), "value trust.certificates[0]"],
+  ["refuses a private key", trust(`${AUTHORITY}-----BEGIN PRIVATE KEY-----`), "compromised trust.certificates[0]"],
+  ["refuses a proxy with neither http nor https", single({ proxy: { exceptions: ["a.net"] } }), "missing proxy.https"],
+  ["refuses a proxy without a scheme", proxy({ https: "proxy:3128" }), "value proxy.https"],
+  ["refuses a proxy auto-config URL", proxy({ https: "http://proxy/wpad.dat" }), "value proxy.https"],
+  ["refuses a port out of range", proxy({ http: "http://proxy:70000" }), "value proxy.http"],
+  ["refuses two exceptions in one entry", proxy({ exceptions: ["a.net,b.net"] }), "value proxy.exceptions[0]"],
+  ["refuses a wildcard exception", proxy({ exceptions: ["*.a.net"] }), "value proxy.exceptions[0]"],
   [
-    "a password that k0s could not be started with",
+    "refuses too many exceptions",
+    proxy({ exceptions: Array.from({ length: 257 }, (_, n) => `h${n}`) }),
+    "value proxy.exceptions",
+  ],
+  [
+    "refuses a password that is too long for the environment of k0s",
     proxy({ ...login, password: "x".repeat(8193) }),
     "value proxy.password",
   ],
-  ["a user alone", proxy({ user: "me" }), "missing proxy.password"],
-  ["a password alone", registry({ password: "open sesame" }), "missing registries[0].user"],
-  ["a user with a colon", registry({ ...login, user: "a:b" }), "value registries[0].user"],
-  ["two passwords", registry({ ...login, passwordFrom: { file: "/a" } }), "conflict registries[0].passwordFrom"],
+  ["refuses a user without a password", proxy({ user: "me" }), "missing proxy.password"],
+  ["refuses a password without a user", registry({ password: "open sesame" }), "missing registries[0].user"],
+  ["refuses a user with a colon", registry({ ...login, user: "a:b" }), "value registries[0].user"],
   [
-    "the proxy's password from behind the proxy",
+    "refuses both password and passwordFrom",
+    registry({ ...login, passwordFrom: { file: "/a" } }),
+    "conflict registries[0].passwordFrom",
+  ],
+  [
+    "refuses to fetch the proxy password from a URL",
     proxy({ user: "me", passwordFrom: { file: "/a", url: "https://a.net/p" } }),
     "unknown-key proxy.passwordFrom.url",
   ],
-  ["an address for a host", registry({ host: "https://r.net" }), "value registries[0].host"],
-  ["a path for a host", registry({ host: "../k0s" }), "value registries[0].host"],
-  ["a mirror with a quote", registry({ mirrors: ['https://m.net/"'] }), "value registries[0].mirrors[0]"],
-  ["a host twice", single({ registries: [{ host: "a.net" }, { host: "A.net" }] }), "conflict registries[1].host"],
+  ["refuses a URL as a registry host", registry({ host: "https://r.net" }), "value registries[0].host"],
+  ["refuses a path as a registry host", registry({ host: "../k0s" }), "value registries[0].host"],
+  ["refuses a mirror URL with a quote", registry({ mirrors: ['https://m.net/"'] }), "value registries[0].mirrors[0]"],
   [
-    "a password over http",
+    "refuses a duplicate registry host",
+    single({ registries: [{ host: "a.net" }, { host: "A.net" }] }),
+    "conflict registries[1].host",
+  ],
+  [
+    "refuses to send a password over plain http",
     registry({ ...login, mirrors: ["http://r.example.net"] }),
     "conflict registries[0].mirrors[0]",
   ],
@@ -51,9 +63,9 @@ test.each([
   ["proxy.https", proxy({ https: "http://me:sesame@proxy:3128" }), "passwordFrom"],
   ["registries[0].host", registry({ host: "me:sesame@r.example.net" }), "docker.io"],
   ["proxy.exceptions[0]", proxy({ exceptions: ["me:sesame@r.example.net"] }), "example.net"],
-])("a password in the address of %s is refused, and not shown", (path, text, cure) => {
+])("refuses a password inside %s without printing it", (path, text, hint) => {
   const { findings } = parseDocument(text, { nowMs: 0 });
-  expect(findings).toMatchObject([{ path, hint: expect.stringContaining(cure) }]);
+  expect(findings).toMatchObject([{ path, hint: expect.stringContaining(hint) }]);
   expect(JSON.stringify(findings)).not.toContain("sesame");
 });
 

@@ -33,7 +33,7 @@ export function checkRegistries(context: RuleContext): void {
   }
 }
 
-/** A user and exactly one password, or neither. */
+/** Requires either a user with exactly one password field, or no credentials at all. */
 function checkLogin(context: RuleContext, block: Path): void {
   const fields = ["password", "passwordFrom"] as const;
   checkExclusive(context, block, ...fields);

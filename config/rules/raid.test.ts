@@ -14,16 +14,20 @@ describe("raid", () =>
         [6, 4],
         [10, 4],
       ] as const
-    ).flatMap(([level, least]) => [
-      [`level ${level} with ${least} members`, raid(level, least)] as const,
-      [`level ${level} with ${least - 1}`, raid(level, least - 1), "value raid[0].devices"] as const,
+    ).flatMap(([level, minimum]) => [
+      [`accepts level ${level} with ${minimum} members`, raid(level, minimum)] as const,
+      [`refuses level ${level} with ${minimum - 1}`, raid(level, minimum - 1), "value raid[0].devices"] as const,
     ]),
-    ["spares on level 0, which cannot lose a disk", raid(0, 2, `, spares: [${disk("s")}]`), "conflict raid[0].spares"],
-    ["spares", raid(1, 2, `, spares: [${disk("s")}]`)],
+    [
+      "refuses spares on level 0, which has no redundancy",
+      raid(0, 2, `, spares: [${disk("s")}]`),
+      "conflict raid[0].spares",
+    ],
+    ["accepts spares", raid(1, 2, `, spares: [${disk("s")}]`)],
     ...["system", "corium-state", "corium-root-b"].map(
       (name) =>
         [
-          `${name}, the name of the mirrored system's own array`,
+          `${name} is refused, because the mirrored system uses that array name`,
           `role: single\ninstall: {disk: ${disk("x")}, mirror: ${disk("y")}}\nraid: [{name: ${name}, level: 1, devices: [${disk("a")}, ${disk("b")}]}]\n`,
           "conflict raid[0].name",
         ] as const,
@@ -31,16 +35,16 @@ describe("raid", () =>
     ...["0", "127", "d7"].map(
       (name) =>
         [
-          `${name}, which mdadm takes for the number of a device`,
+          `${name} is refused, because mdadm reads it as a device number`,
           raid(1, 2).replace("name: r", `name: "${name}"`),
           "value raid[0].name",
         ] as const,
     ),
-    ["a name that only looks like one", raid(1, 2).replace("name: r", "name: md0")],
-    ["that name where the system is on one disk", raid(1, 2).replace("name: r", "name: system")],
-    ["a level that there is not", raid(4, 1), "value raid[0].level"],
+    ["accepts md0 as a name", raid(1, 2).replace("name: r", "name: md0")],
+    ["accepts the name system if the system is not mirrored", raid(1, 2).replace("name: r", "name: system")],
+    ["refuses an unsupported level", raid(4, 1), "value raid[0].level"],
     [
-      "two of one name",
+      "refuses duplicate names",
       `role: single\nraid:\n  - {name: r, level: 1, devices: [${disk("a")}, ${disk("b")}]}\n  - {name: r, level: 1, devices: [${disk("c")}, ${disk("d")}]}\n`,
       "conflict raid[1].name",
     ],

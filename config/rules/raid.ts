@@ -1,14 +1,17 @@
 import { ruleSays } from "../messages/rules.ts";
 import { entries, uniqueNames, type RuleContext } from "./rule.ts";
 
-const LEAST = { 0: 2, 1: 2, 5: 3, 6: 4, 10: 4 } as const;
+const MIN_DEVICES = { 0: 2, 1: 2, 5: 3, 6: 4, 10: 4 } as const;
 
-/** What `install.mirror` makes: as status, console and `cctl disk replace` call it, and each of its arrays. */
+/**
+ * Matches the names that `install.mirror` uses: its individual arrays, and `system`, which status, the console and
+ * `cctl disk replace` use for all of them.
+ */
 const SYSTEM_ARRAY = /^(?:system|corium-(?:(?:boot|root)-[ab]|state|data))$/;
 
 /**
- * To mdadm such a name is the number of a kernel device (mdopen.c, create_mddev), and fails where another array has it:
- * the first one that has no number gets md127.
+ * mdadm reads such a name as a kernel device number (create_mddev in mdopen.c) and fails if another array has that
+ * number. The first array without a number gets md127.
  */
 const DEVICE_NUMBER = /^d?[0-9]+$/;
 
@@ -21,8 +24,8 @@ export function checkRaid(context: RuleContext): void {
     if (name !== undefined && DEVICE_NUMBER.test(name))
       context.report(["raid", index, "name"], ruleSays.arrayNumber(name));
     if (level === undefined) continue;
-    if (devices !== undefined && devices.length < LEAST[level]) {
-      context.report(["raid", index, "devices"], ruleSays.fewMembers(level, LEAST[level], devices.length));
+    if (devices !== undefined && devices.length < MIN_DEVICES[level]) {
+      context.report(["raid", index, "devices"], ruleSays.fewMembers(level, MIN_DEVICES[level], devices.length));
     }
     if (level === 0 && (spares?.length ?? 0) > 0) {
       context.report(["raid", index, "spares"], ruleSays.sparesOnStripe());

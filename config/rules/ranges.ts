@@ -11,7 +11,7 @@ interface NamedRange {
   readonly cidr: Cidr;
 }
 
-/** Pods, services, overlays, links and the HA address keep out of each other's way. */
+/** Checks that the pod range, service range, overlay subnets and link subnets do not overlap. */
 export function checkRanges(context: RuleContext): void {
   const cluster = clusterRanges(context);
   for (const [index, range] of cluster.entries()) {
@@ -24,7 +24,10 @@ export function checkRanges(context: RuleContext): void {
   }
 }
 
-/** Compared by address: the network that it lies in may well hold more. */
+/**
+ * Checks that the virtual IP is outside the cluster ranges and is not an overlay address. Only the address is compared,
+ * because its subnet may legitimately contain those ranges.
+ */
 export function checkVirtualIp(context: RuleContext): void {
   const virtual = context.draft.ha?.virtualIP;
   const address = virtual === undefined ? undefined : parseCidr(virtual);
@@ -32,12 +35,12 @@ export function checkVirtualIp(context: RuleContext): void {
   const path = ["ha", "virtualIP"];
   for (const range of clusterRanges(context).filter(({ cidr }) => contains(cidr, address.ip))) {
     const isRangeLater = context.later(range.path, path) === range.path;
-    const says = ruleSays.addressInRange(virtual, range.name, range.text);
-    context.report(isRangeLater ? range.path : path, says);
+    const problem = ruleSays.addressInRange(virtual, range.name, range.text);
+    context.report(isRangeLater ? range.path : path, problem);
   }
-  for (const { path: own, cidr, text, overlay } of overlays(context)) {
+  for (const { path: overlayPath, cidr, text, overlay } of overlays(context)) {
     if (cidr.ip.family !== address.ip.family || cidr.ip.value !== address.ip.value) continue;
-    context.report(context.later(own, path), ruleSays.overlayIsVirtual(text.split("/")[0] ?? text, overlay));
+    context.report(context.later(overlayPath, path), ruleSays.overlayIsVirtual(text.split("/")[0] ?? text, overlay));
   }
 }
 

@@ -4,43 +4,46 @@ import { ruleSays } from "../messages/rules.ts";
 import type { Path } from "../path.ts";
 import type { DocumentDraft } from "../schema/root.ts";
 
-/** What a cross-field rule sees. It runs even when other fields are wrong, as far as its own inputs are sound. */
+/**
+ * The input to a cross-field validation rule. Rules run even if other fields are invalid, as long as their own inputs
+ * are valid.
+ */
 export interface RuleContext {
-  /** What is left when everything wrong is taken away; positions in lists stay. */
+  /** The document with all invalid values removed. List indexes are preserved. */
   readonly draft: DocumentDraft;
-  /** Wall clock of the caller, for certificates. */
+  /** The caller's current time, used to check certificate validity. */
   readonly nowMs: number;
-  /** The document is what a node runs already: what an earlier release let through is no reason to refuse it now. */
+  /** True if the node already runs this document. Rules must then accept whatever an earlier release accepted. */
   readonly isRunning: boolean;
-  /** The k0s versions that this release lists, where the caller knows. */
+  /** The k0s versions that this release supports, if the caller knows them. */
   readonly k0sVersions?: readonly string[];
-  /** Whether the document has something here, right or wrong. */
+  /** Returns true if the document sets this path, whether or not the value is valid. */
   given(path: Path): boolean;
-  /** Whether a key stands here without a value, as an unset variable leaves it. */
+  /** Returns true if the key is present with a null value, as an unset template variable leaves it. */
   isNull(path: Path): boolean;
-  /** The same, and not even null is written: nobody chose to leave it out. */
+  /** Returns true if the key is present with no value at all, not even an explicit `null`, which suggests a mistake. */
   isBlank(path: Path): boolean;
-  /** What stands in comments where the value would be. */
+  /** Returns the text of any comment that is written in place of the value. */
   commentAt(path: Path): string;
-  /** Whether a comment is indented below this key. */
+  /** Returns true if an indented comment follows this key. */
   readonly hasCommentBelow: (path: Path) => boolean;
-  /** Whether nothing is wrong here, above or below. */
+  /** Returns true if this path, its ancestors and its descendants have no errors. */
   isSound(path: Path): boolean;
-  /** The one that stands later in the document; what is not given (a default) stands first. */
+  /** Returns whichever path comes later in the document. A path that is not set counts as first. */
   later(a: Path, b: Path): Path;
-  /** Whether it is text without quotes, which programs that read YAML 1.1 may take for something else. */
+  /** Returns true if the value is an unquoted scalar, which YAML 1.1 parsers may read as another type. */
   isPlain(path: Path): boolean;
   report(path: Path, found: Problem): void;
 }
 
 export type Rule = (context: RuleContext) => void;
 
-/** The entries of a list that are there, with their place. */
+/** Returns `[index, item]` for each list item, skipping the holes left by invalid items. */
 export function entries<T>(list: readonly (T | undefined)[] | undefined): readonly (readonly [number, T])[] {
   return (list ?? []).flatMap((item, index) => (item === undefined ? [] : [[index, item] as const]));
 }
 
-/** `conflict` at the second of two names. */
+/** Reports a `conflict` at each list entry whose name was already used. */
 export function uniqueNames(
   context: RuleContext,
   path: Path,
@@ -61,7 +64,7 @@ interface SourceDraft {
   readonly authFile?: string | undefined;
 }
 
-/** A secret source by itself: exactly one of url and file, authFile only with url. */
+/** Checks that a secret source has exactly one of url and file, and has authFile only together with url. */
 export function checkSource(context: RuleContext, path: Path, source: SourceDraft | undefined): void {
   if (source === undefined) return;
   const hasUrl = context.given([...path, "url"]);
@@ -74,7 +77,7 @@ export function checkSource(context: RuleContext, path: Path, source: SourceDraf
   if (source.authFile !== undefined && !hasUrl) context.report([...path, "authFile"], ruleSays.authFileWithoutUrl());
 }
 
-/** Two fields of which one at most may be given: the later one is refused. */
+/** Reports the later of two mutually exclusive fields if both are set. Returns true if there is no conflict. */
 export function checkExclusive(context: RuleContext, block: Path, first: string, second: string): boolean {
   const [a, b] = [
     [...block, first],
@@ -85,7 +88,7 @@ export function checkExclusive(context: RuleContext, block: Path, first: string,
   return false;
 }
 
-/** Refuses an optional secret whose key has no value: nobody meant to leave it out. */
+/** Refuses an optional secret whose key is present but has no value, because that is almost certainly a mistake. */
 export function checkUnset(context: RuleContext, block: Path, fields: readonly string[]): void {
   if (context.isRunning || fields.some((field) => context.given([...block, field]))) return;
   for (const field of fields.filter((name) => context.isBlank([...block, name]))) {

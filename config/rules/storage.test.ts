@@ -5,23 +5,23 @@ const ha = "cluster: {endpoint: a.example}\nha: {enabled: true, virtualIP: 192.0
 
 describe("storage", () =>
   ruleCases([
-    ["sqlite for a single node and a lone controller+worker", "role: single\nstorage: {type: sqlite}\n"],
-    ["sqlite for a lone controller+worker", "role: controller+worker\nstorage: {type: sqlite}\n"],
-    ["etcd for a single node", "role: single\nstorage: {type: etcd}\n"],
-    ["sqlite for a controller", "role: controller\nstorage: {type: sqlite}\n", "conflict storage.type"],
+    ["accepts sqlite for a single node", "role: single\nstorage: {type: sqlite}\n"],
+    ["accepts sqlite for a lone controller+worker", "role: controller+worker\nstorage: {type: sqlite}\n"],
+    ["accepts etcd for a single node", "role: single\nstorage: {type: etcd}\n"],
+    ["refuses sqlite for a controller", "role: controller\nstorage: {type: sqlite}\n", "conflict storage.type"],
     [
-      "sqlite for a second controller, which would found a cluster of its own",
+      "refuses sqlite for a joining controller, which would create a separate cluster",
       "role: controller+worker\nstorage: {type: sqlite}\njoin: {tokenFrom: {file: /t}}\n",
       "conflict storage.type",
     ],
     [
-      "join: {} is no second controller",
+      "does not treat join: {} as a joining controller",
       "role: controller+worker\nstorage: {type: sqlite}\njoin: {}\n",
       "missing join",
     ],
-    ["sqlite with HA", `role: controller+worker\nstorage: {type: sqlite}\n${ha}`, "conflict storage.type"],
+    ["refuses sqlite with HA", `role: controller+worker\nstorage: {type: sqlite}\n${ha}`, "conflict storage.type"],
     [
-      "HA refused for its role is not compared with storage",
+      "does not also report a storage conflict when the role rules out HA",
       `role: single\nstorage: {type: sqlite}\n${ha}`,
       "role ha.enabled",
     ],

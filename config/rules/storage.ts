@@ -1,7 +1,7 @@
 import { ruleSays } from "../messages/rules.ts";
 import type { RuleContext } from "./rule.ts";
 
-/** A file store belongs to one controller, for ever. */
+/** Allows sqlite only where the cluster will never have more than one controller. */
 export function checkStorage(context: RuleContext): void {
   const { storage, role, ha } = context.draft;
   if (storage?.type !== "sqlite") return;
@@ -9,6 +9,6 @@ export function checkStorage(context: RuleContext): void {
   const joins = Object.keys(context.draft.join ?? {}).length > 0;
   if (role === "controller") context.report(path, ruleSays.sqliteController());
   else if (role === "controller+worker" && joins) context.report(path, ruleSays.sqliteJoin());
-  // HA refused for its role is not compared with storage.
+  // If the role already rules out HA, that error is enough and no storage conflict is reported.
   else if (ha?.enabled === true && role !== "single" && role !== "worker") context.report(path, ruleSays.sqliteHa());
 }

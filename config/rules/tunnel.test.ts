@@ -14,25 +14,21 @@ wireguard:
 `;
 const AT = "wireguard[0].peers[0].allowedIPs";
 
-describe("what allowedIPs take into the tunnel was first said by the node", () => {
+describe("allowedIPs", () => {
   ruleCases([
-    ["nothing", tunnel("10.9.0.0/24, 198.51.100.0/24")],
-    ["the peer's own endpoint", tunnel("192.0.2.0/24"), `conflict ${AT}`],
-    ["another peer's endpoint", tunnel('"2001:db8::/32"'), `conflict ${AT}`],
-    ["the service range", tunnel("10.96.0.0/12"), `conflict ${AT}`],
-    ["a part of it", tunnel("10.97.0.0/16"), `conflict ${AT}`],
+    ["accepts ranges that capture nothing the node depends on", tunnel("10.9.0.0/24, 198.51.100.0/24")],
+    ["refuses a range with the peer's own endpoint", tunnel("192.0.2.0/24"), `conflict ${AT}`],
+    ["refuses a range with another peer's endpoint", tunnel('"2001:db8::/32"'), `conflict ${AT}`],
+    ["refuses the service range", tunnel("10.96.0.0/12"), `conflict ${AT}`],
+    ["refuses a part of the service range", tunnel("10.97.0.0/16"), `conflict ${AT}`],
     [
-      "a service range of one's own",
+      "refuses a custom service range",
       tunnel("10.201.0.0/16", "network: {serviceCIDR: 10.201.0.0/16}"),
       `conflict ${AT}`,
     ],
+    ["only warns about a range that is wider than the service range", tunnel("10.0.0.0/8"), `node-refuses ${AT}`],
     [
-      "much more than the service range: a warning, since it is a range in its own right",
-      tunnel("10.0.0.0/8"),
-      `node-refuses ${AT}`,
-    ],
-    [
-      "the HA address",
+      "refuses a range with the virtual IP",
       tunnel(
         "198.51.100.0/24",
         "cluster: {endpoint: 198.51.100.9}\nha: {enabled: true, virtualIP: 198.51.100.9/24, authPass: abcdefgh}",
@@ -41,7 +37,7 @@ describe("what allowedIPs take into the tunnel was first said by the node", () =
     ],
   ]);
 
-  test("a node that runs such a document goes on reading it", () => {
+  test("are not checked in a document that the node already runs", () => {
     expect(parseDocument(tunnel("192.0.2.0/24"), { nowMs: ANY_TIME }).findings).toEqual([]);
   });
 });

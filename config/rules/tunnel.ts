@@ -3,15 +3,18 @@ import { contains, overlaps, parseCidr, parseIp, type Cidr, type Ip } from "../i
 import { rangeName, ruleSays } from "../messages/rules.ts";
 import { entries, type RuleContext } from "./rule.ts";
 
-interface Victim {
+interface ExcludedAddress {
   readonly what: string;
   readonly ip: Ip;
 }
 
-/** Each range of a peer is a route into the tunnel: what carries the tunnel, or never leaves the node, is not behind it. */
+/**
+ * Each `allowedIPs` range becomes a route into the tunnel, so it must not contain a peer's endpoint, the virtual IP or
+ * the service range.
+ */
 export function checkTunnels(context: RuleContext): void {
   if (context.isRunning) return;
-  const outside = [...endpoints(context), ...virtualAddress(context)];
+  const outside = [...endpoints(context), ...virtualIp(context)];
   const services = serviceRange(context);
   for (const [index, { peers }] of entries(context.draft.wireguard)) {
     for (const [at, { allowedIPs }] of entries(peers)) {
@@ -23,14 +26,14 @@ export function checkTunnels(context: RuleContext): void {
           context.report(path, ruleSays.inTunnel(text, what));
         }
         if (services === undefined || !overlaps(range, services)) continue;
-        const says = range.prefix < services.prefix ? ruleSays.nodeRefuses : ruleSays.inTunnel;
-        context.report(path, says(text, rangeName.serviceCIDR));
+        const createProblem = range.prefix < services.prefix ? ruleSays.nodeRefuses : ruleSays.inTunnel;
+        context.report(path, createProblem(text, rangeName.serviceCIDR));
       }
     }
   }
 }
 
-function endpoints({ draft }: RuleContext): readonly Victim[] {
+function endpoints({ draft }: RuleContext): readonly ExcludedAddress[] {
   return entries(draft.wireguard).flatMap(([, { peers }]) =>
     entries(peers).flatMap(([, { endpoint }]) => {
       const host = endpoint?.replace(/:\d+$/, "").replace(/^\[|\]$/g, "") ?? "";
@@ -40,7 +43,7 @@ function endpoints({ draft }: RuleContext): readonly Victim[] {
   );
 }
 
-function virtualAddress({ draft }: RuleContext): readonly Victim[] {
+function virtualIp({ draft }: RuleContext): readonly ExcludedAddress[] {
   const text = draft.ha?.virtualIP;
   const ip = text === undefined ? undefined : parseCidr(text)?.ip;
   return text === undefined || ip === undefined ? [] : [{ what: rangeName.virtualIP(text), ip }];

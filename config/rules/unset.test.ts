@@ -16,14 +16,17 @@ const unsetCa = "role: single\napi:\n  operatorCA:\n";
 
 describe("a secret that is written without a value", () => {
   ruleCases([
-    ["left the node to whoever claimed it first", unsetCa, "missing api.operatorCA"],
-    ["left the tunnel without a preshared key", peer("presharedKey:"), "missing wireguard[0].peers[0].presharedKey"],
-    ["is none where null says so", "role: single\napi: {enabled: true, operatorCA: null}\n"],
-    ["is none where the other field has it", "role: single\napi:\n  operatorCA:\n  operatorCAFrom: {file: /ca.pem}\n"],
-    ["is none where the API is off", "role: single\napi:\n  enabled: false\n  operatorCA:\n"],
+    ["is refused for the operator CA, because anyone could then claim the node", unsetCa, "missing api.operatorCA"],
+    ["is refused for a preshared key", peer("presharedKey:"), "missing wireguard[0].peers[0].presharedKey"],
+    ["counts as absent if it is an explicit null", "role: single\napi: {enabled: true, operatorCA: null}\n"],
+    [
+      "counts as absent if the From field is set",
+      "role: single\napi:\n  operatorCA:\n  operatorCAFrom: {file: /ca.pem}\n",
+    ],
+    ["counts as absent if the API is disabled", "role: single\napi:\n  enabled: false\n  operatorCA:\n"],
   ]);
 
-  test("is read as before on a node that runs it", () => {
+  test("is accepted in a document that the node already runs", () => {
     expect(parseDocument(unsetCa, { nowMs: ANY_TIME }).findings).toEqual([]);
   });
 });
@@ -44,7 +47,7 @@ test.each([
   ["registries[0].mirrors", "role: single\nregistries:\n  - host: docker.io\n    mirrors:\n"],
   ["registries[0].ca", "role: single\nregistries:\n  - host: r.lan\n    ca:\n"],
   ["access.ssh", "role: single\naccess:\n  ssh:\n"],
-])("an unset %s was lost without a warning", (path, text) => {
+])("warns about %s without a value", (path, text) => {
   const { document, findings } = parseDocument(text, { nowMs: 0 });
   expect(document).toBeDefined();
   expect(findings.filter(({ code }) => code === "no-value")).toMatchObject([{ severity: "warning", path }]);

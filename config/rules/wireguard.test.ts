@@ -13,116 +13,124 @@ const peers = (...list: string[]): string => overlay("generateKey: true", `peers
 describe("wireguard", () =>
   ruleCases([
     [
-      "two interfaces on one port, the second of which would not open",
+      "refuses two interfaces on the same port",
       "role: single\nwireguard:\n  - {name: wg0, address: 10.9.0.1/24, generateKey: true, listenPort: 51820}\n  - {name: wg1, address: 10.8.0.1/24, generateKey: true, listenPort: 51820}\n",
       "conflict wireguard[1].listenPort",
     ],
     [
-      "two interfaces on any port",
+      "accepts two interfaces with port 0",
       "role: single\nwireguard:\n  - {name: wg0, address: 10.9.0.1/24, generateKey: true, listenPort: 0}\n  - {name: wg1, address: 10.9.0.2/24, generateKey: true, listenPort: 0}\n",
     ],
     [
-      "two interfaces with one address",
+      "refuses two interfaces with the same address",
       "role: single\nwireguard:\n  - {name: wg0, address: 10.9.0.1/24, generateKey: true}\n  - {name: wg1, address: ['fd00::1/64', 10.9.0.1/32], generateKey: true}\n",
       "conflict wireguard[1].address[1]",
     ],
     [
-      "its own public key as a peer, which never answers",
+      "refuses its own public key as a peer",
       overlay(`privateKey: ${OWN}`, `peers: [${peer(OWN_PUBLIC, "10.9.0.2/32")}, ${peer(OTHER_KEY, "10.9.0.3/32")}]`),
       "conflict wireguard[0].peers[0].publicKey",
     ],
-    ["no key", overlay("listenPort: 51820"), "missing wireguard[0].privateKey"],
-    ["generateKey: false is no key", overlay("generateKey: false"), "missing wireguard[0].privateKey"],
+    ["requires a private key", overlay("listenPort: 51820"), "missing wireguard[0].privateKey"],
     [
-      "two keys: the later one",
+      "does not count generateKey: false as a key source",
+      overlay("generateKey: false"),
+      "missing wireguard[0].privateKey",
+    ],
+    [
+      "reports the later of two key sources",
       overlay("generateKey: true", "privateKeyFrom: {file: /k}"),
       "conflict wireguard[0].privateKeyFrom",
     ],
     [
-      "three keys: every one but the first",
+      "reports all but the first of three key sources",
       overlay("privateKeyFrom: {file: /k}", "generateKey: true", `privateKey: ${KEY}`),
       "conflict wireguard[0].generateKey",
       "conflict wireguard[0].privateKey",
     ],
     [
-      "two interfaces of one name, both the node's address",
+      "refuses a duplicate name and a second nodeAddress",
       "role: single\nwireguard:\n  - {name: wg0, address: 10.9.0.1/24, generateKey: true, nodeAddress: true}\n  - {name: wg0, address: 10.8.0.1/24, generateKey: true, nodeAddress: true}\n",
       "conflict wireguard[1].name",
       "conflict wireguard[1].nodeAddress",
     ],
     [
-      "an overlay called 7, which never came up",
+      "refuses an all-digit interface name",
       "role: single\nwireguard: [{name: '7', address: 10.9.0.1/24, generateKey: true}]\n",
       "value wireguard[0].name",
     ],
     [
-      "a link-local address as the node's, which held k0s back for ever",
+      "refuses nodeAddress with only link-local addresses",
       "role: single\nwireguard: [{name: wg0, address: [169.254.9.1/24, 'fe80::1/64'], generateKey: true, nodeAddress: true}]\n",
       "value wireguard[0].nodeAddress",
     ],
     [
-      "a link-local address beside the node's, and on an overlay that is not the node's",
+      "accepts a link-local address next to a routable one, or without nodeAddress",
       "role: single\nwireguard:\n  - {name: 7a, address: ['fe80::1/64', 10.9.0.1/24], generateKey: true, nodeAddress: true}\n  - {name: wg1, address: 'fe80::2/64', generateKey: true}\n",
     ],
     [
-      "IPv6 with a small MTU",
+      "refuses IPv6 with a small MTU",
       "role: single\nwireguard: [{name: wg0, address: 'fd00::1/64', mtu: 1000, generateKey: true}]\n",
       "value wireguard[0].mtu",
     ],
     [
-      "IPv6 behind a peer with a small MTU: the link failed for want of a route, after disks were written",
+      "refuses an IPv6 range behind a peer with a small MTU",
       `role: single\nwireguard: [{name: wg0, address: 10.9.0.1/24, mtu: 1000, generateKey: true, peers: [{publicKey: ${KEY}, allowedIPs: [10.9.0.2/32, '::/0']}]}]\n`,
       "value wireguard[0].mtu",
     ],
-    ["IPv4 with a small MTU", overlay("generateKey: true", "mtu: 576")],
+    ["accepts IPv4 with a small MTU", overlay("generateKey: true", "mtu: 576")],
     [
-      "an empty list of addresses",
+      "refuses an empty list of addresses",
       "role: single\nwireguard: [{name: wg0, address: [], generateKey: true}]\n",
       "value wireguard[0].address",
     ],
     [
-      "the same peer twice",
+      "refuses a duplicate peer",
       peers(peer(KEY, "10.9.0.2/32"), peer(KEY, "10.9.0.3/32")),
       "conflict wireguard[0].peers[1].publicKey",
     ],
     [
-      "the same range on two peers",
+      "refuses the same range on two peers",
       peers(peer(KEY, "10.9.0.0/25"), peer(OTHER_KEY, "10.9.0.0/25")),
       "conflict wireguard[0].peers[1].allowedIPs[0]",
     ],
-    ["nested ranges: the longest prefix wins", peers(peer(KEY, "10.9.0.0/24"), peer(OTHER_KEY, "10.9.0.2/32"))],
+    ["accepts nested ranges on two peers", peers(peer(KEY, "10.9.0.0/24"), peer(OTHER_KEY, "10.9.0.2/32"))],
     [
-      "a range twice within one peer",
+      "warns about a range that one peer lists twice",
       peers(peer(KEY, "10.9.0.2/32, 10.9.0.2/32")),
       "repeated wireguard[0].peers[0].allowedIPs[1]",
     ],
-    ["host bits are masked", peers(peer(KEY, "10.9.0.2/24")), "host-bits wireguard[0].peers[0].allowedIPs[0]"],
     [
-      "equal once they are masked",
+      "warns about host bits in a range",
+      peers(peer(KEY, "10.9.0.2/24")),
+      "host-bits wireguard[0].peers[0].allowedIPs[0]",
+    ],
+    [
+      "refuses ranges that are equal after clearing host bits",
       peers(peer(KEY, "10.9.0.0/24"), peer(OTHER_KEY, "10.9.0.7/24")),
       "host-bits wireguard[0].peers[1].allowedIPs[0]",
       "conflict wireguard[0].peers[1].allowedIPs[0]",
     ],
-    ["no range", peers(peer(KEY, "")), "value wireguard[0].peers[0].allowedIPs"],
-    ["a range without a prefix", peers(peer(KEY, "10.9.0.2")), "value wireguard[0].peers[0].allowedIPs[0]"],
+    ["requires at least one range", peers(peer(KEY, "")), "value wireguard[0].peers[0].allowedIPs"],
+    ["refuses a range without a prefix", peers(peer(KEY, "10.9.0.2")), "value wireguard[0].peers[0].allowedIPs[0]"],
     [
-      "both preshared keys: the later one",
+      "reports the later of presharedKey and presharedKeyFrom",
       peers(peer(KEY, "10.9.0.2/32", `, presharedKey: ${OTHER_KEY}, presharedKeyFrom: {file: /k}`)),
       "conflict wireguard[0].peers[0].presharedKeyFrom",
     ],
     ...["hub", "hub.example:0", "2001:db8::2:51820", "https://hub.example:51820", "hub.example:65536"].map(
       (endpoint) =>
         [
-          `${endpoint} is no endpoint`,
+          `${endpoint} is refused as an endpoint`,
           peers(peer(KEY, "10.9.0.2/32", `, endpoint: '${endpoint}'`)),
           "value wireguard[0].peers[0].endpoint",
         ] as const,
     ),
-    ["an IPv6 endpoint", peers(peer(KEY, "10.9.0.2/32", ", endpoint: '[2001:db8::2]:51820'"))],
+    ["accepts an IPv6 endpoint", peers(peer(KEY, "10.9.0.2/32", ", endpoint: '[2001:db8::2]:51820'"))],
   ]));
 
 test.each(["{name: '7', address: 10.9.0.1/24,", "{name: wg0, address: 169.254.9.1/24, nodeAddress: true,"])(
-  "a node that an earlier release installed did not know its own document any more: %s",
+  "accepts in an already applied document what is refused in a new one: %s",
   (overlay) => {
     const text = `role: single\nwireguard: [${overlay} generateKey: true}]\n`;
     expect(parseDocument(text, { nowMs: Date.UTC(2026, 0, 1) }).document).toBeUndefined();

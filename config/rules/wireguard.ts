@@ -27,7 +27,7 @@ export function checkWireguard(context: RuleContext): void {
   checkUnique(context);
 }
 
-/** Digits alone are an index to networkd, which makes no interface of them. */
+/** Refuses an all-digit name, because networkd reads it as an interface index and does not create the interface. */
 function checkName(context: RuleContext, path: Path, { name = "" }: Interface): void {
   if (/^\d+$/.test(name) && !context.isRunning) context.report([...path, "name"], valueSays.interfaceName(name));
 }
@@ -44,7 +44,10 @@ function checkNodeAddress(context: RuleContext, path: Path, { address }: Interfa
     context.report([...path, "nodeAddress"], ruleSays.nodeAddressLinkLocal(first));
 }
 
-/** Ports and addresses must be unique: a second socket does not open, and packets find only one interface. */
+/**
+ * Checks that ports and addresses are unique. A second socket on the same port fails to open, and packets for a shared
+ * address reach only one interface.
+ */
 function checkUnique(context: RuleContext): void {
   const ports = new Map<number, string | undefined>();
   const addresses = new Map<string, string | undefined>();
@@ -66,18 +69,18 @@ function checkUnique(context: RuleContext): void {
   }
 }
 
-/** PKCS #8 of an X25519 key (RFC 8410) up to its 32 bytes. */
-const X25519 = Buffer.from("302e020100300506032b656e04220420", "hex");
+/** The PKCS #8 prefix that precedes the 32 bytes of an X25519 private key (RFC 8410). */
+const X25519_PKCS8_PREFIX = Buffer.from("302e020100300506032b656e04220420", "hex");
 
-/** What `wg pubkey` prints for it. */
-function publicKeyOf(privateKey: string): string {
-  const der = Buffer.concat([X25519, Buffer.from(privateKey, "base64")]);
+/** Derives the public key from a private key, like `wg pubkey`. */
+function derivePublicKey(privateKey: string): string {
+  const der = Buffer.concat([X25519_PKCS8_PREFIX, Buffer.from(privateKey, "base64")]);
   const { createPrivateKey, createPublicKey } = nodeCrypto();
   const key = createPublicKey(createPrivateKey({ key: der, format: "der", type: "pkcs8" }));
   return Buffer.from(key.export({ format: "jwk" }).x ?? "", "base64url").toString("base64");
 }
 
-/** Exactly one of the three; `generateKey: false` is absent. */
+/** Requires exactly one of privateKey, privateKeyFrom and generateKey. `generateKey: false` counts as absent. */
 function checkKeySource(context: RuleContext, path: Path, overlay: Interface): void {
   checkSource(context, [...path, "privateKeyFrom"], overlay.privateKeyFrom);
   const fields = ["privateKey", "privateKeyFrom", "generateKey"].filter((field) =>
@@ -97,7 +100,8 @@ function checkKeySource(context: RuleContext, path: Path, overlay: Interface): v
 function checkAddresses(context: RuleContext, path: Path, { address, mtu, peers }: Interface): void {
   const list = typeof address === "string" ? [address] : (address ?? []);
   if (Array.isArray(address) && address.length === 0) context.report([...path, "address"], valueSays.empty());
-  // Below that the kernel has no IPv6 on the link at all: neither an address nor a route to what is behind a peer.
+  // With an MTU below 1280 the kernel disables IPv6 on the link, which breaks both its addresses and the routes to
+  // peers.
   const ranges = entries(peers).flatMap(([, { allowedIPs }]) => entries(allowedIPs).map(([, range]) => range));
   const hasIpv6 = [...list, ...ranges].some((text) => text !== undefined && parseCidr(text)?.ip.family === 6);
   if (hasIpv6 && mtu !== undefined && mtu < 1280) context.report([...path, "mtu"], ruleSays.mtuIpv6(mtu));
@@ -105,20 +109,20 @@ function checkAddresses(context: RuleContext, path: Path, { address, mtu, peers 
 
 function checkPeers(context: RuleContext, path: Path, { privateKey, peers }: Interface): void {
   const keys = new Set<string>();
-  const own = privateKey === undefined ? undefined : publicKeyOf(privateKey);
+  const ownPublicKey = privateKey === undefined ? undefined : derivePublicKey(privateKey);
   const ranges = new Map<string, number>();
   for (const [index, peer] of entries(peers)) {
-    const here = [...path, index];
-    checkSource(context, [...here, "presharedKeyFrom"], peer.presharedKeyFrom);
-    checkExclusive(context, here, "presharedKey", "presharedKeyFrom");
-    checkUnset(context, here, ["presharedKey", "presharedKeyFrom"]);
+    const peerPath = [...path, index];
+    checkSource(context, [...peerPath, "presharedKeyFrom"], peer.presharedKeyFrom);
+    checkExclusive(context, peerPath, "presharedKey", "presharedKeyFrom");
+    checkUnset(context, peerPath, ["presharedKey", "presharedKeyFrom"]);
     if (peer.publicKey !== undefined) {
-      if (peer.publicKey === own) context.report([...here, "publicKey"], ruleSays.ownKey());
-      if (keys.has(peer.publicKey)) context.report([...here, "publicKey"], ruleSays.duplicateKeyOf("peer"));
+      if (peer.publicKey === ownPublicKey) context.report([...peerPath, "publicKey"], ruleSays.ownKey());
+      if (keys.has(peer.publicKey)) context.report([...peerPath, "publicKey"], ruleSays.duplicateKeyOf("peer"));
       keys.add(peer.publicKey);
     }
-    if (peer.allowedIPs?.length === 0) context.report([...here, "allowedIPs"], valueSays.empty());
-    checkRanges(context, [...here, "allowedIPs"], index, peer.allowedIPs, ranges);
+    if (peer.allowedIPs?.length === 0) context.report([...peerPath, "allowedIPs"], valueSays.empty());
+    checkRanges(context, [...peerPath, "allowedIPs"], index, peer.allowedIPs, ranges);
   }
 }
 

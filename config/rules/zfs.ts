@@ -5,7 +5,7 @@ import { valueSays } from "../messages/values.ts";
 import type { Path } from "../path.ts";
 import { entries, uniqueNames, type RuleContext } from "./rule.ts";
 
-const LEAST = { stripe: 1, mirror: 2, raidz: 2, raidz2: 3, raidz3: 4 } as const;
+const MIN_DEVICES = { stripe: 1, mirror: 2, raidz: 2, raidz2: 3, raidz3: 4 } as const;
 
 export function checkZfs(context: RuleContext): void {
   const { zfs } = context.draft;
@@ -15,14 +15,17 @@ export function checkZfs(context: RuleContext): void {
     if (vdevs?.length === 0) context.report(path, ruleSays.noVdevs());
     for (const [at, { type = "stripe", devices }] of entries(vdevs)) {
       if (devices === undefined || !context.isSound([...path, at, "type"])) continue;
-      if (devices.length >= LEAST[type]) continue;
-      context.report([...path, at, "devices"], ruleSays.fewInVdev(type, LEAST[type], devices.length));
+      if (devices.length >= MIN_DEVICES[type]) continue;
+      context.report([...path, at, "devices"], ruleSays.fewInVdev(type, MIN_DEVICES[type], devices.length));
     }
     checkDatasets(context, ["zfs", index, "datasets"], datasets);
   }
 }
 
-/** zfs(8): parts of a name; `@` starts a snapshot, `#` a bookmark, and a leading slash is no name at all. */
+/**
+ * Checks a dataset name according to zfs(8). `@` would start a snapshot name, `#` a bookmark, and a leading slash is
+ * invalid.
+ */
 const isDatasetName = (name: string): boolean =>
   name.length <= 200 && name.split("/").every((part) => /^[A-Za-z0-9][A-Za-z0-9_.:-]*$/.test(part));
 

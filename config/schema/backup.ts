@@ -84,7 +84,10 @@ const s3 = z
     ],
   });
 
-/** A resolver takes `010.0.0.1` for 8.0.0.1, and `10.0.0.256` for a name. */
+/**
+ * Validates a receiver's address strictly, because a resolver would read `010.0.0.1` as 8.0.0.1 and `10.0.0.256` as a
+ * hostname.
+ */
 function isNodeAddress(value: string): boolean {
   const address = parseAddress(value, 1);
   return address.ok && host.safeParse(address.value.host).success;
@@ -156,7 +159,7 @@ const backupFields = z.strictObject({
 });
 
 export const backup = backupFields.meta({
-  normal: (given?: { enabled?: boolean }) => (given?.enabled === true ? given : undefined),
+  normal: (block?: { enabled?: boolean }) => (block?.enabled === true ? block : undefined),
   assumed: backupFields.parse({}),
   description: "Backups of the control plane.",
   rule: "not for a worker",

@@ -54,7 +54,7 @@ const RANGE_FORM = { pattern: "^[0-9.]+/[0-9]{1,2}$" };
 
 const range = text(rangeProblem, RANGE_FORM);
 
-/** kube-apiserver's minimum: 8 addresses. */
+/** kube-apiserver requires a service range of at least 8 addresses. */
 const serviceRange = text((value) => {
   const found = rangeProblem(value);
   return found === undefined && (parseCidr(value)?.prefix ?? 0) > 29 ? valueSays.fewServices(value) : found;

@@ -10,22 +10,27 @@ import { isDnsName, isLabel } from "../names.ts";
 import { isNormalPath } from "../device.ts";
 import type { FieldClass } from "./meta.ts";
 
-/** What JSON Schema can say of a text: never more than the check itself. */
+/** The JSON Schema constraints for a string field. They must never be stricter than the field's real check. */
 export interface TextForm {
   readonly pattern?: string;
   readonly maxLength?: number;
 }
 
-/** An address with its prefix, of either family. */
+/** The JSON Schema pattern for an IPv4 or IPv6 address with a prefix length. */
 export const CIDR_FORM: TextForm = { pattern: "^[0-9A-Fa-f:.]+/[0-9]{1,3}$" };
 
-/** Schemas are made at every start, and each call makes one more: `.meta()` a copy, which `.register()` spares. */
+/**
+ * These base schemas are shared because all schemas are built at every start. For the same reason the helpers use
+ * `.register()`, which avoids the copy that `.meta()` makes.
+ */
 const [STRING, INT] = [z.string(), z.int()];
 
 export const issueOf = (problem: Problem) =>
   ({ code: "custom", message: problem.message, params: { problem } }) as const;
 
-/** Text with a check that says what is wrong; undefined is fine. */
+/**
+ * Creates a non-empty string schema with a custom check, which returns a problem or undefined if the value is valid.
+ */
 export function text(check: (value: string) => Problem | undefined, form: TextForm = {}): z.ZodString {
   return STRING.superRefine((value, context) => {
     const found = value.trim() === "" ? valueSays.empty() : check(value);
@@ -43,24 +48,27 @@ export function wholeNumber(min: number, max: number): z.ZodInt {
   }).register(z.globalRegistry, { minimum: min, maximum: max });
 }
 
-/** The most entries of a list that no program limits. */
+/** The default length limit for lists whose consumer imposes none. */
 export const MAX_ENTRIES = 256;
 
-export const atMost = <T extends z.ZodType>(most: number, item: T) =>
+export const atMost = <T extends z.ZodType>(maxItems: number, item: T) =>
   z
     .array(item)
     .superRefine(({ length }, context) => {
-      if (length <= most) return;
-      const found = valueSays.tooMany(most, length);
+      if (length <= maxItems) return;
+      const found = valueSays.tooMany(maxItems, length);
       context.addIssue(issueOf(found));
     })
-    .register(z.globalRegistry, { maxItems: most });
+    .register(z.globalRegistry, { maxItems });
 
-/** The normal form of a list whose order means nothing: sorted and each once, as `spell` writes it. An empty list is none. */
+/**
+ * Creates a normalizer for a list whose order does not matter. It normalizes each entry, removes duplicates and sorts;
+ * an empty list becomes undefined.
+ */
 export const asSet =
-  (spell: (entry: string) => string) =>
+  (normalize: (entry: string) => string) =>
   (list: readonly string[] = []): readonly string[] | undefined =>
-    list.length === 0 ? undefined : [...new Set(list.map(spell))].toSorted();
+    list.length === 0 ? undefined : [...new Set(list.map(normalize))].toSorted();
 
 export const label = text((value) => (isLabel(value) ? undefined : valueSays.label(value)), {
   pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$",
@@ -73,7 +81,7 @@ export const host = text(
 );
 
 export const FINGERPRINT_EXAMPLE = "SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU";
-/** What a node is known by. */
+/** The schema for the certificate fingerprint that identifies a node. */
 export const fingerprint = text((value) => (isFingerprint(value) ? undefined : valueSays.fingerprint()), {
   pattern: FINGERPRINT.source,
 });
@@ -91,21 +99,24 @@ export const webUrl = text((value) => (isUrl(value, ["https:", "http:"]) ? undef
   pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$",
 });
 
-/** With user and password, a URL would carry a secret into messages and logs. */
+/** Checks a URL's protocol and refuses embedded credentials, which would leak into messages and logs. */
 function isUrl(value: string, protocols: readonly string[]): boolean {
   if (!URL.canParse(value) || /\s/.test(value)) return false;
   const url = new URL(value);
   return protocols.includes(url.protocol) && url.hostname !== "" && url.username === "" && url.password === "";
 }
 
-/** Host, port and path, of which nothing needs quoting in a unit's environment or in TOML. */
+/**
+ * Returns true for an http(s) URL with only a host, port and path, none of which needs quoting in a systemd environment
+ * or in TOML.
+ */
 export const isPlainUrl = (value: string): boolean =>
   value.length <= 2048 &&
   /^https?:\/\/(?:\w[\w.-]*|\[[0-9a-f:.]+\])(?::[1-9]\d{0,4})?(?:\/[\w.~-]+)*\/?$/i.test(value) &&
   URL.canParse(value);
 
-/** The host in lower case, without a default port or a last slash. */
-export const plainUrl = (given?: string): string | undefined => given && new URL(given).href.replace(/\/$/, "");
+/** Normalizes a URL by lower-casing the host and removing a default port and a trailing slash. */
+export const plainUrl = (url?: string): string | undefined => url && new URL(url).href.replace(/\/$/, "");
 
 export const absolutePath = text((value) => (isNormalPath(value) ? undefined : valueSays.absolutePath()), {
   pattern: "^/.*[^/]$",
@@ -117,7 +128,7 @@ const SOURCE_EXAMPLE = {
   waitFor: "30m",
 };
 
-/** Where a secret is fetched from when it must not stand in the document. */
+/** Creates the schema for a `…From` field, which says where to fetch a secret that should not be in the document. */
 export const secretSource = (what: string, fieldClass?: FieldClass) =>
   z
     .strictObject({
@@ -165,5 +176,5 @@ export const secretSource = (what: string, fieldClass?: FieldClass) =>
 export const absentIfEmpty = (block: object = {}): object | undefined =>
   Object.keys(block).length === 0 ? undefined : block;
 
-/** A map of anything: passed through as it is. */
+/** The schema for a free-form map, which is passed through unchanged. */
 export const freeMap = z.record(z.string(), z.unknown());

@@ -1,4 +1,4 @@
-/** Settings of the host: kernel modules, the kubelet, the journal, SSH, and who reaches the API. */
+/** Schemas for host settings: kernel modules, the kubelet, the journal, SSH, and network access to the API. */
 import * as z from "zod";
 import { hasPrivateKey } from "../certificate.ts";
 import { isLinkLocal, isMachineAddress, isMapped, maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
@@ -8,22 +8,22 @@ import { formatMebibytes, parseMebibytes } from "../size.ts";
 import { isSshKey, spellKey } from "../ssh-key.ts";
 import { asSet, atMost, isPlainUrl, issueOf, MAX_ENTRIES, plainUrl, text, wholeNumber } from "./fields.ts";
 
-const spellSize = (value?: string): string | undefined => value && formatMebibytes(parseMebibytes(value) ?? 0);
+const normalizeSize = (value?: string): string | undefined => value && formatMebibytes(parseMebibytes(value) ?? 0);
 
-function size(leastMiB: number, mostMiB: number) {
-  const range = `${formatMebibytes(leastMiB)} to ${formatMebibytes(mostMiB)}`;
+function size(minMiB: number, maxMiB: number) {
+  const range = `${formatMebibytes(minMiB)} to ${formatMebibytes(maxMiB)}`;
   return text((value) => {
     const count = parseMebibytes(value) ?? 0;
-    return count >= leastMiB && count <= mostMiB ? undefined : hostSays.size(value, range);
+    return count >= minMiB && count <= maxMiB ? undefined : hostSays.size(value, range);
   })
     .optional()
     .meta({
-      normal: spellSize,
+      normal: normalizeSize,
       rule: `${range}, in Mi or Gi`,
     });
 }
 
-/** To the kernel a hyphen in a module's name is an underscore. */
+/** Replaces hyphens with underscores, because the kernel treats them as the same in module names. */
 export const moduleName = (written: string): string => written.replaceAll("-", "_");
 
 export const modules = atMost(
@@ -39,8 +39,8 @@ export const modules = atMost(
     examples: [["ip_vs", "nbd"]],
   });
 
-/** In thousandths of a processor, below a thousand processors; 0 for anything else. */
-function millisOf(written: string | number): number {
+/** Parses a CPU quantity below 1000 cores into millicores. Returns 0 if it is invalid. */
+function parseMillicores(written: string | number): number {
   const text = String(written);
   if (/^\d{1,6}m$/.test(text)) return Number.parseInt(text, 10);
   return /^\d{1,3}(?:\.\d{1,3})?$/.test(text) ? Math.round(Number(text) * 1000) : 0;
@@ -49,18 +49,18 @@ function millisOf(written: string | number): number {
 const cpu = z
   .union([z.string(), z.number()])
   .superRefine((value, context) => {
-    if (millisOf(value) === 0) context.addIssue(issueOf(hostSays.cpu(String(value))));
+    if (parseMillicores(value) === 0) context.addIssue(issueOf(hostSays.cpu(String(value))));
   })
   .optional()
   .meta({
     class: "safe",
-    normal: (value?: string | number) => value && `${millisOf(value)}m`,
+    normal: (value?: string | number) => value && `${parseMillicores(value)}m`,
     description: "Processors.",
     rule: "a number with up to three decimals, or thousandths with m; less than the machine has",
     examples: ["500m", 2],
   });
 
-const MOST_MEMORY_MIB = 1024 * 1024;
+const MAX_MEMORY_MIB = 1024 * 1024;
 
 export const kubelet = z
   .strictObject({
@@ -75,7 +75,7 @@ export const kubelet = z
     reserved: z
       .strictObject({
         cpu,
-        memory: size(1, MOST_MEMORY_MIB).meta({ class: "safe", description: "Memory.", examples: ["1Gi"] }),
+        memory: size(1, MAX_MEMORY_MIB).meta({ class: "safe", description: "Memory.", examples: ["1Gi"] }),
       })
       .optional()
       .meta({
@@ -84,7 +84,7 @@ export const kubelet = z
       }),
     eviction: z
       .strictObject({
-        memory: size(1, MOST_MEMORY_MIB).meta({
+        memory: size(1, MAX_MEMORY_MIB).meta({
           class: "safe",
           description: "Of memory. Default: the kubelet's, 100Mi.",
           examples: ["500Mi"],
@@ -108,18 +108,18 @@ export const kubelet = z
     examples: [{ maxPods: 200, reserved: { memory: "1Gi" } }],
   });
 
-/** systemd-journal-upload puts `/upload` behind it. */
+/** The URL must not end in `/upload`, because systemd-journal-upload appends that itself. */
 const isCollector = (value: string): boolean => isPlainUrl(value) && !/\/upload\/?$/.test(new URL(value).pathname);
 
-/** What the image has. */
-const JOURNAL_SIZE = "256Mi";
+/** The journal size limit that the image already configures. */
+const DEFAULT_JOURNAL_SIZE = "256Mi";
 
 export const logs = z
   .strictObject({
     maxSize: size(64, 4096).meta({
       class: "host",
-      normal: (value?: string) => (spellSize(value) === JOURNAL_SIZE ? undefined : spellSize(value)),
-      description: `How much of the data partition the journal may take. Default: ${JOURNAL_SIZE}.`,
+      normal: (value?: string) => (normalizeSize(value) === DEFAULT_JOURNAL_SIZE ? undefined : normalizeSize(value)),
+      description: `How much of the data partition the journal may take. Default: ${DEFAULT_JOURNAL_SIZE}.`,
       examples: ["1Gi"],
     }),
     upload: text((value) => (isCollector(value) ? undefined : hostSays.collector()))
@@ -151,14 +151,14 @@ export const access = z
         valueless: "told",
         description: "Public keys that may log in as root, on port 22. The daemon runs only while there is one.",
         rule: `lines of .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_ENTRIES}`,
-        // No key is short enough for the 80 columns of `explain`.
+        // The example is empty because no SSH key fits in the 80 columns of `explain`.
         examples: [[]],
       }),
   })
   .optional()
   .meta({ description: "Ways into the node beside the API.", examples: [{ ssh: [] }] });
 
-const spellRange = (written: string): string =>
+const normalizeRange = (written: string): string =>
   plainIp(written.includes("/") ? written : `${written}/${written.includes(":") ? 128 : 32}`);
 
 export const listen = atMost(
@@ -191,7 +191,7 @@ export const allowFrom = atMost(
   .meta({
     class: "guarded",
     valueless: "refused",
-    normal: asSet(spellRange),
+    normal: asSet(normalizeRange),
     description: "Where operators may call from. Default: anywhere. Calls between nodes need no entry.",
     rule: `1 to ${MAX_ENTRIES} IPs and ranges`,
     examples: [["192.0.2.0/24", "2001:db8::7"]],

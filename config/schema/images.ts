@@ -15,7 +15,7 @@ const bundle = z.strictObject({
     examples: ["k0s"],
   }),
   sha256: text((value) => (SHA256.test(value) ? undefined : valueSays.sha256()), { pattern: SHA256.source }).meta({
-    normal: (given?: string) => given?.toLowerCase(),
+    normal: (value?: string) => value?.toLowerCase(),
     description: "The hash of the file. A file with another one is never imported.",
     rule: "64 hexadecimal digits, as sha256sum prints them",
     examples: [SHA256_EXAMPLE],
@@ -28,7 +28,7 @@ const bundle = z.strictObject({
       examples: ["k0s-images.tar"],
     }),
   url: webUrl.optional().meta({
-    normal: (given?: string) => given && new URL(given).href,
+    normal: (value?: string) => value && new URL(value).href,
     description: "Where the node downloads it.",
     rule: "http or https, no user or password in it; at most one of seed and url",
     examples: ["http://depot.example.net/k0s-images.tar"],

@@ -5,14 +5,17 @@ import { valueSays } from "../messages/values.ts";
 import { isDnsName, isInterfaceName, isLinkName, isMac } from "../names.ts";
 import { atMost, CIDR_FORM, host, text, wholeNumber } from "./fields.ts";
 
-/** The metric of a gateway, and of a route that names none: it wins over what DHCP and router advertisements offer. */
+/**
+ * The metric for gateways and for routes without one. It takes priority over routes from DHCP and router
+ * advertisements.
+ */
 export const ROUTE_METRIC = 100;
 export const ETHERNET_MTU = 1500;
 
-/** A MAC address has one spelling from here on. */
-export const plainCard = (card: string): string => (isMac(card) ? card.toLowerCase() : card);
+/** Lower-cases a MAC address so that it has one spelling. An interface name is returned unchanged. */
+export const plainCard = (match: string): string => (isMac(match) ? match.toLowerCase() : match);
 
-const card = text((value) => (isLinkName(value) || isMac(value) ? undefined : valueSays.linkName(value)), {
+const interfaceMatch = text((value) => (isLinkName(value) || isMac(value) ? undefined : valueSays.linkName(value)), {
   pattern: "^[A-Za-z0-9][A-Za-z0-9._:@-]*$",
   maxLength: 17,
 });
@@ -22,7 +25,7 @@ const address = text((value) => {
   return ip !== undefined && isMachineAddress(ip) ? undefined : linkSays.address(value);
 });
 
-function isOwnAddress(value: string): boolean {
+function isValidStaticAddress(value: string): boolean {
   const cidr = parseCidr(value);
   return cidr !== undefined && cidr.prefix > 0 && isMachineAddress(cidr.ip) && isMachineIn(cidr, cidr.ip);
 }
@@ -30,11 +33,11 @@ function isOwnAddress(value: string): boolean {
 const isNewName = (value: string): boolean => /^[a-z]/.test(value) && isInterfaceName(value.replaceAll(".", "-"));
 
 const distinct =
-  (plain: (text: string) => string) =>
-  (list: readonly string[] = []): string[] => [...new Set(list.map(plain))];
+  (normalize: (text: string) => string) =>
+  (list: readonly string[] = []): string[] => [...new Set(list.map(normalize))];
 
 const bond = z.strictObject({
-  members: atMost(16, card).meta({
+  members: atMost(16, interfaceMatch).meta({
     minItems: 1,
     normal: (members: string[]) => members.map(plainCard).toSorted(),
     description: "Its cards.",
@@ -48,7 +51,7 @@ const bond = z.strictObject({
 });
 
 const vlan = z.strictObject({
-  link: card.meta({
+  link: interfaceMatch.meta({
     normal: plainCard,
     description: "The link that carries it.",
     rule: "the match of a card or the name of a bond in links",
@@ -84,7 +87,7 @@ function sortedRoutes(routes: readonly z.input<typeof route>[] = []): readonly u
 }
 
 const link = z.strictObject({
-  match: card.optional().meta({
+  match: interfaceMatch.optional().meta({
     normal: (match?: string) => match && plainCard(match),
     description: "A card of the machine.",
     rule: "its name or its own MAC address; exactly one of match, bond and vlan",
@@ -104,7 +107,7 @@ const link = z.strictObject({
   vlan: vlan.optional().meta({ description: "A tagged network.", examples: [{ link: "bond0", id: 7 }] }),
   addresses: atMost(
     16,
-    text((value) => (isOwnAddress(value) ? undefined : linkSays.ownAddress(value)), CIDR_FORM),
+    text((value) => (isValidStaticAddress(value) ? undefined : linkSays.ownAddress(value)), CIDR_FORM),
   )
     .default([])
     .meta({
@@ -127,7 +130,7 @@ const link = z.strictObject({
     .default([])
     .meta({
       valueless: "told",
-      normal: (given: string | string[] = []) => [given].flat().map(plainIp).toSorted(),
+      normal: (value: string | string[] = []) => [value].flat().map(plainIp).toSorted(),
       description: "The router of the default route, or one for each family.",
       rule: "in a network of the link, or link-local IPv6; one of each family in all links",
       examples: ["192.0.2.1", ["192.0.2.1", "2001:db8::1"]],

@@ -1,38 +1,49 @@
-/** What a field says of itself in `.meta({ … })`, beside its schema and its `.default(…)`. */
+/** Defines the metadata that a schema field declares with `.meta({ … })`, in addition to its type and `.default(…)`. */
 import * as z from "zod";
 import { isWrapped, oncePerSchema } from "./walk.ts";
 
 /** What becomes of a change on a node in service. */
 export type FieldClass = "safe" | "host" | "guarded" | "spent" | "immutable" | "own-verb";
 
-/** A key without a value is refused where the document would reach further without it, told where something is only lost. */
+/**
+ * How to treat a key that has no value. `refused` is an error, for fields whose absence widens what the document
+ * matches or allows. `told` is a warning, for fields where only a setting is lost.
+ */
 export type Valueless = "refused" | "told";
 
-/** The keywords that JSON Schema does not have. */
+/** Corium's own field metadata, for which JSON Schema has no keywords. */
 export interface OwnMeta {
-  /** Makes it one field to the diff, whatever is inside. Every field has one, or lies in one that has. */
+  /**
+   * The change class. The diff treats a field with a class as one unit, whatever it contains. Every field must have a
+   * class or be inside a field that has one.
+   */
   class?: FieldClass | undefined;
-  /** On a list that is compared by names: the class of an entry that came or went. On a block: the same for all of it. */
+  /**
+   * The change class for adding or removing an entry of a list that is compared by name, or for adding or removing a
+   * whole block.
+   */
   entry?: FieldClass;
-  /** An entry that is gone is a removal, which has its own way, and no change of a field. */
+  /** If set, deleting an entry is reported as a removal, which has its own procedure, instead of as a field change. */
   isRemovable?: true;
-  /** Neither order nor repetition in this list means anything. */
+  /** If set, order and duplicates in this list are ignored. */
   isSet?: true;
-  /** What the diff takes a block's fields for where a parsed document lacks them. */
+  /** The values that the diff assumes for a block's fields when a parsed document does not have them. */
   assumed?: object;
-  /** Turns the written value, or its absence, into the one form that is read; defaults come after. */
+  /** Converts the written value, or its absence, to the canonical form. Defaults are applied afterwards. */
   normal?: (value: never, document: Readonly<Record<string, unknown>>) => unknown;
-  /** A secret is hidden always; what may hold anything is shown to admins only. */
+  /** `always` marks a secret. `from-readers` marks free-form content that only admins may see. */
   hidden?: "always" | "from-readers";
-  /** A free map whose reader (Helm, k0s) takes it as YAML 1.1: `no` is false, `0400` is 256. */
+  /**
+   * Marks a free-form map that its consumer (Helm or k0s) parses as YAML 1.1, where `no` is false and `0400` is 256.
+   */
   isYaml11?: true;
-  /** Without it, a key that has no value is as good as absent. */
+  /** How to treat this key if it has no value. By default it silently counts as absent. */
   valueless?: Valueless;
-  /** What a value has to be beyond its kind. */
+  /** Describes the constraint that a value must meet in addition to its type. */
   rule?: string;
-  /** The release that had it first. */
+  /** The release that introduced the field. */
   since?: string;
-  /** Why nothing comes of it in this release; `validate` warns with these words. */
+  /** Explains why the field has no effect in this release. `validate` prints this text as a warning. */
   notYet?: string;
 }
 

@@ -1,4 +1,4 @@
-/** What leaves the node: whom it trusts, through which proxy it goes, and where its images come from. */
+/** Schemas for outbound connections: trusted CAs, the HTTP proxy and container registries. */
 import * as z from "zod";
 import { canonicalCertificates, hasPrivateKey, readCertificates } from "../certificate.ts";
 import { maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
@@ -18,8 +18,8 @@ import {
   text,
 } from "./fields.ts";
 
-/** The proxy's is in the environment of k0s, and the kernel starts no program with a variable of 128 KiB. */
-const LONGEST_PASSWORD = 8192;
+/** The proxy password goes into k0s's environment, and the kernel cannot start a program with a 128 KiB variable. */
+const MAX_PASSWORD_LENGTH = 8192;
 
 const MAX_MIRRORS = 16;
 
@@ -40,8 +40,8 @@ const certificates = text((pem) => {
   if (hasPrivateKey(pem)) return outboundSays.privateKey();
   const found = readCertificates(pem);
   if (found.length === 0) return outboundSays.noCertificate();
-  const isWhole = found.length === pem.split("-----BEGIN CERTIFICATE-----").length - 1;
-  return isWhole && !found.includes(undefined) ? undefined : ruleSays.caBroken();
+  const areAllComplete = found.length === pem.split("-----BEGIN CERTIFICATE-----").length - 1;
+  return areAllComplete && !found.includes(undefined) ? undefined : ruleSays.caBroken();
 });
 
 export const trust = z
@@ -50,7 +50,7 @@ export const trust = z
       .optional()
       .meta({
         class: "safe",
-        normal: (given?: readonly string[]) => absentIfEmpty(canonicalCertificates(given?.join("\n") ?? "")),
+        normal: (value?: readonly string[]) => absentIfEmpty(canonicalCertificates(value?.join("\n") ?? "")),
         valueless: "told",
         description: "CAs that Corium, k0s, helm and containerd trust beside the public ones. A change restarts k0s.",
         rule: `PEM, one or more certificates in each entry, no key; at most ${MAX_ENTRIES} entries`,
@@ -60,11 +60,11 @@ export const trust = z
   .optional()
   .meta({ description: "Whom the node trusts when it calls out.", examples: [{ certificates: [CA_EXAMPLE] }] });
 
-const url = (isRight: (value: string) => boolean, wrong: () => Problem) =>
+const url = (isValid: (value: string) => boolean, createProblem: () => Problem) =>
   text(
     (value) => {
       if (value.includes("@")) return outboundSays.passwordInUrl();
-      return isRight(value) ? undefined : wrong();
+      return isValid(value) ? undefined : createProblem();
     },
     { pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$" },
   );
@@ -84,14 +84,17 @@ const proxyUrl = (scheme: string) =>
 const isException = (value: string): boolean =>
   parseIp(value) !== undefined || parseCidr(value) !== undefined || isDnsName(value.replace(/^\./, ""));
 
-/** A range of one address is that address. */
-const spellException = (written: string): string =>
+/** Normalizes a proxy exception. A /32 or /128 range becomes a plain address. */
+const normalizeException = (written: string): string =>
   plainIp(maskCidr(written.toLowerCase())).replace(written.includes(":") ? /\/128$/ : /\/32$/, "");
 
-/** containerd puts `/v2` behind a mirror that lacks it. */
-const spellMirror = (written: string): string | undefined => plainUrl(written)?.replace(/^(\w+:\/\/[^/]+)\/v2$/, "$1");
+/** Normalizes a mirror URL. A trailing `/v2` is dropped, because containerd adds it when it is missing. */
+const normalizeMirror = (written: string): string | undefined =>
+  plainUrl(written)?.replace(/^(\w+:\/\/[^/]+)\/v2$/, "$1");
 
-/** Basic authentication parts user and password at the first colon (RFC 7617). */
+/**
+ * The user must not contain a colon, because Basic authentication splits user and password at the first one (RFC 7617).
+ */
 const login = (where: string) => ({
   user: text((value) => (/^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : outboundSays.user()))
     .optional()
@@ -102,15 +105,15 @@ const login = (where: string) => ({
       examples: ["harbour"],
     }),
   password: text((value) =>
-    value.length <= LONGEST_PASSWORD ? undefined : outboundSays.longPassword(LONGEST_PASSWORD),
+    value.length <= MAX_PASSWORD_LENGTH ? undefined : outboundSays.longPassword(MAX_PASSWORD_LENGTH),
   )
     .optional()
     .meta({
       class: "safe",
       hidden: "always",
-      normal: (given?: string) => given?.trim(),
+      normal: (value?: string) => value?.trim(),
       description: "The password of that user. White space around it is not part of it.",
-      rule: `only with user; at most ${LONGEST_PASSWORD} characters`,
+      rule: `only with user; at most ${MAX_PASSWORD_LENGTH} characters`,
       examples: ["from-your-admin"],
     }),
 });
@@ -126,7 +129,7 @@ export const proxy = z
       .optional()
       .meta({
         class: "safe",
-        normal: asSet(spellException),
+        normal: asSet(normalizeException),
         description: "What is called directly, beside the cluster's own ranges and the networks that the node is on.",
         rule: `a name (with all below it), .name (only those below), an address or a range; at most ${MAX_ENTRIES}`,
         examples: [["example.net", "192.0.2.0/24"]],
@@ -162,7 +165,7 @@ function isRegistryHost(value: string): boolean {
 const registry = z.strictObject({
   host: text((value) => (isRegistryHost(value) ? undefined : outboundSays.registryHost(value))).meta({
     class: "safe",
-    normal: (given: string) => given.toLowerCase(),
+    normal: (value: string) => value.toLowerCase(),
     description: "The registry as the names of images have it.",
     rule: "a name or an IPv4 address, with a port or without; unique",
     examples: ["docker.io", "registry.example.net:5000"],
@@ -171,7 +174,7 @@ const registry = z.strictObject({
     .optional()
     .meta({
       class: "safe",
-      normal: (given?: readonly string[]) => absentIfEmpty([...new Set(given?.map(spellMirror))]),
+      normal: (value?: readonly string[]) => absentIfEmpty([...new Set(value?.map(normalizeMirror))]),
       valueless: "told",
       description: "Asked first, in this order. A mirror has the CA and the user of the entry for its own host.",
       rule: `https or http, no user or password in it; a path that begins with /v2/ is the root of its API; at most ${MAX_MIRRORS}`,
@@ -179,7 +182,7 @@ const registry = z.strictObject({
     }),
   ca: certificates.optional().meta({
     class: "safe",
-    normal: (given?: string) => given && canonicalCertificates(given).join(""),
+    normal: (value?: string) => value && canonicalCertificates(value).join(""),
     valueless: "told",
     description: "CAs that containerd trusts for this host, beside all others.",
     rule: "PEM, one or more certificates, no key",

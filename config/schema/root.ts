@@ -14,8 +14,9 @@ import { wireguard } from "./wireguard.ts";
 import { addons, k0s, kubernetes, manifests } from "./workloads.ts";
 
 /**
- * Every field of the document. Shapes and single values only: what fields say together is in rules/. A block with
- * `prefault` is in every parsed document, with its defaults; an `optional` one means something by its absence.
+ * The schema of the whole document. It checks structure and single values; cross-field rules are in rules/. A
+ * `prefault` block is present with its defaults in every parsed document, while the absence of an `optional` block is
+ * meaningful.
  */
 export const documentSchema = z.strictObject({
   role: role.optional(),
@@ -50,7 +51,10 @@ export const documentSchema = z.strictObject({
   install: install.optional(),
 });
 
-/** A value that was decoded never holds `undefined`: what is not there has no key. */
+/**
+ * Makes a type deeply readonly and removes `undefined` from its values, because a decoded document omits absent keys
+ * entirely.
+ */
 export type Exact<T> = T extends readonly (infer E)[]
   ? readonly Exact<E>[]
   : T extends object
@@ -59,7 +63,10 @@ export type Exact<T> = T extends readonly (infer E)[]
 
 export type DocumentInput = Exact<z.input<typeof documentSchema>>;
 
-/** The same with anything left out: what remains of a document once its wrong parts are taken away. List positions stay. */
+/**
+ * Makes every field and list item optional, to describe a document whose invalid values were removed. List indexes are
+ * preserved.
+ */
 export type Draft<T> = T extends readonly (infer E)[]
   ? readonly (Draft<E> | undefined)[]
   : T extends object

@@ -11,7 +11,7 @@ const peerAddress = text((value) => {
   return isHostAddress(ip) ? undefined : valueSays.noHostAddress(value);
 });
 
-/** The VRRP router id that k0s takes when it is given none. */
+/** The VRRP router ID that k0s uses if none is configured. */
 export const K0S_ROUTER_ID = 51;
 
 export const ha = z

@@ -7,7 +7,7 @@ import { isStorageName } from "../names.ts";
 import type { Valueless } from "./meta.ts";
 import { anyText, freeMap, secretSource, text } from "./fields.ts";
 
-const DEVICE_SAYS: Readonly<Record<DevicePathProblem, (path: string) => Problem>> = {
+const DEVICE_PATH_MESSAGES: Readonly<Record<DevicePathProblem, (path: string) => Problem>> = {
   "not-dev": valueSays.deviceNotDev,
   "not-normal": valueSays.deviceNotNormal,
   glob: valueSays.deviceGlob,
@@ -22,11 +22,11 @@ const size = text((value) => (parseSize(value) === undefined ? valueSays.size(va
 
 const SIZE_RULE = "a number with its unit: kB MB GB TB, KiB MiB GiB TiB; or as cctl disks shows it";
 
-/** What a disk says of itself is one line of text, as udev and lsblk have it. */
+/** A disk's serial number, WWN and model are single lines of text, as reported by udev and lsblk. */
 // oxlint-disable-next-line no-control-regex -- exactly those are refused
 const identity = text((value) => (/[\u0000-\u001f\u007f]/.test(value) ? valueSays.notOneLine() : undefined));
 
-/** Without one of these a selector matches more disks, down to one that holds somebody's data. */
+/** An empty selector field is an error, because without it the selector could match another disk that holds data. */
 const valueless: Valueless = "refused";
 
 const selector = z
@@ -63,17 +63,17 @@ const DEVICE_FORM = { pattern: "^/dev/[^\\s*?]*[^/\\s*?]$" };
 
 const diskPath = text((value) => {
   const found = devicePathProblem(value);
-  return found === undefined ? undefined : DEVICE_SAYS[found](value);
+  return found === undefined ? undefined : DEVICE_PATH_MESSAGES[found](value);
 }, DEVICE_FORM);
 
 const diskOrArrayPath = text((value) => {
   const found = devicePathProblem(value);
-  return found === undefined || arrayName(value) !== undefined ? undefined : DEVICE_SAYS[found](value);
+  return found === undefined || arrayName(value) !== undefined ? undefined : DEVICE_PATH_MESSAGES[found](value);
 }, DEVICE_FORM);
 
 const DEVICE_RULE = "a path of a whole disk under /dev, or a selector that matches exactly one disk";
 
-/** A field that takes a disk: described by what it is for, with an example of each form. */
+/** Builds the metadata for a field that takes a disk, with one example of a path and one of a selector. */
 const disk = (description: string, name: string): z.GlobalMeta => ({
   class: "immutable",
   description,
@@ -81,7 +81,7 @@ const disk = (description: string, name: string): z.GlobalMeta => ({
   examples: [`/dev/disk/by-id/ata-EXAMPLE_${name}`, { type: "ssd", serial: `EXAMPLE${name}` }],
 });
 
-/** A list of such. */
+/** Builds an example list of disk paths. */
 const diskList = (names: readonly string[]): readonly string[] =>
   names.map((name) => `/dev/disk/by-id/ata-EXAMPLE_${name}`);
 
@@ -103,14 +103,17 @@ const filesystem = z
   .meta({ class: "immutable", description: "What it is formatted with.", examples: ["xfs"] });
 
 /**
- * The state partition is Corium's own with the names that it has there, and so is the folder that /opt, /srv and /mnt are
- * bound from.
+ * Matches the paths that Corium reserves, such as the root of the state partition and the directory that /opt, /srv and
+ * /mnt are bind-mounted from. isReservedPath adds Corium's own entries on the state partition.
  */
-const KEPT = /^\/var\/(?:corium|run|lock)(?:\/|$)|^\/var\/(?:lib|log|lib\/corium)$/;
-const isKept = (path: string): boolean =>
-  KEPT.test(path) || STATE_NAMES.includes(/^\/var\/lib\/corium\/([^/]+)/.exec(path)?.[1] ?? "");
+const RESERVED_PATH = /^\/var\/(?:corium|run|lock)(?:\/|$)|^\/var\/(?:lib|log|lib\/corium)$/;
+const isReservedPath = (path: string): boolean =>
+  RESERVED_PATH.test(path) || STATE_NAMES.includes(/^\/var\/lib\/corium\/([^/]+)/.exec(path)?.[1] ?? "");
 
-/** NAME_MAX, for each folder and for `ESCAPED.mount`, where systemd writes most bytes as `\xNN`. */
+/**
+ * Checks that each path component fits NAME_MAX, and so does the unit name `ESCAPED.mount`, in which systemd writes
+ * most special bytes as `\xNN`.
+ */
 function fitsUnitName(path: string): boolean {
   const escaped = Buffer.from(path.slice(1))
     .toString("latin1")
@@ -121,10 +124,11 @@ function fitsUnitName(path: string): boolean {
 export function mountPointProblem(value: string): Problem | undefined {
   if (!isNormalPath(value) && value !== "/") return valueSays.mountPath(value);
   if (!/^\/(?:var|srv|mnt|opt)\/./.test(value)) return valueSays.mountPlace(value);
-  // systemd cuts it off a setting, not off a unit's name, and refuses a mount whose two names differ.
+  // systemd strips a trailing space from a setting but not from the unit name, and refuses a mount unit if the two
+  // differ.
   if (value.endsWith(" ")) return valueSays.mountBlank(value);
   if (!fitsUnitName(value)) return valueSays.mountLength();
-  return isKept(value) ? valueSays.mountKept(value) : undefined;
+  return isReservedPath(value) ? valueSays.mountKept(value) : undefined;
 }
 
 const mountPoint = text(mountPointProblem, { pattern: "^/(var|srv|mnt|opt)/.*[^/ ]$" })
@@ -297,7 +301,7 @@ export const install = z
     wipe,
   })
   .meta({
-    // The whole block says nothing of the disks by coming or going: the installation is over.
+    // Adding or removing the whole block changes nothing on the disks, because installation is already complete.
     entry: "spent",
     description: "Installation to disk; used by the live system only.",
     examples: [{ disk: { type: "nvme", serial: "EXAMPLE0001" }, mirror: { type: "nvme", serial: "EXAMPLE0002" } }],

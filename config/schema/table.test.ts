@@ -9,18 +9,18 @@ import { isSecretPath } from "../path.ts";
 const tableOf = (field: z.ZodType) => fieldTable(z.strictObject({ node: z.strictObject({ field }) }));
 const named = z.array(z.strictObject({ name: z.string().meta({ class: "immutable" }) }));
 
-test("a field without a class, whose changes nobody would see, is refused by its name", () => {
+test("throws and names a field that has no change class", () => {
   for (const field of [z.string().optional(), z.record(z.string(), z.string()).default({}), named]) {
     expect(() => tableOf(field)).toThrow("node.field has no class");
   }
 });
 
-test("a part of a field has the class of the whole; in a list compared by names it has its own", () => {
+test("a nested field inherits its parent's class, except in a list that is compared by name", () => {
   expect(tableOf(named.meta({ class: "safe" })).get("node.field[].name")?.class).toBe("safe");
   expect(tableOf(named.meta({ entry: "safe" })).get("node.field[].name")?.class).toBe("immutable");
 });
 
-test("no source is left unfetched: each stands beside a hidden field, whose value no message shows", () => {
+test("every secret source belongs to a hidden field whose value messages never show", () => {
   const sources = patternsWhere(
     ({ pattern, shape }) => shape.kind === "map" && ("authFile" in shape.fields || pattern.endsWith(".passwordFrom")),
   );
@@ -29,11 +29,11 @@ test("no source is left unfetched: each stands beside a hidden field, whose valu
   expect(SECRET_PATTERNS.filter((pattern) => !isSecretPath(pattern.split(".")))).toEqual([]);
 });
 
-test("a node refuses the very lists that the schema says are not carried out yet", () => {
+test("a node refuses exactly the lists that the schema marks as not implemented", () => {
   expect(patternsWhere(({ notYet, shape }) => notYet !== undefined && shape.kind === "list")).toEqual(NOT_IN_RELEASE);
 });
 
-test("each field is found by its pattern, and nothing by another", () => {
+test("finds each field by its pattern, and nothing for other patterns", () => {
   expect(
     FIELDS.filter(({ pattern, schema }) => fieldAt(documentSchema, pattern) !== schema).map(({ pattern }) => pattern),
   ).toEqual([]);

@@ -1,4 +1,7 @@
-/** The schema as a flat table, for whoever asks about a field by its pattern (`wireguard[].peers[].endpoint`). */
+/**
+ * Flattens the document schema into a table for looking up a field by its pattern, such as
+ * `wireguard[].peers[].endpoint`.
+ */
 import type * as z from "zod";
 import { type FieldClass, type FieldMeta, metaOf } from "./meta.ts";
 import { documentSchema } from "./root.ts";
@@ -6,7 +9,10 @@ import { type SchemaField, schemaFields } from "./walk.ts";
 
 export type Field = SchemaField & FieldMeta;
 
-/** A part of a field has that field's class. Throws for a field without one: its changes would go unseen. */
+/**
+ * Builds the field table. A nested field inherits its parent's change class. Throws for a field without a class,
+ * because changes to it would go undetected.
+ */
 export function fieldTable(root: z.core.$ZodType): ReadonlyMap<string, Field> {
   const table = new Map<string, Field>();
   for (const field of schemaFields(root)) {
@@ -15,7 +21,8 @@ export function fieldTable(root: z.core.$ZodType): ReadonlyMap<string, Field> {
     if (fieldClass === undefined && meta.entry === undefined && field.shape.kind !== "map") {
       throw new Error(`${field.pattern} has no class: give it one in its .meta({ class })`);
     }
-    // In this order: the meta of a text has a `pattern` too, that of JSON Schema.
+    // The spread order matters: a string field's metadata also has a `pattern` (the JSON Schema one), which must be
+    // overridden.
     table.set(field.pattern, { ...meta, ...field, class: fieldClass });
   }
   return table;
@@ -25,11 +32,11 @@ const TABLE = fieldTable(documentSchema);
 
 export const FIELDS: readonly Field[] = [...TABLE.values()];
 
-/** Undefined for a block, and for a list that is compared by names. */
+/** Returns a field's change class, or undefined for a block or a list that is compared by name. */
 export const classOf = (pattern: string): FieldClass | undefined => TABLE.get(pattern)?.class;
 
-export const patternsWhere = (holds: (field: Field) => boolean): readonly string[] =>
-  FIELDS.filter(holds).map(({ pattern }) => pattern);
+export const patternsWhere = (predicate: (field: Field) => boolean): readonly string[] =>
+  FIELDS.filter(predicate).map(({ pattern }) => pattern);
 
-/** The fields whose value is a secret; entries of lists stand for all of them. */
+/** The path patterns of all fields that hold a secret. `[]` in a pattern stands for every entry of a list. */
 export const SECRET_PATTERNS = patternsWhere(({ hidden }) => hidden === "always");

@@ -1,7 +1,7 @@
 import * as z from "zod";
 import { calendar, httpsUrl } from "./fields.ts";
 
-/** Spelled out, it means the same as no schedule: each machine picks its own time. */
+/** Writing this schedule explicitly is the same as omitting it: each machine picks its own time of day. */
 export const DEFAULT_SCHEDULE = "daily";
 
 export const upgrades = z
@@ -19,7 +19,7 @@ export const upgrades = z
       .optional()
       .meta({
         class: "host",
-        normal: (given?: string) => (given === "self" ? undefined : given),
+        normal: (mode?: string) => (mode === "self" ? undefined : mode),
         description:
           "Who looks after versions. external: the node says what it would take, and takes it only when told. Default: self.",
         examples: ["external"],

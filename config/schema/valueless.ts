@@ -1,4 +1,4 @@
-/** Keys that are written and have no value, as an unset variable of a template leaves them. */
+/** Finds keys that are present but have no value, as an unset template variable leaves them. */
 import type * as z from "zod";
 import type { Path } from "../path.ts";
 import { metaOf, type Valueless } from "./meta.ts";
@@ -6,7 +6,7 @@ import { child, pick, shapeOf } from "./walk.ts";
 
 export interface ValuelessKey {
   readonly path: Path;
-  /** What a message calls it. A key that the author chose may hold anything, so only its path shows it. */
+  /** The name to use in messages. A user-chosen key could contain a secret, so it appears only in the path. */
   readonly name: string;
   readonly is: Valueless;
 }

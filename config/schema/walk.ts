@@ -1,7 +1,7 @@
 import * as z from "zod";
 import type { Path } from "../path.ts";
 
-/** A schema without its optional wrapper, told apart by what it holds. */
+/** Describes the structure of a zod schema (map, list, string and so on), ignoring optional and default wrappers. */
 export type Shape =
   | { readonly kind: "map"; readonly fields: Readonly<Record<string, z.core.$ZodType>> }
   | { readonly kind: "list"; readonly item: z.core.$ZodType }
@@ -12,11 +12,13 @@ export type Shape =
   | { readonly kind: "enum"; readonly values: readonly (string | number)[] }
   | { readonly kind: "anything" };
 
-/** Whether the field may be left out. */
+/** Returns true if the schema has an optional or default wrapper, which means that the field may be omitted. */
 export const isWrapped = (schema: z.core.$ZodType): schema is z.ZodOptional | z.ZodDefault | z.ZodPrefault =>
   schema instanceof z.ZodOptional || schema instanceof z.ZodDefault || schema instanceof z.ZodPrefault;
 
-/** Schemas do not change, and each is asked about again for every entry of a list. */
+/**
+ * Caches a function's result per schema. Schemas never change, and the same one is queried for every entry of a list.
+ */
 export function oncePerSchema<T extends object>(find: (schema: z.core.$ZodType) => T): (schema: z.core.$ZodType) => T {
   const known = new WeakMap<z.core.$ZodType, T>();
   return (schema) => {
@@ -45,14 +47,14 @@ function findShape(schema: z.core.$ZodType): Shape {
   return { kind: "anything" };
 }
 
-/** The branch of a choice that a value of this kind was meant for. */
+/** For a union, returns the alternative that matches the value's type. Any other shape is returned unchanged. */
 export function pick(shape: Shape, value: unknown): Shape {
   if (shape.kind !== "choice") return shape;
-  const wanted = Array.isArray(value) ? "list" : typeof value === "object" && value !== null ? "map" : "text";
-  return shape.options.map(shapeOf).find((option) => option.kind === wanted) ?? shape;
+  const valueKind = Array.isArray(value) ? "list" : typeof value === "object" && value !== null ? "map" : "text";
+  return shape.options.map(shapeOf).find((option) => option.kind === valueKind) ?? shape;
 }
 
-/** The schema at a path of a value, `undefined` where the schema has nothing. */
+/** Returns the schema shape for a path within a value, or `undefined` if the schema has no such path. */
 export function shapeAt(root: z.core.$ZodType, value: unknown, path: Path): Shape | undefined {
   let shape: Shape | undefined = shapeOf(root);
   let at = value;
@@ -86,7 +88,9 @@ export function child(shape: Shape, part: string | number): z.core.$ZodType | un
   }
 }
 
-/** `null` means absent, but for keys the schema does not know, list items and free maps. */
+/**
+ * Removes keys whose value is `null`, which means absent. Unknown keys, list items and free-form maps keep their nulls.
+ */
 export function dropNulls(schema: z.core.$ZodType, value: unknown): unknown {
   const shape = pick(shapeOf(schema), value);
   if (typeof value !== "object" || value === null) return value;
@@ -101,24 +105,24 @@ export function dropNulls(schema: z.core.$ZodType, value: unknown): unknown {
   return fromEntries(kept);
 }
 
-/** `Object.fromEntries` that keeps `__proto__` a plain key. */
+/** Works like `Object.fromEntries`, and keeps `__proto__` as an ordinary key. */
 export function fromEntries(entries: readonly (readonly [string, unknown])[]): Record<string, unknown> {
-  const made: Record<string, unknown> = {};
+  const result: Record<string, unknown> = {};
   for (const [key, value] of entries) {
-    Object.defineProperty(made, key, { value, enumerable: true, writable: true, configurable: true });
+    Object.defineProperty(result, key, { value, enumerable: true, writable: true, configurable: true });
   }
-  return made;
+  return result;
 }
 
 export interface SchemaField {
-  /** `wireguard[].peers[].endpoint` */
+  /** The field's path pattern, such as `wireguard[].peers[].endpoint`. */
   readonly pattern: string;
   readonly schema: z.core.$ZodType;
   readonly shape: Shape;
   readonly isRequired: boolean;
 }
 
-/** Every field of the schema, depth first, in its order. A choice that has a list or map is entered there. */
+/** Lists every field of a schema, depth first in schema order. For a union, it descends into the map alternative. */
 export function schemaFields(root: z.core.$ZodType, prefix = ""): readonly SchemaField[] {
   const shape = shapeOf(root);
   if (shape.kind === "list") return schemaFields(shape.item, `${prefix}[]`);
@@ -134,14 +138,14 @@ export function schemaFields(root: z.core.$ZodType, prefix = ""): readonly Schem
   });
 }
 
-/** The one of `schemaFields` that has this pattern, without a look at the others. */
+/** Returns the schema of the field with this pattern, without listing all fields. */
 export function fieldAt(schema: z.core.$ZodType, pattern: string): z.core.$ZodType | undefined {
-  const below = (above: z.core.$ZodType, rest: string): z.core.$ZodType | undefined => {
-    const shape = pick(shapeOf(above), {});
-    if (shape.kind === "list") return rest.startsWith("[]") ? below(shape.item, rest.slice(2)) : undefined;
+  const descend = (parent: z.core.$ZodType, rest: string): z.core.$ZodType | undefined => {
+    const shape = pick(shapeOf(parent), {});
+    if (shape.kind === "list") return rest.startsWith("[]") ? descend(shape.item, rest.slice(2)) : undefined;
     const [step, name = ""] = /^\.(\w+)/.exec(rest) ?? [];
     const field = shape.kind === "map" ? child(shape, name) : undefined;
-    return field === undefined || step === rest ? field : below(field, rest.slice(name.length + 1));
+    return field === undefined || step === rest ? field : descend(field, rest.slice(name.length + 1));
   };
-  return below(schema, `.${pattern}`);
+  return descend(schema, `.${pattern}`);
 }

@@ -9,7 +9,7 @@ const address = text(
   CIDR_FORM,
 );
 
-/** Base64 of exactly 32 bytes, in the one spelling that `wg` takes. */
+/** Returns true for exactly 32 bytes in canonical base64, the only key format that `wg` accepts. */
 export function isKey32(value: string): boolean {
   if (!/^[A-Za-z0-9+/]{43}=$/.test(value)) return false;
   return Buffer.from(value, "base64").toString("base64") === value;
@@ -26,7 +26,7 @@ function isEndpoint(value: string): boolean {
   return parseIp(name)?.family === 4 || isDnsName(name);
 }
 
-/** Zero means absent, as it does to WireGuard. */
+/** WireGuard treats zero as unset, so Corium does too. */
 const absentIfZero = (value?: number): number | undefined => (value === 0 ? undefined : value);
 
 const KEY_RULE = "base64 of 32 bytes, as wg prints it";
@@ -47,7 +47,7 @@ export const wireguard = z
       }),
       address: z.union([address, z.array(address)]).meta({
         class: "immutable",
-        normal: (given: string | string[]) => [given].flat(),
+        normal: (value: string | string[]) => [value].flat(),
         description: "Its own address, or a list of them.",
         rule: "IP/prefix; in none of the cluster's ranges",
         examples: ["10.9.0.1/24", ["10.9.0.1/24", "fd09::1/64"]],

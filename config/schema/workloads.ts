@@ -3,7 +3,7 @@ import { valueSays } from "../messages/values.ts";
 import { isLabel, isReleaseName, K0S_STACKS } from "../names.ts";
 import { anyText, freeMap, label, text, webUrl } from "./fields.ts";
 
-/** Registry with its port, path, tag and digest: what a registry can be asked for. */
+/** Matches an OCI chart reference: a registry with an optional port, a path, and an optional tag and digest. */
 const OCI_CHART =
   /^oci:\/\/(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?)(?::\d{1,5})?(?:\/[A-Za-z0-9][A-Za-z0-9._-]*)+(?::[\w][\w.-]*)?(?:@sha256:[0-9a-f]{64})?$/;
 
@@ -28,7 +28,7 @@ export const addons = z
         examples: ["cert-manager"],
       }),
       chart: chart.meta({
-        // Another chart or namespace under the same name moves the release, which removes it with its data.
+        // Changing the chart or namespace of an existing release would uninstall it along with its data.
         class: "immutable",
         description: "What is installed; changes only once it is uninstalled.",
         rule: "repository/chart, the repository declared by some add-on; or oci://…",

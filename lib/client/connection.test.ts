@@ -13,7 +13,7 @@ import { type HttpAnswer, type HttpCall, openConnection } from "./connection.ts"
 import type { AppError } from "../core/app-error.ts";
 import type { Result } from "../core/result.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const nowMs = Date.now();
@@ -32,7 +32,7 @@ afterAll(() => {
   for (const server of servers) server.close();
 });
 
-/** What a peer was sent over all its connections, and how it answers. */
+/** Starts a TLS server that responds through `onData`, and records everything that it receives on all connections. */
 async function serve(
   onData: (socket: TLSSocket) => void,
   options: Parameters<typeof createServer>[0] = {},
@@ -72,44 +72,44 @@ const credentials = async (ca: KeyPair): Promise<{ certificate: string; key: Sec
 };
 
 describe("openConnection", () => {
-  test("the pinned node is asked over the socket that was checked", async () => {
+  test("sends the request over the socket whose fingerprint was verified", async () => {
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"));
-    const answer = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 });
-    expect(answer.ok && answer.value.body).toBe("ok");
+    const response = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 });
+    expect(response.ok && response.value.body).toBe("ok");
     expect(peer.received()).toStartWith("GET /v1/health HTTP/1.1\r\nHost: 127.0.0.1:");
   });
 
-  test("a node that took 1970 for today when it made its certificate is reached all the same", async () => {
+  test("connects to a node whose certificate was created with a 1970 clock", async () => {
     const pair = await mintServer({ hostname: "node1", nowMs: 0, random: realRandom });
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"), {
       key: pair.privateKey,
       cert: pair.certificate,
     });
     const fingerprint = fingerprintOfPem(pair.certificate) ?? "";
-    const answer = await get({ address: peer.address, fingerprint, timeoutMs: 2_000 });
-    expect(answer.ok && answer.value.status).toBe(200);
+    const response = await get({ address: peer.address, fingerprint, timeoutMs: 2_000 });
+    expect(response.ok && response.value.status).toBe(200);
   });
 
-  test("not one byte is sent to another peer", async () => {
+  test("sends nothing to a peer with the wrong fingerprint", async () => {
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\n\r\n"));
-    const wanted = `SHA256:${"A".repeat(43)}`;
+    const expected = `SHA256:${"A".repeat(43)}`;
     for (let tries = 0; tries < 20; tries += 1) {
-      const opened = await openConnection({ address: peer.address, fingerprint: wanted, timeoutMs: 2_000 });
+      const opened = await openConnection({ address: peer.address, fingerprint: expected, timeoutMs: 2_000 });
       expect(!opened.ok && opened.error.code).toBe("wrong-peer");
-      expect(!opened.ok && opened.error.details).toEqual([`wanted ${wanted}`, `got    ${pinned()}`]);
+      expect(!opened.ok && opened.error.details).toEqual([`wanted ${expected}`, `got    ${pinned()}`]);
     }
     await Bun.sleep(50);
     expect(peer.received()).toBe("");
   });
 
-  test("a fingerprint with one other symbol is another fingerprint", async () => {
+  test("refuses a fingerprint that differs in one character", async () => {
     const peer = await serve((socket) => socket.end());
     const wrong = pinned().replace(/.$/, (last) => (last === "A" ? "B" : "A"));
     const opened = await openConnection({ address: peer.address, fingerprint: wrong, timeoutMs: 2_000 });
     expect(opened.ok).toBe(false);
   });
 
-  test("a refused client certificate is told from a dead node", async () => {
+  test("distinguishes a refused client certificate from an unreachable node", async () => {
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"), {
       requestCert: true,
       rejectUnauthorized: true,
@@ -120,26 +120,26 @@ describe("openConnection", () => {
     expect(good.ok && good.value.status).toBe(200);
     const none = await get(base);
     expect(!none.ok && none.error.code).toBe("not-authorised");
-    // This peer hangs up without an alert, so the hint has to name both.
+    // This peer closes the connection without a TLS alert, so the hint must mention both possible causes.
     const wrong = await get({ ...base, credentials: await credentials(stranger) });
     expect(!wrong.ok && wrong.error.hint).toContain("another CA");
   });
 
-  test("a port where nobody listens is not reachable", async () => {
-    const answer = await get({ address: { host: "127.0.0.1", port: 1 }, timeoutMs: 2_000 });
-    expect(!answer.ok && answer.error).toMatchObject({
+  test("reports a closed port as unreachable", async () => {
+    const response = await get({ address: { host: "127.0.0.1", port: 1 }, timeoutMs: 2_000 });
+    expect(!response.ok && response.error).toMatchObject({
       code: "unreachable",
       message: "127.0.0.1:1 refuses the connection",
     });
   });
 
-  test("a peer that says nothing is given up", async () => {
+  test("times out on a silent peer", async () => {
     const peer = await serve(() => undefined);
-    const answer = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 });
-    expect(!answer.ok && answer.error.message).toBe(`127.0.0.1:${peer.address.port} sent nothing for 1 s`);
+    const response = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 });
+    expect(!response.ok && response.error.message).toBe(`127.0.0.1:${peer.address.port} sent nothing for 1 s`);
   });
 
-  test("lines of a stream arrive whole, and a stream that breaks off is not complete", async () => {
+  test("delivers only complete lines, and reports an interrupted stream as an error", async () => {
     const lines: string[] = [];
     const peer = await serve((socket) => {
       socket.write('HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n{"a":\r\n');
@@ -147,40 +147,40 @@ describe("openConnection", () => {
       setTimeout(() => socket.destroy(), 40);
     });
     const options = { address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 };
-    const answer = await get(options, (line) => lines.push(line));
+    const response = await get(options, (line) => lines.push(line));
     expect(lines).toEqual(['{"a":1}']);
-    expect(!answer.ok && answer.error.code).toBe("unreachable");
+    expect(!response.ok && response.error.code).toBe("unreachable");
   });
 
-  test("ctrl-c ends a call", async () => {
+  test("Ctrl-C aborts a request", async () => {
     const peer = await serve(() => undefined);
     const stop = new AbortController();
     setTimeout(() => stop.abort(), 50);
-    const answer = await get({ address: peer.address, timeoutMs: 2_000, signal: stop.signal });
-    expect(!answer.ok && answer.error.code).toBe("interrupted");
+    const response = await get({ address: peer.address, timeoutMs: 2_000, signal: stop.signal });
+    expect(!response.ok && response.error.code).toBe("interrupted");
   });
 });
 
-test("a line that could not be shown left the command waiting for ever; one without an end filled the memory", async () => {
+test("fails instead of hanging when a line handler throws or a line never ends", async () => {
   const head = "HTTP/1.1 200 OK\r\nContent-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n\r\n";
   const broken = await serve((socket) => socket.write(`${head}5\r\nnull\n\r\n`));
-  const answer = await get({ address: broken.address, timeoutMs: 2_000 }, () => {
+  const response = await get({ address: broken.address, timeoutMs: 2_000 }, () => {
     throw new TypeError("no such field");
   });
-  expect(!answer.ok && [answer.error.code, answer.error.message.includes("not understood")]).toEqual([
+  expect(!response.ok && [response.error.code, response.error.message.includes("not understood")]).toEqual([
     "protocol",
     true,
   ]);
   const chunk = `100000\r\n${"x".repeat(0x100000)}\r\n`;
   const endless = await serve((socket) => socket.write(head + chunk.repeat(6)));
-  const cut = await get({ address: endless.address, timeoutMs: 2_000 }, () => undefined);
-  expect(!cut.ok && cut.error.message).toContain("a line without an end");
+  const truncated = await get({ address: endless.address, timeoutMs: 2_000 }, () => undefined);
+  expect(!truncated.ok && truncated.error.message).toContain("a line without an end");
 });
 
-/** A peer sends the text in pieces that end at the given places; the answer, or why it was refused. */
-async function read(text: string, cuts: readonly number[] = [], isClosed = true): Promise<string> {
+/** Serves the text in chunks split at the given offsets. Returns the response, or the reason why it was refused. */
+async function readResponse(text: string, splitPoints: readonly number[] = [], isClosed = true): Promise<string> {
   const all = Buffer.from(text);
-  const ends = [...cuts.map((cut) => cut % (all.length + 1)), all.length].sort((a, b) => a - b);
+  const ends = [...splitPoints.map((cut) => cut % (all.length + 1)), all.length].sort((a, b) => a - b);
   const send = async (socket: TLSSocket): Promise<void> => {
     socket.setNoDelay();
     for (const [at, end] of ends.entries()) {
@@ -189,13 +189,13 @@ async function read(text: string, cuts: readonly number[] = [], isClosed = true)
     }
     if (isClosed) socket.end();
   };
-  const answer = await ask(await serve((socket) => void send(socket)));
-  return answer.ok
-    ? `${answer.value.status} ${answer.value.body}`
-    : `refused: ${answer.error.message.split(": ").at(-1)}`;
+  const response = await request(await serve((socket) => void send(socket)));
+  return response.ok
+    ? `${response.value.status} ${response.value.body}`
+    : `refused: ${response.error.message.split(": ").at(-1)}`;
 }
 
-async function ask(
+async function request(
   { address }: { address: NodeAddress },
   call: Partial<HttpCall> = {},
 ): Promise<Result<HttpAnswer, AppError>> {
@@ -203,7 +203,7 @@ async function ask(
   return opened.ok ? opened.value.call({ method: "GET", path: "/", idleTimeoutMs: 60_000, ...call }) : opened;
 }
 
-describe("an answer", () => {
+describe("a response", () => {
   test.each([
     ["HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "200 hello"],
     ["HTTP/1.1 204 No Content\r\n\r\n", "204 "],
@@ -215,11 +215,11 @@ describe("an answer", () => {
     ["", "refused: it closed the connection without an answer"],
     ["SSH-2.0-OpenSSH_9.2\r\n\r\n", "refused: its answer is not HTTP"],
     ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", "refused: its answer is not HTTP"],
-  ])("%j", async (text, wanted) => {
-    expect(await read(text)).toBe(wanted);
+  ])("%j", async (text, expected) => {
+    expect(await readResponse(text)).toBe(expected);
   });
 
-  test("is the same however the network cuts it", async () => {
+  test("is the same however the network splits it", async () => {
     const texts = fc.array(fc.string({ unit: "grapheme", minLength: 1, maxLength: 40 }), { maxLength: 6 });
     await fc.assert(
       fc.asyncProperty(texts, fc.array(fc.nat(400), { maxLength: 8 }), async (pieces, cuts) => {
@@ -227,33 +227,33 @@ describe("an answer", () => {
         const body = pieces.join("");
         const chunked = `HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`;
         const sized = `HTTP/1.1 200 OK\r\ncontent-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`;
-        expect(await read(chunked, cuts)).toBe(`200 ${body}`);
-        expect(await read(sized, cuts, false)).toBe(`200 ${body}`);
+        expect(await readResponse(chunked, cuts)).toBe(`200 ${body}`);
+        expect(await readResponse(sized, cuts, false)).toBe(`200 ${body}`);
       }),
     );
   });
 
-  test("is not collected for ever, neither its head nor its body", async () => {
-    expect(await read(`HTTP/1.1 200 OK\r\n${"X: y\r\n".repeat(20_000)}`)).toBe(
+  test("is refused if its headers or body exceed the size limit", async () => {
+    expect(await readResponse(`HTTP/1.1 200 OK\r\n${"X: y\r\n".repeat(20_000)}`)).toBe(
       "refused: its answer has a head without end",
     );
-    expect((await read(`HTTP/1.1 200 OK\r\n\r\n${"x".repeat(2 ** 26 + 1)}`)).slice(0, 99)).toEndWith(
+    expect((await readResponse(`HTTP/1.1 200 OK\r\n\r\n${"x".repeat(2 ** 26 + 1)}`)).slice(0, 99)).toEndWith(
       "is larger than 64 MiB",
     );
   });
 
-  test("that breaks off loses none of the lines before the break", async () => {
+  test("that is interrupted still delivers every line before the break", async () => {
     const peer = await serve((socket) =>
       socket.end(`HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n${"2\r\na\n\r\n".repeat(50_000)}`),
     );
     let count = 0;
-    const answer = await ask(peer, { onLine: () => void (count += 1) });
-    expect([answer.ok, count]).toEqual([false, 50_000]);
+    const response = await request(peer, { onLine: () => void (count += 1) });
+    expect([response.ok, count]).toEqual([false, 50_000]);
   });
 });
 
-test("a flag's value forges no second header, and arrives as UTF-8 like the body", async () => {
+test("a header value cannot inject another header, and is sent as UTF-8 like the body", async () => {
   const peer = await serve((socket) => peer.received().endsWith("ü") && socket.end("HTTP/1.1 204 No Content\r\n\r\n"));
-  await ask(peer, { method: "POST", headers: { "If-Match": "€\r\nX: y" }, body: "ü" });
+  await request(peer, { method: "POST", headers: { "If-Match": "€\r\nX: y" }, body: "ü" });
   expect(peer.received()).toEndWith("Content-Length: 2\r\nIf-Match: €X: y\r\n\r\nü");
 });

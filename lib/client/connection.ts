@@ -1,7 +1,7 @@
 /**
- * One TLS connection to a node. Its certificate is compared with the pinned fingerprint before a single byte of
- * a request is written, and the request then goes over that very socket. Names, dates and chains are not
- * consulted: the fingerprint is the identity of a node (docs/cctl.md).
+ * Opens a TLS connection to a node. The node's certificate is compared with the pinned fingerprint before any request
+ * data is written, and the request uses that same socket. Hostnames, dates and certificate chains are not checked,
+ * because the fingerprint is the node's identity (docs/cctl.md).
  */
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { isIP } from "node:net";
@@ -15,9 +15,12 @@ import { type NodeAddress, formatAddress } from "../core/node-address.ts";
 
 export interface ConnectOptions {
   readonly address: NodeAddress;
-  /** What messages call the node; default its address. */
+  /** The name of the node in messages. Defaults to its address. */
   readonly label?: string;
-  /** `SHA256:…`; absent only at enrolment, where a person compares before anything is sent. */
+  /**
+   * The expected `SHA256:…` fingerprint. It is absent only during enrollment, where the user verifies it before
+   * anything is sent.
+   */
   readonly fingerprint?: string;
   readonly credentials?: { readonly certificate: string; readonly key: Secret };
   readonly timeoutMs: number;
@@ -29,37 +32,40 @@ export interface HttpCall {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | SizedStream;
-  /** Each whole line of the body as it arrives; the body is then not collected. */
+  /** Receives each complete line of the response body as it arrives. The body is then not buffered. */
   readonly onLine?: (line: string) => void;
-  /** Is given the body of a success, which is then not collected and arrives no faster than it is read. */
+  /** Receives the body of a successful response as a stream with backpressure. The body is then not buffered. */
   readonly onStream?: (body: ByteStream) => void;
-  /** Without an answer, or in the middle of one, for this long. */
+  /** The request fails if the node sends nothing for this long, before or during the response. */
   readonly idleTimeoutMs: number;
 }
 
 export interface HttpAnswer {
   readonly status: number;
-  /** Names in lower case. */
+  /** The response headers, with lower-case names. */
   readonly headers: ReadonlyMap<string, string>;
   readonly body: string;
 }
 
 export interface Connection {
-  /** The fingerprint of the certificate that the peer has shown. */
+  /** The fingerprint of the certificate that the peer presented. */
   readonly fingerprint: string;
-  /** That certificate, as DER. */
+  /** The peer's certificate in DER. */
   readonly certificate: Uint8Array;
-  /** One call; the connection is closed by it. */
+  /** Sends one request and then closes the connection. */
   readonly call: (call: HttpCall) => Promise<Result<HttpAnswer, AppError>>;
   readonly close: () => void;
 }
 
 const maxHeadBytes = 64 * 1024;
 const maxBodyBytes = 64 * 1024 * 1024;
-/** The longest line of a stream; the journal itself cuts messages long before. */
+/** The maximum line length in a stream. The journal truncates its messages well below this. */
 const maxLineLength = 4 * 1024 * 1024;
 
-/** `code`: `unreachable`, `wrong-peer`, `not-authorised`, `protocol`, `interrupted`. */
+/**
+ * Connects to a node and verifies its fingerprint. Error codes are `unreachable`, `wrong-peer`, `not-authorised`,
+ * `protocol` and `interrupted`.
+ */
 export async function openConnection(options: ConnectOptions): Promise<Result<Connection, AppError>> {
   const { address, credentials } = options;
   const where = options.label ?? formatAddress(address);
@@ -71,7 +77,7 @@ export async function openConnection(options: ConnectOptions): Promise<Result<Co
     ...(credentials === undefined ? {} : { cert: credentials.certificate, key: credentials.key.reveal() }),
     ALPNProtocols: ["http/1.1"],
     minVersion: "TLSv1.3",
-    // The chain proves nothing here. What counts is checked below, before the first write.
+    // The certificate chain is irrelevant here. The fingerprint is verified below, before the first write.
     rejectUnauthorized: false,
   });
   const give = (result: Result<Connection, AppError>): void => {
@@ -88,16 +94,16 @@ export async function openConnection(options: ConnectOptions): Promise<Result<Co
     options.timeoutMs,
   );
   options.signal?.addEventListener("abort", interrupt);
-  // A late error of a socket that was given up must not end the program.
+  // A late error on an abandoned socket must not crash the program.
   socket.on("error", () => undefined);
   socket.on("error", onError);
   socket.once("secureConnect", () => {
-    const shown = socket.getPeerCertificate(true)?.raw;
-    if (shown === undefined) {
+    const peerCertificate = socket.getPeerCertificate(true)?.raw;
+    if (peerCertificate === undefined) {
       give(fail("protocol", `${where} shows no certificate`));
       return;
     }
-    const fingerprint = fingerprintOfDer(shown);
+    const fingerprint = fingerprintOfDer(peerCertificate);
     if (options.fingerprint !== undefined && fingerprint !== options.fingerprint) {
       give(
         fail("wrong-peer", `${where} shows another fingerprint; nothing was sent to it`, {
@@ -109,7 +115,14 @@ export async function openConnection(options: ConnectOptions): Promise<Result<Co
     }
     const close = (): void => void socket.destroy();
     const peer = { where, host: formatAddress(address) };
-    give(ok({ fingerprint, certificate: shown, call: (call) => runCall(socket, peer, call, options.signal), close }));
+    give(
+      ok({
+        fingerprint,
+        certificate: peerCertificate,
+        call: (call) => runCall(socket, peer, call, options.signal),
+        close,
+      }),
+    );
   });
   return opened.promise;
 }
@@ -128,62 +141,64 @@ function runCall(
     finished.resolve(result);
   };
   const interrupt = (): void => give(fail("interrupted", "interrupted"));
-  const silent = `${where} sent nothing for ${Math.round(call.idleTimeoutMs / 1000)} s`;
-  const timer = setTimeout(() => give(fail("unreachable", silent)), call.idleTimeoutMs);
-  const unanswered = lost(where, "it closed the connection without an answer");
+  const idleMessage = `${where} sent nothing for ${Math.round(call.idleTimeoutMs / 1000)} s`;
+  const timer = setTimeout(() => give(fail("unreachable", idleMessage)), call.idleTimeoutMs);
+  const closedWithoutResponse = connectionLost(where, "it closed the connection without an answer");
   signal?.addEventListener("abort", interrupt);
   if (signal?.aborted === true) interrupt();
   if (socket.destroyed) {
-    give(unanswered);
+    give(closedWithoutResponse);
     return finished.promise;
   }
 
-  const garbled = (why: string) => fail("protocol", `${where} does not speak as a node does: its answer ${why}`);
-  const endless = garbled("has a head without end");
+  const protocolError = (why: string) => fail("protocol", `${where} does not speak as a node does: its answer ${why}`);
+  const headersTooLarge = protocolError("has a head without end");
   let hasHead = false;
   let receivedBytes = 0;
-  /** Runs after the parser, whose own limit counts only the names and values of a head. */
+  /**
+   * Enforces the header size limit. It runs after the HTTP parser, whose own limit counts only header names and values.
+   */
   const onBytes = (chunk: Buffer): void => {
     if (!socket.destroyed) timer.refresh();
     receivedBytes += chunk.length;
-    if (!hasHead && receivedBytes > maxHeadBytes) give(endless);
+    if (!hasHead && receivedBytes > maxHeadBytes) give(headersTooLarge);
   };
   socket.on("error", (error) => give(err(describeFailure(error, where))));
-  // No host and no agent: the checked socket is the only way out, whatever proxy the environment names.
+  // Without a host or agent, the request can only use the verified socket, even if the environment sets a proxy.
   const sending = request({
     createConnection: () => socket,
     method: call.method,
     path: call.path,
-    headers: headersOf(call, host),
+    headers: requestHeaders(call, host),
     maxHeaderSize: maxHeadBytes,
   })
     .on("socket", () => socket.on("data", onBytes))
     .on("response", (response) => {
       hasHead = true;
-      if (call.onStream === undefined || (response.statusCode ?? 0) >= 300) readAnswer(response, where, call, give);
+      if (call.onStream === undefined || (response.statusCode ?? 0) >= 300) readResponse(response, where, call, give);
       else {
         response.on("error", () => undefined);
-        call.onStream(bodyOf(response, socket, { where, give, finished: finished.promise }));
+        call.onStream(streamResponseBody(response, socket, { where, give, finished: finished.promise }));
       }
     })
     .on("error", ({ code = "" }: NodeJS.ErrnoException) => {
       // HPE_ is the prefix of the HTTP parser's codes.
-      if (code === "HPE_HEADER_OVERFLOW") give(endless);
-      else give(code.startsWith("HPE_") ? garbled("is not HTTP") : unanswered);
+      if (code === "HPE_HEADER_OVERFLOW") give(headersTooLarge);
+      else give(code.startsWith("HPE_") ? protocolError("is not HTTP") : closedWithoutResponse);
     });
   const { body = "" } = call;
   if (typeof body === "string" || body instanceof Uint8Array) sending.end(Buffer.from(body));
   else {
     // A node that refuses the body answers early and stops reading.
     const isWanted = (): boolean => !hasHead && !socket.destroyed;
-    sendBody(sending, socket, body.chunks, isWanted).catch((thrown: unknown) =>
-      give(thrown instanceof StreamError ? err(thrown.error) : unanswered),
+    writeRequestBody(sending, socket, body.chunks, isWanted).catch((thrown: unknown) =>
+      give(thrown instanceof StreamError ? err(thrown.error) : closedWithoutResponse),
     );
   }
   return finished.promise;
 }
 
-async function sendBody(
+async function writeRequestBody(
   sending: ClientRequest,
   socket: TLSSocket,
   body: ByteStream,
@@ -204,37 +219,42 @@ interface CallEnd {
   readonly finished: Promise<Result<HttpAnswer, AppError>>;
 }
 
-/** The call ends when this stream does, or when its reader gives up. */
-async function* bodyOf(response: IncomingMessage, socket: TLSSocket, { where, give, finished }: CallEnd): ByteStream {
+/** Yields the response body. The request finishes when this stream ends or its reader stops. */
+async function* streamResponseBody(
+  response: IncomingMessage,
+  socket: TLSSocket,
+  { where, give, finished }: CallEnd,
+): ByteStream {
   try {
     for await (const chunk of response) {
-      // Bun goes on reading a socket that was handed to node:http, and a slow reader would have the body in memory.
+      // Pause explicitly, because Bun keeps reading a socket that was handed to node:http, and a slow reader would
+      // cause the whole body to be buffered.
       socket.pause();
       yield chunk as Buffer;
       socket.resume();
     }
-    if (response.complete) give(ok({ status: response.statusCode ?? 0, headers: headersIn(response), body: "" }));
+    if (response.complete) give(ok({ status: response.statusCode ?? 0, headers: responseHeaders(response), body: "" }));
   } catch {
     // The failure is reported below, unless the call has already ended for a better reason.
   } finally {
-    give(lost(where, "its answer broke off"));
+    give(connectionLost(where, "its answer broke off"));
   }
   const ended = await finished;
   if (!ended.ok) throw new StreamError(ended.error);
 }
 
-const headersIn = ({ headers }: IncomingMessage): HttpAnswer["headers"] =>
+const responseHeaders = ({ headers }: IncomingMessage): HttpAnswer["headers"] =>
   new Map(Object.entries(headers).map(([name, value]) => [name, String(value)]));
 
-function readAnswer(
+function readResponse(
   response: IncomingMessage,
   where: string,
   call: HttpCall,
   give: (result: Result<HttpAnswer, AppError>) => void,
 ): void {
   const status = response.statusCode ?? 0;
-  const headers = headersIn(response);
-  // Refusals of a stream are ordinary bodies.
+  const headers = responseHeaders(response);
+  // An error response to a streaming request is an ordinary body, not a stream of lines.
   const onLine = status < 300 ? call.onLine : undefined;
   let text = "";
   let size = 0;
@@ -242,8 +262,11 @@ function readAnswer(
     give(fail("protocol", message));
     response.destroy();
   };
-  /** What is thrown in a stream's event ends no command: it would wait for ever. */
-  const show = (lines: readonly string[]): void => {
+  /**
+   * Catches errors from the line handler, because an exception in a stream event would leave the command waiting
+   * forever.
+   */
+  const emitLines = (lines: readonly string[]): void => {
     try {
       for (const line of lines) if (line !== "") onLine?.(line);
     } catch {
@@ -251,32 +274,35 @@ function readAnswer(
     }
   };
   response.setEncoding("utf8");
-  response.on("data", (piece: string) => {
-    text += piece;
+  response.on("data", (chunk: string) => {
+    text += chunk;
     if (onLine === undefined) {
-      size += Buffer.byteLength(piece);
+      size += Buffer.byteLength(chunk);
       if (size > maxBodyBytes) refuse(`the answer of ${where} is larger than 64 MiB`);
       return;
     }
     const lines = text.split("\n");
     text = lines.pop() ?? "";
-    show(lines);
+    emitLines(lines);
     if (text.length > maxLineLength) refuse(`${where} sent a line without an end`);
   });
-  response.on("error", () => give(lost(where, "its answer broke off")));
+  response.on("error", () => give(connectionLost(where, "its answer broke off")));
   response.on("end", () => {
-    show([text]);
+    emitLines([text]);
     give(ok({ status, headers, body: onLine === undefined ? text : "" }));
   });
 }
 
-const lost = (where: string, why: string): Result<never, AppError> =>
+const connectionLost = (where: string, why: string): Result<never, AppError> =>
   fail("unreachable", `${where} was lost: ${why}`, {
     hint: "it may be restarting: try again; or it obeys another CA: see 'cctl pki show'",
   });
 
-/** Values may come from flags, and `request` throws at a control character or one beyond Latin-1. */
-function headersOf(call: HttpCall, host: string): Record<string, string> {
+/**
+ * Builds the request headers. Values may come from flags, so they are sanitized: `request` throws on control characters
+ * and on characters outside Latin-1.
+ */
+function requestHeaders(call: HttpCall, host: string): Record<string, string> {
   const { body = "" } = call;
   const sizeBytes = typeof body === "string" || body instanceof Uint8Array ? Buffer.byteLength(body) : body.sizeBytes;
   const headers = {
@@ -292,7 +318,10 @@ function headersOf(call: HttpCall, host: string): Record<string, string> {
   return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, asBytes(value)]));
 }
 
-/** TLS 1.3 refuses a client certificate only after the handshake, as an alert in place of the answer. */
+/**
+ * Converts a socket error to an AppError. TLS 1.3 refuses a client certificate only after the handshake, with an alert
+ * in place of the response.
+ */
 function describeFailure(error: Error & { code?: string }, where: string): AppError {
   const text = `${error.code ?? ""} ${error.message}`;
   if (/CERTIFICATE_REQUIRED|certificate required|ALERT|alert/i.test(text)) {

@@ -1,15 +1,15 @@
 /**
- * Addresses that were true when the node entered service, or was moved: recorded, never derived again at a later render.
- * All without a prefix length. Source: k0s facts, "first public address" and node-ip.
+ * The node's IP addresses as recorded when it entered service or was moved. They are never derived again when files are
+ * regenerated, and have no prefix length. Source: k0s facts, "first public address" and node-ip.
  */
 export interface RecordedAddresses {
-  /** spec.api.address */
+  /** The value of `spec.api.address` in k0s.yaml. */
   readonly apiAddress?: string;
-  /** spec.storage.etcd.peerAddress */
+  /** The value of `spec.storage.etcd.peerAddress` in k0s.yaml. */
   readonly peerAddress?: string;
-  /** --node-ip */
+  /** The value of the kubelet's `--node-ip` flag. */
   readonly nodeIp?: string;
-  /** Behind it there, in a cluster of two families: the other one's. */
+  /** The second `--node-ip` address in a dual-stack cluster, from the other IP family. */
   readonly secondNodeIp?: string;
   readonly unicastSourceIp?: string;
 }

@@ -1,8 +1,8 @@
 import { err } from "./result.ts";
 
 /**
- * An expected failure, as a value. `message` is one lower-case sentence without a full stop that never
- * repeats what `cause` says; `hint` is the cure. No field ever holds a secret.
+ * An expected failure, represented as a value. `message` is one lower-case sentence without a full stop that does not
+ * repeat `cause`, and `hint` says how to fix the problem. No field may contain a secret.
  */
 export interface AppError {
   readonly code: string;
@@ -17,7 +17,7 @@ export function appError(code: string, message: string, more: Omit<AppError, "co
   return { code, message, ...more };
 }
 
-/** Shorthand for a failed Result. */
+/** Creates a failed Result that holds a new AppError. */
 export function fail(
   code: string,
   message: string,
@@ -26,7 +26,7 @@ export function fail(
   return err(appError(code, message, more));
 }
 
-/** The whole chain on one line, then the details and the hints, each once. */
+/** Formats an error and its causes on one line, followed by their details and hints on separate lines. */
 export function formatError(error: AppError): string {
   const chain: string[] = [];
   const below: string[] = [];
@@ -38,7 +38,7 @@ export function formatError(error: AppError): string {
   return [chain.join(": "), ...below].join("\n");
 }
 
-/** A tool ends its sentence, and ours goes on behind it. */
+/** Removes the full stop from a tool's message, so that more text can follow it. */
 export const withoutStop = (text: string): string => text.replace(/(?<=[a-z])\.$/, "");
 
 export const inOneLine = (error: AppError): string =>

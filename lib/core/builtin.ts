@@ -1,6 +1,6 @@
 /**
- * A module of the runtime, loaded when it is first used. These take milliseconds each, as they bring the streams along, and most
- * documents are checked without them.
+ * Loads Node.js built-in modules on first use. Each takes milliseconds to load because it pulls in the stream modules,
+ * and most documents can be validated without them.
  */
 import type * as crypto from "node:crypto";
 import type * as net from "node:net";

@@ -1,8 +1,11 @@
-/** Data that may be too large for memory. */
+/** Types for streaming data that may be too large to hold in memory. */
 import type { AppError } from "./app-error.ts";
 import { err, type Result } from "./result.ts";
 
-/** Chunks that are read once, in order. An expected failure on the way is thrown as a `StreamError`. */
+/**
+ * A stream of byte chunks that can be read once, in order. An expected failure while reading is thrown as a
+ * `StreamError`.
+ */
 export type ByteStream = AsyncIterable<Uint8Array>;
 
 /** A stream whose length is known before it is read. */

@@ -1,27 +1,30 @@
-type Ask = (question: string) => Promise<string | undefined>;
+type Prompt = (question: string) => Promise<string | undefined>;
 
-/** What an entry point may know of the process it runs in; lib/host/process.ts alone reads argv and the environment. */
+/**
+ * The I/O and environment that a command receives from its process. Only lib/host/process.ts reads argv and the
+ * environment directly.
+ */
 export interface CommandIo {
   readonly out: (text: string) => void;
   readonly err: (text: string) => void;
   readonly readStdin: () => Promise<string>;
-  /** Asks a person for one line; absent when nobody is there (stdin or stderr is no terminal). */
-  readonly ask?: Ask | undefined;
-  /** As `ask`, but what is typed is not shown. */
-  readonly askSecret?: Ask | undefined;
+  /** Prompts the user for one line. Absent if stdin or stderr is not a terminal. */
+  readonly ask?: Prompt | undefined;
+  /** Prompts like `ask`, but does not echo the input. */
+  readonly askSecret?: Prompt | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly isTerminal: boolean;
   readonly columns: number;
-  /** Aborted by SIGTERM and SIGINT, and by Ctrl-C at a question. */
+  /** This signal is aborted by SIGTERM, by SIGINT, and by Ctrl-C at a prompt. */
   readonly signal: AbortSignal;
-  /** What it was called as, for usage and errors; `corium` when absent. */
+  /** The program name for usage and error messages. Defaults to `corium`. */
   readonly program?: string;
 }
 
-/** `argv` is what follows the command's name; the result is the exit status. */
+/** A command's entry point. It receives the arguments after the command name and returns the exit status. */
 export type Command = (argv: readonly string[], io: CommandIo) => Promise<number>;
 
-/** The reason with which `signal` is aborted by SIGTERM. */
+/** The abort reason that marks `signal` as aborted by SIGTERM. */
 export const TERMINATED = new DOMException("The operation was aborted.", "AbortError");
 
 export const isCtrlC = (signal: AbortSignal): boolean => signal.aborted && signal.reason !== TERMINATED;

@@ -63,27 +63,30 @@ export interface Disk {
   readonly isSystemDisk: boolean;
 }
 
-/** All that was seen, each physical disk once (multipath, dm and md are resolved to what is below). */
+/**
+ * All disks and RAID arrays found on the machine. Each physical disk appears once, because multipath, dm and md devices
+ * are resolved to their underlying disks.
+ */
 export interface Inventory {
   readonly disks: readonly Disk[];
-  /** Present arrays, assembled or not, keyed by UUID (8:8:8:8 form with colons). */
+  /** All RAID arrays that are present, assembled or not. Each is identified by its UUID in mdadm's 8:8:8:8 form. */
   readonly arrays: readonly MdArray[];
-  /** Things that could not be read, in words; a decision that needs them refuses. */
+  /** Describes anything that could not be read. A decision that depends on it must refuse. */
   readonly unknown: readonly string[];
 }
 
 export interface MdArray {
   readonly uuid: string;
-  /** Without the homehost. */
+  /** The array's name without mdadm's homehost prefix. */
   readonly name?: string;
   readonly level?: string;
-  /** `/dev/md127` when assembled. */
+  /** The device path, such as `/dev/md127`, if the array is assembled. */
   readonly path?: string;
   readonly memberPaths: readonly string[];
   readonly expectedMembers?: number;
-  /** The UUID of the filesystem inside, or of the header of a volume, when it could be seen without assembling. */
+  /** The UUID of the filesystem or LUKS header on the array, if it could be read without assembling the array. */
   readonly filesystemUuid?: string;
-  /** As blkid names it: `ext4`, `crypto_LUKS`. */
+  /** The content type as blkid reports it, such as `ext4` or `crypto_LUKS`. */
   readonly filesystemType?: string;
   readonly label?: string;
 }
@@ -96,30 +99,33 @@ export function sameDisk(a: DiskIdentity, b: DiskIdentity): boolean {
 }
 
 /**
- * A disk of an array that another one took the place of, on request. The document that names the old one goes on to be
- * true: what it names is a place in the array.
+ * Records that an operator replaced a disk in a RAID array. A document that names the old disk stays valid, because the
+ * reference identifies a position in the array.
  */
 export interface ReplacedDisk {
   readonly array: string;
-  /** `deviceKey` of the reference by which the document named the place. */
+  /** The `deviceComparisonKey` of the reference that the document used for the replaced disk. */
   readonly device: string;
   readonly old: DiskIdentity;
   readonly new: DiskIdentity;
-  /** Stable paths of the new disk, by which a later document may name it. */
+  /** The stable paths of the new disk, which a later document may use to refer to it. */
   readonly newLinks: readonly string[];
 }
 
-/** A storage object that we made: adopted whenever it is seen again, whatever `wipe` says. */
+/** A disk, array or volume that Corium created. It is reused whenever it is found again, regardless of `wipe`. */
 export interface OwnedStorage {
   readonly kind: "disk" | "raid" | "luks";
   readonly name: string;
-  /** The UUID of the array (8:8:8:8), a volume's header or a plain disk's filesystem; without a filesystem it names nothing. */
+  /**
+   * The UUID of the array (8:8:8:8), the LUKS header or the plain disk's filesystem. For a plain disk without a
+   * filesystem it identifies nothing.
+   */
   readonly uuid: string;
   readonly filesystemUuid?: string;
   readonly disks: readonly DiskIdentity[];
 }
 
-/** Which disks are there and who uses them, without a word about what is on them. */
+/** A reduced disk inventory that lists the disks and what uses them, but not their contents. */
 export interface DiskUse {
   readonly disks: readonly Pick<Disk, "path" | "identity" | "users" | "isBootMedium">[];
 }

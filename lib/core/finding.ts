@@ -20,14 +20,17 @@ export interface Finding {
 export const hasErrors = (findings: readonly Finding[]): boolean =>
   findings.some((finding) => finding.severity === "error");
 
-/** A document may hold anything, and a terminal obeys control characters; a line end would forge a finding. */
+/**
+ * Escapes control and invisible characters. Text from a document could otherwise control the terminal, or forge a
+ * finding with a line break.
+ */
 export const visible = (text: string): string =>
   // oxlint-disable-next-line no-control-regex -- exactly those are made visible
   text.replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (character) => {
     return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
   });
 
-/** `file:line:column: error: path: message`; details and hint each on a line below it. */
+/** Formats a finding as `file:line:column: error: path: message`, with the details and hint on separate lines below. */
 export function formatFinding(finding: Finding): string {
   const place = [finding.file, finding.line, finding.column].filter((part) => part !== undefined).join(":");
   const head = [place, finding.severity, finding.path, finding.message].filter((part) => part !== "").join(": ");

@@ -1,7 +1,10 @@
-/** What one look at a log has found, oldest first, which may be nothing, and the place up to which it has looked. */
+/**
+ * The lines returned by one read of a log, oldest first and possibly none. `after` is the cursor up to which the log
+ * was read.
+ */
 export interface Found<T> {
   readonly lines: readonly T[];
   readonly after?: string | undefined;
-  /** With these, all that was asked for is there. */
+  /** True if this batch completes the requested range. */
   readonly isLast?: boolean;
 }

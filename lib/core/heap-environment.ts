@@ -1,6 +1,7 @@
 /**
- * In the daemon's unit, as the runtime takes it from nowhere else: garbage is collected when the heap has grown by 70 %, also on
- * a machine of 16 GiB and more, where it would treble. With 50 % each collection is a full one, and a request costs half as much again.
+ * Garbage collector settings for the daemon's systemd unit, because Bun reads them only from the environment. They
+ * trigger a collection when the heap has grown by 70%, even on machines with 16 GiB or more, where it would otherwise
+ * triple. At 50%, every collection would be a full one and requests would cost 50% more.
  */
 export const HEAP_ENVIRONMENT: Readonly<Record<string, string>> = {
   BUN_JSC_smallHeapGrowthFactor: "1.7",

@@ -1,5 +1,5 @@
 /**
- * How many times as often as usual Bun runs a function before it compiles it. With the usual 1, half of the processor time of
- * `validate`, and a fifth of the daemon's own memory, go into machine code for what has run once.
+ * Multiplies the number of calls after which Bun JIT-compiles a function. With the default of 1, half the CPU time of
+ * `validate` and a fifth of the daemon's own memory go into compiling code that runs only once.
  */
 export const PATIENT_JIT_POLICY = 30;

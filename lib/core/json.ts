@@ -1,4 +1,4 @@
-/** A program's or a server's text as JSON, for a schema to look at; undefined for anything else. */
+/** Parses JSON from a program or server, for validation by a schema. Returns undefined if the text is not JSON. */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -1,21 +1,25 @@
-/** The last answer stays for as long as the question has the same key. What throws is not remembered, and NaN is like no key. */
+/**
+ * Creates a cache that keeps the most recent value for as long as the key stays the same. A call that throws is not
+ * cached, and a NaN key never matches.
+ */
 export function last<T>(): (key: unknown, make: () => T) => T {
-  let known: { readonly key: unknown; readonly value: T } | undefined;
-  return (key, make) => (known !== undefined && known.key === key ? known : (known = { key, value: make() })).value;
+  let cached: { readonly key: unknown; readonly value: T } | undefined;
+  return (key, make) => (cached !== undefined && cached.key === key ? cached : (cached = { key, value: make() })).value;
 }
 
 /**
- * Asks once for all the code that is ready to run now. Whatever has made that code ready, a request or a program's end, came before
- * the answer, so none of it can tell that it has not asked by itself.
+ * Caches a function's result until the next microtask, so that all code that is ready to run now shares one call. The
+ * events that made that code ready, such as a request or a process exit, happened before the call, so no caller can see
+ * a stale result.
  */
-export function forNow<T>(ask: () => T): () => T {
-  let known: { readonly value: T } | undefined;
-  const forget = (): void => void (known = undefined);
+export function forNow<T>(compute: () => T): () => T {
+  let cached: { readonly value: T } | undefined;
+  const forget = (): void => void (cached = undefined);
   return () => {
-    if (known === undefined) {
-      known = { value: ask() };
+    if (cached === undefined) {
+      cached = { value: compute() };
       queueMicrotask(forget);
     }
-    return known.value;
+    return cached.value;
   };
 }

@@ -26,6 +26,6 @@ test.each([
   ["https://node1", "refused"],
   ["node 1", "refused"],
   ["node1\r\nX: y", "refused"],
-])("%j is %s", (text, wanted) => {
-  expect(read(text)).toBe(wanted);
+])("%j is %s", (text, expected) => {
+  expect(read(text)).toBe(expected);
 });

@@ -1,4 +1,4 @@
-/** Where a node answers: `host`, `host:port`, `[v6]:port` or a bare IPv6 address. */
+/** The address of a node's API, written as `host`, `host:port`, `[v6]:port` or a bare IPv6 address. */
 import { nodeNet } from "./builtin.ts";
 import { type Result, err, ok } from "./result.ts";
 
@@ -7,14 +7,15 @@ export interface NodeAddress {
   readonly port: number;
 }
 
-/** What a node is known by, at whatever address. */
+/** Matches the certificate fingerprint that identifies a node, whatever its address. */
 export const FINGERPRINT = /^SHA256:[A-Za-z0-9+/]{43}$/;
 export const isFingerprint = (text: string): boolean => FINGERPRINT.test(text);
 
 export function parseAddress(text: string, defaultPort: number): Result<NodeAddress, string> {
   const bracketed = /^\[([^\]]*:[^\]]*)\](?::(.*))?$/.exec(text);
   if (bracketed !== null) return withPort(bracketed[1] ?? "", bracketed[2], defaultPort, text);
-  // Two colons or more without brackets: all of it is the address, a port can't be told from its last group.
+  // With two or more colons and no brackets, the whole text is an IPv6 address, because a port could not be
+  // distinguished from its last group.
   if ((text.match(/:/g) ?? []).length > 1) {
     return withPort(text, undefined, defaultPort, text);
   }
@@ -22,7 +23,7 @@ export function parseAddress(text: string, defaultPort: number): Result<NodeAddr
   return withPort(host, port, defaultPort, text);
 }
 
-/** As it is written in the store and in messages; the default port is left out nowhere, so that it is unique. */
+/** Formats an address for storage and messages. The port is always included, so that each address has one spelling. */
 export function formatAddress({ host, port }: NodeAddress): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }

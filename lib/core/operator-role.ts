@@ -5,6 +5,6 @@ export const OPERATOR_ROLES: readonly OperatorRole[] = ["readonly", "operator", 
 
 export const ROLE_PREFIX = "corium:";
 
-/** Whether one who holds `held` may do what asks for `wanted`. */
-export const includesRole = (held: OperatorRole, wanted: OperatorRole): boolean =>
-  OPERATOR_ROLES.indexOf(held) >= OPERATOR_ROLES.indexOf(wanted);
+/** Returns true if the role `held` grants at least the permissions of `required`. */
+export const includesRole = (held: OperatorRole, required: OperatorRole): boolean =>
+  OPERATOR_ROLES.indexOf(held) >= OPERATOR_ROLES.indexOf(required);

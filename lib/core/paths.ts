@@ -1,43 +1,51 @@
 /**
- * Where things are on a node. One `--state-dir` roots everything that must survive, one run folder the rest:
- * tests and `--state-dir` move them together.
+ * The file locations on a node. Everything persistent is under the state directory and everything else under the run
+ * directory, so that tests and `--state-dir` can relocate them together.
  */
 export interface Paths {
-  /** On the corium partition. */
+  /** The directory for persistent state, on the corium partition. */
   readonly stateDir: string;
-  /** SQLite, WAL, synchronous=FULL. */
+  /** The SQLite database, which uses WAL and synchronous=FULL. */
   readonly database: string;
-  /** The marker: bootstrap is over. */
+  /** This marker file exists once bootstrap has finished. */
   readonly marker: string;
-  /** The allow-listed part of /etc, copied in before PID 1 starts. */
+  /** The persistent copy of the allow-listed files in /etc, which is copied into place before PID 1 starts. */
   readonly keptEtc: string;
-  /** The API's own key and certificate, minted once. */
+  /** The directory with the API server's key and certificate, which are generated once. */
   readonly apiDir: string;
   readonly tmpDir: string;
   readonly runDir: string;
   readonly socket: string;
-  /** The claim code of this boot, 0600. */
+  /** The file that holds the claim code for this boot, with mode 0600. */
   readonly enrolment: string;
-  /** Written by the initramfs: see BootFacts. */
+  /** The file in which the initramfs writes the BootFacts. */
   readonly bootFacts: string;
-  /** A reset was asked for and is not over: what it is to do. Outside the database, which it erases. */
+  /**
+   * This file holds the plan of a requested reset until the reset finishes. It is outside the database because the
+   * reset erases the database.
+   */
   readonly resetIntent: string;
-  /** Beside it, from the moment that there is no way back: k0s is not started any more (its unit looks for this). */
+  /** This marker file exists once a reset can no longer be undone. The k0s unit checks for it and does not start. */
   readonly resetErasing: string;
-  /** The board that this disk belongs to; the initramfs records and compares it. */
+  /**
+   * This file identifies the machine that the disk was installed in. The initramfs records it and compares it at boot.
+   */
   readonly board: string;
-  /** Written by the initramfs on any other board: k0s, the overlay and bootstrap are held back for this boot. */
+  /**
+   * The initramfs writes this file if the disk is in a different machine. k0s, the overlay and bootstrap then do not
+   * start during this boot.
+   */
   readonly otherBoard: string;
-  /** Source 1. */
+  /** The node's own document, which is the highest-priority configuration source. */
   readonly config: string;
-  /** Source 4. */
+  /** The default document in the image, which is the lowest-priority configuration source. */
   readonly bakedConfig: string;
 }
 
-/** Folders of the state that nothing may be mounted at or below. */
+/** The subdirectories of the state directory at or below which nothing may be mounted. */
 export const STATE_FOLDERS = ["api", "by-hand", "etc", "luks", "ssh", "state", "tmp", "undo"] as const;
 
-/** All that Corium has there; every other name is the user's. */
+/** All names that Corium uses in the state directory. Any other name is available to the user. */
 export const STATE_NAMES: readonly string[] = [
   ...STATE_FOLDERS,
   "bootstrapped",
@@ -71,17 +79,17 @@ export function nodePaths(stateDir = "/var/lib/corium", runDir = "/run/corium"):
 }
 
 /**
- * What the initramfs found out, as JSON in `/run/corium/boot.json`.
- * `live`: root from a medium or the network, nothing kept. `disk`: an installed slot.
+ * The facts that the initramfs records about this boot, as JSON in `/run/corium/boot.json`. In `live` mode the root
+ * comes from boot media or the network and nothing persists. In `disk` mode it is an installed slot.
  */
 export interface BootFacts {
   readonly mode: "live" | "disk";
   readonly slot?: "A" | "B";
-  /** Installation id of the disk that GRUB came from. */
+  /** The installation ID of the disk that GRUB was loaded from. */
   readonly installation?: string;
-  /** dm-verity root hash of the running root. */
+  /** The dm-verity root hash of the running root filesystem. */
   readonly rootHash?: string;
-  /** The partition UUIDs of the installed disk that was booted, lower case; what GRUB and the installer called them. */
+  /** The lower-case partition UUIDs of the booted disk, as GRUB and the installer refer to them. */
   readonly partUuids?: {
     readonly esp: string;
     readonly boot: string;
@@ -89,33 +97,48 @@ export interface BootFacts {
     readonly state: string;
     readonly data: string;
   };
-  /** The system lies on arrays over two disks; `partUuids` are of the one that GRUB read. */
+  /** True if the system is on RAID arrays across two disks. `partUuids` then describes the disk that GRUB read. */
   readonly isMirrored?: boolean;
   /**
-   * Live only: where `vmlinuz`, `initrd` and `root.img` lie that an installation copies; `hashOffsetBytes` is the
-   * size of the squashfs in root.img, behind which the verity tree starts.
+   * On a live system, the directory with the `vmlinuz`, `initrd` and `root.img` that an installation copies.
+   * `hashOffsetBytes` is the size of the squashfs in root.img, after which the verity tree starts.
    */
   readonly image?: { readonly directory: string; readonly hashOffsetBytes: number };
-  /** Live by PXE: the address of the root. */
+  /** On a PXE-booted live system, the URL that the root image was fetched from. */
   readonly fetchedFrom?: string;
-  /** The device of the medium, when there is one, and where it is mounted (read-only). */
+  /** The boot media's device and its read-only mount point, if the system booted from media. */
   readonly medium?: { readonly device: string; readonly mountPoint: string };
-  /** State could not be mounted: the node runs but must say degraded. */
+  /**
+   * Problems such as a state partition that could not be mounted. The node still runs, but must report itself as
+   * degraded.
+   */
   readonly problems?: readonly string[];
 }
 
-/** On the data partition: the upgrade bundle that is on its way. */
+/** The directory on the data partition that holds an upgrade bundle while it is being received. */
 export const UPGRADE_FOLDER = "/var/corium/upgrade";
 
-/** On the data partition: image bundles that came before the first boot, when the folder of k0s may still get a disk of its own. */
+/**
+ * The directory on the data partition for image bundles received before the first boot, when the k0s directory may
+ * still be moved to its own disk.
+ */
 export const WAITING_IMAGES = "/var/corium/waiting-images";
 
-/** On the data partition: a backup that was uploaded for a restore, encrypted with a key that is held in memory only. */
+/**
+ * The directory on the data partition for a backup that was uploaded for a restore. The backup is encrypted with a key
+ * that exists only in memory.
+ */
 export const RESTORE_UPLOADS = "/var/corium/restore";
 
-/** Certificates of the site, PEM: trusted beside the system's for secrets, releases and the bucket of backups. Kept over boots. */
+/**
+ * The site's CA certificates in PEM, trusted in addition to the system's when fetching secrets and releases and when
+ * accessing the backup bucket. The file persists across reboots.
+ */
 export const SITE_AUTHORITY = "/etc/corium/site-ca.pem";
 
-/** `kept`: files, and folders that end in a slash. */
+/**
+ * Returns true if the path is covered by the list of persistent paths. List entries are files, or directories with a
+ * trailing slash.
+ */
 export const isKept = (kept: readonly string[], path: string): boolean =>
   kept.some((one) => (one.endsWith("/") ? `${path}/`.startsWith(one) : path === one));

@@ -1,6 +1,6 @@
 /**
- * The types of everything that touches the machine. Domains import these types only; lib/host/ implements them,
- * tests and the dry run have other implementations. Nothing else in the program reaches outside.
+ * Defines the interfaces for all access to the machine. Domain code imports only these types. lib/host/ implements
+ * them, and tests and dry runs use other implementations. No other code may access the outside world.
  */
 import type { AppError } from "./app-error.ts";
 import type { ByteRange, ByteStream, Payload } from "./byte-stream.ts";
@@ -8,18 +8,24 @@ import type { Result } from "./result.ts";
 import type { Secret } from "./secret.ts";
 
 export interface ExecRequest {
-  /** Program and arguments; never a shell line, never a secret. */
+  /** The program and its arguments. This is never a shell command line and must never contain a secret. */
   readonly argv: readonly string[];
-  /** The only way a secret reaches a program. If a stream fails, the program's input ends there. */
+  /**
+   * The program's standard input, which is the only way to pass it a secret. If a stream fails, the input ends at that
+   * point.
+   */
   readonly stdin?: string | Uint8Array | Secret | ByteStream;
-  /** TERM to the process group after this long, KILL two seconds later. Default 60 000. */
+  /** After this time the process group gets SIGTERM, and SIGKILL two seconds later. Defaults to 60 000. */
   readonly timeoutMs?: number;
   readonly env?: Readonly<Record<string, string>>;
-  /** Each stream is cut here. Default 8 MiB. */
+  /** stdout and stderr are each truncated at this size. Defaults to 8 MiB. */
   readonly maxOutputBytes?: number;
 }
 
-/** One shape for success and failure; a program that is not there has `exitCode: null` and `failure`. */
+/**
+ * The result of running a program, whether it succeeded or failed. If it could not be started, `exitCode` is null and
+ * `failure` says why.
+ */
 export interface ExecResult {
   readonly argv: readonly string[];
   readonly exitCode: number | null;
@@ -37,7 +43,7 @@ export type Exec = (request: ExecRequest) => Promise<ExecResult>;
 export interface FileStat {
   readonly kind: "file" | "directory" | "symlink" | "block" | "char" | "other";
   readonly sizeBytes: number;
-  /** Permission bits only. */
+  /** The permission bits, without the file type. */
   readonly mode: number;
   readonly uid: number;
   readonly gid: number;
@@ -46,58 +52,63 @@ export interface FileStat {
 
 export interface WriteOptions {
   readonly mode: number;
-  /** User and group names; default root:root (unchanged when not running as root). */
+  /** The owner's user and group names. Defaults to root:root, and is left unchanged when not running as root. */
   readonly owner?: { readonly user: string; readonly group: string };
-  /** Only where nothing is yet, else `EEXIST`: of two programs that write at once exactly one does. */
+  /** If set, fails with `EEXIST` if the path exists, so that exactly one of two concurrent writers succeeds. */
   readonly isNew?: true;
 }
 
 /**
- * Files as the program needs them. Writing is atomic and durable: temporary file, fsync, rename, fsync of the
- * folder; parent folders are made. Under a kept path (`KEPT_ETC`) the copy on the state partition is written
- * first, so that what was acknowledged is there after a power cut. `error.code` is `ENOENT`, `EACCES`, … .
+ * Provides file access. Writes are atomic and durable (temporary file, fsync, rename, fsync of the directory) and
+ * create parent directories. For a persistent path (`KEPT_ETC`), the copy on the state partition is written first, so
+ * that an acknowledged write survives a power loss. `error.code` is an errno name such as `ENOENT` or `EACCES`.
  */
 export interface Files {
   read(path: string, options?: { readonly maxBytes?: number }): Promise<Result<Uint8Array, AppError>>;
   readText(path: string, options?: { readonly maxBytes?: number }): Promise<Result<string, AppError>>;
   /** Reads a file of any size, or a part of it. The file is opened when the first chunk is requested. */
   readChunks(path: string, range?: ByteRange): ByteStream;
-  /** If a stream fails, nothing is written and its error is returned. */
+  /** Writes a file atomically. If a content stream fails, nothing is written and the stream's error is returned. */
   write(
     path: string,
     content: string | Uint8Array | ByteStream,
     options: WriteOptions,
   ): Promise<Result<void, AppError>>;
-  /** Absent is fine. Folders only with `recursive`. */
+  /** Removes a file, and succeeds if it does not exist. Removing a directory requires `recursive`. */
   remove(path: string, options?: { readonly recursive?: boolean }): Promise<Result<void, AppError>>;
   rename(from: string, to: string): Promise<Result<void, AppError>>;
   mkdir(path: string, options: WriteOptions): Promise<Result<void, AppError>>;
-  /** Names, sorted; an absent folder is an ENOENT error. */
+  /** Returns the sorted names in a directory. Fails with ENOENT if the directory does not exist. */
   list(path: string): Promise<Result<readonly string[], AppError>>;
-  /** `null` when absent; follows symlinks unless `noFollow`. */
+  /** Returns a file's metadata, or `null` if it does not exist. Follows symlinks unless `noFollow` is set. */
   stat(path: string, options?: { readonly noFollow?: boolean }): Promise<Result<FileStat | null, AppError>>;
   realpath(path: string): Promise<Result<string, AppError>>;
   readlink(path: string): Promise<Result<string, AppError>>;
   symlink(target: string, path: string): Promise<Result<void, AppError>>;
-  /** Copy what another program made under a kept path (file, symlink or folder) to the state partition. */
+  /**
+   * Copies a file, symlink or directory that another program created under a persistent path to the state partition.
+   */
   keep(path: string): Promise<Result<void, AppError>>;
 }
 
-/** Files and devices that do not fit into memory. Writing is in place: neither atomic nor durable. */
+/**
+ * Provides random access to files and devices that do not fit in memory. Writes are in place, and are neither atomic
+ * nor durable.
+ */
 export interface LargeFiles {
-  /** Fewer bytes only at its end. */
+  /** Reads `length` bytes at an offset. Returns fewer only at the end of the file. */
   readAt(path: string, offset: number, length: number): Promise<Result<Uint8Array, AppError>>;
-  /** A file that is not there is made, for its owner alone. */
+  /** Writes bytes at an offset. A missing file is created with access for its owner only. */
   writeAt(path: string, offset: number, bytes: Uint8Array): Promise<Result<void, AppError>>;
-  /** Cuts it off there, or lengthens it by a hole. */
+  /** Truncates the file to this size, or extends it with a sparse hole. */
   resize(path: string, sizeBytes: number): Promise<Result<void, AppError>>;
-  /** What may still be written to the filesystem that holds this path. */
+  /** Returns the free space on the filesystem that holds this path. */
   freeBytes(path: string): Promise<Result<number, AppError>>;
-  /** How large that filesystem is. */
+  /** Returns the total size of the filesystem that holds this path. */
   sizeBytes(path: string): Promise<Result<number, AppError>>;
 }
 
-/** A bucket of an S3-compatible store. An object is there whole or not at all. */
+/** A bucket in an S3-compatible store. Objects are written completely or not at all. */
 export interface Bucket {
   list(
     prefix: string,
@@ -108,17 +119,17 @@ export interface Bucket {
   remove(key: string, timeoutMs: number): Promise<Result<void, AppError>>;
 }
 
-/** The addresses are secrets: they hold the password. */
+/** HTTP proxy settings. The URLs are secrets because they contain the password. */
 export interface Proxy {
   readonly http?: Secret;
   readonly https?: Secret;
-  /** Names, addresses and ranges that are called directly, as are the networks that the machine is on. */
+  /** The hostnames, addresses and ranges that bypass the proxy. The machine's local networks bypass it too. */
   readonly exceptions: readonly string[];
 }
 
-/** What a call that leaves the cluster goes by. */
+/** The trust and proxy settings for requests that leave the cluster. */
 export interface Outbound {
-  /** PEM certificates trusted beside the system's. */
+  /** PEM certificates to trust in addition to the system's. */
   readonly trust?: string;
   readonly proxy?: Proxy;
 }
@@ -134,31 +145,34 @@ export type OpenBucket = (
 ) => Bucket;
 
 export interface Clock {
-  /** Wall clock, milliseconds since 1970. */
+  /** Returns the wall-clock time in milliseconds since the Unix epoch. */
   nowMs(): number;
-  /** Since boot; never jumps. */
+  /** Returns the milliseconds since boot. This clock never jumps. */
   monotonicMs(): number;
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
 }
 
 export interface Random {
   bytes(count: number): Uint8Array;
-  /** RFC 9562 version 4, lower case. */
+  /** Returns a lower-case version 4 UUID (RFC 9562). */
   uuid(): string;
 }
 
 export interface UnitStatus {
-  /** `not-found`, `loaded`, `masked`, … */
+  /** The unit's systemd LoadState, such as `not-found`, `loaded` or `masked`. */
   readonly loadState: string;
-  /** `active`, `activating`, `failed`, `inactive`, … */
+  /** The unit's systemd ActiveState, such as `active`, `activating`, `failed` or `inactive`. */
   readonly activeState: string;
   readonly subState: string;
   readonly unitFileState: string;
-  /** Automatic restarts since it was started; grows when a unit loops. */
+  /** The number of automatic restarts since the unit was started. It keeps growing during a crash loop. */
   readonly restarts: number;
   readonly result: string;
   readonly mainPid: number;
-  /** When its main process was started, by the monotonic clock of this boot; absent where there was none. */
+  /**
+   * The start time of the unit's main process, on this boot's monotonic clock. Absent if there has been no such
+   * process.
+   */
   readonly startedMs?: number;
 }
 
@@ -171,54 +185,67 @@ export interface Systemd {
   disable(unit: string): Promise<Result<void, AppError>>;
   resetFailed(unit: string): Promise<Result<void, AppError>>;
   status(unit: string): Promise<Result<UnitStatus, AppError>>;
-  /** The last lines of the unit's journal in this boot, oldest first. */
+  /** Returns the last lines of the unit's journal from this boot, oldest first. */
   journalTail(unit: string, lines: number): Promise<Result<readonly string[], AppError>>;
 }
 
 export interface HttpRequest extends Outbound {
   readonly url: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Only these bytes are asked for, also of a host that it is redirected to. A server may send all: status 200. */
+  /**
+   * Requests only this byte range, including after a redirect. A server may ignore it and send everything with status
+   * 200.
+   */
   readonly range?: { readonly offset: number; readonly length: number };
   /**
-   * Is given the body of a success piece by piece, which is then not collected; `before` bytes came earlier. False: no more
-   * is wanted. `timeoutMs` is then how long the server may be silent.
+   * Receives the body of a successful response chunk by chunk instead of buffering it. `before` is the number of bytes
+   * already received, and returning false stops the download. With this option, `timeoutMs` is an idle timeout.
    */
-  readonly take?: (bytes: Uint8Array, of: { readonly status: number; readonly before: number }) => Promise<boolean>;
-  /** Only here and in `basic` may a secret be: sent as `Authorization: Bearer …`, dropped when redirected to another host. */
+  readonly take?: (
+    bytes: Uint8Array,
+    progress: { readonly status: number; readonly before: number },
+  ) => Promise<boolean>;
+  /**
+   * A token sent as `Authorization: Bearer …`, and dropped on a redirect to another host. Only this field and `basic`
+   * may carry a secret to the server.
+   */
   readonly bearer?: Secret;
-  /** `USER:PASSWORD`, sent as `Authorization: Basic …` and dropped alike. */
+  /** `USER:PASSWORD`, sent as `Authorization: Basic …`, and dropped on a redirect to another host. */
   readonly basic?: Secret;
   readonly timeoutMs: number;
   readonly maxBytes: number;
-  /** Nothing but `trust` is. */
+  /** If set, only the certificates in `trust` are trusted, not the system's. */
   readonly isTrustAlone?: true;
-  /** Who asks, PEM. */
+  /** The client certificate and key for mutual TLS, in PEM. */
   readonly identity?: { readonly certificate: string; readonly privateKey: Secret };
-  /** JSON: then it is a POST, and goes nowhere but to `url`. */
+  /** A JSON body. It makes the request a POST, which is never redirected. */
   readonly post?: string;
-  /** `post` is a JSON merge patch (RFC 7386), and is sent as a PATCH. */
+  /** If set, `post` is a JSON merge patch (RFC 7386) and is sent with PATCH. */
   readonly isPatch?: true;
-  /** The caller pins the content by hash, or trusts nothing in it, so neither chain nor scheme decides. */
+  /**
+   * If true, the certificate chain and URL scheme are not checked, because the caller verifies the content by hash or
+   * does not trust it anyway.
+   */
   readonly isPinned?: boolean;
 }
 
 /**
- * GET, POST or PATCH. Redirects only to https (any scheme when pinned). `error.code`: `dns`, `refused`, `timeout`, `tls`,
- * `tls-not-yet-valid`, `tls-expired`, `too-large`, `redirect`, `protocol`. Any HTTP status is a success here.
+ * Sends a GET, POST or PATCH request. It follows redirects only to https, or to any scheme if `isPinned` is set. Every
+ * HTTP status counts as success. Error codes are `dns`, `refused`, `timeout`, `tls`, `tls-not-yet-valid`,
+ * `tls-expired`, `too-large`, `redirect` and `protocol`.
  */
 export type Http = (request: HttpRequest) => Promise<Result<HttpAnswer, AppError>>;
 
 export interface HttpAnswer {
   readonly status: number;
   readonly body: Uint8Array;
-  /** After all redirects. */
+  /** The final URL after all redirects. */
   readonly url: string;
-  /** The header `WWW-Authenticate`. */
+  /** The value of the `WWW-Authenticate` header. */
   readonly challenge?: string;
 }
 
-/** Everything a step may use. */
+/** Bundles the interfaces through which a step accesses the machine. */
 export interface Host {
   readonly exec: Exec;
   readonly files: Files;
@@ -230,7 +257,7 @@ export interface Host {
 }
 
 /**
- * Tells, soon and rather once too often, that something of these paths may have changed: they, or a folder on the way,
- * were written, replaced, removed or made. Absolute paths; they need not be there.
+ * Calls `onChange` soon after any of the paths, or one of their parent directories, is written, replaced, removed or
+ * created. Spurious calls are possible. The paths must be absolute but do not have to exist.
  */
 export type WatchPaths = (paths: readonly string[], onChange: () => void) => { close(): void };

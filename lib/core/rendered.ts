@@ -1,14 +1,17 @@
 /**
- * A file as a pure renderer makes it: secrets stand as `<secret:FIELD>` until an executor fills them in at
- * the moment of writing.
+ * A generated file that has not been written yet. Secrets appear as `<secret:FIELD>` placeholders, which an executor
+ * fills in when it writes the file.
  */
 export interface RenderedFile {
   readonly path: string;
-  /** Permission bits, e.g. 0o600. */
+  /** The permission bits, such as 0o600. */
   readonly mode: number;
   readonly owner?: { readonly user: string; readonly group: string };
   readonly content: string;
 }
 
-/** The field of a file that is nothing but its secret. The same words inside a user's manifest are only text. */
+/**
+ * Returns the secret's field path if the file consists of only a secret placeholder. The same placeholder inside a
+ * user's manifest is ordinary text.
+ */
 export const secretFieldOf = ({ content }: RenderedFile): string | undefined => /^<secret:(.+)>\n$/.exec(content)?.[1];

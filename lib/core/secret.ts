@@ -1,6 +1,6 @@
 /**
- * A value that must not reach a log, an error, an argv or JSON by accident: every way of printing it gives
- * the placeholder `<secret:FIELD>`. Only `reveal` gives the text, to be passed on stdin or to a 0600 file.
+ * Wraps a value that must not leak into a log, error, argv or JSON. Printing it in any way gives the placeholder
+ * `<secret:FIELD>`. Only `reveal` returns the text, for passing on stdin or writing to a 0600 file.
  */
 export class Secret {
   readonly field: string;
@@ -28,9 +28,9 @@ export class Secret {
   }
 }
 
-/** Keys in chart values, patches and manifests whose text is most likely one. */
+/** Matches keys in chart values, patches and manifests whose values are probably secrets. */
 export const SECRET_LIKE = /(?:password|passwd|passphrase|secret|token|api[_-]?key|private[_-]?key)$/i;
 
-/** The query of each URL in a text, replaced: a signed link has its key there. */
+/** Replaces the query string of every URL in a text, because a signed URL carries its credentials there. */
 export const maskQueries = (text: string, mask: (query: string) => string): string =>
   text.replaceAll(/https?:\/\/[^\s"']+/gi, (url) => url.replace(/(?<=\?).+/, mask));

@@ -8,10 +8,10 @@ test.each([
   ["https://user:pw@vault.example:port/a", "the given URL"],
   ["user:pw@vault.example/a", "the given URL"],
   ["//user:pw@vault.example/a", "the given URL"],
-])("a mistyped URL was shown with its password: %s", (text, shown) => {
+])("hides the password in %s", (text, shown) => {
   expect(shownUrl(text)).toBe(shown);
 });
 
-test.each(["/corium/node@1.yaml", "medium:/node.yaml", "node.yaml"])("%s is shown as it is", (text) => {
+test.each(["/corium/node@1.yaml", "medium:/node.yaml", "node.yaml"])("leaves %s unchanged", (text) => {
   expect(shownUrl(text)).toBe(text);
 });

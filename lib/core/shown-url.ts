@@ -1,4 +1,6 @@
-/** An URL without what may be secret in it: user, password, query, fragment. A path stays as it is. */
+/**
+ * Removes the parts of a URL that may be secret: user, password, query and fragment. A file path is returned unchanged.
+ */
 export function shownUrl(text: string): string {
   const url = URL.parse(text);
   if (url !== null && url.host !== "") return `${url.protocol}//${url.host}${url.pathname}`;

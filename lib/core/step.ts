@@ -5,41 +5,52 @@ import type { Result } from "./result.ts";
 import type { Secret } from "./secret.ts";
 
 /**
- * The smallest resumable unit of change. A step is plain data (JSON in, JSON out): a dry run prints it, the
- * journal stores it, console and API show it. Every domain has a union of its own steps, told apart by `kind`,
- * and one record that has an executor for each kind, so that a new kind does not compile until it is handled.
+ * A step is the smallest resumable unit of change. It is plain JSON data, so a dry run can print it, the journal can
+ * store it, and the console and API can show it. Each domain defines a union of its steps, discriminated by `kind`, and
+ * a record with an executor per kind, so a new kind does not compile until it is handled.
  */
 export interface StepBase {
-  /** `domain:verb`, e.g. `raid:create`. */
+  /** The step's type in the form `domain:verb`, such as `raid:create`. */
   readonly kind: string;
-  /** Stable across runs of the same document: `raid:data:create`. A contract: docs/architecture.md. */
+  /**
+   * An ID such as `raid:data:create` that is stable across runs of the same document. IDs are a public contract
+   * (docs/architecture.md).
+   */
   readonly id: string;
-  /** For people, lower case: `create RAID 1 array data from 2 disks`. */
+  /** A lower-case description for users, such as `create RAID 1 array data from 2 disks`. */
   readonly title: string;
-  /** The disks whose content is lost. Non-empty: the intent (this whole step) is journalled before it runs. */
+  /**
+   * The disks whose data this step destroys. If there are any, the whole step is written to the journal before it runs.
+   */
   readonly destroys?: readonly DiskIdentity[];
 }
 
-/** `done` when the machine (not the journal) already is as the step would leave it. */
+/**
+ * A step is `done` if the machine is already in the state that the step would produce, regardless of what the journal
+ * says.
+ */
 export type StepState = "done" | "todo";
 
-/** What an executor may use. Steps are stored, so they never hold a secret: they name its field. */
+/**
+ * The resources available to a step executor. Steps are stored, so they refer to secrets by field path and never
+ * contain them.
+ */
 export interface StepContext {
   readonly host: Host;
-  /** Resolved secrets by field path: `wireguard[wg0].privateKey`. */
+  /** The resolved secrets, keyed by a field path such as `wireguard[wg0].privateKey`. */
   readonly secrets: ReadonlyMap<string, Secret>;
-  /** Replaces the message shown on console and operation: `waiting for /dev/md/data to appear`. */
+  /** Sets the progress message on the console and the operation, such as `waiting for /dev/md/data to appear`. */
   readonly report: (message: string) => void;
 }
 
 export interface StepExecutor<S extends StepBase> {
-  /** The programs that `run` would call, for a dry run; empty when it only writes files. */
+  /** Returns the commands that `run` would execute, for a dry run. The list is empty if the step only writes files. */
   argv(step: S): readonly (readonly string[])[];
-  /** Looks at the machine, changes nothing. A failed check stops the run: nothing is done on a guess. */
+  /** Inspects the machine without changing it. If the check fails, the run stops instead of acting on a guess. */
   check(step: S, context: StepContext): Promise<Result<StepState, AppError>>;
-  /** Makes it so. After it, `check` must say done. */
+  /** Performs the step. Afterwards `check` must return done. */
   run(step: S, context: StepContext): Promise<Result<void, AppError>>;
 }
 
-/** One executor per kind of a domain's step union. */
+/** Maps each `kind` in a domain's step union to its executor. */
 export type Executors<S extends StepBase> = { readonly [K in S["kind"]]: StepExecutor<Extract<S, { kind: K }>> };

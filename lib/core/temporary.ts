@@ -1,11 +1,14 @@
-/** Names of half-written files. They carry their writer's process number, so that what a dead one left can be told. */
+/**
+ * Names the temporary files of atomic writes. A name includes the writer's PID, so that leftovers from dead processes
+ * can be recognized.
+ */
 const SUFFIX = ".corium-tmp";
 
 export const temporaryName = (name: string, pid: number, count: number): string => `.${name}.${pid}-${count}${SUFFIX}`;
 
 export const isTemporaryName = (name: string): boolean => name.endsWith(SUFFIX);
 
-/** The process number; `undefined` for any other name. */
+/** Returns the writer's PID from a temporary file name, or `undefined` for any other name. */
 export function temporaryWriter(name: string): number | undefined {
   const pid = /^\..+\.(\d+)-\d+\.corium-tmp$/s.exec(name)?.[1];
   return pid === undefined ? undefined : Number(pid);

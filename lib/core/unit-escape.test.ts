@@ -4,11 +4,11 @@ import { testSeed } from "../../test/support/seed.ts";
 import { escapePath, escapeUnit } from "./unit-escape.ts";
 import { renderUnit } from "./unit-file.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 describe("escapePath", () => {
-  test("mount points of a document", () => {
+  test("escapes typical mount points", () => {
     expect(escapePath("/var/lib/k0s")).toBe("var-lib-k0s");
     expect(escapePath("/srv/my-data")).toBe("srv-my\\x2ddata");
     expect(escapePath("/srv/a b")).toBe("srv-a\\x20b");
@@ -17,7 +17,7 @@ describe("escapePath", () => {
     expect(escapePath("/srv/ü")).toBe("srv-\\xc3\\xbc");
   });
 
-  test("agrees with the real tool", () => {
+  test("agrees with systemd-escape", () => {
     const tool = Bun.which("systemd-escape");
     if (tool === null) {
       process.stderr.write("skipped: systemd-escape is not on this machine\n");
@@ -38,7 +38,7 @@ describe("escapePath", () => {
   });
 });
 
-test("renderUnit keeps the order given and leaves out empty sections", () => {
+test("a rendered unit file keeps the given order and omits empty sections", () => {
   expect(
     renderUnit("Written by corium.", [
       ["Unit", [["Description", "x"]]],

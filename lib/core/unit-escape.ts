@@ -1,4 +1,7 @@
-/** `systemd-escape`: everything but ASCII letters, digits, `:`, `_` and `.` becomes `\xNN`; `/` becomes `-`. */
+/**
+ * Escapes text like `systemd-escape`: `/` becomes `-`, and everything except ASCII letters, digits, `:`, `_` and `.`
+ * becomes `\xNN`.
+ */
 export function escapeUnit(text: string): string {
   let escaped = "";
   const bytes = new TextEncoder().encode(text);
@@ -11,7 +14,10 @@ export function escapeUnit(text: string): string {
   return escaped;
 }
 
-/** `systemd-escape --path`: `/srv/my data/` → `srv-my\x20data`; the root is `-`. */
+/**
+ * Escapes a path like `systemd-escape --path`. For example, `/srv/my data/` becomes `srv-my\x20data`, and `/` becomes
+ * `-`.
+ */
 export function escapePath(path: string): string {
   const parts = path.split("/").filter((part) => part !== "" && part !== ".");
   return parts.length === 0 ? "-" : escapeUnit(parts.join("/"));

@@ -1,8 +1,10 @@
-/** One `Key=value` line; a list gives one line for each. */
+/** A `Key=value` line in a systemd unit file. A list of values produces one line per value. */
 export type UnitEntry = readonly [key: string, value: string | readonly string[]];
 export type UnitSection = readonly [name: string, entries: readonly UnitEntry[]];
 
-/** The text of a unit, drop-in, netdev or network file, in the order given; empty sections are left out. */
+/**
+ * Renders a systemd unit, drop-in, netdev or network file. Sections keep the given order, and empty ones are omitted.
+ */
 export function renderUnit(comment: string, sections: readonly UnitSection[]): string {
   const blocks = sections
     .map(([name, entries]) => {

@@ -1,17 +1,20 @@
-/** Rendered files on the machine: the one comparison, and the one loop that writes them. */
+/** Compares generated files with those on the machine, and writes them. */
 import type { AppError } from "../core/app-error.ts";
 import type { Host } from "../core/ports.ts";
 import type { RenderedFile } from "../core/rendered.ts";
 import { err, ok, type Result } from "../core/result.ts";
 import type { StepState } from "../core/step.ts";
 
-/** A file as it is to be. Without content it is to be absent; bytes are what an undo puts back. */
+/**
+ * The desired state of a file. Without content, the file must not exist. Byte content is used when a rollback restores
+ * a file.
+ */
 export type WantedFile =
   | (Omit<RenderedFile, "content"> & { readonly content: string | Uint8Array })
   | { readonly path: string; readonly content?: undefined };
 
-/** Does the file hold this very content with this mode? */
-async function isWritten({ files }: Host, file: RenderedFile): Promise<Result<boolean, AppError>> {
+/** Returns true if the file on the machine has exactly this content and mode. */
+async function isUpToDate({ files }: Host, file: RenderedFile): Promise<Result<boolean, AppError>> {
   const stat = await files.stat(file.path);
   if (!stat.ok) return stat;
   if (stat.value?.mode !== file.mode) return ok(false);
@@ -19,28 +22,34 @@ async function isWritten({ files }: Host, file: RenderedFile): Promise<Result<bo
   return found.ok ? ok(found.value === file.content) : found;
 }
 
-/** The files that the machine does not have as they are rendered. */
+/** Returns the generated files that are missing on the machine or differ in content or mode. */
 export async function findUnwritten(
   host: Host,
   files: readonly RenderedFile[],
 ): Promise<Result<readonly RenderedFile[], AppError>> {
-  const unwritten: RenderedFile[] = [];
+  const outdated: RenderedFile[] = [];
   for (const file of files) {
-    const written = await isWritten(host, file);
+    const written = await isUpToDate(host, file);
     if (!written.ok) return written;
-    if (!written.value) unwritten.push(file);
+    if (!written.value) outdated.push(file);
   }
-  return ok(unwritten);
+  return ok(outdated);
 }
 
 export async function checkFiles(host: Host, files: readonly RenderedFile[]): Promise<Result<StepState, AppError>> {
-  const unwritten = await findUnwritten(host, files);
-  return unwritten.ok ? ok(unwritten.value.length === 0 ? "done" : "todo") : unwritten;
+  const outdated = await findUnwritten(host, files);
+  return outdated.ok ? ok(outdated.value.length === 0 ? "done" : "todo") : outdated;
 }
 
-/** Writes even a file that looks right: after a cut its kept copy may differ from it. */
-export async function writeFiles({ files }: Host, wanted: readonly WantedFile[]): Promise<Result<void, AppError>> {
-  for (const file of wanted) {
+/**
+ * Writes or removes each file unconditionally. Even a file that looks correct is rewritten, because its persistent copy
+ * may differ after a power loss.
+ */
+export async function writeFiles(
+  { files }: Host,
+  desiredFiles: readonly WantedFile[],
+): Promise<Result<void, AppError>> {
+  for (const file of desiredFiles) {
     const done = await (file.content === undefined
       ? files.remove(file.path)
       : files.write(file.path, file.content, file));
@@ -50,12 +59,15 @@ export async function writeFiles({ files }: Host, wanted: readonly WantedFile[])
 }
 
 export async function writeUnwritten(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
-  const unwritten = await findUnwritten(host, files);
-  return unwritten.ok ? writeFiles(host, unwritten.value) : unwritten;
+  const outdated = await findUnwritten(host, files);
+  return outdated.ok ? writeFiles(host, outdated.value) : outdated;
 }
 
-/** Sets a value below /sys or /proc; the error is the kernel's words. Through tee: neither allows the rename of `files.write`. */
+/**
+ * Writes a value under /sys or /proc and returns the kernel's message on failure. It uses tee because those filesystems
+ * do not allow the rename that `files.write` does.
+ */
 export async function writeKernelValue(host: Host, path: string, value: string): Promise<Result<void, string>> {
-  const ran = await host.exec({ argv: ["tee", path], stdin: value });
-  return ran.exitCode === 0 ? ok(undefined) : err(ran.stderr.trim() || "no answer");
+  const result = await host.exec({ argv: ["tee", path], stdin: value });
+  return result.exitCode === 0 ? ok(undefined) : err(result.stderr.trim() || "no answer");
 }

@@ -2,12 +2,12 @@ import { uptime } from "node:os";
 
 import type { Clock } from "../core/ports.ts";
 
-/** The start of this process, counted from boot. */
+/** The start time of this process, in milliseconds since boot. */
 const startedAtMs = uptime() * 1000 - performance.now();
 
 export const realClock: Clock = {
   nowMs: () => Date.now(),
-  // The runtime's own clocks count from the start of the process; this must go on over a restart of the daemon.
+  // The runtime's clocks count from process start, but this one must keep counting across a daemon restart.
   monotonicMs: () => startedAtMs + performance.now(),
   sleep: (ms, signal) =>
     new Promise((resolve) => {

@@ -6,7 +6,7 @@ import { realExec } from "./exec.ts";
 
 const exec = realExec();
 
-test("success, failure, a signal and a missing program have one shape", async () => {
+test("returns the same result shape for success, failure, a signal and a missing program", async () => {
   const fine = await exec({ argv: ["sh", "-c", "echo out; echo err >&2"] });
   expect(fine).toMatchObject({ exitCode: 0, signal: null, stdout: "out\n", stderr: "err\n", timedOut: false });
   expect(await exec({ argv: ["sh", "-c", "exit 3"] })).toMatchObject({ exitCode: 3 });
@@ -15,7 +15,7 @@ test("success, failure, a signal and a missing program have one shape", async ()
   expect(await exec({ argv: ["/etc/passwd"] })).toMatchObject({ exitCode: null, failure: "not-executable" });
 });
 
-test("a stream is the program's input, and is read no further than the program reads", async () => {
+test("streams input to a program no faster than the program reads it", async () => {
   let chunks = 0;
   async function* input(count: number): ByteStream {
     for (chunks = 0; chunks < count; chunks += 1) yield new Uint8Array(2 ** 20);
@@ -25,7 +25,7 @@ test("a stream is the program's input, and is read no further than the program r
   expect(chunks).toBeLessThan(10);
 });
 
-test("the environment is ours alone: C locale, nothing inherited", async () => {
+test("runs programs in the C locale and passes on none of our environment", async () => {
   process.env["CORIUM_TEST_LEAK"] = "1";
   const { stdout } = await exec({ argv: ["env"], env: { EXTRA: "2" } });
   delete process.env["CORIUM_TEST_LEAK"];
@@ -47,7 +47,7 @@ test("10 MB on stderr neither hangs nor fills memory", async () => {
   expect(result.stderr.length).toBe(1000);
 });
 
-test("a timeout takes the grandchildren along, even those that ignore TERM", async () => {
+test("a timeout also kills grandchildren, even those that ignore SIGTERM", async () => {
   const script = "trap '' TERM; sh -c \"trap '' TERM; echo \\$\\$; while :; do sleep 0.1; done\" & wait; wait";
   const result = await exec({ argv: ["sh", "-c", script], timeoutMs: 300 });
   expect(result.timedOut).toBe(true);
@@ -61,7 +61,7 @@ test("a timeout takes the grandchildren along, even those that ignore TERM", asy
   expect(state.split(") ")[1]?.[0]).toBe("Z");
 }, 15_000);
 
-test("a daemon left behind with our pipes does not hold the answer back", async () => {
+test("returns even if a leftover daemon keeps the pipes open", async () => {
   const started = performance.now();
   const result = await exec({ argv: ["sh", "-c", "sleep 20 & echo $!"] });
   expect(result).toMatchObject({ exitCode: 0 });
@@ -69,14 +69,14 @@ test("a daemon left behind with our pipes does not hold the answer back", async 
   process.kill(Number(result.stdout));
 }, 15_000);
 
-test("a program that not even KILL ends, because it waits for a dead disk, does not hold the answer back", async () => {
-  const deaf = realExec({ kill: () => undefined });
-  const result = await deaf({ argv: ["sh", "-c", "echo $$; exec sleep 60"], timeoutMs: 300 });
+test("returns even if SIGKILL cannot end the program, as when it waits for a dead disk", async () => {
+  const execWithoutKill = realExec({ kill: () => undefined });
+  const result = await execWithoutKill({ argv: ["sh", "-c", "echo $$; exec sleep 60"], timeoutMs: 300 });
   expect(result).toMatchObject({ exitCode: null, signal: null, timedOut: true });
   process.kill(Number(result.stdout), "SIGKILL");
 }, 30_000);
 
-test("what a program had written stayed in memory for seconds after nobody needed it", async () => {
+test("releases a program's output from memory as soon as it finishes", async () => {
   const heldBytes = (): number => {
     Bun.gc(true);
     return process.memoryUsage().external;

@@ -8,22 +8,25 @@ import { Secret } from "../core/secret.ts";
 const DEFAULT_TIMEOUT_MS = 60_000;
 const DEFAULT_MAX_OUTPUT_BYTES = 8 * 1024 * 1024;
 const KILL_AFTER_MS = 2_000;
-/** A program that waits for a dead disk ends only when the kernel lets it; nobody waits for that. */
+/**
+ * A process that is blocked on a dead disk survives SIGKILL until the kernel releases it, so stop waiting after this
+ * long.
+ */
 const GIVE_UP_AFTER_MS = 2_000;
 const SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 export interface ExecOptions {
-  /** `PATH` of the programs; the image's by default, never our own. */
+  /** The `PATH` for child processes. It defaults to the image's standard path and is never inherited. */
   readonly path?: string;
-  /** How a process group is signalled; a test has one that nothing reaches. */
+  /** Sends a signal to a process group. A test replaces this to simulate an unkillable process. */
   readonly kill?: Kill;
 }
 
 type Kill = (pid: number | undefined, signal: "SIGTERM" | "SIGKILL") => void;
 
 /**
- * Programs get an environment made here and nothing of ours: a variable that changes how a tool prints or what it
- * loads must not arrive by accident. `LC_ALL=C` because parsers and classifiers read English.
+ * Creates the Exec that runs real programs. They get a fixed environment and inherit nothing, so that no stray variable
+ * can change what a tool prints or loads. `LC_ALL=C` is set because the output parsers expect English.
  */
 export function realExec(options: ExecOptions = {}): Exec {
   const base = { PATH: options.path ?? SYSTEM_PATH, HOME: "/root", LC_ALL: "C", TERM: "dumb" };
@@ -54,12 +57,12 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
       settle({ exitCode: null, signal: null, failure: "spawn" });
       return;
     }
-    // Detached: its own session and process group, so that a kill reaches its children too.
+    // A detached child gets its own session and process group, so that a kill also reaches its children.
     let child: ReturnType<typeof spawn>;
     try {
       child = spawn(program, rest, { detached: true, env: { ...env }, cwd: "/", stdio: ["pipe", "pipe", "pipe"] });
     } catch (thrown) {
-      settle({ exitCode: null, signal: null, failure: failureOf(thrown) });
+      settle({ exitCode: null, signal: null, failure: classifySpawnError(thrown) });
       return;
     }
 
@@ -82,23 +85,25 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
     child.on("error", (thrown) => {
       clearTimeout(timer);
       clearTimeout(killTimer);
-      settle({ exitCode: null, signal: null, failure: failureOf(thrown) });
+      settle({ exitCode: null, signal: null, failure: classifySpawnError(thrown) });
     });
-    // Both streams are always drained: a child that fills an unread pipe would hang for ever.
+    // Always drain both streams, because a child that fills an unread pipe would hang forever.
     child.stdout?.on("data", stdout.add);
     child.stderr?.on("data", stderr.add);
 
     let pipesTimer: ReturnType<typeof setTimeout> | undefined;
     child.on("close", (exitCode, signal) => {
-      // The timer would hold all that the program has written.
+      // A pending timer would keep the program's whole output in memory.
       clearTimeout(pipesTimer);
       clearTimeout(timer);
-      // After a timeout the KILL still goes to the group: a grandchild may have ignored TERM and closed its pipes.
+      // After a timeout, still send SIGKILL to the group, because a grandchild may have ignored SIGTERM and closed its
+      // pipes.
       if (timedOut) kill(child.pid, "SIGKILL");
       clearTimeout(killTimer);
       settle({ exitCode, signal });
     });
-    // A daemon that the program left behind may hold the pipes open; the program's end is what was asked about.
+    // A daemon that the program left behind may keep the pipes open, so stop waiting shortly after the program itself
+    // exits.
     child.on("exit", (exitCode, signal) => {
       pipesTimer = setTimeout(() => {
         clearTimeout(timer);
@@ -110,7 +115,7 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
       }, KILL_AFTER_MS + 500).unref();
     });
 
-    // EPIPE of a program that does not read its stdin is its own business: the exit status says what came of it.
+    // Ignore EPIPE from a program that does not read its stdin. Its exit status tells whether that mattered.
     child.stdin?.on("error", () => {});
     const { stdin = "" } = request;
     if (stdin instanceof Secret) child.stdin?.end(stdin.reveal());
@@ -119,7 +124,10 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
   });
 }
 
-/** Writes no faster than the program reads. Never rejects: the owner of a stream that fails reports that itself. */
+/**
+ * Streams input to a program with backpressure. It never rejects, because the owner of a failing stream reports that
+ * failure itself.
+ */
 async function feed(input: Writable, source: ByteStream): Promise<void> {
   try {
     for await (const chunk of source) {
@@ -135,18 +143,18 @@ async function feed(input: Writable, source: ByteStream): Promise<void> {
 function capture(limit: number): { add: (chunk: Buffer) => void; text: () => string; isCut: () => boolean } {
   const chunks: Buffer[] = [];
   let size = 0;
-  let cut = false;
+  let isTruncated = false;
   return {
     add(chunk) {
-      const room = limit - size;
-      if (chunk.length > room) cut = true;
-      if (room <= 0) return;
-      const kept = chunk.length > room ? chunk.subarray(0, room) : chunk;
+      const remainingBytes = limit - size;
+      if (chunk.length > remainingBytes) isTruncated = true;
+      if (remainingBytes <= 0) return;
+      const kept = chunk.length > remainingBytes ? chunk.subarray(0, remainingBytes) : chunk;
       chunks.push(kept);
       size += kept.length;
     },
     text: () => Buffer.concat(chunks).toString("utf8"),
-    isCut: () => cut,
+    isCut: () => isTruncated,
   };
 }
 
@@ -155,11 +163,11 @@ function killGroup(pid: number | undefined, signal: "SIGTERM" | "SIGKILL"): void
   try {
     process.kill(-pid, signal);
   } catch {
-    // The whole group is gone already.
+    // The process group has already exited.
   }
 }
 
-function failureOf(thrown: unknown): "not-found" | "not-executable" | "spawn" {
+function classifySpawnError(thrown: unknown): "not-found" | "not-executable" | "spawn" {
   const code = thrown instanceof Error && "code" in thrown ? thrown.code : undefined;
   if (code === "ENOENT") return "not-found";
   return code === "EACCES" || code === "ENOEXEC" ? "not-executable" : "spawn";

@@ -13,38 +13,44 @@ import { isTemporaryName, temporaryName } from "../core/temporary.ts";
 
 export interface FilesOptions {
   /**
-   * What of /etc is kept, and where, e.g. `/var/lib/corium/etc`. Absent: nothing is mirrored (the live system,
-   * a workstation).
+   * The paths under /etc that persist, and the directory that stores their copies, such as `/var/lib/corium/etc`. If
+   * absent, nothing is persisted, as on the live system or a workstation.
    */
   readonly keptEtc?: { readonly folder: string; readonly paths: readonly string[] };
   /**
-   * The upper layer of the overlay on /etc. Of what other programs made only this is kept: the image's own links, kept
-   * too, would lie over those of a later image. Without it, or where it is not there: what /etc shows.
+   * The upper layer of the overlay on /etc. `keep` copies only from this layer, because persisting the image's own
+   * symlinks would hide those of a later image. If it is unset or missing, `keep` copies from /etc itself.
    */
   readonly etcUpper?: string;
-  /** What stands for /etc in a test. */
+  /** The directory that a test uses in place of /etc. */
   readonly etc?: string;
-  /** Pipes are read too, for a program that a person starts from a shell: `--file <(…)`. */
+  /** Allows reading from pipes, for commands that a user runs from a shell with `--file <(…)`. */
   readonly takesPipes?: true;
 }
 
 export function realFiles(options: FilesOptions = {}): Files {
-  /** The copy that survives a boot, or undefined. It is changed before the live one. */
   const etc = options.etc ?? "/etc";
-  const keptCopy = (path: string): string | undefined => {
+  /**
+   * Returns the path of a file's persistent copy, or undefined if it has none. That copy is always changed before the
+   * live file.
+   */
+  const persistentCopyPath = (path: string): string | undefined => {
     if (options.keptEtc === undefined || !path.startsWith(`${etc}/`)) return undefined;
     const below = path.slice(etc.length);
     return isKept(options.keptEtc.paths, `/etc${below}`) ? join(options.keptEtc.folder, below) : undefined;
   };
-  const both = async (path: string, change: (path: string) => Promise<void>): Promise<Result<void, AppError>> => {
-    const kept = keptCopy(path);
+  const applyToBothCopies = async (
+    path: string,
+    change: (path: string) => Promise<void>,
+  ): Promise<Result<void, AppError>> => {
+    const kept = persistentCopyPath(path);
     return attempt(path, async () => {
       if (kept !== undefined) await change(kept);
       await change(path);
     });
   };
   const refusePipe = async (path: string): Promise<void> => {
-    // Opening one waits for whoever writes into it, for ever if nobody does.
+    // Opening a pipe blocks until there is a writer, possibly forever.
     if (options.takesPipes !== true && (await fs.stat(path)).isFIFO()) {
       throw Object.assign(new Error("a pipe"), { code: "EPIPE" });
     }
@@ -55,8 +61,8 @@ export function realFiles(options: FilesOptions = {}): Files {
   };
 
   return {
-    read: (path, more) => attempt(path, () => read(path, more?.maxBytes)),
-    readText: (path, more) => attempt(path, async () => decoder.decode(await read(path, more?.maxBytes))),
+    read: (path, callOptions) => attempt(path, () => read(path, callOptions?.maxBytes)),
+    readText: (path, callOptions) => attempt(path, async () => decoder.decode(await read(path, callOptions?.maxBytes))),
     async *readChunks(path, range) {
       try {
         await refusePipe(path);
@@ -65,25 +71,25 @@ export function realFiles(options: FilesOptions = {}): Files {
         throw new StreamError(fileError(path, thrown));
       }
     },
-    write(path, content, how) {
-      if (typeof content === "object" && Symbol.asyncIterator in content && keptCopy(path) !== undefined) {
+    write(path, content, writeOptions) {
+      if (typeof content === "object" && Symbol.asyncIterator in content && persistentCopyPath(path) !== undefined) {
         throw new Error(`${path} is written twice, and a stream can be read only once`);
       }
-      return both(path, (at) => writeDurably(at, content, how));
+      return applyToBothCopies(path, (at) => writeDurably(at, content, writeOptions));
     },
-    remove: (path, more) =>
-      both(path, async (at) => {
+    remove: (path, callOptions) =>
+      applyToBothCopies(path, async (at) => {
         try {
-          if (more?.recursive === true) await fs.rm(at, { recursive: true, force: true });
+          if (callOptions?.recursive === true) await fs.rm(at, { recursive: true, force: true });
           else await fs.unlink(at);
-          await syncFolder(dirname(at));
+          await syncDirectory(dirname(at));
         } catch (thrown) {
           if (codeOf(thrown) !== "ENOENT") throw thrown;
         }
       }),
     async rename(from, to) {
-      const keptFrom = keptCopy(from);
-      const keptTo = keptCopy(to);
+      const keptFrom = persistentCopyPath(from);
+      const keptTo = persistentCopyPath(to);
       return attempt(from, async () => {
         if (keptFrom !== undefined && keptTo !== undefined) await renameDurably(keptFrom, keptTo);
         else if (keptTo !== undefined) await mirror(from, keptTo);
@@ -91,27 +97,27 @@ export function realFiles(options: FilesOptions = {}): Files {
         if (keptFrom !== undefined && keptTo === undefined) await fs.rm(keptFrom, { recursive: true, force: true });
       });
     },
-    mkdir: (path, how) =>
-      both(path, async (at) => {
-        await makeFolders(at, how.mode);
-        await setOwner(at, how);
+    mkdir: (path, writeOptions) =>
+      applyToBothCopies(path, async (at) => {
+        await makeDirectories(at, writeOptions.mode);
+        await setOwner(at, writeOptions);
       }),
     list: (path) => attempt(path, async () => (await fs.readdir(path)).toSorted()),
-    stat: async (path, more) => {
+    stat: async (path, callOptions) => {
       try {
-        return ok(toStat(await (more?.noFollow === true ? fs.lstat(path) : fs.stat(path))));
+        return ok(toStat(await (callOptions?.noFollow === true ? fs.lstat(path) : fs.stat(path))));
       } catch (thrown) {
         return isAbsent(thrown) ? ok(null) : err(fileError(path, thrown));
       }
     },
     realpath: (path) => attempt(path, () => fs.realpath(path)),
     readlink: (path) => attempt(path, () => fs.readlink(path)),
-    symlink: (target, path) => both(path, (at) => linkDurably(target, at)),
+    symlink: (target, path) => applyToBothCopies(path, (at) => linkDurably(target, at)),
     async keep(path) {
-      const kept = keptCopy(path);
+      const kept = persistentCopyPath(path);
       if (kept === undefined) return ok(undefined);
       const upper = options.etcUpper;
-      const isLayered = upper !== undefined && (await isFolder(upper));
+      const isLayered = upper !== undefined && (await isDirectory(upper));
       const from = isLayered ? join(upper, path.slice(etc.length)) : path;
       return attempt(path, () => mirror(from.replace(/\/$/, ""), kept));
     },
@@ -123,8 +129,8 @@ async function readCapped(path: string, maxBytes = Number.POSITIVE_INFINITY): Pr
   try {
     const chunks: Uint8Array[] = [];
     let size = 0;
-    // Files of /proc and /sys say that they are empty: read until the end instead of trusting stat.
-    // Most are small, and a status reads dozens: the pieces grow with the file.
+    // Files in /proc and /sys report a size of zero, so read until EOF instead of trusting stat. Most files are small
+    // and a status request reads dozens, so the buffers start small and grow with the file.
     for (;;) {
       const buffer = new Uint8Array(Math.min(64 * 1024, Math.max(4 * 1024, size)));
       const { bytesRead } = await handle.read(buffer, 0, buffer.length, null);
@@ -146,7 +152,7 @@ async function* readChunks(path: string, range?: ByteRange): ByteStream {
   try {
     for (let done = 0; done !== range?.sizeBytes;) {
       const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, (range?.sizeBytes ?? Number.POSITIVE_INFINITY) - done));
-      // A pipe can't be read at a position.
+      // Pass no position unless a range is requested, because a pipe cannot seek.
       const { bytesRead } = await handle.read(
         buffer,
         0,
@@ -164,14 +170,19 @@ async function* readChunks(path: string, range?: ByteRange): ByteStream {
 
 let temporaryCount = 0;
 
-async function writeDurably(path: string, content: string | Uint8Array | ByteStream, how: WriteOptions): Promise<void> {
-  const folder = dirname(path);
-  await makeFolders(folder, 0o755);
+async function writeDurably(
+  path: string,
+  content: string | Uint8Array | ByteStream,
+  writeOptions: WriteOptions,
+): Promise<void> {
+  const directory = dirname(path);
+  await makeDirectories(directory, 0o755);
   temporaryCount += 1;
-  const temporary = join(folder, temporaryName(basename(path), process.pid, temporaryCount));
+  const temporary = join(directory, temporaryName(basename(path), process.pid, temporaryCount));
   try {
-    // The mode is set again: the umask cuts the one given to open(2). Never wider than asked for, not even for a moment.
-    const handle = await fs.open(temporary, "wx", how.mode & 0o600);
+    // The final mode is set with chmod, because the umask restricts the mode given to open(2). The file is never more
+    // permissive than requested, even briefly.
+    const handle = await fs.open(temporary, "wx", writeOptions.mode & 0o600);
     try {
       if (typeof content === "string" || content instanceof Uint8Array) await handle.writeFile(content);
       else {
@@ -179,14 +190,14 @@ async function writeDurably(path: string, content: string | Uint8Array | ByteStr
           for (let done = 0; done < chunk.length;) done += (await handle.write(chunk, done)).bytesWritten;
         }
       }
-      await setOwner(temporary, how);
-      await fs.chmod(temporary, how.mode);
+      await setOwner(temporary, writeOptions);
+      await fs.chmod(temporary, writeOptions.mode);
       await handle.sync();
     } finally {
       await handle.close();
     }
-    // rename(2) would replace what is there; link(2) does not.
-    if (how.isNew === true) {
+    // Use link(2) for an exclusive write, because rename(2) would replace an existing file.
+    if (writeOptions.isNew === true) {
       await fs.link(temporary, path);
       await fs.unlink(temporary);
     } else await fs.rename(temporary, path);
@@ -194,39 +205,39 @@ async function writeDurably(path: string, content: string | Uint8Array | ByteStr
     await fs.rm(temporary, { force: true });
     throw thrown;
   }
-  await syncFolder(folder);
+  await syncDirectory(directory);
 }
 
 async function linkDurably(target: string, path: string): Promise<void> {
-  const folder = dirname(path);
-  await makeFolders(folder, 0o755);
+  const directory = dirname(path);
+  await makeDirectories(directory, 0o755);
   temporaryCount += 1;
-  const temporary = join(folder, temporaryName(basename(path), process.pid, temporaryCount));
+  const temporary = join(directory, temporaryName(basename(path), process.pid, temporaryCount));
   await fs.symlink(target, temporary);
   await fs.rename(temporary, path);
-  await syncFolder(folder);
+  await syncDirectory(directory);
 }
 
 async function renameDurably(from: string, to: string): Promise<void> {
-  await makeFolders(dirname(to), 0o755);
+  await makeDirectories(dirname(to), 0o755);
   await fs.rename(from, to);
-  await syncFolder(dirname(to));
-  if (dirname(from) !== dirname(to)) await syncFolder(dirname(from));
+  await syncDirectory(dirname(to));
+  if (dirname(from) !== dirname(to)) await syncDirectory(dirname(from));
 }
 
-/** Makes `to` the same as `from`, absence included. Links are copied as links. */
-const isFolder = async (path: string): Promise<boolean> =>
+const isDirectory = async (path: string): Promise<boolean> =>
   (await fs.stat(path).catch(() => undefined))?.isDirectory() === true;
 
+/** Makes `to` a copy of `from`, and removes it if `from` does not exist. Symlinks are copied as symlinks. */
 async function mirror(from: string, to: string): Promise<void> {
   const stat = await fs.lstat(from).catch((thrown: unknown) => {
     if (isAbsent(thrown)) return undefined;
     throw thrown;
   });
-  // A character device in an upper layer says that what lies below was removed.
+  // In an overlay's upper layer, a character device is a whiteout that marks the lower file as deleted.
   if (stat === undefined || stat.isCharacterDevice()) {
     await fs.rm(to, { recursive: true, force: true });
-    await syncFolder(dirname(to)).catch(() => {});
+    await syncDirectory(dirname(to)).catch(() => {});
     return;
   }
   if (stat.isSymbolicLink()) {
@@ -235,14 +246,14 @@ async function mirror(from: string, to: string): Promise<void> {
     return;
   }
   if (stat.isDirectory()) {
-    await makeFolders(to, stat.mode & 0o7777);
-    const wanted = (await fs.readdir(from)).filter((name) => !isTemporaryName(name));
+    await makeDirectories(to, stat.mode & 0o7777);
+    const sourceNames = (await fs.readdir(from)).filter((name) => !isTemporaryName(name));
     const present = await fs.readdir(to);
-    for (const name of wanted) await mirror(join(from, name), join(to, name));
-    for (const name of present.filter((other) => !wanted.includes(other))) {
+    for (const name of sourceNames) await mirror(join(from, name), join(to, name));
+    for (const name of present.filter((other) => !sourceNames.includes(other))) {
       await fs.rm(join(to, name), { recursive: true, force: true });
     }
-    await syncFolder(to);
+    await syncDirectory(to);
     return;
   }
   if (!stat.isFile()) return;
@@ -254,7 +265,7 @@ async function mirror(from: string, to: string): Promise<void> {
   if (process.getuid?.() === 0) await fs.chown(to, stat.uid, stat.gid);
 }
 
-async function makeFolders(path: string, mode: number): Promise<void> {
+async function makeDirectories(path: string, mode: number): Promise<void> {
   try {
     await fs.mkdir(path, { mode });
   } catch (thrown) {
@@ -264,29 +275,30 @@ async function makeFolders(path: string, mode: number): Promise<void> {
       throw thrown;
     }
     if (code !== "ENOENT" || dirname(path) === path) throw thrown;
-    await makeFolders(dirname(path), 0o755);
-    await makeFolders(path, mode);
+    await makeDirectories(dirname(path), 0o755);
+    await makeDirectories(path, mode);
     return;
   }
   await fs.chmod(path, mode);
-  await syncFolder(dirname(path));
+  await syncDirectory(dirname(path));
 }
 
-async function syncFolder(path: string): Promise<void> {
+async function syncDirectory(path: string): Promise<void> {
   const handle = await fs.open(path, "r");
   try {
     await handle.sync();
   } catch (thrown) {
-    // Some filesystems (9p, overlay's merged folders in old kernels) can't sync a folder; nothing more can be done there.
+    // Some filesystems (9p, and overlay's merged directories on old kernels) cannot fsync a directory, and there is no
+    // alternative.
     if (codeOf(thrown) !== "EINVAL") throw thrown;
   } finally {
     await handle.close();
   }
 }
 
-async function setOwner(path: string, how: WriteOptions): Promise<void> {
+async function setOwner(path: string, writeOptions: WriteOptions): Promise<void> {
   if (process.getuid?.() !== 0) return;
-  const { user, group } = how.owner ?? { user: "root", group: "root" };
+  const { user, group } = writeOptions.owner ?? { user: "root", group: "root" };
   await fs.chown(path, await idOf("/etc/passwd", user), await idOf("/etc/group", group));
 }
 
@@ -325,13 +337,13 @@ export async function attempt<T>(path: string, work: () => Promise<T>): Promise<
   }
 }
 
-/** A byte order mark stays: what is read is compared with what was written. */
+/** The decoder keeps a byte order mark, because content that is read is compared with what was written. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 const codeOf = (thrown: unknown): string | undefined =>
   thrown instanceof Error && "code" in thrown && typeof thrown.code === "string" ? thrown.code : undefined;
 
-/** ENOTDIR: a parent is a file, so that the path can't be there either. */
+/** ENOTDIR also counts as absent: a parent is a file, so the path cannot exist. */
 const isAbsent = (thrown: unknown): boolean => codeOf(thrown) === "ENOENT" || codeOf(thrown) === "ENOTDIR";
 
 const REASONS: Readonly<Record<string, string>> = {

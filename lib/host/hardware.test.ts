@@ -2,10 +2,10 @@ import { expect, test } from "bun:test";
 
 import { hardwareReader } from "./hardware.ts";
 
-test("processor and memory are told, and unknown things are left out", async () => {
+test("reports CPU and memory, and omits unknown values", async () => {
   let atMs = 0;
   const read = hardwareReader({ monotonicMs: () => atMs });
-  // Not while the machine boots.
+  // Nothing is read during the first minute, while the machine is booting.
   expect(await read()).toBeUndefined();
   atMs = 60_000;
   const hardware = await read();

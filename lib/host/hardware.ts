@@ -1,25 +1,28 @@
 import type { Clock } from "../core/ports.ts";
 import type { Hardware } from "../core/hardware.ts";
 
-/** systeminformation is loaded when first asked: it costs forty milliseconds. */
+/**
+ * Creates a function that reads the hardware details once and caches them. systeminformation is loaded on first use,
+ * because that takes 40 ms.
+ */
 export function hardwareReader(clock: Pick<Clock, "monotonicMs">): () => Promise<Hardware | undefined> {
-  let asked: Promise<Hardware> | undefined;
-  const bornMs = clock.monotonicMs();
+  let cached: Promise<Hardware> | undefined;
+  const createdMs = clock.monotonicMs();
   return async () => {
-    // Asking starts two dozen programs, and a machine that boots has better things to do.
-    if (asked === undefined && clock.monotonicMs() - bornMs < HARDWARE_REST_MS) return undefined;
-    return (asked ??= readHardware());
+    // Reading the details starts two dozen programs, so wait until the machine has finished booting.
+    if (cached === undefined && clock.monotonicMs() - createdMs < HARDWARE_READ_DELAY_MS) return undefined;
+    return (cached ??= readHardware());
   };
 }
 
-const HARDWARE_REST_MS = 60_000;
+const HARDWARE_READ_DELAY_MS = 60_000;
 
 async function readHardware(): Promise<Hardware> {
   const { system, cpu, mem } = await import("systeminformation");
   const [machine, processor, memory] = await Promise.all([system(), cpu(), mem()]);
   const known = (text: string): string | undefined => {
     const trimmed = text.trim();
-    // What makers leave in the fields, and the library's own placeholders.
+    // Drop the placeholder values that vendors leave in these fields, and the library's own.
     return /^(|-|n\/a|none|default string|not specified|to be filled by o\.e\.m\.)$/i.test(trimmed)
       ? undefined
       : trimmed;

@@ -1,16 +1,22 @@
 /**
- * The runtime collects garbage by how much memory the machine has, and on a server that is late: hundreds of MiB would lie in
- * a daemon whose memory belongs to pods. So it is told to collect sooner (`HEAP_ENVIRONMENT`),
- * and at once after what is large.
+ * Forces garbage collection after large allocations. Bun schedules collections by the machine's total memory, so on a
+ * server the daemon would hold hundreds of MiB that pods could use. `DAEMON_GC_ENVIRONMENT` also makes it collect
+ * sooner in general.
  */
 import type { Exec } from "../core/ports.ts";
 
-/** Reading YAML takes a hundred times its size, reading the journal ten times. */
+/**
+ * Input above this size triggers a collection. Parsing YAML needs a hundred times its size in memory, and parsing the
+ * journal ten times.
+ */
 const LARGE_CHARACTERS = 256 * 1024;
 
 const collect = (): void => Bun.gc(true);
 
-/** A request reads a document several times: what one reading left is gone before the next. */
+/**
+ * Runs `read` and, if the text is large, collects garbage before and after. A request parses a document several times,
+ * and this frees each pass before the next.
+ */
 export function collectingAround<T>(text: string, read: () => T): T {
   if (text.length < LARGE_CHARACTERS) return read();
   collect();
@@ -19,7 +25,10 @@ export function collectingAround<T>(text: string, read: () => T): T {
   return result;
 }
 
-/** Long output comes page by page: what the last page left is gone before this one is read. */
+/**
+ * Wraps an Exec to collect garbage after large output. Long output is read page by page, and this frees the previous
+ * page before the next is parsed.
+ */
 export const collectingExec =
   (exec: Exec): Exec =>
   async (request) => {

@@ -20,14 +20,14 @@ const server = Bun.serve({
 });
 const url = `https://localhost:${server.port}`;
 
-const asked: string[] = [];
-/** A proxy that leads to `server` alone. */
+const proxyRequests: string[] = [];
+/** This proxy forwards every tunnel to `server`. */
 const tunnel = createServer((client) =>
   client
     .on("error", () => {})
     .once("data", (bytes) => {
       const head = bytes.toString();
-      asked.push(head.split(" HTTP/")[0] ?? "");
+      proxyRequests.push(head.split(" HTTP/")[0] ?? "");
       if (!head.includes(Buffer.from(`site\\me:${PASSWORD}`).toString("base64"))) {
         return void client.end("HTTP/1.1 407 Proxy Authentication Required\r\nContent-Length: 0\r\n\r\n");
       }
@@ -45,14 +45,14 @@ function proxyWith(password: string, exceptions: readonly string[] = []): Proxy 
 }
 
 async function get(proxy: Proxy, trust: object = { trust: pair.certificate }) {
-  asked.length = 0;
-  const answer = await realHttp({ url, timeoutMs: 20_000, maxBytes: 100, proxy, ...trust });
-  return [answer.ok ? new TextDecoder().decode(answer.value.body) : answer.error.message, ...asked];
+  proxyRequests.length = 0;
+  const response = await realHttp({ url, timeoutMs: 20_000, maxBytes: 100, proxy, ...trust });
+  return [response.ok ? new TextDecoder().decode(response.value.body) : response.error.message, ...proxyRequests];
 }
 
 const CONNECT = `CONNECT localhost:${server.port}`;
 
-test("a fetch goes through the proxy, unless its host is excepted", async () => {
+test("a request uses the proxy unless its host is an exception", async () => {
   expect(await get(proxyWith(PASSWORD))).toEqual(["here", CONNECT]);
   expect(await get(proxyWith(PASSWORD, ["localhost"]))).toEqual(["here"]);
 });
@@ -61,18 +61,18 @@ test("the certificate at the far end of the tunnel is verified", async () => {
   expect(await get(proxyWith(PASSWORD), {})).toEqual([expect.stringContaining("is not trusted"), CONNECT]);
 });
 
-test("a wrong password is told, and not shown", async () => {
-  const told = expect.stringMatching(/^the proxy 127\.0\.0\.1:\d+ wants another user or password$/);
-  expect(await get(proxyWith("wrong"))).toEqual([told, CONNECT]);
+test("reports a wrong proxy password without printing it", async () => {
+  const expectedMessage = expect.stringMatching(/^the proxy 127\.0\.0\.1:\d+ wants another user or password$/);
+  expect(await get(proxyWith("wrong"))).toEqual([expectedMessage, CONNECT]);
 });
 
-test("so goes a bucket", async () => {
-  asked.length = 0;
+test("S3 requests use the proxy too", async () => {
+  proxyRequests.length = 0;
   const key = { bucket: "b", accessKeyId: "a", secretAccessKey: new Secret("key", "s") };
   const bucket = realBucket({ endpoint: url, ...key, trust: pair.certificate, proxy: proxyWith(PASSWORD) });
   expect(String(await collect(bucket.get("k", 20_000)))).toBe("here");
   expect(await bucket.put("k", payloadOf(Buffer.from("there")), 20_000)).toMatchObject({ ok: true });
-  expect(asked).toEqual([CONNECT, CONNECT]);
+  expect(proxyRequests).toEqual([CONNECT, CONNECT]);
 });
 
 test.each([
@@ -88,6 +88,9 @@ test.each([
   ["https://[fd00::5]", "10.0.0.0/8", true],
   ["https://192.0.2.9", "example.org", false],
   ["http://example.net", "example.org", false],
-])("%s with the exception %s, on 192.0.2.2/24, with a proxy for https: through it %p", (address, exception, is) => {
-  expect(proxyFor(new URL(address), proxyWith("x", [exception]), ["192.0.2.2/24"]) !== undefined).toBe(is);
-});
+])(
+  "%s with the exception %s, on 192.0.2.2/24 with an https proxy, uses the proxy: %p",
+  (address, exception, usesProxy) => {
+    expect(proxyFor(new URL(address), proxyWith("x", [exception]), ["192.0.2.2/24"]) !== undefined).toBe(usesProxy);
+  },
+);

@@ -1,20 +1,20 @@
-/** Which way one request takes: the rules of NO_PROXY as Go has them, so that Corium and k0s agree. */
+/** Decides whether a request uses the proxy. It follows Go's NO_PROXY rules, so that Corium and k0s agree. */
 import { BlockList, isIP } from "node:net";
 import { networkInterfaces } from "node:os";
 import type { Proxy } from "../core/ports.ts";
 
-/** The address of the proxy, with its password; undefined for a host that is called directly. */
-export function proxyFor(url: URL, proxy: Proxy, networks = ownNetworks()): string | undefined {
+/** Returns the proxy URL for a request, including its password, or undefined if the host is contacted directly. */
+export function proxyFor(url: URL, proxy: Proxy, networks = localNetworks()): string | undefined {
   const host = url.hostname.replace(/^\[|\]$/g, "");
-  if ([...proxy.exceptions, ...networks].some((exception) => covers(exception, host))) return undefined;
+  if ([...proxy.exceptions, ...networks].some((exception) => matchesException(exception, host))) return undefined;
   return (url.protocol === "https:" ? proxy.https : proxy.http)?.reveal();
 }
 
-const ownNetworks = (): readonly string[] =>
+const localNetworks = (): readonly string[] =>
   Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.flatMap(({ cidr }) => cidr ?? []));
 
-/** No name is looked up: behind a proxy there may be nobody to ask. */
-function covers(exception: string, host: string): boolean {
+/** Matches a host against one exception without DNS lookups, because there may be no resolver behind a proxy. */
+function matchesException(exception: string, host: string): boolean {
   const [address = "", prefix] = exception.split("/");
   const family = isIP(address);
   if (family !== isIP(host)) return false;

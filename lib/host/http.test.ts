@@ -54,22 +54,22 @@ const get = async (url: string, more: Partial<Parameters<typeof realHttp>[0]> = 
     : { code: result.error.code, message: result.error.message };
 };
 
-test("any status is an answer", async () => {
+test("treats any HTTP status as a successful response", async () => {
   expect(await get(`${https}/a`)).toEqual({ status: 200, text: "body of /a", url: `${https}/a` });
   expect(await get(`${https}/missing`)).toMatchObject({ status: 404 });
 });
 
-test("an unknown certificate is refused; pinned content may come from anywhere", async () => {
+test("refuses an untrusted certificate unless the content is pinned", async () => {
   const { trust: _trust, ...bare } = { url: `${https}/a`, timeoutMs: 2_000, maxBytes: 10_000, trust: undefined };
   const refused = await realHttp(bare);
   expect(!refused.ok && refused.error.code).toBe("tls");
   expect((await realHttp({ ...bare, isPinned: true })).ok).toBe(true);
-  // Trust is of one request: nothing was switched off or on for the next.
+  // Trust settings apply to one request only and do not affect the next.
   const again = await realHttp(bare);
   expect(!again.ok && again.error.code).toBe("tls");
 });
 
-test("a certificate that is not valid yet is told apart: the clock may be wrong", async () => {
+test("reports a certificate that is not valid yet with its own code, because the clock may be wrong", async () => {
   const future = await mintServer({ hostname: "localhost", nowMs: Date.now() + 30 * DAY_MS, random: realRandom });
   expect(await get(`${serve(future)}/a`, { trust: future.certificate })).toMatchObject({ code: "tls-not-yet-valid" });
 });
@@ -91,7 +91,7 @@ test("the bearer and the headers are dropped when redirected to another host", a
   ]);
 });
 
-test("too large, too slow, refused, no such name", async () => {
+test("returns distinct codes for an oversized body, a timeout, a refused connection and a DNS failure", async () => {
   expect(await get(`${https}/big`)).toMatchObject({ code: "too-large" });
   expect(await get(`${https}/slow`, { timeoutMs: 300 })).toMatchObject({ code: "timeout" });
   expect(await get("https://localhost:1/a")).toMatchObject({ code: "refused" });
@@ -99,17 +99,17 @@ test("too large, too slow, refused, no such name", async () => {
   expect(await get("not a url")).toMatchObject({ code: "protocol" });
 });
 
-test("a machine that is off was said to refuse the connection", () => {
+test("describes a powered-off machine as unreachable, not as refusing the connection", () => {
   const url = new URL("https://192.0.2.77:6443/version");
   for (const code of ["EHOSTUNREACH", "ENETUNREACH"]) {
     const { message, ...error } = fetchError(url, Object.assign(new TypeError(code), { code }));
-    // As passing as a refusal, and nobody is there.
+    // The code stays `refused`, because this failure is just as temporary.
     expect(error.code).toBe("refused");
     expect(message).toBe(`${url.href} can't be reached: it is off, or there is no way to it`);
   }
 });
 
-test("no error repeats a query, where secrets are put", async () => {
+test("errors never include a URL's query or password", async () => {
   const failed = await get("https://user:pw@localhost:1/a?token=s3cret");
   expect(JSON.stringify(failed)).not.toContain("s3cret");
   expect(JSON.stringify(failed)).not.toContain("pw@");
@@ -117,7 +117,7 @@ test("no error repeats a query, where secrets are put", async () => {
   expect(JSON.stringify(await get("s3cret"))).not.toContain("s3cret");
 });
 
-test("what is posted is not sent on to where the answer redirects", async () => {
+test("does not follow a redirect for a POST", async () => {
   const from = seen.length;
   const request = {
     url: `${https}/to-other`,
@@ -125,18 +125,18 @@ test("what is posted is not sent on to where the answer redirects", async () => 
     trust: trusted.certificate,
     isTrustAlone: true,
   } as const;
-  const answer = await realHttp({ ...request, timeoutMs: 30_000, maxBytes: 1_000 });
-  expect(answer.ok && answer.value.url).toBe(request.url);
+  const response = await realHttp({ ...request, timeoutMs: 30_000, maxBytes: 1_000 });
+  expect(response.ok && response.value.url).toBe(request.url);
   expect(seen.slice(from).map(({ path }) => path)).toEqual(["/to-other"]);
 });
 
-test("the body of a refusal was collected, up to the limit of a file that is not held in memory", async () => {
-  const answer = await realHttp({
+test("does not buffer the body of an error response during a streamed download", async () => {
+  const response = await realHttp({
     url: `${http}/missing`,
     isPinned: true,
     timeoutMs: 60_000,
     maxBytes: 99,
     take: async () => true,
   });
-  expect(answer).toMatchObject({ value: { status: 404, body: new Uint8Array() } });
+  expect(response).toMatchObject({ value: { status: 404, body: new Uint8Array() } });
 });

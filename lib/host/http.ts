@@ -9,23 +9,29 @@ import { proxyFor } from "./http-proxy.ts";
 
 const MAX_REDIRECTS = 5;
 
-/** Verification is never switched off globally: `isPinned` does so for one request whose hash the caller checks. */
+/**
+ * Sends real HTTP requests. TLS verification is never disabled globally; `isPinned` disables it for one request whose
+ * content the caller verifies by hash.
+ */
 export const realHttp: Http = async (request) => {
-  const late = new AbortController();
-  const timer = setTimeout(() => late.abort(), request.timeoutMs);
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), request.timeoutMs);
   const { take } = request;
-  const heard: HttpRequest["take"] = async (...given) => {
+  const takeAndResetTimer: HttpRequest["take"] = async (...args) => {
     timer.refresh();
-    return (await take?.(...given)) === true;
+    return (await take?.(...args)) === true;
   };
   try {
-    return await follow(take === undefined ? request : { ...request, take: heard }, late.signal);
+    return await fetchFollowingRedirects(
+      take === undefined ? request : { ...request, take: takeAndResetTimer },
+      timeout.signal,
+    );
   } finally {
     clearTimeout(timer);
   }
 };
 
-async function follow(request: HttpRequest, signal: AbortSignal): ReturnType<Http> {
+async function fetchFollowingRedirects(request: HttpRequest, signal: AbortSignal): ReturnType<Http> {
   let url: URL;
   try {
     url = new URL(request.url);
@@ -37,23 +43,23 @@ async function follow(request: HttpRequest, signal: AbortSignal): ReturnType<Htt
     if (url.protocol !== "https:" && !(url.protocol === "http:" && request.isPinned === true)) {
       const code = hop === 0 ? "protocol" : "redirect";
       return err(
-        appError(code, `${shown(url)} is not https`, { hint: "serve it over https or pin it by its SHA-256" }),
+        appError(code, `${redactedUrl(url)} is not https`, { hint: "serve it over https or pin it by its SHA-256" }),
       );
     }
-    const answer = await fetchOnce(url, request, url.origin === origin, signal);
-    if (!answer.ok) return answer;
-    const { location, ...rest } = answer.value;
+    const result = await fetchOnce(url, request, url.origin === origin, signal);
+    if (!result.ok) return result;
+    const { location, ...rest } = result.value;
     if (location === undefined || request.post !== undefined) return ok({ ...rest, url: url.href });
     try {
       url = new URL(location, url);
     } catch {
-      return err(appError("redirect", `${shown(url)} redirects to something that is not a URL`));
+      return err(appError("redirect", `${redactedUrl(url)} redirects to something that is not a URL`));
     }
   }
-  return err(appError("redirect", `${shown(url)} redirects more than ${MAX_REDIRECTS} times`));
+  return err(appError("redirect", `${redactedUrl(url)} redirects more than ${MAX_REDIRECTS} times`));
 }
 
-interface Answer extends Omit<HttpAnswer, "url"> {
+interface FetchResult extends Omit<HttpAnswer, "url"> {
   readonly location?: string;
 }
 
@@ -62,7 +68,7 @@ async function fetchOnce(
   request: HttpRequest,
   isSameOrigin: boolean,
   signal: AbortSignal,
-): Promise<Result<Answer, AppError>> {
+): Promise<Result<FetchResult, AppError>> {
   const headers = new Headers(isSameOrigin ? request.headers : {});
   headers.set("accept-encoding", "identity");
   const { range } = request;
@@ -94,7 +100,7 @@ async function fetchOnce(
                 : { cert: request.identity.certificate, key: request.identity.privateKey.reveal() }),
             },
     });
-    if (proxy !== undefined && response.status === 407) return err(proxyRefuses(url, proxy, 407));
+    if (proxy !== undefined && response.status === 407) return err(proxyError(url, proxy, 407));
     const location = response.headers.get("location");
     if (response.status >= 300 && response.status < 400 && response.status !== 304 && location !== null) {
       await response.body?.cancel();
@@ -102,7 +108,7 @@ async function fetchOnce(
     }
     const body = await readCapped(response, request);
     if (body === undefined) {
-      return err(appError("too-large", `${shown(url)} is larger than ${request.maxBytes} bytes`));
+      return err(appError("too-large", `${redactedUrl(url)} is larger than ${request.maxBytes} bytes`));
     }
     const challenge = response.headers.get("www-authenticate");
     return ok({ status: response.status, body, ...(challenge === null ? {} : { challenge }) });
@@ -111,14 +117,14 @@ async function fetchOnce(
   }
 }
 
-/** Undefined where there is more than `maxBytes`. */
+/** Reads a response body, or passes it to `take`. Returns undefined if it is larger than `maxBytes`. */
 export async function readCapped(
   response: Response,
   { maxBytes, take }: Pick<HttpRequest, "maxBytes" | "take">,
 ): Promise<Uint8Array | undefined> {
   const chunks: Uint8Array[] = [];
   let size = 0;
-  // The limit is that of a file which is not held in memory.
+  // Discard an error body when streaming, because the limit is sized for a file that is never held in memory.
   if (take !== undefined && !response.ok)
     return response.body?.cancel().then(() => new Uint8Array()) ?? new Uint8Array();
   for await (const chunk of response.body ?? []) {
@@ -130,31 +136,39 @@ export async function readCapped(
   return new Uint8Array(Buffer.concat(chunks));
 }
 
-/** Without user, password and query: they may be secrets. */
-const shown = (url: URL): string => `${url.protocol}//${url.host}${url.pathname}`;
+/** Formats a URL without its user, password and query, which may be secrets. */
+const redactedUrl = (url: URL): string => `${url.protocol}//${url.host}${url.pathname}`;
 
-/** Time may mend what a proxy could not reach, but not what it does not allow. */
-function proxyRefuses(url: URL, proxy: string, status: number): AppError {
-  const who = `the proxy ${new URL(proxy).host}`;
+/**
+ * Converts a proxy's error status. A 5xx may be temporary because the proxy could not reach the host, but a denial is
+ * permanent.
+ */
+function proxyError(url: URL, proxy: string, status: number): AppError {
+  const proxyName = `the proxy ${new URL(proxy).host}`;
   if (status !== 407)
-    return appError(status >= 500 ? "refused" : "protocol", `${who} answers ${status} for ${shown(url)}`);
-  return appError("protocol", `${who} wants another user or password`, { hint: "see proxy.user and proxy.password" });
+    return appError(status >= 500 ? "refused" : "protocol", `${proxyName} answers ${status} for ${redactedUrl(url)}`);
+  return appError("protocol", `${proxyName} wants another user or password`, {
+    hint: "see proxy.user and proxy.password",
+  });
 }
 
-/** What `fetch` threw. Through a proxy it may be the fault of either, so both are named. */
+/**
+ * Converts an exception from `fetch` to an AppError. With a proxy, the message names both it and the host, because
+ * either could be at fault.
+ */
 export function fetchError(url: URL, thrown: unknown, proxy?: string): AppError {
   const error = errorByCode(url, thrown);
   if (proxy === undefined) return error;
-  // A tunnel that was not opened.
-  if (thrown instanceof Error && "status" in thrown) return proxyRefuses(url, proxy, Number(thrown.status));
+  // An error with a status means that the proxy did not open the tunnel.
+  if (thrown instanceof Error && "status" in thrown) return proxyError(url, proxy, Number(thrown.status));
   return { ...error, message: `${error.message} (through the proxy ${new URL(proxy).host})` };
 }
 
-/** By Bun's and the system's codes. */
+/** Classifies a fetch failure by Bun's and the system's error codes. */
 function errorByCode(url: URL, thrown: unknown): AppError {
   const code = thrown instanceof Error && "code" in thrown ? String(thrown.code) : "";
   const name = thrown instanceof Error ? thrown.name : "";
-  const where = shown(url);
+  const where = redactedUrl(url);
   if (name === "TimeoutError" || name === "AbortError") return appError("timeout", `${where} did not answer in time`);
   if (/NOT_YET_VALID/.test(code)) {
     return appError("tls-not-yet-valid", `the certificate of ${where} is not valid yet`, { hint: "check the clock" });
@@ -164,7 +178,7 @@ function errorByCode(url: URL, thrown: unknown): AppError {
     return appError("tls", `the certificate of ${where} is not trusted (${code})`);
   }
   if (/ENOTFOUND|EAI_AGAIN|DNS/i.test(code)) return appError("dns", `no address is known for ${url.hostname}`);
-  // Bun says FailedToOpenSocket for a name that does not resolve and ConnectionRefused for most else.
+  // Bun reports FailedToOpenSocket for a name that does not resolve, and ConnectionRefused for most other failures.
   if (code === "FailedToOpenSocket") return appError("dns", `${url.hostname} can't be reached or has no address`);
   if (/EHOSTUNREACH|ENETUNREACH/.test(code)) {
     return appError("refused", `${where} can't be reached: it is off, or there is no way to it`);

@@ -1,4 +1,7 @@
-/** /etc on a node is volatile; a kept path is acknowledged only when its copy on the state partition is durable. */
+/**
+ * /etc on a node is volatile. A write to a persistent path succeeds only once its copy on the state partition is
+ * durable.
+ */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import * as fs from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -19,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => fs.rm(base, { recursive: true, force: true }));
 
-test("a kept file is written, renamed and removed in both places", async () => {
+test("writes, renames and removes a persistent file in both locations", async () => {
   const files = realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc });
   await files.write(`${live}/config.yaml`, "role: single\n", { mode: 0o600 });
   expect(await fs.readFile(join(kept, "corium/config.yaml"), "utf8")).toBe("role: single\n");
@@ -31,14 +34,14 @@ test("a kept file is written, renamed and removed in both places", async () => {
   expect(await fs.readdir(live)).toEqual([]);
 });
 
-test("when the copy can't be written the live file is not touched either", async () => {
+test("leaves the live file unchanged if the persistent copy cannot be written", async () => {
   await fs.writeFile(join(kept, "blocker"), "");
   const files = realFiles({ keptEtc: { folder: join(kept, "blocker"), paths: KEPT_ETC }, etc });
   expect((await files.write(`${live}/x`, "x", { mode: 0o600 })).ok).toBe(false);
   expect(await files.stat(`${live}/x`)).toEqual({ ok: true, value: null });
 });
 
-test("keep mirrors what another program made, its links and its absences", async () => {
+test("keep mirrors the files, symlinks and deletions that another program made", async () => {
   const files = realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc });
   await fs.mkdir(`${live}/tree/wants`, { recursive: true });
   await fs.writeFile(`${live}/tree/a`, "a", { mode: 0o640 });
@@ -54,7 +57,7 @@ test("keep mirrors what another program made, its links and its absences", async
   expect(await fs.readdir(join(kept, "corium"))).not.toContain("tree");
 });
 
-test("on an overlay only what differs from the image is kept, or old links would lie over those of a later image", async () => {
+test("on an overlay, persists only what differs from the image", async () => {
   const upper = join(base, "upper");
   const files = realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc, etcUpper: upper });
   for (const root of [etc, upper]) {
@@ -73,7 +76,7 @@ test("on an overlay only what differs from the image is kept, or old links would
   expect(await fs.readdir(join(kept, "systemd/system/multi-user.target.wants"))).toEqual([]);
 });
 
-test("an overlay that is not where it should be takes nothing away", async () => {
+test("removes nothing if the overlay's upper directory is missing", async () => {
   const files = realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc, etcUpper: join(base, "nowhere") });
   expect((await files.keep(join(etc, "systemd/system/"))).ok).toBe(true);
   expect((await fs.readdir(join(kept, "systemd/system"))).toSorted()).toEqual([
@@ -82,7 +85,7 @@ test("an overlay that is not where it should be takes nothing away", async () =>
   ]);
 });
 
-test("what is not on the list is not kept", async () => {
+test("does not persist a path that is not on the list", async () => {
   await realFiles({ keptEtc: { folder: kept, paths: KEPT_ETC }, etc }).write(join(etc, "motd"), "x", { mode: 0o644 });
   expect(await fs.readdir(kept)).not.toContain("motd");
 });

@@ -17,7 +17,7 @@ const libc = dlopen("libc.so.6", {
   close: { args: ["i32"], returns: "i32" },
 }).symbols;
 
-/** What systemd would receive at this address. */
+/** Returns the datagram that systemd would receive at this address. */
 function receive(path: string, send: () => void): string {
   const name = new TextEncoder().encode(path.startsWith("@") ? `\0${path.slice(1)}` : `${path}\0`);
   const address = new Uint8Array([AF_UNIX, 0, ...name]);
@@ -30,16 +30,16 @@ function receive(path: string, send: () => void): string {
   return new TextDecoder().decode(buffer.subarray(0, Math.max(length, 0)));
 }
 
-test("systemd hears READY=1 on a socket in a folder and on an abstract one", () => {
-  const folder = mkdtempSync(join(tmpdir(), "corium-notify-"));
-  const path = join(folder, "notify");
+test("sends notifications to a filesystem socket and to an abstract socket", () => {
+  const directory = mkdtempSync(join(tmpdir(), "corium-notify-"));
+  const path = join(directory, "notify");
   expect(receive(path, () => realNotify(path)("READY=1"))).toBe("READY=1");
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
   const abstract = `@corium-test-${process.pid}`;
   expect(receive(abstract, () => realNotify(abstract)("WATCHDOG=1"))).toBe("WATCHDOG=1");
 });
 
-test("without a socket, and with one that nobody listens on, nothing happens", () => {
+test("does nothing if there is no socket or no listener", () => {
   realNotify(undefined)("READY=1");
   realNotify("/nowhere/at/all")("READY=1");
 });

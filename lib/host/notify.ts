@@ -4,12 +4,12 @@ const AF_UNIX = 1;
 const SOCK_DGRAM_CLOEXEC = 2 | 0o2000000;
 const SUN_PATH_BYTES = 108;
 
-/** `READY=1`, `WATCHDOG=1`, `STATUS=…` to systemd (sd_notify(3)). */
+/** Sends a state such as `READY=1`, `WATCHDOG=1` or `STATUS=…` to systemd (sd_notify(3)). */
 export type Notify = (state: string) => void;
 
 /**
- * node:dgram knows no Unix datagrams and `systemd-notify` would be another process each few seconds, so libc is
- * called. Without a socket (not under systemd) it does nothing.
+ * Creates an sd_notify sender that calls libc directly, because node:dgram has no Unix datagram sockets and
+ * `systemd-notify` would start a process every few seconds. It does nothing without a socket, that is, outside systemd.
  */
 export function realNotify(socketPath: string | undefined): Notify {
   if (socketPath === undefined || socketPath === "") return () => {};
@@ -22,7 +22,7 @@ export function realNotify(socketPath: string | undefined): Notify {
   const address = new Uint8Array(2 + SUN_PATH_BYTES);
   address[0] = AF_UNIX;
   address.set(path.subarray(0, SUN_PATH_BYTES - 1), 2);
-  // `@name` is an abstract socket: its first byte is zero, and its length is exact.
+  // `@name` is an abstract socket. Its address starts with a zero byte and has no terminator.
   const isAbstract = socketPath.startsWith("@");
   if (isAbstract) address[2] = 0;
   const addressBytes = 2 + path.length + (isAbstract ? 0 : 1);

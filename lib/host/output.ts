@@ -1,35 +1,44 @@
-/** Standard output and standard error: in order, whole before the process ends, and never a wait for a slow reader. */
+/**
+ * Writes to stdout and stderr in order, without blocking on a slow reader, and lets the process flush everything before
+ * it exits.
+ */
 import { writeSync } from "node:fs";
 
-type Name = "stdout" | "stderr";
+type StreamName = "stdout" | "stderr";
 
-/** So much goes straight to the descriptors, as any pipe takes it at once: to load the streams takes 4 ms. */
+/**
+ * This many bytes are written straight to the file descriptors, because any pipe accepts them at once and loading the
+ * stream modules takes 4 ms.
+ */
 let directBytes = 4096;
-const unwritten = new Set<Promise<void>>();
+const pendingWrites = new Set<Promise<void>>();
 let failure: NodeJS.ErrnoException | undefined;
 
-/** From here on everything goes through the streams, or it might overtake what they hold. */
-export function streamOf(name: Name): NodeJS.WriteStream {
+/** Returns the stdout or stderr stream and disables direct writes, which could otherwise overtake buffered output. */
+export function streamOf(name: StreamName): NodeJS.WriteStream {
   if (directBytes >= 0) for (const stream of [process.stdout, process.stderr]) stream.on("error", onError);
   directBytes = -1;
   return process[name];
 }
 
-export function write(name: Name, text: string): void {
+export function write(name: StreamName, text: string): void {
   const rest = text.length <= directBytes ? writeDirectly(name, Buffer.from(text)) : text;
   if (rest.length === 0) return;
-  // Only the callback of a write itself tells that it is done: that of an empty one behind it is called at once.
+  // Track each write's own callback, because the callback of a later empty write would fire immediately.
   const written = new Promise<void>((resolve) => {
     streamOf(name).write(rest, (error) => {
       if (error) onError(error);
       resolve();
     });
-  }).finally(() => unwritten.delete(written));
-  unwritten.add(written);
+  }).finally(() => pendingWrites.delete(written));
+  pendingWrites.add(written);
 }
 
-/** Returns what is left. After any error the stream tries again, and says what is wrong. */
-function writeDirectly(name: Name, bytes: Buffer): Buffer {
+/**
+ * Writes straight to the file descriptor and returns the unwritten bytes. After an error, the stream retries them and
+ * reports the problem.
+ */
+function writeDirectly(name: StreamName, bytes: Buffer): Buffer {
   if (bytes.length > directBytes) return bytes;
   directBytes -= bytes.length;
   try {
@@ -40,13 +49,16 @@ function writeDirectly(name: Name, bytes: Buffer): Buffer {
 }
 
 function onError(error: NodeJS.ErrnoException): void {
-  // `cctl logs | head`: a reader that went away is no failure of ours.
+  // A closed pipe, as in `cctl logs | head`, is not an error.
   if (error.code === "EPIPE") process.exit(0);
   failure ??= error;
 }
 
-/** Pipes are written asynchronously; leaving before a slow reader has all of it cuts the output. Gives the first failure. */
+/**
+ * Waits until all output is written, and returns the first write error. Pipe writes are asynchronous, so exiting
+ * earlier would truncate the output for a slow reader.
+ */
 export async function allWritten(): Promise<NodeJS.ErrnoException | undefined> {
-  while (unwritten.size > 0) await Promise.all(unwritten);
+  while (pendingWrites.size > 0) await Promise.all(pendingWrites);
   return failure;
 }

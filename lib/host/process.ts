@@ -1,13 +1,16 @@
-/** The process that a command runs in, under Bun or Node: arguments, environment, signals, the person at it, and its end. */
+/**
+ * Connects a command to its process under Bun or Node: arguments, environment, signals, terminal prompts and exit
+ * status.
+ */
 import { type Command, type CommandIo, TERMINATED } from "../core/command.ts";
 import { allWritten, streamOf, write } from "./output.ts";
 
 const stopping = new AbortController();
 
-/** Runs the command with the arguments of the process, and ends the process with its status. */
+/** Runs a command with the process's arguments, and exits with the command's status. */
 export async function runProcess(program: string, command: Command): Promise<never> {
   for (const name of ["SIGTERM", "SIGINT"] as const) {
-    // The second time the person means it: a command that does not watch the signal must still be stoppable.
+    // A second signal exits immediately, so that a command that ignores the abort signal can still be stopped.
     process.on(name, () => {
       if (stopping.signal.aborted) process.exit(130);
       stopping.abort(name === "SIGTERM" ? TERMINATED : undefined);
@@ -17,7 +20,7 @@ export async function runProcess(program: string, command: Command): Promise<nev
   try {
     status = await command(process.argv.slice(2), io);
   } catch (error) {
-    // Expected failures are values: whatever arrives here is a bug, and says where.
+    // Expected failures are Result values, so any exception here is a bug and is printed with its stack.
     io.err(`${program}: internal error: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`);
     status = 70;
   }
@@ -32,7 +35,10 @@ export async function runProcess(program: string, command: Command): Promise<nev
 
 const isInteractive = (): boolean => process.stdin.isTTY === true && process.stderr.isTTY === true;
 
-/** Getters: a look at the terminal loads the runtime's streams, which a short command does without. */
+/**
+ * The terminal properties are getters, because accessing the terminal loads the stream modules, which short commands do
+ * not need.
+ */
 const io: CommandIo = {
   out: (text) => write("stdout", text),
   err: (text) => write("stderr", text),
@@ -53,11 +59,11 @@ const io: CommandIo = {
   signal: stopping.signal,
 };
 
-/** No more than shows that it is too long: what comes in may have no end. */
+/** Reads stdin, stopping once it exceeds 2 MiB because the input may be endless. */
 async function readStdin(): Promise<string> {
   const chunks: Uint8Array[] = [];
   let length = 0;
-  // Whoever waits for input has changed nothing yet, and would go on waiting.
+  // Exit on a signal, because a command that waits for input has changed nothing yet and would otherwise keep waiting.
   const leave = (): never => process.exit(130);
   if (stopping.signal.aborted) leave();
   stopping.signal.addEventListener("abort", leave);
@@ -70,18 +76,18 @@ async function readStdin(): Promise<string> {
   return new TextDecoder().decode(Buffer.concat(chunks));
 }
 
-const ask = async (question: string): Promise<string | undefined> => askOn(question, streamOf("stderr"));
+const ask = async (question: string): Promise<string | undefined> => promptOn(question, streamOf("stderr"));
 
-/** A terminal of readline's own echoes nothing but what it writes, and that goes nowhere. */
+/** Prompts without echo. In terminal mode readline does the echoing itself, and here its output is discarded. */
 async function askSecret(question: string): Promise<string | undefined> {
   const { Writable } = await import("node:stream");
   streamOf("stderr").write(question);
-  const answer = await askOn("", new Writable({ write: (_chunk, _encoding, done) => done() }), true);
+  const answer = await promptOn("", new Writable({ write: (_chunk, _encoding, done) => done() }), true);
   write("stderr", "\n");
   return answer;
 }
 
-async function askOn(
+async function promptOn(
   question: string,
   output: NodeJS.WritableStream,
   isTerminal = process.env["TERM"] !== "dumb",
@@ -89,13 +95,13 @@ async function askOn(
   const { createInterface } = await import("node:readline/promises");
   if (stopping.signal.aborted) return undefined;
   const lines = createInterface({ input: process.stdin, output, terminal: isTerminal });
-  // While readline has the terminal, Ctrl-C is a key and no signal.
+  // While readline controls the terminal, Ctrl-C arrives as a key press instead of a signal.
   lines.on("SIGINT", () => stopping.abort());
   const close = (): void => lines.close();
   stopping.signal.addEventListener("abort", close);
-  const over = new Promise<undefined>((resolve) => lines.once("close", () => resolve(undefined)));
+  const closed = new Promise<undefined>((resolve) => lines.once("close", () => resolve(undefined)));
   try {
-    const answer = await Promise.race([lines.question(question).catch(() => undefined), over]);
+    const answer = await Promise.race([lines.question(question).catch(() => undefined), closed]);
     if (answer === undefined) output.write("\n");
     return answer;
   } finally {

@@ -1,6 +1,6 @@
 /**
- * Two things that no program of the image does: hearing VRRP, and asking a link who has an IPv6 address. Raw sockets,
- * through libc as in lib/host/notify.ts, never blocking. Needs CAP_NET_RAW; ip(7), ipv6(7), raw(7).
+ * Listens for VRRP and asks a link who has an IPv6 address, which no program in the image can do. It uses non-blocking
+ * raw sockets through libc, like lib/host/notify.ts, and needs CAP_NET_RAW. See ip(7), ipv6(7) and raw(7).
  */
 import { dlopen, ptr } from "bun:ffi";
 import type { AppError } from "../core/app-error.ts";
@@ -8,12 +8,12 @@ import { fail } from "../core/app-error.ts";
 import type { Result } from "../core/result.ts";
 import { ok } from "../core/result.ts";
 
-/** One packet as it came, for a parser. */
+/** A packet received on a raw socket, not yet parsed. */
 export interface RawPacket {
   readonly family: 4 | 6;
-  /** IPv4: with its IP header, which says from whom. IPv6: what is behind it. */
+  /** For IPv4, the packet including its IP header, which has the sender. For IPv6, only the payload. */
   readonly bytes: Uint8Array;
-  /** IPv6: the 16 bytes of the sender's address. */
+  /** For IPv6, the sender's 16-byte address. */
   readonly from?: Uint8Array;
 }
 
@@ -59,7 +59,7 @@ function setOption(libc: Libc, { descriptor }: RawSocket, level: number, name: n
   return libc.setsockopt(descriptor, level, name, ptr(value), value.length) === 0;
 }
 
-/** A raw socket that hears one link only. */
+/** Opens a raw socket that is bound to one network interface. */
 function openOn(libc: Libc, device: string, family: 4 | 6, protocol: number): Result<RawSocket, AppError> {
   const descriptor = libc.socket(family === 4 ? AF_INET : AF_INET6, SOCK_RAW_CLOEXEC_NONBLOCK, protocol);
   if (descriptor < 0) return fail("raw-socket", "a raw socket can't be opened", { hint: "this needs root" });
@@ -94,7 +94,10 @@ async function listen(
   }
 }
 
-/** VRRP of both families that reaches this machine: to 224.0.0.18 and ff02::12, or to itself; nothing sent to others. */
+/**
+ * Listens for IPv4 and IPv6 VRRP packets sent to 224.0.0.18, to ff02::12 or to this machine. It does not see unicast
+ * packets for other machines.
+ */
 export async function hearVrrp(
   device: string,
   durationMs: number,
@@ -107,17 +110,17 @@ export async function hearVrrp(
   if (!opened.ok) return opened;
   const sockets = [opened.value];
   try {
-    // struct ip_mreqn: group, own address (any), link.
+    // This is a struct ip_mreqn: the group, the local address (any) and the interface index.
     const group = Uint8Array.from([224, 0, 0, 18, 0, 0, 0, 0, ...int32(index)]);
     if (!setOption(libc, opened.value, IPPROTO_IP, IP_ADD_MEMBERSHIP, group)) {
       return fail("raw-socket", `${device} takes no multicast`);
     }
-    // A kernel without IPv6 has nothing to hear there.
-    const six = openOn(libc, device, 6, IPPROTO_VRRP);
-    if (six.ok) {
-      sockets.push(six.value);
+    // Ignore a failure here, because a kernel without IPv6 receives no IPv6 VRRP.
+    const ipv6Socket = openOn(libc, device, 6, IPPROTO_VRRP);
+    if (ipv6Socket.ok) {
+      sockets.push(ipv6Socket.value);
       const all = Uint8Array.from([0xff, 2, ...Array.from({ length: 13 }, () => 0), 0x12, ...int32(index)]);
-      setOption(libc, six.value, IPPROTO_IPV6, IPV6_JOIN_GROUP, all);
+      setOption(libc, ipv6Socket.value, IPPROTO_IPV6, IPV6_JOIN_GROUP, all);
     }
     await listen(libc, sockets, performance.now() + durationMs, onPacket);
     return ok(undefined);
@@ -127,8 +130,8 @@ export async function hearVrrp(
 }
 
 /**
- * Sends `message` (ICMPv6; the kernel fills in its checksum and takes the link's own address) to a multicast group of the
- * link, twice, a second apart, and hears all ICMPv6 of that link meanwhile and a second longer.
+ * Sends an ICMPv6 `message` to a multicast group twice, one second apart, and reports all ICMPv6 packets on the link
+ * until one second after the last. The kernel fills in the checksum and the source address.
  */
 export async function askLink(
   device: string,
@@ -143,9 +146,10 @@ export async function askLink(
   const socket = opened.value;
   try {
     setOption(libc, socket, IPPROTO_IPV6, IPV6_MULTICAST_IF, int32(index));
-    // Neighbour discovery is only taken from the same link (RFC 4861, section 7.1).
+    // Neighbor discovery requires a hop limit of 255, which proves that the sender is on the same link (RFC 4861,
+    // section 7.1).
     setOption(libc, socket, IPPROTO_IPV6, IPV6_MULTICAST_HOPS, int32(255));
-    // This machine shall not ask itself.
+    // Disable loopback, so that this machine does not respond to its own probe.
     setOption(libc, socket, IPPROTO_IPV6, IPV6_MULTICAST_LOOP, int32(0));
     const to = new Uint8Array(SOCKADDR_IN6_BYTES);
     to[0] = AF_INET6;

@@ -7,11 +7,11 @@ import { realLargeFiles } from "./large-files.ts";
 import { realRandom } from "./random.ts";
 import { realSystemd } from "./systemd.ts";
 
-/** Where the initramfs puts what differs from the image's /etc. */
+/** The overlay directory in which the initramfs places the changes to the image's /etc. */
 const ETC_UPPER = "/run/corium/etc/upper";
 
 export interface RealHostOptions extends Pick<FilesOptions, "keptEtc"> {
-  /** `PATH` of the programs. */
+  /** The `PATH` for child processes. */
   readonly path?: string;
 }
 

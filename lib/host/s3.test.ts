@@ -15,7 +15,7 @@ const bucketOf = (bucket: string) =>
     secretAccessKey: new Secret("s", S3_KEY.secret),
   });
 
-test("a large object comes back whole", async () => {
+test("a large object is read back intact", async () => {
   const bytes = Buffer.alloc(12 * 1024 * 1024, "backup");
   expect(await bucketOf("shop").put("a/big", payloadOf(bytes), 60_000)).toMatchObject({ ok: true });
   expect(bytes.equals(await collect(bucketOf("shop").get("a/big", 60_000)))).toBe(true);
@@ -25,7 +25,7 @@ test("a missing object fails the stream with the store's reason", async () => {
   await expect(collect(bucketOf("shop").get("a/none", 60_000))).rejects.toThrow("NoSuchKey");
 });
 
-test("a store's refusal is told by its name, and one that never answers is given up", async () => {
+test("reports the store's error code, and times out if the store never responds", async () => {
   expect(await bucketOf("other").list("", 60_000)).toMatchObject({
     error: { message: expect.stringContaining("NoSuchBucket") },
   });

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { parseUnitStatus, realSystemd } from "./systemd.ts";
 
-test("a unit that is not there is an answer, not a failure", () => {
+test("parses the status of a unit that does not exist", () => {
   const text =
     "Result=success\nNRestarts=0\nMainPID=0\nLoadState=not-found\nActiveState=inactive\nSubState=dead\nUnitFileState=\n";
   expect(parseUnitStatus(text)).toEqual({
@@ -17,12 +17,12 @@ test("a unit that is not there is an answer, not a failure", () => {
   });
 });
 
-test("when a unit was started is told in milliseconds since the boot, and not at all of one that never was", () => {
+test("reports a unit's start time in milliseconds since boot, and omits it if the unit never started", () => {
   expect(parseUnitStatus("ExecMainStartTimestampMonotonic=83521034\n").startedMs).toBe(83_521);
   expect(parseUnitStatus("ExecMainStartTimestampMonotonic=0\n").startedMs).toBeUndefined();
 });
 
-test("enable keeps the links that systemctl made, and a failed one keeps nothing", async () => {
+test("enable persists the symlinks that systemctl created, but only on success", async () => {
   const fake = fakeHost({
     programs: {
       systemctl: (request, machine) => {
@@ -40,13 +40,13 @@ test("enable keeps the links that systemctl made, and a failed one keeps nothing
   expect(fake.calls.filter((call) => call.startsWith("files.keep"))).toHaveLength(1);
 });
 
-test("without systemctl the error says so", async () => {
+test("reports that systemctl is missing", async () => {
   const fake = fakeHost();
   const result = await realSystemd(fake.exec, fake.files).restart("x.service");
   expect(!result.ok && result.error.code).toBe("systemd-missing");
 });
 
-test("a k0s that ended without a word was given the last words of another release, from an earlier boot", async () => {
+test("reads a unit's journal from the current boot only", async () => {
   const fake = fakeHost({
     programs: { journalctl: ({ argv }) => `${argv.includes("--boot") ? "" : "Error: long ago\n"}Started k0s\n` },
   });

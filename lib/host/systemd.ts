@@ -4,7 +4,7 @@ import type { Exec, Files, Systemd, UnitStatus } from "../core/ports.ts";
 import type { Result } from "../core/result.ts";
 import { err, ok } from "../core/result.ts";
 
-/** k0s may take minutes to start; systemd's own start timeout ends the wait before ours does. */
+/** k0s may take minutes to start. This timeout is long enough for systemd's own start timeout to expire first. */
 const START_TIMEOUT_MS = 15 * 60_000;
 const PROPERTIES =
   "LoadState,ActiveState,SubState,UnitFileState,NRestarts,Result,MainPID,ExecMainStartTimestampMonotonic";
@@ -20,7 +20,7 @@ export function realSystemd(exec: Exec, files: Pick<Files, "keep">): Systemd {
     const result = await systemctl(args, timeoutMs);
     return result.ok ? ok(undefined) : result;
   };
-  /** systemctl changes links below /etc itself; the state partition gets the same. */
+  /** Enables or disables a unit, then copies the symlinks that systemctl changed in /etc to the state partition. */
   const change = async (verb: "enable" | "disable", unit: string): Promise<Result<void, AppError>> => {
     const changed = await act([verb, "--", unit]);
     return changed.ok ? files.keep("/etc/systemd/system/") : changed;
@@ -36,8 +36,8 @@ export function realSystemd(exec: Exec, files: Pick<Files, "keep">): Systemd {
     disable: (unit) => change("disable", unit),
     resetFailed: (unit) => act(["reset-failed", "--", unit]),
     async status(unit) {
-      const shown = await systemctl(["show", `--property=${PROPERTIES}`, "--", unit]);
-      return shown.ok ? ok(parseUnitStatus(shown.value)) : shown;
+      const output = await systemctl(["show", `--property=${PROPERTIES}`, "--", unit]);
+      return output.ok ? ok(parseUnitStatus(output.value)) : output;
     },
     async journalTail(unit, lines) {
       const argv = ["journalctl", "--boot", "--no-pager", "--output=cat", `--lines=${lines}`, `--unit=${unit}`];
@@ -50,7 +50,10 @@ export function realSystemd(exec: Exec, files: Pick<Files, "keep">): Systemd {
   };
 }
 
-/** `systemctl show` answers for units that do not exist too: LoadState=not-found, exit status 0. */
+/**
+ * Parses the output of `systemctl show`, which also succeeds for a unit that does not exist and then reports
+ * LoadState=not-found.
+ */
 export function parseUnitStatus(text: string): UnitStatus {
   const values = new Map<string, string>();
   for (const line of text.split("\n")) {
@@ -75,7 +78,7 @@ function classify(args: readonly string[], failure: string, stderr: string, time
   const details = lastLines(stderr);
   if (failure !== "") return appError("systemd-missing", `${what} could not be run: there is no systemctl`);
   if (timedOut) return appError("systemd-timeout", `${what} took too long`, { details });
-  // Exit status 5, but also 1 from older versions: the text decides (LC_ALL=C).
+  // A missing unit gives exit status 5, or 1 in older versions, so match the message instead (LC_ALL=C).
   if (/not found|not loaded|does not exist/.test(stderr)) {
     return appError("unit-not-found", `${what} failed: there is no such unit`, { details });
   }

@@ -3,9 +3,9 @@ import { dirname } from "node:path";
 import type { WatchPaths } from "../core/ports.ts";
 
 /**
- * inotify on each folder from the root to the paths, for their names only: so a folder that is made, moved or made anew
- * is seen as well, and what was replaced by rename. Symbolic links are followed: an agent that brings secrets often swaps
- * one far from the path. A folder that can't be watched is left to who polls.
+ * Watches paths with inotify on every directory from the root down, filtered by name, so that it also sees directories
+ * that are created or moved and files that are replaced by rename. Symlinks are followed, because secret agents often
+ * swap one far from the path. Changes in a directory that cannot be watched are left to polling.
  */
 export const watchPaths: WatchPaths = (paths, onChange) => {
   const files = new Set(paths);
@@ -17,18 +17,19 @@ export const watchPaths: WatchPaths = (paths, onChange) => {
   };
   const arm = (): void => {
     close();
-    for (const [folder, wanted] of namesByFolder(paths)) {
+    for (const [directory, watchedNames] of namesByDirectory(paths)) {
       try {
-        const watcher = watch(folder, { persistent: false }, (event, name) => {
-          if (isClosed || (typeof name === "string" && !wanted.has(name))) return;
-          // What is on the way, or in the file's place, is another one now: it may be a link that leads elsewhere.
-          if (event === "rename" || typeof name !== "string" || !files.has(join(folder, name))) arm();
+        const watcher = watch(directory, { persistent: false }, (event, name) => {
+          if (isClosed || (typeof name === "string" && !watchedNames.has(name))) return;
+          // A parent or the file itself was replaced, possibly by a symlink that leads elsewhere, so set up the watches
+          // again.
+          if (event === "rename" || typeof name !== "string" || !files.has(join(directory, name))) arm();
           onChange();
         });
         watcher.on("error", () => undefined);
         watchers.push(watcher);
       } catch {
-        // The path is not there; the watch of its parent says when it comes.
+        // The directory does not exist. The watch on its parent reports when it appears.
       }
     }
   };
@@ -41,24 +42,27 @@ export const watchPaths: WatchPaths = (paths, onChange) => {
   };
 };
 
-const join = (folder: string, name: string): string => (folder === "/" ? `/${name}` : `${folder}/${name}`);
+const join = (directory: string, name: string): string => (directory === "/" ? `/${name}` : `${directory}/${name}`);
 
-/** What of each folder leads to a path. From the root down: what is made while it is armed is seen from above. */
-function namesByFolder(paths: readonly string[]): ReadonlyMap<string, ReadonlySet<string>> {
+/**
+ * Maps each directory to the names in it that lead to a watched path. Directories are ordered from the root down, so
+ * that a parent's watch sees anything created while the watches are being set up.
+ */
+function namesByDirectory(paths: readonly string[]): ReadonlyMap<string, ReadonlySet<string>> {
   const names = new Map<string, Set<string>>();
-  for (const at of paths.flatMap(passed)) {
-    const folder = dirname(at);
-    const known = names.get(folder) ?? new Set();
-    names.set(folder, known.add(at.slice(at.lastIndexOf("/") + 1)));
+  for (const at of paths.flatMap(traversedPaths)) {
+    const directory = dirname(at);
+    const known = names.get(directory) ?? new Set();
+    names.set(directory, known.add(at.slice(at.lastIndexOf("/") + 1)));
   }
   return new Map([...names].toSorted(([a], [b]) => a.length - b.length));
 }
 
-/** As path_resolution(7). */
-const MOST_LINKS = 40;
+/** The kernel's limit for following symlinks, from path_resolution(7). */
+const MAX_SYMLINKS = 40;
 
-/** Every folder, link and file that is passed on the way to a path, and it. */
-function passed(path: string): readonly string[] {
+/** Returns every directory, symlink and file that is traversed when resolving a path, including the path itself. */
+function traversedPaths(path: string): readonly string[] {
   const found: string[] = [];
   const rest = path.split("/");
   let at = "/";
@@ -73,7 +77,7 @@ function passed(path: string): readonly string[] {
     found.push(next);
     const target = linkTarget(next);
     if (target === undefined) at = next;
-    else if (++links > MOST_LINKS) return found;
+    else if (++links > MAX_SYMLINKS) return found;
     else {
       if (target.startsWith("/")) at = "/";
       rest.unshift(...target.split("/"));

@@ -9,7 +9,7 @@ import { ok } from "../core/result.ts";
 import { fingerprintOfDer } from "./fingerprint.ts";
 import { x509 } from "./x509.ts";
 
-/** A pinned operator CA, ready to verify with. */
+/** A parsed operator CA certificate, ready for verifying client certificates. */
 export interface Authority {
   readonly certificate: X509Certificate;
   readonly pem: string;
@@ -21,8 +21,8 @@ export interface Authority {
 const MAX_PEM_CHARS = 64 * 1024;
 
 /**
- * One PEM CA certificate with cert-sign and nothing else in the text. Not judged by its end: what is pinned already
- * must stay readable; `checkAuthority` judges what shall be pinned.
+ * Parses text that must be exactly one PEM CA certificate with keyCertSign. Expiry is not checked, because an already
+ * trusted CA must stay readable. Use `validateNewOperatorCa` for a CA that is about to be trusted.
  */
 export function parseAuthority(pem: string): Result<Authority, AppError> {
   if (pem.length > MAX_PEM_CHARS) return fail("ca-too-large", "the operator CA is larger than 64 KiB");
@@ -62,7 +62,10 @@ export function parseAuthority(pem: string): Result<Authority, AppError> {
   });
 }
 
-/** Whose clock is wrong shows only where both times are told. */
+/**
+ * Formats an expiry message with both the expiry time and the node's clock, so that the reader can tell if the clock is
+ * wrong.
+ */
 export const endedByClock = (what: string, notAfterMs: number, nowMs: number): string =>
   `${what} ended on ${iso(notAfterMs)}, and by this node's clock it is ${iso(nowMs)}`;
 
@@ -70,7 +73,7 @@ export const SET_CLOCK = "set the clock: key s of the node's console";
 
 const iso = (ms: number): string => new Date(ms).toISOString();
 
-/** What may be pinned now: as `parseAuthority`, and not past its end. */
+/** Parses a CA that is about to be trusted, like `parseOperatorCa`, and also refuses it if it has expired. */
 export function checkAuthority(pem: string, nowMs: number): Result<Authority, AppError> {
   const authority = parseAuthority(pem);
   if (authority.ok && authority.value.notAfterMs <= nowMs) {

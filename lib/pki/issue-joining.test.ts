@@ -8,7 +8,7 @@ import { issueReader, requestNode } from "./issue-joining.ts";
 
 const nowMs = Date.UTC(2026, 0, 1);
 
-/** As k0s makes its own: RSA, the key as PKCS 1. */
+/** Creates a CA like the one k0s generates: RSA, with the key in PKCS #1. */
 async function rsaAuthority(): Promise<KeyPair> {
   const { privateKey, publicKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
   const algorithm = { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" };
@@ -19,24 +19,24 @@ async function rsaAuthority(): Promise<KeyPair> {
     publicKey: await read("spki", publicKey.export({ type: "spki", format: "der" }), "verify"),
   };
   const name = "CN=kubernetes-ca";
-  const made = await x509.X509CertificateGenerator.createSelfSigned({ name, keys, signingAlgorithm: algorithm });
+  const created = await x509.X509CertificateGenerator.createSelfSigned({ name, keys, signingAlgorithm: algorithm });
   return {
-    certificate: made.toString("pem"),
+    certificate: created.toString("pem"),
     privateKey: String(privateKey.export({ type: "pkcs1", format: "pem" })),
   };
 }
 
-test("the cluster's CA signs a reader for minutes, whether it is RSA, as k0s makes it, or ECDSA", async () => {
+test("issues a ten-minute client certificate from an RSA or ECDSA cluster CA", async () => {
   for (const authority of [await rsaAuthority(), await mintAuthority({ commonName: "c", nowMs, random: realRandom })]) {
     const { certificate } = await issueReader({ authority, name: "corium:joining:n2", nowMs, random: realRandom });
-    const made = new X509Certificate(certificate);
-    expect(made.verify(new X509Certificate(authority.certificate).publicKey)).toBe(true);
-    expect(made.subject.split("\n").toSorted()).toEqual(["CN=corium:joining:n2", "O=system:masters"]);
-    expect(Date.parse(made.validTo) - nowMs).toBe(600_000);
+    const created = new X509Certificate(certificate);
+    expect(created.verify(new X509Certificate(authority.certificate).publicKey)).toBe(true);
+    expect(created.subject.split("\n").toSorted()).toEqual(["CN=corium:joining:n2", "O=system:masters"]);
+    expect(Date.parse(created.validTo) - nowMs).toBe(600_000);
   }
 });
 
-test("what a kubelet asks for is in the form that the cluster approves by itself", async () => {
+test("creates a kubelet CSR in the form that the cluster approves automatically", async () => {
   const { request, privateKey } = await requestNode("n2");
   const read = new x509.Pkcs10CertificateRequest(request);
   expect(await read.verify()).toBe(true);
@@ -44,7 +44,7 @@ test("what a kubelet asks for is in the form that the cluster approves by itself
     ["system:nodes"],
     ["system:node:n2"],
   ]);
-  // Names beside it would make it one for a person to approve.
+  // Subject alternative names would make the request need manual approval.
   expect(read.extensions).toEqual([]);
   expect(privateKey).toStartWith("-----BEGIN PRIVATE KEY-----");
 });

@@ -1,4 +1,7 @@
-/** With what a joining node asks its cluster. Kept in memory, for minutes: k0s makes its own afterwards. */
+/**
+ * The lifetime of the credentials that a joining node uses to query its cluster. They stay in memory only, and k0s
+ * creates its own afterwards.
+ */
 import { createPrivateKey } from "node:crypto";
 import type { Random } from "../core/ports.ts";
 import { generateKeys, newSerial, toPem } from "./issue.ts";
@@ -6,12 +9,15 @@ import type { KeyPair } from "./model.ts";
 import { x509 } from "./x509.ts";
 
 const LIFETIME_MS = 10 * 60_000;
-/** This node's clock may be ahead of the cluster's. */
+/** Certificates are backdated because this node's clock may be ahead of the cluster's. */
 const BACKDATE_MS = 60 * 60_000;
 
-/** A client that may read everything, signed by the cluster's own CA, which a controller's token gives. */
+/**
+ * Issues a short-lived system:masters client certificate for reading the cluster. It is signed by the cluster CA, which
+ * a controller token gives access to.
+ */
 export async function issueReader(input: {
-  /** k0s's: RSA as PKCS 1, or any other that OpenSSL reads. */
+  /** The k0s cluster CA. Its key may be RSA in PKCS #1, or another format that OpenSSL reads. */
   readonly authority: KeyPair;
   readonly name: string;
   readonly nowMs: number;
@@ -45,7 +51,10 @@ async function importAuthorityKey(pem: string): Promise<CryptoKey> {
   return crypto.subtle.importKey("pkcs8", der, algorithm, false, ["sign"]);
 }
 
-/** What a kubelet of this name asks the cluster to sign, in the form that the cluster approves by itself. */
+/**
+ * Creates a key and a certificate signing request for a kubelet with this name, in the form that the cluster approves
+ * automatically.
+ */
 export async function requestNode(name: string): Promise<{ readonly request: string; readonly privateKey: string }> {
   const keys = await generateKeys();
   const request = await x509.Pkcs10CertificateRequestGenerator.create({

@@ -7,14 +7,14 @@ import { x509 } from "./x509.ts";
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365.25 * DAY_MS;
-/** Nodes' clocks lag, and so do operators'. */
+/** Certificates are backdated because the clocks of nodes and operators may lag. */
 const BACKDATE_MS = DAY_MS;
 
 export const AUTHORITY_YEARS = 10;
 export const SERVER_YEARS = 20;
 export const CLIENT_LIFETIME_MS = 90 * DAY_MS;
 
-/** The operators' authority: path length 0, so that it can only sign clients. */
+/** Creates a self-signed operator CA. Its path length is 0, so it cannot sign intermediate CAs. */
 export async function mintAuthority(input: {
   readonly commonName: string;
   readonly nowMs: number;
@@ -46,7 +46,7 @@ export interface ClientRequest {
   readonly random: Random;
 }
 
-/** An operator's certificate. Rejects when the authority's PEM is not what `mintAuthority` gave. */
+/** Issues an operator's client certificate. Rejects if the CA was not created by `createOperatorCa`. */
 export async function issueClient(request: ClientRequest): Promise<KeyPair> {
   const keys = await generateKeys();
   const issuer = new x509.X509Certificate(request.authority.certificate);
@@ -77,8 +77,9 @@ export interface ServerRequest {
 }
 
 /**
- * The node's own certificate. cctl pins its fingerprint; other programs verify a name and dates. It is made before the node
- * has a name, an address or a trusted clock, and never again: so its name is one of its own, and it has always been valid.
+ * Creates the node's API server certificate. cctl pins its fingerprint, but other clients verify the name and dates. It
+ * is created once, before the node has a hostname, address or reliable clock, so it uses a random name and is valid
+ * from the year 2000.
  */
 export function mintNode(input: ServerRequest): Promise<KeyPair> {
   const name = `${Buffer.from(input.random.bytes(8)).toString("hex")}.corium.internal`;
@@ -111,7 +112,7 @@ export async function selfSigned(
   return toPem(certificate, keys.privateKey);
 }
 
-/** P-256, exportable. */
+/** Generates an exportable P-256 key pair. */
 export async function generateKeys(): Promise<CryptoKeyPair> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
   if (!("privateKey" in keys)) throw new Error("ECDSA gave no key pair");
@@ -122,7 +123,10 @@ async function importKey(pem: string): Promise<CryptoKey> {
   return crypto.subtle.importKey("pkcs8", x509.PemConverter.decodeFirst(pem), ALGORITHM, false, ["sign"]);
 }
 
-/** 16 random bytes with a first byte of 0x40–0x7f: positive, and never shortened by DER. */
+/**
+ * Generates a serial number of 16 random bytes. The first byte is 0x40–0x7f, so the number is positive and DER never
+ * shortens it.
+ */
 export function newSerial(random: Random): string {
   const bytes = random.bytes(16);
   bytes[0] = 0x40 | ((bytes[0] ?? 0) & 0x3f);

@@ -1,20 +1,23 @@
 import type { OperatorRole } from "../core/operator-role.ts";
 
-/** A certificate and its key as PEM; the key is PKCS 8. */
+/** A certificate and its private key, both in PEM. The key is in PKCS #8. */
 export interface KeyPair {
   readonly certificate: string;
   readonly privateKey: string;
 }
 
-/** Who a verified client certificate names. */
+/** The identity in a verified client certificate. */
 export interface ClientIdentity {
-  /** Subject CN. */
+  /** The subject's common name (CN). */
   readonly name: string;
-  /** The highest of Subject O; absent when no O is a role. */
+  /** The highest role among the subject's O fields. Absent if none of them names a role. */
   readonly role?: OperatorRole;
-  /** `SHA256:` + unpadded base64 of the certificate's SHA-256. */
+  /** The certificate's fingerprint: `SHA256:` plus the unpadded base64 of its SHA-256. */
   readonly fingerprint: string;
-  /** Issuer name as RFC 4514 and the serial number as lower-case hex: what a revocation names. */
+  /**
+   * The issuer name in RFC 4514 form. Together with `serial` in lower-case hex, it identifies the certificate for
+   * revocation.
+   */
   readonly issuer: string;
   readonly serial: string;
   readonly notAfterMs: number;

@@ -21,7 +21,7 @@ let client: KeyPair;
 
 beforeAll(async () => {
   ca = await mintAuthority({ commonName: "operators", nowMs: NOW, random: realRandom });
-  // The same name: only the key tells them apart.
+  // This CA has the same name as the first and differs only in its key.
   other = await mintAuthority({ commonName: "operators", nowMs: NOW, random: realRandom });
   client = await issueClient({ authority: ca, name: "alice", role: "admin", nowMs: NOW, random: realRandom });
 });
@@ -35,7 +35,7 @@ const authority = (pem = ca.certificate) => {
 const codeOf = (result: { ok: true } | { ok: false; error: { code: string } }): string =>
   result.ok ? "ok" : result.error.code;
 
-/** A certificate of our CA made without our rules. */
+/** Creates a certificate signed by our CA, bypassing the usual issuing rules. */
 async function craft(more: Partial<types.X509CertificateCreateParams>): Promise<Uint8Array> {
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
   const keys = (await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"])) as CryptoKeyPair;
@@ -54,7 +54,7 @@ async function craft(more: Partial<types.X509CertificateCreateParams>): Promise<
   return new Uint8Array(certificate.rawData);
 }
 
-test("the authority is a P-256 CA of path length 0 for ten years", () => {
+test("the operator CA uses P-256, has path length 0 and is valid for ten years", () => {
   const parsed = new x509.X509Certificate(ca.certificate);
   expect(parsed.getExtension<types.BasicConstraintsExtension>("2.5.29.19")).toMatchObject({ ca: true, pathLength: 0 });
   expect(parsed.notAfter.getTime()).toBe(NOW + 10 * YEAR);
@@ -83,12 +83,12 @@ test("the fingerprint is what openssl prints, in base64 without padding", () => 
   expect(authority().fingerprint).toBe(expected);
 });
 
-test("another CA of the same name is refused by its signature", async () => {
+test("refuses a certificate from another CA with the same name", async () => {
   const rogue = await issueClient({ authority: other, name: "alice", role: "admin", nowMs: NOW, random: realRandom });
   expect(codeOf(readClient(der(rogue.certificate), authority()))).toBe("wrong-ca");
 });
 
-test("what our CA signed for another purpose is refused, naming the usage that it lacks", async () => {
+test("refuses a certificate from our CA that is not for client authentication, and names the missing usage", async () => {
   const server = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]);
   const client_ = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]);
   const isCa = new x509.BasicConstraintsExtension(true, 0, true);
@@ -105,14 +105,14 @@ test("what our CA signed for another purpose is refused, naming the usage that i
   expect(codeOf(readClient(new Uint8Array([1, 2, 3]), authority()))).toBe("certificate-unreadable");
 });
 
-test("one that our CA signed and somebody changed is refused", () => {
+test("refuses a certificate that was modified after signing", () => {
   const bytes = der(client.certificate);
   const at = Buffer.from(bytes).indexOf("alice");
   bytes[at] = "b".charCodeAt(0);
   expect(codeOf(readClient(bytes, authority()))).toBe("wrong-ca");
 });
 
-test("the highest role counts, a similar one does not", async () => {
+test("uses the highest role in the subject and ignores near matches", async () => {
   const eku = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]);
   const roleOf = async (subject: types.JsonName): Promise<string | undefined> => {
     const identity = readClient(await craft({ subject, extensions: [eku] }), authority());
@@ -125,7 +125,7 @@ test("the highest role counts, a similar one does not", async () => {
   expect(includesRole("operator", "readonly") && !includesRole("operator", "admin")).toBe(true);
 });
 
-test("end, floor and revocation are judged anew each time; notBefore is not", () => {
+test("checks expiry and revocation on every call, but ignores notBefore", () => {
   const identity = readClient(der(client.certificate), authority());
   if (!identity.ok) throw new Error("unreadable");
   const at = (nowMs: number, revoked = false): string =>
@@ -135,7 +135,7 @@ test("end, floor and revocation are judged anew each time; notBefore is not", ()
   expect(at(NOW, true)).toBe("revoked");
 });
 
-test("a CA that may not be pinned is refused by reason, and its key is called compromised", async () => {
+test("refuses an unsuitable CA with a specific code, and reports an included key as compromised", async () => {
   expect(codeOf(checkAuthority(ca.certificate, NOW))).toBe("ok");
   expect(codeOf(checkAuthority(ca.certificate, NOW + 11 * YEAR))).toBe("ca-expired");
   expect(codeOf(checkAuthority(client.certificate, NOW))).toBe("ca-not-ca");

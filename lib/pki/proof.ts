@@ -1,4 +1,7 @@
-/** That somebody holds a key of a CA: an admin's certificate of it, and a signature over what the node has just said. */
+/**
+ * Proves that the sender has admin access under a CA. It consists of an admin certificate from that CA and a signature
+ * over the node's nonce.
+ */
 import { createPrivateKey, sign, verify, X509Certificate } from "node:crypto";
 import { type AppError, fail } from "../core/app-error.ts";
 import { ok, type Result } from "../core/result.ts";
@@ -6,54 +9,64 @@ import { type Authority, checkAuthority } from "./authority.ts";
 import { checkStanding, readClient, type ValidityContext } from "./verify.ts";
 
 export interface Proof {
-  /** PEM. */
+  /** The admin certificate in PEM. */
   readonly certificate: string;
-  /** Base64 of ECDSA with SHA-256, in DER. */
+  /** The ECDSA signature with SHA-256, as base64 of its DER encoding. */
   readonly signature: string;
 }
 
-/** So that a signature that was given for something else proves nothing here. */
-const signed = (nonce: string): Buffer => Buffer.from(`corium ca rotate ${nonce}`);
+/** Prefixes the nonce, so that a signature made for another purpose cannot be reused here. */
+const messageToSign = (nonce: string): Buffer => Buffer.from(`corium ca rotate ${nonce}`);
 
 export const signProof = (
   nonce: string,
   { certificate, privateKey }: { readonly certificate: string; readonly privateKey: string },
 ): Proof => ({
   certificate,
-  signature: sign("sha256", signed(nonce), createPrivateKey(privateKey)).toString("base64"),
+  signature: sign("sha256", messageToSign(nonce), createPrivateKey(privateKey)).toString("base64"),
 });
 
-const CLIENT = "give the certificate of an admin of the new CA: cctl pki issue --role admin, with that CA";
+const ADMIN_CERTIFICATE_HINT =
+  "give the certificate of an admin of the new CA: cctl pki issue --role admin, with that CA";
 
-/** The CA, once it is known that one of its admins asks for it. */
+/** Verifies that an admin of the new CA requested the rotation, and returns that CA. */
 export function checkProof(
   { operatorCA, proof, nonce }: { readonly operatorCA: string; readonly proof: Proof; readonly nonce: string },
-  standing: ValidityContext,
+  validity: ValidityContext,
 ): Result<Authority, AppError> {
-  const authority = checkAuthority(operatorCA, standing.nowMs);
+  const authority = checkAuthority(operatorCA, validity.nowMs);
   if (!authority.ok) return authority;
   let certificate: X509Certificate;
   try {
     certificate = new X509Certificate(proof.certificate);
   } catch {
-    return fail("proof", "proof.certificate is no certificate in PEM", { hint: CLIENT });
+    return fail("proof", "proof.certificate is no certificate in PEM", { hint: ADMIN_CERTIFICATE_HINT });
   }
   const identity = readClient(new Uint8Array(certificate.raw), authority.value);
   if (!identity.ok)
-    return fail("proof", `proof.certificate is not of the new CA: ${identity.error.message}`, { hint: CLIENT });
-  const standingNow = checkStanding(identity.value, authority.value, standing);
-  if (!standingNow.ok)
-    return fail("proof", `proof.certificate does not count: ${standingNow.error.message}`, { hint: CLIENT });
+    return fail("proof", `proof.certificate is not of the new CA: ${identity.error.message}`, {
+      hint: ADMIN_CERTIFICATE_HINT,
+    });
+  const stillValid = checkStanding(identity.value, authority.value, validity);
+  if (!stillValid.ok)
+    return fail("proof", `proof.certificate does not count: ${stillValid.error.message}`, {
+      hint: ADMIN_CERTIFICATE_HINT,
+    });
   if (identity.value.role !== "admin") {
     return fail(
       "proof",
       `proof.certificate has the role ${identity.value.role ?? "none"}, not admin: nobody could give the node back`,
       {
-        hint: CLIENT,
+        hint: ADMIN_CERTIFICATE_HINT,
       },
     );
   }
-  const isSigned = verify("sha256", signed(nonce), certificate.publicKey, Buffer.from(proof.signature, "base64"));
+  const isSigned = verify(
+    "sha256",
+    messageToSign(nonce),
+    certificate.publicKey,
+    Buffer.from(proof.signature, "base64"),
+  );
   return isSigned
     ? ok(authority.value)
     : fail("proof", "proof.signature is not over this node's nonce by the key of proof.certificate", {

@@ -1,7 +1,10 @@
-/** RFC 5280 allows twenty bytes. */
+/** RFC 5280 allows serial numbers of up to twenty bytes. */
 const SERIAL = /^[0-9a-f]{1,42}$/;
 
-/** Lower-case hex in whole bytes without leading zeros, however a tool has printed it; undefined: it is no serial number. */
+/**
+ * Normalizes a certificate serial number from any tool's format to lower-case hex in whole bytes, without leading zero
+ * bytes. Returns undefined if it is invalid.
+ */
 export function spellSerial(text: string): string | undefined {
   const hex = text
     .trim()

@@ -16,14 +16,17 @@ import { spellSerial } from "./serial.ts";
 import { x509 } from "./x509.ts";
 
 const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
-/** Basic constraints, key usage, extended key usage, alternative names, key identifiers, policies. */
+/**
+ * The extensions that may be marked critical: basic constraints, key usage, extended key usage, alternative names and
+ * the two key identifiers.
+ */
 const KNOWN_CRITICAL = new Set(["2.5.29.19", "2.5.29.15", "2.5.29.37", "2.5.29.17", "2.5.29.14", "2.5.29.35"]);
-const REISSUE = "issue a new one with `cctl pki issue`";
+const REISSUE_HINT = "issue a new one with `cctl pki issue`";
 
 /**
- * The part of the check that can't change while a connection lives: the signature of the pinned CA by its own key
- * (the runtime's `authorized` is not consulted: it was wrong before), purpose, form. The subject is read only after
- * the signature was found good. notBefore is ignored: nodes' clocks lag.
+ * Verifies the properties of a client certificate that cannot change during a connection: the operator CA's signature,
+ * the purpose and the format. The runtime's `authorized` flag is not used, because it has been wrong before. The
+ * subject is read only after the signature is verified. notBefore is ignored because node clocks may lag.
  */
 export function readClient(der: Uint8Array, authority: Authority): Result<ClientIdentity, AppError> {
   let certificate: X509Certificate;
@@ -41,22 +44,31 @@ export function readClient(der: Uint8Array, authority: Authority): Result<Client
   }
   const hash = "hash" in parsed.signatureAlgorithm ? parsed.signatureAlgorithm.hash : undefined;
   if (hash !== undefined && /SHA-1$|MD5/i.test(typeof hash === "string" ? hash : hash.name)) {
-    return fail("weak-signature", "the client certificate is signed with SHA-1", { hint: REISSUE });
+    return fail("weak-signature", "the client certificate is signed with SHA-1", { hint: REISSUE_HINT });
   }
-  const strange = parsed.extensions.find((extension) => extension.critical && !KNOWN_CRITICAL.has(extension.type));
-  if (strange !== undefined) {
-    return fail("unknown-extension", `the client certificate has an unknown critical extension ${strange.type}`);
+  const unknownExtension = parsed.extensions.find(
+    (extension) => extension.critical && !KNOWN_CRITICAL.has(extension.type),
+  );
+  if (unknownExtension !== undefined) {
+    return fail(
+      "unknown-extension",
+      `the client certificate has an unknown critical extension ${unknownExtension.type}`,
+    );
   }
   if (parsed.getExtension<types.BasicConstraintsExtension>("2.5.29.19")?.ca === true) {
-    return fail("not-a-client", "a CA certificate is no client certificate", { hint: REISSUE });
+    return fail("not-a-client", "a CA certificate is no client certificate", { hint: REISSUE_HINT });
   }
   const purposes = parsed.getExtension<types.ExtendedKeyUsageExtension>("2.5.29.37")?.usages ?? [];
   if (!purposes.some((purpose) => purpose === CLIENT_AUTH)) {
-    return fail("no-client-auth", "the client certificate lacks the extended key usage clientAuth", { hint: REISSUE });
+    return fail("no-client-auth", "the client certificate lacks the extended key usage clientAuth", {
+      hint: REISSUE_HINT,
+    });
   }
   const usage = parsed.getExtension<types.KeyUsagesExtension>("2.5.29.15");
   if (usage !== null && (usage.usages & x509.KeyUsageFlags.digitalSignature) === 0) {
-    return fail("no-signature-usage", "the client certificate's key usage lacks digitalSignature", { hint: REISSUE });
+    return fail("no-signature-usage", "the client certificate's key usage lacks digitalSignature", {
+      hint: REISSUE_HINT,
+    });
   }
   const role = highestRole(parsed.subjectName.getField("O"));
   return ok({
@@ -70,34 +82,40 @@ export function readClient(der: Uint8Array, authority: Authority): Result<Client
 }
 
 export interface ValidityContext {
-  /** The later of wall clock and time floor: a clock set back must not revive what has ended. */
+  /**
+   * The later of the wall clock and the recorded time floor, so that setting the clock back cannot revive an expired
+   * certificate.
+   */
   readonly nowMs: number;
   readonly isRevoked: (issuer: string, serial: string) => boolean;
 }
 
-/** The part that can change between two requests of one connection. */
+/** Checks expiry and revocation, which can change between two requests on the same connection. */
 export function checkStanding(
   identity: ClientIdentity,
   authority: Authority,
-  standing: ValidityContext,
+  validity: ValidityContext,
 ): Result<void, AppError> {
-  if (identity.notAfterMs <= standing.nowMs) {
-    return fail("certificate-expired", endedByClock("the client certificate", identity.notAfterMs, standing.nowMs), {
-      hint: `if it is that late, ${REISSUE}; else ${SET_CLOCK}`,
+  if (identity.notAfterMs <= validity.nowMs) {
+    return fail("certificate-expired", endedByClock("the client certificate", identity.notAfterMs, validity.nowMs), {
+      hint: `if it is that late, ${REISSUE_HINT}; else ${SET_CLOCK}`,
     });
   }
-  if (authority.notAfterMs <= standing.nowMs) {
-    return fail("ca-expired", endedByClock("this node's operator CA", authority.notAfterMs, standing.nowMs), {
+  if (authority.notAfterMs <= validity.nowMs) {
+    return fail("ca-expired", endedByClock("this node's operator CA", authority.notAfterMs, validity.nowMs), {
       hint: `if it is that late, pin a new CA at the console; else ${SET_CLOCK}`,
     });
   }
-  if (standing.isRevoked(identity.issuer, identity.serial)) {
-    return fail("revoked", "the client certificate was revoked", { hint: `who has the CA key can ${REISSUE}` });
+  if (validity.isRevoked(identity.issuer, identity.serial)) {
+    return fail("revoked", "the client certificate was revoked", { hint: `who has the CA key can ${REISSUE_HINT}` });
   }
   return ok(undefined);
 }
 
-/** What a certificate says of itself, for its holder; a node believes it only after `readClient`. */
+/**
+ * Returns the role that a certificate states, without verifying it. A node trusts the role only after
+ * `verifyClientCertificate`.
+ */
 export const claimedRole = (pem: string): OperatorRole | undefined =>
   highestRole(new x509.X509Certificate(pem).subjectName.getField("O"));
 
@@ -105,7 +123,7 @@ function highestRole(organizations: readonly string[]): OperatorRole | undefined
   return OPERATOR_ROLES.findLast((role) => organizations.includes(`${ROLE_PREFIX}${role}`));
 }
 
-/** Whether the two PEM texts belong together. */
+/** Returns true if the PEM private key belongs to the PEM certificate. */
 export function isKeyOf(certificate: string, privateKey: string): boolean {
   try {
     return new X509Certificate(certificate).checkPrivateKey(createPrivateKey(privateKey));

@@ -1,15 +1,15 @@
 /**
- * The only place that loads @peculiar/x509, when something of it is first used: it takes half of the daemon's start,
- * and a node in service needs it only once somebody calls.
+ * This is the only module that loads @peculiar/x509. It loads on first use, because it accounts for half of the
+ * daemon's startup time and a running node needs it only when a client connects.
  *
- * The library needs the polyfill to run first, and as imports the order of the two is not kept: Bun and its bundler
- * evaluate CommonJS modules ahead of the ES modules around them. Two calls of `require` stay in their order.
+ * The polyfill must run before the library. Imports do not guarantee that, because Bun and its bundler evaluate
+ * CommonJS modules before the surrounding ES modules, but two `require` calls keep their order.
  */
 import type * as types from "@peculiar/x509";
 
 let loaded: typeof types | undefined;
 
-/** Ahead of its first use, when there is time. */
+/** Loads the X.509 library. Call it while idle to avoid the delay on first use. */
 export function loadX509(): typeof types {
   if (loaded === undefined) {
     require("reflect-metadata");

@@ -1,6 +1,6 @@
 import type { Migration } from "./model.ts";
 
-/** Beside `owned`, whose check of the kind an older program relies on. */
+/** Encrypted volumes get their own table, because older releases rely on the check constraint on `owned.kind`. */
 export const volumes: Migration = {
   number: 2,
   sql: `

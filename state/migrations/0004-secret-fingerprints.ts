@@ -1,6 +1,9 @@
 import type { Migration } from "./model.ts";
 
-/** What the secrets were that the node was made with: keyed fingerprints by field, so that a changed one is seen. */
+/**
+ * Adds keyed fingerprints, by field, of the secrets that the node was configured with, so that a changed secret can be
+ * detected.
+ */
 export const secretFingerprints: Migration = {
   number: 4,
   sql: `

@@ -5,8 +5,8 @@ import { secretFingerprints } from "./0004-secret-fingerprints.ts";
 import type { Migration } from "./model.ts";
 
 /**
- * Only ever added to. A migration adds tables, columns with a default, indexes and views; it never drops, renames or
- * retypes, so that after a rollback the older program still reads what the newer one wrote. The number of one that was
- * published is never used for another: a node that came back from a trial has run it.
+ * This list is append-only. A migration may add tables, columns with a default, indexes and views, but never drop,
+ * rename or retype, so that an older release can still read the database after a rollback. Never reuse the number of a
+ * published migration, because a node that rolled back from a trial boot has already run it.
  */
 export const MIGRATIONS: readonly Migration[] = [first, volumes, replacements, secretFingerprints];

@@ -1,5 +1,5 @@
 export interface Migration {
-  /** Counts up by one. */
+  /** The migration's number, one higher than the previous one. */
   readonly number: number;
   readonly sql: string;
 }

@@ -1,4 +1,4 @@
-/** Backup and restore of a container node whose datastore is filled to each size in CORIUM_BENCH_MIB. */
+/** Benchmarks backup and restore on a container node whose datastore is filled to each size in CORIUM_BENCH_MIB. */
 import { Database } from "bun:sqlite";
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -77,7 +77,7 @@ async function* measureSize(rig: Rig, sizeMib: number): AsyncIterable<string> {
   await fillDatastore(rig, sizeMib * MIB);
   const cwd = operator.directory;
 
-  // The running k0s writes to the database, for which tar exits with 1.
+  // tar exits with 1 because the running k0s writes to the database.
   const pipeline = `{ tar -c -C "$0" db/state.db pki manifests || [ $? = 1 ]; } | gzip | age -r "$1" >pipeline.age`;
   const data = join(source.directory, "var/lib/k0s");
   const baseline = await measure(["bash", "-o", "pipefail", "-c", pipeline, data, recipient], { cwd });
@@ -104,7 +104,7 @@ async function* measureSize(rig: Rig, sizeMib: number): AsyncIterable<string> {
   await source.shell.must("rm -rf /var/corium/*backups /var/corium/restore/*");
 }
 
-/** Memory only: cctl on Node 22, and the destinations of a scheduled backup. */
+/** Measures only the memory use of cctl on Node 22 and of a scheduled backup to each destination. */
 async function* measureOtherPaths(rig: Rig): AsyncIterable<string> {
   const { lab, source, s3, onNode } = rig;
   if (onNode !== undefined) {

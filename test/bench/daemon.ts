@@ -4,20 +4,23 @@ import { join } from "node:path";
 import { compile } from "../../iso/compile.ts";
 import type { Bench } from "./model.ts";
 
-/** Mounts, network, processes and host name of its own: the daemon runs as on a node, and touches nothing of this machine. */
-const APART = ["--mount", "--net", "--uts", "--pid", "--mount-proc", "--kill-child"];
+/**
+ * The daemon gets its own mount, network, PID and UTS namespaces, so that it runs as on a node and cannot affect this
+ * machine.
+ */
+const NAMESPACE_FLAGS = ["--mount", "--net", "--uts", "--pid", "--mount-proc", "--kill-child"];
 
 export const daemon: Bench = {
   name: "daemon",
   title: "peak resident memory of corium serve under large requests",
   async run() {
     if (Bun.which("unshare") === null || Bun.which("ip") === null) return ["not measured: it needs unshare and ip"];
-    const folder = mkdtempSync(join(tmpdir(), "corium-bench-"));
+    const directory = mkdtempSync(join(tmpdir(), "corium-bench-"));
     try {
-      compile(join(import.meta.dir, "../../main.ts"), join(folder, "corium"), "0.0.0-bench");
+      compile(join(import.meta.dir, "../../main.ts"), join(directory, "corium"), "0.0.0-bench");
       const asRoot = process.getuid?.() === 0 ? [] : ["--map-root-user"];
-      const measure = [process.execPath, join(import.meta.dir, "daemon/measure.main.ts"), folder];
-      const child = Bun.spawn(["unshare", ...asRoot, ...APART, ...measure], {
+      const measure = [process.execPath, join(import.meta.dir, "daemon/measure.main.ts"), directory];
+      const child = Bun.spawn(["unshare", ...asRoot, ...NAMESPACE_FLAGS, ...measure], {
         env: { PATH: `${process.env["PATH"] ?? ""}:/usr/sbin` },
         stdout: "pipe",
         stderr: "inherit",
@@ -26,7 +29,7 @@ export const daemon: Bench = {
       if ((await child.exited) !== 0) throw new Error(`the measurement failed after:\n${lines.join("\n")}`);
       return lines;
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     }
   },
 };

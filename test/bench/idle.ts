@@ -1,4 +1,4 @@
-/** Measures the CPU time and memory of Corium on nodes that are in service and left alone. */
+/** Measures Corium's CPU time and memory on idle nodes that are in service. */
 import { foundCluster, IN_SERVICE_MS, type Member } from "../../sandbox/container/cluster.ts";
 import type { Lab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
@@ -10,7 +10,7 @@ import { type ProcessUsage, readEndedUnitsCpuMs, readProcesses } from "./usage.t
 
 const GOALS = { cpuPercent: 0.5, privateMiB: 64 };
 const SETTLE_MS = 30_000;
-/** Every watch that runs more often than once in five minutes has a period that divides this. */
+/** The measurement window is a multiple of the period of every watch that runs more often than every five minutes. */
 const WINDOW_MS = 120_000;
 const SAMPLE_MS = 2_000;
 

@@ -1,10 +1,10 @@
-/** What a bench is: ratios within one run say more than times, which are those of a machine. */
+/** A benchmark. Compare ratios within one run, because absolute times depend on the machine. */
 export interface Bench {
-  /** `bun run bench NAME` runs it alone. */
+  /** The name for running only this benchmark, with `bun run bench NAME`. */
   readonly name: string;
-  /** What is measured against what, in a sentence. */
+  /** One sentence that says what is measured and what it is compared with. */
   readonly title: string;
-  /** A line for each figure. */
+  /** Runs the benchmark and returns one line per measurement. */
   run(): Promise<readonly string[]>;
 }
 
@@ -13,13 +13,16 @@ export function median(values: readonly number[]): number {
   return sorted[Math.floor(sorted.length / 2)] ?? Number.NaN;
 }
 
-/** Wall-clock milliseconds of each, taken in turns, so that what disturbs the machine disturbs them alike. */
-export function inTurns(rounds: number, works: readonly (() => void)[]): readonly (readonly number[])[] {
-  const times = works.map((): number[] => []);
+/**
+ * Returns the wall-clock milliseconds of each task in each round. The tasks are interleaved, so that background load
+ * affects them equally.
+ */
+export function inTurns(rounds: number, tasks: readonly (() => void)[]): readonly (readonly number[])[] {
+  const times = tasks.map((): number[] => []);
   for (let round = 0; round < rounds; round++) {
-    for (const [index, work] of works.entries()) {
+    for (const [index, task] of tasks.entries()) {
       const began = performance.now();
-      work();
+      task();
       times[index]?.push(performance.now() - began);
     }
   }

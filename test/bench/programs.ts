@@ -1,9 +1,9 @@
-/** Whole programs, timed from their start to their end. */
+/** Times whole programs from start to exit. */
 import { inTurns, median } from "./model.ts";
 
 const ROUNDS = 41;
 
-/** Medians. The processor's time is that of all threads. */
+/** The median wall-clock and CPU times of a program. CPU time covers all threads. */
 export interface Times {
   readonly wallMs: number;
   readonly processorMs: number;
@@ -11,7 +11,7 @@ export interface Times {
 
 type Env = Readonly<Record<string, string>>;
 
-/** Returns the milliseconds of the processor that it took. */
+/** Runs a program and returns the CPU milliseconds that it used. */
 export function runProgram(argv: readonly string[], env: Env): number {
   const { exitCode, stderr, resourceUsage } = Bun.spawnSync([...argv], { env });
   if (exitCode !== 0) throw new Error(`${argv.join(" ")}: exit status ${exitCode}: ${stderr.toString()}`);
@@ -27,7 +27,7 @@ export function timePrograms<Name extends string>(
     argv,
     used: [] as number[],
   }));
-  // The first start reads a program from disk.
+  // Warm up first, because the first start reads the program from disk.
   inTurns(
     3,
     runs.map(

@@ -1,4 +1,7 @@
-/** `bun run bench [NAME]…`: prints figures with machine and date. Nothing passes or fails here: docs/benchmarks.md. */
+/**
+ * Implements `bun run bench [NAME]…`, which prints measurements with the machine and date. Nothing passes or fails
+ * here; see docs/benchmarks.md.
+ */
 import { availableParallelism, release } from "node:os";
 import { backup } from "./backup.ts";
 import { daemon } from "./daemon.ts";
@@ -10,7 +13,7 @@ import { validate } from "./validate.ts";
 
 const BENCHES: readonly Bench[] = [idle, start, daemon, validate, status, backup];
 
-const say = (text: string): void => void process.stdout.write(`${text}\n`);
+const print = (text: string): void => void process.stdout.write(`${text}\n`);
 
 const names = process.argv.slice(2);
 const unknown = names.find((name) => !BENCHES.some((bench) => bench.name === name));
@@ -19,8 +22,10 @@ if (unknown !== undefined) {
   process.exit(2);
 }
 const date = new Date().toISOString().slice(0, 10);
-say(`${date}, ${process.arch}, ${availableParallelism()} cores, Linux ${release().split("-")[0]}, Bun ${Bun.version}`);
+print(
+  `${date}, ${process.arch}, ${availableParallelism()} cores, Linux ${release().split("-")[0]}, Bun ${Bun.version}`,
+);
 for (const bench of BENCHES.filter(({ name }) => names.length === 0 || names.includes(name))) {
-  say(`\n${bench.name}: ${bench.title}`);
-  for (const line of await bench.run()) say(`  ${line}`);
+  print(`\n${bench.name}: ${bench.title}`);
+  for (const line of await bench.run()) print(`  ${line}`);
 }

@@ -16,7 +16,7 @@ const [NAME, NUMBER] = ["solo", 11];
 const UNITS = join(import.meta.dir, "../../iso/rootfs/usr/lib/systemd/system");
 const STORAGE_UNITS = join(import.meta.dir, "../../iso/rootfs-storage/usr/lib/systemd/system");
 
-/** Seconds since the container was started. */
+/** The timings of one boot, in seconds since the container started. */
 interface Boot {
   readonly k0sStarted: number;
   readonly ready: number;
@@ -52,7 +52,7 @@ export const start: Bench = {
     }),
 };
 
-/** The document is on the disk and names the operator's CA, as after an unattended installation. */
+/** Creates a node whose document is already on disk and names the operator CA, as after an unattended installation. */
 function createCoriumNode(lab: Lab): ContainerNode {
   const node = lab.create(NAME, NUMBER);
   const operatorCA = readIfPresent(join(lab.operator.directory, "store/operator-ca.pem"));
@@ -62,7 +62,7 @@ function createCoriumNode(lab: Lab): ContainerNode {
   return node;
 }
 
-/** The node has the k0s.yaml and the k0s unit of a first boot, and Corium's units and drop-ins are masked. */
+/** Creates a node with the k0s.yaml and k0s unit from a first boot, but with Corium's units and drop-ins masked. */
 function createBareNode(lab: Lab, keptEtc: string): ContainerNode {
   const node = lab.create(NAME, NUMBER);
   cpSync(keptEtc, join(node.directory, "state/etc"), { recursive: true, verbatimSymlinks: true });
@@ -120,12 +120,12 @@ function formatBoots(kind: string, corium: readonly Boot[], bare: readonly Boot[
   const coriumSeconds = median(corium.map(({ ready }) => ready));
   const overContainer = coriumSeconds / median(bare.map(({ ready }) => ready));
   const overProcess = coriumSeconds / median(bare.map(({ ready, k0sStarted }) => ready - k0sStarted));
-  const judge = (ratio: number): string => `${ratio.toFixed(2)}; ${verdict(ratio <= GOAL_RATIO, "at most 1.10")}`;
+  const formatRatio = (ratio: number): string => `${ratio.toFixed(2)}; ${verdict(ratio <= GOAL_RATIO, "at most 1.10")}`;
   return [
     `${kind}:`,
     `  Corium:   ${describe(corium)}`,
     `  bare k0s: ${describe(bare)}`,
-    `  over bare k0s from power on: ${judge(overContainer)}`,
-    `  over bare k0s from the start of its process: ${judge(overProcess)}`,
+    `  over bare k0s from power on: ${formatRatio(overContainer)}`,
+    `  over bare k0s from the start of its process: ${formatRatio(overProcess)}`,
   ];
 }

@@ -39,7 +39,7 @@ export const status: Bench = {
   },
 };
 
-/** kubectl verifies the node too, by the name in its certificate. */
+/** Builds a kubeconfig with which kubectl also verifies the node, by the name in its certificate. */
 function kubeconfigFor(address: string, store: string): string {
   const certificate = join(store, "nodes/n1.crt");
   const name = /^DNS:([^,]+)/.exec(new X509Certificate(readFileSync(certificate)).subjectAltName ?? "")?.[1];

@@ -1,4 +1,4 @@
-/** Reads from the host's /proc what the processes of Corium's units use on a container node. */
+/** Reads the resource usage of Corium's units on a container node from the host's /proc. */
 import { readdirSync } from "node:fs";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { readIfPresent } from "../../sandbox/container/process.ts";
@@ -7,9 +7,9 @@ const TICK_MS = 10;
 
 export interface ProcessUsage {
   readonly unit: string;
-  /** Includes all threads, and the children that have ended. */
+  /** The CPU time of all threads and of children that have exited. */
   readonly cpuMs: number;
-  /** Anonymous and shared memory, also where it is swapped out: the kernel can't drop these pages. */
+  /** Anonymous and shared memory, including swapped-out pages. The kernel cannot drop these pages. */
   readonly privateMiB: number;
 }
 

@@ -7,7 +7,7 @@ import { showTimes, timePrograms } from "./programs.ts";
 
 const LINES = 200;
 
-/** As people write them: an overlay with many peers, disks, labels, an add-on with its values. */
+/** Builds a realistic 200-line document with an overlay with many peers, disks, labels and an add-on with values. */
 export function longDocument(): string {
   const head = `role: controller+worker
 cluster:
@@ -57,11 +57,11 @@ export const validate: Bench = {
   name: "validate",
   title: `corium validate of a valid document of ${LINES} lines against corium version, start-up included`,
   async run() {
-    const folder = mkdtempSync(join(tmpdir(), "corium-bench-"));
+    const directory = mkdtempSync(join(tmpdir(), "corium-bench-"));
     try {
-      const corium = join(folder, "corium");
+      const corium = join(directory, "corium");
       compile(join(import.meta.dir, "../../main.ts"), corium, "0.0.0-bench");
-      const document = join(folder, "node.yaml");
+      const document = join(directory, "node.yaml");
       writeFileSync(document, longDocument());
       const times = timePrograms({
         version: [corium, "version"],
@@ -74,7 +74,7 @@ export const validate: Bench = {
         `validate takes ${ratio.toFixed(2)} times as long as version; the goal is at most 60 ms`,
       ];
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     }
   },
 };

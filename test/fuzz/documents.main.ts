@@ -1,6 +1,6 @@
 /**
- * `bun test/fuzz/documents.main.ts FOLDER RUNS SEED`: the fuzz itself, in a process of its own that can be killed. Before
- * each document it puts it into FOLDER, so that a document that never ends, or ends the process, can be shown.
+ * Runs the document fuzzer as `bun test/fuzz/documents.main.ts DIRECTORY RUNS SEED`, in its own process so that it can
+ * be killed. Each document is saved in DIRECTORY first, so that one that hangs or crashes the process can be shown.
  */
 import fc from "fast-check";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { checkAll, NOW_MS } from "./properties.ts";
 import { pick, type Draw } from "./secrets.ts";
 import { slippedDocument, type FuzzDocument } from "./slips.ts";
 
-const MOST_MS = 1000;
+const MAX_DOCUMENT_MS = 1000;
 const repository = join(import.meta.dir, "../..");
 
 interface Base {
@@ -22,10 +22,10 @@ interface Base {
 }
 
 function readBases(): readonly Base[] {
-  const folder = join(repository, "docs/examples");
-  const examples = readdirSync(folder)
+  const directory = join(repository, "docs/examples");
+  const examples = readdirSync(directory)
     .filter((name) => name.endsWith(".yaml"))
-    .map((name) => readFileSync(join(folder, name), "utf8"));
+    .map((name) => readFileSync(join(directory, name), "utf8"));
   const cases = readCases<{ readonly name: string; readonly document: string }>("config").map(
     ({ document }) => document,
   );
@@ -49,9 +49,9 @@ const show = (text: string | Uint8Array): string =>
 
 const natural = (max: number): fc.Arbitrary<number> => fc.nat(max);
 
-async function main(folder: string, numRuns: number, seed: number): Promise<void> {
+async function main(directory: string, numRuns: number, seed: number): Promise<void> {
   const bases = readBases();
-  const current = join(folder, "document");
+  const current = join(directory, "document");
   const total = { documents: 0, valid: 0, slowestMs: 0 };
   const property = fc.asyncProperty(fc.gen(), async (gen) => {
     const document = draw(bases, (max) => gen(natural, Math.max(0, max)));
@@ -66,20 +66,20 @@ async function main(folder: string, numRuns: number, seed: number): Promise<void
       const isValid = await checkAll(document);
       const tookMs = performance.now() - began;
       total.slowestMs = Math.max(total.slowestMs, tookMs);
-      if (tookMs <= MOST_MS) return isValid;
+      if (tookMs <= MAX_DOCUMENT_MS) return isValid;
     } catch (error) {
       throw new Error(`${error instanceof Error ? error.stack : String(error)}\ndocument: ${show(document.text)}`);
     }
-    // Once more: a pause of the machine is no fault of the document.
+    // Measure again by CPU time, because the delay may have come from the machine and not from the document.
     const before = process.cpuUsage();
     const isValid = await checkAll(document);
     const tookMs = process.cpuUsage(before).user / 1000;
-    if (tookMs > MOST_MS) throw new Error(`it took ${Math.round(tookMs)} ms\ndocument: ${show(document.text)}`);
+    if (tookMs > MAX_DOCUMENT_MS) throw new Error(`it took ${Math.round(tookMs)} ms\ndocument: ${show(document.text)}`);
     return isValid;
   }
   await fc.assert(property, { numRuns, seed });
-  writeFileSync(join(folder, "total"), JSON.stringify(total));
+  writeFileSync(join(directory, "total"), JSON.stringify(total));
 }
 
-const [folder = "", runs = "0", seed = "0"] = process.argv.slice(2);
-await main(folder, Number(runs), Number(seed));
+const [directory = "", runs = "0", seed = "0"] = process.argv.slice(2);
+await main(directory, Number(runs), Number(seed));

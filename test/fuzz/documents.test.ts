@@ -1,8 +1,8 @@
 /**
- * Random documents, whole ones and broken ones, through everything that reads a document. budget: 600 s
+ * Feeds random valid and broken documents through everything that reads a document. budget: 600 s
  *
- * CORIUM_FUZZ_RUNS and CORIUM_SEED set how many and which; the run is in a process of its own, since nothing else
- * ends a document that never does.
+ * CORIUM_FUZZ_RUNS and CORIUM_SEED set the number of documents and the seed. The fuzzer runs in its own process,
+ * because that is the only way to stop a document that hangs.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
@@ -16,17 +16,17 @@ import { growDocument } from "./grammar.ts";
 import { NOW_MS } from "./properties.ts";
 import { leakIn, type Draw } from "./secrets.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-/** The same documents each time, so that a change fails for what it changed; other seeds are for long runs. */
-const SEED_OF_CI = 1_142_617_716;
+/** CI uses a fixed seed, so that a failure is caused by the change under test. Other seeds are for long runs. */
+const CI_SEED = 1_142_617_716;
 const RUNS = Number(process.env["CORIUM_FUZZ_RUNS"] ?? 20_000);
-const SEED = testSeed(SEED_OF_CI);
-/** Without a sign of life. A slow document is judged by the run itself, by its time on the processor. */
+const SEED = testSeed(CI_SEED);
+/** The fuzzer counts as hung after this long without progress. It detects slow documents itself, by CPU time. */
 const HANG_MS = 60_000;
 
-/** Repeatable: Lehmer's generator. */
+/** Creates a reproducible random source, using a Lehmer generator. */
 function drawFrom(seed: number): Draw {
   let state = seed;
   return (max) => {
@@ -35,7 +35,7 @@ function drawFrom(seed: number): Draw {
   };
 }
 
-test("what the grammar makes is valid, and every field of the schema is in it", () => {
+test("generated documents are valid and cover every field of the schema", () => {
   const draw = drawFrom(7);
   const seen = new Set<string>();
   const collect = (value: unknown, pattern: string): void => {
@@ -58,7 +58,7 @@ test("what the grammar makes is valid, and every field of the schema is in it", 
   expect(hasSecrets).toBeGreaterThan(100);
 });
 
-test("a part of a secret is found, escaped or over two lines", () => {
+test("detects part of a secret even if it is escaped or split across lines", () => {
   const secret = '7QXZ"J39\nQX\\ZJé7Q';
   for (const output of [JSON.stringify({ a: secret }), JSON.stringify(JSON.stringify(secret)), "a: 7QX\n  ZJ39"]) {
     expect(leakIn(output, [secret])).toBeDefined();
@@ -66,16 +66,16 @@ test("a part of a secret is found, escaped or over two lines", () => {
   expect(leakIn("7QXZJ", [secret])).toBeUndefined();
 });
 
-/** The document that the run was at, as it left it. */
-const lastDocument = (folder: string): string => {
-  const file = join(folder, "document");
+/** Returns the document that the fuzzer was last working on. */
+const lastDocument = (directory: string): string => {
+  const file = join(directory, "document");
   return existsSync(file) ? JSON.stringify(readFileSync(file, "utf8")) : "none yet";
 };
 
-test(`${RUNS} documents: no crash, no hang, no secret shown; what is valid renders, is recorded as it is, equals itself`, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "corium-fuzz-"));
+test(`${RUNS} documents cause no crash, hang or secret leak, and valid ones render, round-trip and equal themselves`, async () => {
+  const directory = mkdtempSync(join(tmpdir(), "corium-fuzz-"));
   const program = join(import.meta.dir, "documents.main.ts");
-  const child = Bun.spawn([process.execPath, program, folder, String(RUNS), String(SEED)], {
+  const child = Bun.spawn([process.execPath, program, directory, String(RUNS), String(SEED)], {
     stdin: "ignore",
     stdout: "ignore",
     stderr: "pipe",
@@ -83,20 +83,20 @@ test(`${RUNS} documents: no crash, no hang, no secret shown; what is valid rende
   let isHung = false;
   const started = Date.now();
   const watch = setInterval(() => {
-    const file = join(folder, "document");
+    const file = join(directory, "document");
     const alive = existsSync(file) ? statSync(file).mtimeMs : started;
     isHung = Date.now() - alive > HANG_MS;
     if (isHung) child.kill("SIGKILL");
   }, 500);
-  const said = await child.stderr.text();
+  const stderr = await child.stderr.text();
   await child.exited;
   clearInterval(watch);
   const about = `CORIUM_SEED=${SEED} CORIUM_FUZZ_RUNS=${RUNS}`;
-  if (isHung) throw new Error(`${about}: it hangs over ${lastDocument(folder)}`);
-  if (child.exitCode !== 0) throw new Error(`${about}: ${said}\nlast document: ${lastDocument(folder)}`);
-  const total = JSON.parse(readFileSync(join(folder, "total"), "utf8")) as Record<string, number>;
+  if (isHung) throw new Error(`${about}: it hangs over ${lastDocument(directory)}`);
+  if (child.exitCode !== 0) throw new Error(`${about}: ${stderr}\nlast document: ${lastDocument(directory)}`);
+  const total = JSON.parse(readFileSync(join(directory, "total"), "utf8")) as Record<string, number>;
   process.stderr.write(`fuzz of documents: ${JSON.stringify(total)}, ${about}\n`);
   expect(total["documents"]).toBe(RUNS);
   expect(total["valid"]).toBeGreaterThan(RUNS / 10);
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }, 3_600_000);

@@ -1,4 +1,4 @@
-/** Documents out of the schema's own fields: whole ones, which validate, with secrets wherever one may stand. */
+/** Generates valid documents from the schema's fields, with secrets wherever one is allowed. */
 import { FINGERPRINT_EXAMPLE } from "../../config/schema/fields.ts";
 import { AUTHORITY, CONTROLLER_TOKEN, key32, passphrase, password, pick, WORKER_TOKEN, type Draw } from "./secrets.ts";
 
@@ -9,10 +9,10 @@ export interface Grown {
   readonly secrets: readonly string[];
 }
 
-interface Garden {
+interface GeneratorState {
   readonly draw: Draw;
   readonly secrets: string[];
-  /** Grows, so that names, disks, ranges and mount points are unique. */
+  /** A counter that keeps names, disks, ranges and mount points unique. */
   next: number;
 }
 
@@ -20,89 +20,94 @@ const DISKS = ["ext4", "xfs"] as const;
 const ROLES = ["single", "controller", "controller+worker", "worker", undefined] as const;
 const SCHEDULES = ["daily", "Sun 04:00", "*-*-* 01:30:00", "Mon..Fri 22:30", "hourly", "*-*-1 03:00 UTC"];
 
-const chance = ({ draw }: Garden): boolean => draw(1) === 1;
-/** The field, in half of the cases. */
-const maybe = (garden: Garden, field: string, make: () => unknown): Plain =>
-  chance(garden) ? { [field]: make() } : {};
-/** A whole block, in a third of them: small documents are many documents. */
-const seldom = (garden: Garden, field: string, make: () => unknown): Plain =>
-  garden.draw(2) === 0 ? { [field]: make() } : {};
-const list = <T>(garden: Garden, most: number, make: () => T): T[] => Array.from({ length: garden.draw(most) }, make);
-const unique = (garden: Garden, prefix: string): string => `${prefix}${garden.next++}`;
+const chance = ({ draw }: GeneratorState): boolean => draw(1) === 1;
+/** Includes the field with a probability of one half. */
+const maybe = (generator: GeneratorState, field: string, make: () => unknown): Plain =>
+  chance(generator) ? { [field]: make() } : {};
+/** Includes a whole block with a probability of one third, because smaller documents allow more runs. */
+const seldom = (generator: GeneratorState, field: string, make: () => unknown): Plain =>
+  generator.draw(2) === 0 ? { [field]: make() } : {};
+const list = <T>(generator: GeneratorState, most: number, make: () => T): T[] =>
+  Array.from({ length: generator.draw(most) }, make);
+const unique = (generator: GeneratorState, prefix: string): string => `${prefix}${generator.next++}`;
 
-function keep(garden: Garden, secret: string): string {
-  garden.secrets.push(secret);
+function recordSecret(generator: GeneratorState, secret: string): string {
+  generator.secrets.push(secret);
   return secret;
 }
 
-function source(garden: Garden): Plain {
-  const place = chance(garden)
+function source(generator: GeneratorState): Plain {
+  const place = chance(generator)
     ? {
         url: "https://seed.example.net/a?b=c",
-        ...maybe(garden, "authFile", () => "/etc/corium/secrets/bearer"),
+        ...maybe(generator, "authFile", () => "/etc/corium/secrets/bearer"),
       }
     : { file: "/run/secrets/a b" };
-  return { ...place, ...maybe(garden, "waitFor", () => pick(garden.draw, ["90s", "15m", "1m30s", "1h"])) };
+  return { ...place, ...maybe(generator, "waitFor", () => pick(generator.draw, ["90s", "15m", "1m30s", "1h"])) };
 }
 
-const secretOrSource = (garden: Garden, field: string, make: (draw: Draw) => string): Plain =>
-  chance(garden) ? { [field]: keep(garden, make(garden.draw)) } : { [`${field}From`]: source(garden) };
+const secretOrSource = (generator: GeneratorState, field: string, make: (draw: Draw) => string): Plain =>
+  chance(generator)
+    ? { [field]: recordSecret(generator, make(generator.draw)) }
+    : { [`${field}From`]: source(generator) };
 
-function device(garden: Garden): unknown {
-  if (chance(garden)) return unique(garden, "/dev/disk/by-id/ata-");
+function device(generator: GeneratorState): unknown {
+  if (chance(generator)) return unique(generator, "/dev/disk/by-id/ata-");
   return {
-    serial: unique(garden, "S6PN"),
-    ...maybe(garden, "wwn", () => "0x5000c500a0b1c2d3"),
-    ...maybe(garden, "model", () => pick(garden.draw, ["Samsung*", "*", "WDC W?4003*", "*a*a*a*a*a*a*b"])),
-    ...pick<Plain>(garden.draw, [
+    serial: unique(generator, "S6PN"),
+    ...maybe(generator, "wwn", () => "0x5000c500a0b1c2d3"),
+    ...maybe(generator, "model", () => pick(generator.draw, ["Samsung*", "*", "WDC W?4003*", "*a*a*a*a*a*a*b"])),
+    ...pick<Plain>(generator.draw, [
       {},
       { type: "nvme" },
       { type: "nvme", bus: "nvme" },
-      ...["sata", "sas", "usb", "virtio", "mmc"].map((bus) => ({ bus, type: pick(garden.draw, ["ssd", "hdd"]) })),
-      { bus: pick(garden.draw, ["nvme", "sata", "sas", "usb", "virtio", "mmc"]) },
+      ...["sata", "sas", "usb", "virtio", "mmc"].map((bus) => ({ bus, type: pick(generator.draw, ["ssd", "hdd"]) })),
+      { bus: pick(generator.draw, ["nvme", "sata", "sas", "usb", "virtio", "mmc"]) },
     ]),
-    ...maybe(garden, "minSize", () => "500GB"),
-    ...maybe(garden, "maxSize", () => pick(garden.draw, ["1.8TiB", "500GB", "888888888.888888TiB"])),
+    ...maybe(generator, "minSize", () => "500GB"),
+    ...maybe(generator, "maxSize", () => pick(generator.draw, ["1.8TiB", "500GB", "888888888.888888TiB"])),
   };
 }
 
-const mounted = (garden: Garden): Plain => ({
-  filesystem: pick(garden.draw, DISKS),
-  mountPoint: unique(garden, pick(garden.draw, ["/srv/m", "/var/lib/k0s/m", "/mnt/a%b ", "/opt/é"])),
-  ...maybe(garden, "wipe", () => chance(garden)),
+const mounted = (generator: GeneratorState): Plain => ({
+  filesystem: pick(generator.draw, DISKS),
+  mountPoint: unique(generator, pick(generator.draw, ["/srv/m", "/var/lib/k0s/m", "/mnt/a%b ", "/opt/é"])),
+  ...maybe(generator, "wipe", () => chance(generator)),
 });
 
-function storage(garden: Garden): Plain {
-  const name = (): string => unique(garden, "store");
+function storage(generator: GeneratorState): Plain {
+  const name = (): string => unique(generator, "store");
   const arrays = (): Plain[] =>
-    list(garden, 2, () => {
-      const [level, least] = pick(garden.draw, [
+    list(generator, 2, () => {
+      const [level, minimum] = pick(generator.draw, [
         [0, 2],
         [1, 2],
         [5, 3],
         [6, 4],
         [10, 4],
       ]) as [number, number];
-      const spares = level === 0 ? [] : list(garden, 2, () => device(garden));
+      const spares = level === 0 ? [] : list(generator, 2, () => device(generator));
       return {
         name: name(),
         level,
-        devices: Array.from({ length: least }, () => device(garden)),
+        devices: Array.from({ length: minimum }, () => device(generator)),
         spares,
-        ...mounted(garden),
+        ...mounted(generator),
       };
     });
-  const raid = (seldom(garden, "raid", arrays)["raid"] ?? []) as Plain[];
-  const bare = seldom(garden, "bare", () => [
-    { name: "bare", level: 1, devices: [device(garden), device(garden)], filesystem: "none" },
+  const raid = (seldom(generator, "raid", arrays)["raid"] ?? []) as Plain[];
+  const bare = seldom(generator, "bare", () => [
+    { name: "bare", level: 1, devices: [device(generator), device(generator)], filesystem: "none" },
   ])["bare"] as Plain[] | undefined;
   const volume = (): Plain => {
-    const unlock = chance(garden) ? { unlock: "passphrase", ...secretOrSource(garden, "passphrase", passphrase) } : {};
-    return { name: name(), device: device(garden), ...unlock, ...mounted(garden) };
+    const unlock = chance(generator)
+      ? { unlock: "passphrase", ...secretOrSource(generator, "passphrase", passphrase) }
+      : {};
+    return { name: name(), device: device(generator), ...unlock, ...mounted(generator) };
   };
-  const onArray = bare === undefined ? [] : [{ name: name(), device: "/dev/md/bare", ...mounted(garden) }];
+  const onArray = bare === undefined ? [] : [{ name: name(), device: "/dev/md/bare", ...mounted(generator) }];
   const pool = (): Plain => {
-    const [type, least] = pick(garden.draw, [
+    const [type, minimum] = pick(generator.draw, [
       ["stripe", 1],
       ["mirror", 2],
       ["raidz", 2],
@@ -110,64 +115,70 @@ function storage(garden: Garden): Plain {
     ]) as [string, number];
     return {
       name: name(),
-      vdevs: [{ type, devices: Array.from({ length: least }, () => device(garden)) }],
-      mountPoint: unique(garden, "/srv/z"),
-      ...maybe(garden, "options", () => ({ ashift: 12 })),
-      ...maybe(garden, "filesystemOptions", () => anything(garden, 2)),
-      ...maybe(garden, "datasets", () => [{ name: "a" }]),
-      ...maybe(garden, "wipe", () => false),
+      vdevs: [{ type, devices: Array.from({ length: minimum }, () => device(generator)) }],
+      mountPoint: unique(generator, "/srv/z"),
+      ...maybe(generator, "options", () => ({ ashift: 12 })),
+      ...maybe(generator, "filesystemOptions", () => freeFormMap(generator, 2)),
+      ...maybe(generator, "datasets", () => [{ name: "a" }]),
+      ...maybe(generator, "wipe", () => false),
     };
   };
   return {
-    ...seldom(garden, "disks", () =>
-      list(garden, 2, () => ({ name: name(), device: device(garden), ...mounted(garden) })),
+    ...seldom(generator, "disks", () =>
+      list(generator, 2, () => ({ name: name(), device: device(generator), ...mounted(generator) })),
     ),
     ...(raid.length === 0 && bare === undefined ? {} : { raid: [...raid, ...(bare ?? [])] }),
-    ...seldom(garden, "luks", () => [...list(garden, 2, volume), ...onArray]),
-    ...seldom(garden, "zfs", () => list(garden, 2, pool)),
-    ...seldom(garden, "install", () => ({
-      disk: device(garden),
-      ...maybe(garden, "mirror", () => device(garden)),
-      ...maybe(garden, "wipe", () => true),
+    ...seldom(generator, "luks", () => [...list(generator, 2, volume), ...onArray]),
+    ...seldom(generator, "zfs", () => list(generator, 2, pool)),
+    ...seldom(generator, "install", () => ({
+      disk: device(generator),
+      ...maybe(generator, "mirror", () => device(generator)),
+      ...maybe(generator, "wipe", () => true),
     })),
   };
 }
 
-/** What a free map may hold: whatever YAML can say, deep and odd. */
-function anything(garden: Garden, depth: number): Plain {
+/** Generates content for a free-form map: any YAML values, nested and unusual. */
+function freeFormMap(generator: GeneratorState, depth: number): Plain {
   const keys = ["spec", "a", "enabled", "x-y", "no", "__proto__", "constructor", "1", "a b", "é", "", "network", "api"];
   const scalars = [true, false, null, 0, -0, 1.5, 1e-7, 9007199254740991, "", "no", "1:30", "012", "a\nb\n", " x", "é😀", "\u0085", "# x"]; // prettier-ignore
   const value = (left: number): unknown => {
-    const kind = garden.draw(left <= 0 ? 1 : 4);
-    if (kind < 2) return pick(garden.draw, scalars);
-    return kind === 2 ? list(garden, 3, () => value(left - 1)) : map(left - 1);
+    const kind = generator.draw(left <= 0 ? 1 : 4);
+    if (kind < 2) return pick(generator.draw, scalars);
+    return kind === 2 ? list(generator, 3, () => value(left - 1)) : map(left - 1);
   };
   const map = (left: number): Plain =>
-    Object.fromEntries(list(garden, 4, () => [pick(garden.draw, keys), value(left)] as const));
+    Object.fromEntries(list(generator, 4, () => [pick(generator.draw, keys), value(left)] as const));
   return map(depth);
 }
 
-function overlay(garden: Garden, isNodeAddress: boolean): Plain {
-  const at = garden.next++;
-  const key = pick(garden.draw, [() => ({ generateKey: true }), () => secretOrSource(garden, "privateKey", key32)])();
+function overlay(generator: GeneratorState, isNodeAddress: boolean): Plain {
+  const at = generator.next++;
+  const key = pick(generator.draw, [
+    () => ({ generateKey: true }),
+    () => secretOrSource(generator, "privateKey", key32),
+  ])();
   const peer = (): Plain => ({
-    publicKey: Buffer.alloc(32, garden.next++).toString("base64"),
-    allowedIPs: [`10.8.${garden.next++ % 250}.0/24`, ...(chance(garden) ? [`2001:db8::${garden.next++}/128`] : [])],
-    ...maybe(garden, "endpoint", () =>
-      pick(garden.draw, ["hub.example.net:51820", "[2001:db8::2]:1", "192.0.2.1:65535"]),
+    publicKey: Buffer.alloc(32, generator.next++).toString("base64"),
+    allowedIPs: [
+      `10.8.${generator.next++ % 250}.0/24`,
+      ...(chance(generator) ? [`2001:db8::${generator.next++}/128`] : []),
+    ],
+    ...maybe(generator, "endpoint", () =>
+      pick(generator.draw, ["hub.example.net:51820", "[2001:db8::2]:1", "192.0.2.1:65535"]),
     ),
-    ...maybe(garden, "persistentKeepalive", () => pick(garden.draw, [0, 25, 65535])),
-    ...(chance(garden) ? secretOrSource(garden, "presharedKey", key32) : {}),
+    ...maybe(generator, "persistentKeepalive", () => pick(generator.draw, [0, 25, 65535])),
+    ...(chance(generator) ? secretOrSource(generator, "presharedKey", key32) : {}),
   });
   const address = `10.9.${at % 250}.1/24`;
   return {
     name: `wg${at}`,
-    address: chance(garden) ? address : [address, `fd00::${at}/64`],
-    ...maybe(garden, "listenPort", () => pick(garden.draw, [0, 10_000 + at])),
-    ...maybe(garden, "mtu", () => pick(garden.draw, [1280, 1420, 65535])),
+    address: chance(generator) ? address : [address, `fd00::${at}/64`],
+    ...maybe(generator, "listenPort", () => pick(generator.draw, [0, 10_000 + at])),
+    ...maybe(generator, "mtu", () => pick(generator.draw, [1280, 1420, 65535])),
     ...(isNodeAddress ? { nodeAddress: true } : {}),
     ...key,
-    ...maybe(garden, "peers", () => list(garden, 2, peer)),
+    ...maybe(generator, "peers", () => list(generator, 2, peer)),
   };
 }
 
@@ -177,81 +188,83 @@ const MANIFESTS = [
   "apiVersion: v1\nkind: Secret\nmetadata: &m {name: a, namespace: b}\nstringData: {a: b, c: *m}\n",
 ];
 
-function workloads(garden: Garden): Plain {
+function workloads(generator: GeneratorState): Plain {
   const addon = (): Plain => {
     const own = {
-      name: unique(garden, "repo"),
-      url: pick(garden.draw, ["https://c.example.net", "http://c.example.net/x"]),
+      name: unique(generator, "repo"),
+      url: pick(generator.draw, ["https://c.example.net", "http://c.example.net/x"]),
     };
-    const chart = chance(garden) ? { chart: "oci://r.example/a/b" } : { chart: `${own.name}/metallb`, repository: own };
+    const chart = chance(generator)
+      ? { chart: "oci://r.example/a/b" }
+      : { chart: `${own.name}/metallb`, repository: own };
     return {
-      name: unique(garden, "addon"),
+      name: unique(generator, "addon"),
       ...chart,
-      ...maybe(garden, "version", () => "1.10"),
-      ...maybe(garden, "namespace", () => "kube-system"),
-      ...maybe(garden, "values", () => anything(garden, 3)),
+      ...maybe(generator, "version", () => "1.10"),
+      ...maybe(generator, "namespace", () => "kube-system"),
+      ...maybe(generator, "values", () => freeFormMap(generator, 3)),
     };
   };
-  const file = (): Plain => ({ name: unique(garden, "f") + ".yaml", content: pick(garden.draw, MANIFESTS) });
-  const stack = (): Plain => ({ name: unique(garden, "stack"), files: [file(), ...list(garden, 2, file)] });
+  const file = (): Plain => ({ name: unique(generator, "f") + ".yaml", content: pick(generator.draw, MANIFESTS) });
+  const stack = (): Plain => ({ name: unique(generator, "stack"), files: [file(), ...list(generator, 2, file)] });
   return {
-    ...seldom(garden, "addons", () => list(garden, 2, addon)),
-    ...seldom(garden, "manifests", () => list(garden, 2, stack)),
-    ...seldom(garden, "k0s", () => ({ patch: anything(garden, 3) })),
-    ...seldom(garden, "backup", () => ({
+    ...seldom(generator, "addons", () => list(generator, 2, addon)),
+    ...seldom(generator, "manifests", () => list(generator, 2, stack)),
+    ...seldom(generator, "k0s", () => ({ patch: freeFormMap(generator, 3) })),
+    ...seldom(generator, "backup", () => ({
       enabled: true,
-      ...maybe(garden, "schedule", () => pick(garden.draw, SCHEDULES)),
-      ...maybe(garden, "path", () => "/srv/a b"),
-      ...maybe(garden, "keep", () => pick(garden.draw, [1, 10_000])),
-      ...maybe(garden, "recipients", () => ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]),
-      ...maybe(garden, "s3", () => ({
+      ...maybe(generator, "schedule", () => pick(generator.draw, SCHEDULES)),
+      ...maybe(generator, "path", () => "/srv/a b"),
+      ...maybe(generator, "keep", () => pick(generator.draw, [1, 10_000])),
+      ...maybe(generator, "recipients", () => ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]),
+      ...maybe(generator, "s3", () => ({
         endpoint: "https://s3.example.net",
         bucket: "shop",
         accessKeyId: "corium",
-        ...maybe(garden, "region", () => "eu-central-1"),
-        ...maybe(garden, "folder", () => "sites/harbour"),
-        ...secretOrSource(garden, "secretAccessKey", password),
+        ...maybe(generator, "region", () => "eu-central-1"),
+        ...maybe(generator, "folder", () => "sites/harbour"),
+        ...secretOrSource(generator, "secretAccessKey", password),
       })),
-      ...maybe(garden, "receiver", () => ({
-        address: pick(garden.draw, ["vault.lan", "[2001:db8::2]:7443"]),
+      ...maybe(generator, "receiver", () => ({
+        address: pick(generator.draw, ["vault.lan", "[2001:db8::2]:7443"]),
         fingerprint: FINGERPRINT_EXAMPLE,
       })),
     })),
-    ...seldom(garden, "backupStore", () => ({
+    ...seldom(generator, "backupStore", () => ({
       senders: [{ name: "shop", fingerprint: FINGERPRINT_EXAMPLE }],
-      ...maybe(garden, "path", () => "/srv/a b"),
-      ...maybe(garden, "maxPerSender", () => pick(garden.draw, [2, 20_000])),
+      ...maybe(generator, "path", () => "/srv/a b"),
+      ...maybe(generator, "maxPerSender", () => pick(generator.draw, [2, 20_000])),
     })),
   };
 }
 
-function controlPlane(garden: Garden, role: string | undefined): Plain {
-  const hasHa = role !== "single" && chance(garden);
-  const hasJoin = role !== "single" && role !== undefined && chance(garden);
+function controlPlane(generator: GeneratorState, role: string | undefined): Plain {
+  const hasHa = role !== "single" && chance(generator);
+  const hasJoin = role !== "single" && role !== undefined && chance(generator);
   const ha = (): Plain => ({
     enabled: true,
     virtualIP: "192.0.2.100/24",
-    ...secretOrSource(garden, "authPass", password),
-    ...maybe(garden, "interface", () => "eno1.7"),
-    ...maybe(garden, "virtualRouterID", () => pick(garden.draw, [1, 255])),
-    ...maybe(garden, "unicastPeers", () => ["192.0.2.11", "192.0.2.12"]),
+    ...secretOrSource(generator, "authPass", password),
+    ...maybe(generator, "interface", () => "eno1.7"),
+    ...maybe(generator, "virtualRouterID", () => pick(generator.draw, [1, 255])),
+    ...maybe(generator, "unicastPeers", () => ["192.0.2.11", "192.0.2.12"]),
   });
   const isSqlite = role === "single" || (role === "controller+worker" && !hasHa && !hasJoin);
-  const cni = pick(garden.draw, ["kuberouter", "calico", "custom"]);
+  const cni = pick(generator.draw, ["kuberouter", "calico", "custom"]);
   const handover = (): Plain => ({
-    mode: pick(garden.draw, ["manual", "automatic"]),
+    mode: pick(generator.draw, ["manual", "automatic"]),
     stack: "cni",
     application: { name: "cilium", namespace: "argocd" },
   });
   return {
     ...(hasHa ? { ha: ha() } : {}),
-    ...(hasJoin ? { join: secretOrSource(garden, "token", () => CONTROLLER_TOKEN) } : {}),
-    ...maybe(garden, "storage", () => ({ type: isSqlite && chance(garden) ? "sqlite" : "etcd" })),
+    ...(hasJoin ? { join: secretOrSource(generator, "token", () => CONTROLLER_TOKEN) } : {}),
+    ...maybe(generator, "storage", () => ({ type: isSqlite && chance(generator) ? "sqlite" : "etcd" })),
     network: {
-      ...maybe(garden, "podCIDR", () => "10.200.0.0/16"),
-      ...maybe(garden, "serviceCIDR", () => "10.96.0.0/12"),
+      ...maybe(generator, "podCIDR", () => "10.200.0.0/16"),
+      ...maybe(generator, "serviceCIDR", () => "10.96.0.0/12"),
       cni,
-      ...(cni === "custom" ? maybe(garden, "handover", handover) : {}),
+      ...(cni === "custom" ? maybe(generator, "handover", handover) : {}),
     },
   };
 }
@@ -268,14 +281,14 @@ const LINKS = [
   },
 ];
 
-function identity(garden: Garden, role: string | undefined): Plain {
+function identity(generator: GeneratorState, role: string | undefined): Plain {
   const label = (): readonly [string, string] => [
-    unique(garden, "example.com/l"),
-    pick(garden.draw, ["", "a", "y", "1.2"]),
+    unique(generator, "example.com/l"),
+    pick(generator.draw, ["", "a", "y", "1.2"]),
   ];
-  const api = pick<() => Plain>(garden.draw, [
-    () => ({ enabled: true, operatorCA: AUTHORITY, ...maybe(garden, "awaitConfig", () => true) }),
-    () => ({ operatorCAFrom: source(garden) }),
+  const api = pick<() => Plain>(generator.draw, [
+    () => ({ enabled: true, operatorCA: AUTHORITY, ...maybe(generator, "awaitConfig", () => true) }),
+    () => ({ operatorCAFrom: source(generator) }),
     () => ({ enabled: true, insecure: true }),
     () => ({ listen: ["192.0.2.7"], allowFrom: ["192.0.2.0/24", "2001:db8::7"] }),
     () => (role === undefined ? {} : { enabled: false }),
@@ -283,84 +296,86 @@ function identity(garden: Garden, role: string | undefined): Plain {
   return {
     ...(role === undefined ? {} : { role }),
     cluster: {
-      ...maybe(garden, "name", () => "harbour"),
-      endpoint: pick(garden.draw, ["192.0.2.100", "api.example.net"]),
-      ...maybe(garden, "subjectAltNames", () => ["a.example.net", "2001:db8::5", "192.0.2.7"]),
+      ...maybe(generator, "name", () => "harbour"),
+      endpoint: pick(generator.draw, ["192.0.2.100", "api.example.net"]),
+      ...maybe(generator, "subjectAltNames", () => ["a.example.net", "2001:db8::5", "192.0.2.7"]),
     },
-    ...seldom(garden, "node", () => ({
-      ...maybe(garden, "name", () => "n".repeat(63)),
-      labels: Object.fromEntries(list(garden, 4, label)),
+    ...seldom(generator, "node", () => ({
+      ...maybe(generator, "name", () => "n".repeat(63)),
+      labels: Object.fromEntries(list(generator, 4, label)),
       sysctls: { "vm.max_map_count": 262144, "net.ipv4.tcp_rmem": "4096 131072 16777216" },
       modules: ["nbd", "ip-vs"],
       kubelet: { maxPods: 200, reserved: { cpu: "500m", memory: "1Gi" }, eviction: { memory: "200Mi", disk: "5%" } },
-      taints: list(garden, 2, () => ({
-        key: unique(garden, "example.com/t"),
-        ...maybe(garden, "value", () => "v"),
-        effect: pick(garden.draw, ["NoSchedule", "PreferNoSchedule", "NoExecute"]),
+      taints: list(generator, 2, () => ({
+        key: unique(generator, "example.com/t"),
+        ...maybe(generator, "value", () => "v"),
+        effect: pick(generator.draw, ["NoSchedule", "PreferNoSchedule", "NoExecute"]),
       })),
     })),
-    ...seldom(garden, "upgrades", () => ({
-      automatic: pick(garden.draw, ["download", "apply"]),
-      ...maybe(garden, "schedule", () => pick(garden.draw, SCHEDULES)),
-      ...seldom(garden, "mode", () => pick(garden.draw, ["self", "external"])),
-      ...maybe(garden, "source", () => ({ url: "https://releases.example.net/corium" })),
+    ...seldom(generator, "upgrades", () => ({
+      automatic: pick(generator.draw, ["download", "apply"]),
+      ...maybe(generator, "schedule", () => pick(generator.draw, SCHEDULES)),
+      ...seldom(generator, "mode", () => pick(generator.draw, ["self", "external"])),
+      ...maybe(generator, "source", () => ({ url: "https://releases.example.net/corium" })),
     })),
-    ...seldom(garden, "images", () => [
+    ...seldom(generator, "images", () => [
       { name: "k0s", seed: "k0s-images.tar", sha256: "ab".repeat(32) },
       { name: "shop", url: "http://depot.example.net/shop.tar", sha256: "CD".repeat(32) },
     ]),
-    ...seldom(garden, "api", api),
-    ...seldom(garden, "links", () => LINKS),
-    ...seldom(garden, "dns", () => ({ servers: ["203.0.113.53"], search: ["site.example.net"] })),
-    ...seldom(garden, "time", () => ({ servers: ["ntp.example.net"], wait: true })),
-    ...seldom(garden, "logs", () => ({ maxSize: "1Gi", upload: "https://logs.example.net:19532" })),
-    ...seldom(garden, "access", () => ({ ssh: [`ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"A".repeat(43)} ann`] })),
-    ...seldom(garden, "kubernetes", () => ({ version: "v1.36.3+k0s.2" })),
+    ...seldom(generator, "api", api),
+    ...seldom(generator, "links", () => LINKS),
+    ...seldom(generator, "dns", () => ({ servers: ["203.0.113.53"], search: ["site.example.net"] })),
+    ...seldom(generator, "time", () => ({ servers: ["ntp.example.net"], wait: true })),
+    ...seldom(generator, "logs", () => ({ maxSize: "1Gi", upload: "https://logs.example.net:19532" })),
+    ...seldom(generator, "access", () => ({ ssh: [`ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"A".repeat(43)} ann`] })),
+    ...seldom(generator, "kubernetes", () => ({ version: "v1.36.3+k0s.2" })),
   };
 }
 
-function outbound(garden: Garden): Plain {
-  const login = (): Plain => ({ user: "robot$shop", ...secretOrSource(garden, "password", passphrase) });
+function outbound(generator: GeneratorState): Plain {
+  const login = (): Plain => ({ user: "robot$shop", ...secretOrSource(generator, "password", passphrase) });
   const proxyLogin = (): Plain =>
-    chance(garden) ? { password: keep(garden, passphrase(garden.draw)) } : { passwordFrom: { file: "/etc/proxy" } };
+    chance(generator)
+      ? { password: recordSecret(generator, passphrase(generator.draw)) }
+      : { passwordFrom: { file: "/etc/proxy" } };
   return {
-    ...seldom(garden, "trust", () => ({ certificates: [AUTHORITY] })),
-    ...seldom(garden, "proxy", () => ({
+    ...seldom(generator, "trust", () => ({ certificates: [AUTHORITY] })),
+    ...seldom(generator, "proxy", () => ({
       https: "http://proxy.example.net:3128",
-      ...maybe(garden, "http", () => "https://[2001:db8::3]/"),
-      ...maybe(garden, "exceptions", () => [".Example.net", "192.0.2.7/24", "fd00::1"]),
-      ...(chance(garden) ? { user: "SITE\\node", ...proxyLogin() } : {}),
+      ...maybe(generator, "http", () => "https://[2001:db8::3]/"),
+      ...maybe(generator, "exceptions", () => [".Example.net", "192.0.2.7/24", "fd00::1"]),
+      ...(chance(generator) ? { user: "SITE\\node", ...proxyLogin() } : {}),
     })),
-    ...seldom(garden, "registries", () =>
-      list(garden, 2, () => ({
-        host: `${unique(garden, "registry")}.example.net:5000`,
-        ...maybe(garden, "mirrors", () => ["https://mirror.example.net/v2/hub", "http://192.0.2.9:5000"]),
-        ...maybe(garden, "ca", () => AUTHORITY),
-        ...(chance(garden) ? login() : {}),
+    ...seldom(generator, "registries", () =>
+      list(generator, 2, () => ({
+        host: `${unique(generator, "registry")}.example.net:5000`,
+        ...maybe(generator, "mirrors", () => ["https://mirror.example.net/v2/hub", "http://192.0.2.9:5000"]),
+        ...maybe(generator, "ca", () => AUTHORITY),
+        ...(chance(generator) ? login() : {}),
       })),
     ),
   };
 }
 
-/** One that validates. Every field of the schema is in some of them. */
+/** Generates a random valid document. Across many calls, every field of the schema appears. */
 export function growDocument(draw: Draw): Grown {
-  const garden: Garden = { draw, secrets: [], next: 1 };
+  const generator: GeneratorState = { draw, secrets: [], next: 1 };
   const role = pick(draw, ROLES);
   const isWorker = role === "worker";
   const tree: Plain = {
-    ...identity(garden, role),
-    ...storage(garden),
-    ...seldom(garden, "wireguard", () => list(garden, 1, () => overlay(garden, false))),
-    ...(isWorker ? { join: secretOrSource(garden, "token", () => WORKER_TOKEN) } : controlPlane(garden, role)),
-    ...(isWorker ? {} : workloads(garden)),
-    ...outbound(garden),
+    ...identity(generator, role),
+    ...storage(generator),
+    ...seldom(generator, "wireguard", () => list(generator, 1, () => overlay(generator, false))),
+    ...(isWorker ? { join: secretOrSource(generator, "token", () => WORKER_TOKEN) } : controlPlane(generator, role)),
+    ...(isWorker ? {} : workloads(generator)),
+    ...outbound(generator),
   };
   const overlays = tree["wireguard"] as Plain[] | undefined;
-  if (overlays !== undefined && chance(garden)) overlays.push(overlay(garden, true));
+  if (overlays !== undefined && chance(generator)) overlays.push(overlay(generator, true));
   const handover = (tree["network"] as Plain | undefined)?.["handover"];
   if (handover !== undefined) {
     const stack = { name: "cni", files: [{ name: "cni.yaml", content: MANIFESTS[0] }] };
     tree["manifests"] = [...((tree["manifests"] as Plain[] | undefined) ?? []), stack];
   }
-  return { tree, secrets: garden.secrets };
+  return { tree, secrets: generator.secrets };
 }

@@ -1,4 +1,7 @@
-/** What an editor, a bad cable or a merge does to a text: bytes and lines gone, doubled, moved, joined. */
+/**
+ * Corrupts text the way an editor, a bad cable or a merge might, by deleting, duplicating, moving or joining bytes and
+ * lines.
+ */
 import { pick, type Draw } from "./secrets.ts";
 
 const MARKUP = [":", " ", "- ", "\n", "\t", "{", "}", "[", "]", "*", "&", "!", "'", '"', "#", "null", "%", "@", "|", ">", "? ", "---\n", "<<: ", ",", "\\", "~", "\u0000", "\u001b", "\ufeff", "\u2028", "&a ", "*a"]; // prettier-ignore
@@ -43,7 +46,7 @@ const MUTATIONS: readonly Mutation[] = [
   cut, cut, insert, insert, replace, repeat, truncate, lineGone, lineTwice, lineMoved, lineIndented, lineOutdented, linesJoined,
 ]; // prettier-ignore
 
-/** One to four of them; at times bits flip as well, so that the result may be no UTF-8. */
+/** Applies one to four random mutations. Sometimes it also flips bits, so the result may not be valid UTF-8. */
 export function mutate(draw: Draw, text: string): string | Uint8Array {
   let mutated = text;
   for (let left = 1 + draw(3); left > 0; left--) mutated = pick(draw, MUTATIONS)(draw, mutated);

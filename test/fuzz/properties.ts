@@ -1,4 +1,4 @@
-/** What holds for every text whatsoever; each function throws an Error that says what does not. */
+/** Checks the properties that must hold for any input text. Each check throws an Error that describes the violation. */
 import { stringify } from "yaml";
 import { diffDocuments } from "../../apply/classify.ts";
 import { unifiedDiff } from "../../apply/show.ts";
@@ -37,28 +37,29 @@ const parse = (text: string | Uint8Array): ParsedDocument => parseDocument(text,
 
 const other = parse("role: single\n").document as Document;
 
-function demand(holds: boolean, what: string): asserts holds {
+function assertThat(holds: boolean, what: string): asserts holds {
   if (!holds) throw new Error(what);
 }
 
-function hides(
+function assertNoLeak(
   what: string,
   output: string,
   secrets: readonly string[],
   isPublic?: (part: string, secret: string) => boolean,
 ): void {
   const part = leakIn(output, secrets, isPublic);
-  demand(part === undefined, `${what} shows ${part} of a secret: ${output.slice(0, 3000)}`);
+  assertThat(part === undefined, `${what} shows ${part} of a secret: ${output.slice(0, 3000)}`);
 }
 
-/** From here on a key or a token is known by its looks, wherever it is. */
+/** A key or token of this length is recognizable by its appearance in any field. */
 const KEY_LENGTH = 32;
 
 /**
- * A slip may have moved a password to where a name belongs, with nothing of it left in its own field, or a short piece of
- * a token: then it is the name, and nobody could tell. What still stands in its own field too is never shown.
+ * Decides which secret fragments may appear in output. A mistake may have moved a password, or a short piece of a
+ * token, entirely into a name field, where it cannot be distinguished from a name. A value that is also still in its
+ * secret field must never be shown.
  */
-function publicIn(raw: unknown): (part: string, secret: string) => boolean {
+function createPublicFragmentCheck(raw: unknown): (part: string, secret: string) => boolean {
   if (raw === undefined) return () => false;
   const held: unknown[] = [];
   redactPlain(raw, { mark: (_, value) => held.push(value) });
@@ -70,24 +71,25 @@ function publicIn(raw: unknown): (part: string, secret: string) => boolean {
   return (part, secret) => leakIn(seen, [part]) !== undefined && leakIn(kept, [part]) === undefined && !isWhole(secret);
 }
 
-/** Whether it is valid. */
+/** Checks all properties for one document, and returns true if the document is valid. */
 export async function checkAll({ text, secrets }: FuzzDocument): Promise<boolean> {
   const parsed = checkDocument(text, { file: "n.yaml", nowMs: NOW_MS });
   const { findings, document } = parsed;
   const isRefused = findings.some(({ severity }) => severity === "error");
-  demand(isRefused === (document === undefined), "a document without errors is the one that is there");
-  demand(
+  assertThat(isRefused === (document === undefined), "a document without errors is the one that is there");
+  assertThat(
     findings.every(({ line = 0, column = 0 }) => line > 0 && column > 0),
     "every finding has its place",
   );
   const shown = { file: "n.yaml", ...parsed };
-  const isPublic = publicIn(parsed.raw);
-  hides("validate", showAsText(shown), secrets, isPublic);
-  hides("validate --output json", JSON.stringify(showAsJson(shown)), secrets, isPublic);
+  const isPublic = createPublicFragmentCheck(parsed.raw);
+  assertNoLeak("validate", showAsText(shown), secrets, isPublic);
+  assertNoLeak("validate --output json", JSON.stringify(showAsJson(shown)), secrets, isPublic);
   const [first] = findings;
-  if (first !== undefined && text.length % 16 === 0) hides("explain", JSON.stringify(explain(first.path)), secrets);
+  if (first !== undefined && text.length % 16 === 0)
+    assertNoLeak("explain", JSON.stringify(explain(first.path)), secrets);
   if (document === undefined) return false;
-  // A slip may have put a part of one into a field that everybody sees.
+  // A mistake may have put part of a secret into a public field.
   const rest = JSON.stringify(withoutSecrets(parsed.raw));
   const own = secretFields(document).flatMap(({ inline }) => (inline === undefined ? [] : [inline.reveal()]));
   checkOutputs(
@@ -96,7 +98,7 @@ export async function checkAll({ text, secrets }: FuzzDocument): Promise<boolean
     own.filter((secret) => secret.length >= 6 && leakIn(rest, [secret]) === undefined),
   );
   resolveDevices(document);
-  // Reading it back is reading it twice more.
+  // Check only a sample, because this parses the document twice more.
   if (text.length % 4 === 0) await checkRecord(text, document);
   return true;
 }
@@ -113,25 +115,25 @@ function withoutSecrets(value: unknown): unknown {
 function checkOutputs(document: Document, raw: unknown, secrets: readonly string[]): void {
   const addresses = addressesToRecord(document, "192.0.2.10");
   const rendered = renderNode({ document, hostname: "", machineId: "0".repeat(32), addresses });
-  hides("render", renderText(rendered), secrets);
-  hides("render --output json", showData(renderData(rendered), "json"), secrets);
-  hides(
+  assertNoLeak("render", renderText(rendered), secrets);
+  assertNoLeak("render --output json", showData(renderData(rendered), "json"), secrets);
+  assertNoLeak(
     "a plan",
     rendered.files.map(({ path, content }) => unifiedDiff(path, undefined, content, KEY)).join(""),
     secrets,
   );
-  hides("the redacted form", JSON.stringify(redact(document)), secrets);
+  assertNoLeak("the redacted form", JSON.stringify(redact(document)), secrets);
   const mark = (path: string): string => `<${path}>`;
-  hides("what readers see", stringify(redactPlain(raw, { isForReaders: true, mark })), secrets);
+  assertNoLeak("what readers see", stringify(redactPlain(raw, { isForReaders: true, mark })), secrets);
   const same = diffDocuments(document, document, { fingerprintKey: KEY });
-  demand(same.result === "unchanged", `it differs from itself: ${diffText(same)}`);
+  assertThat(same.result === "unchanged", `it differs from itself: ${diffText(same)}`);
   for (const [a, b] of [
     [other, document],
     [document, other],
   ] as const) {
     const diff = diffDocuments(a, b, { fingerprintKey: KEY });
-    hides("diff", diffText(diff), secrets);
-    hides("diff --output json", showData(diffData(diff), "json"), secrets);
+    assertNoLeak("diff", diffText(diff), secrets);
+    assertNoLeak("diff --output json", showData(diffData(diff), "json"), secrets);
   }
 }
 
@@ -147,16 +149,19 @@ function resolveDevices(value: unknown, field = ""): void {
   }
 }
 
-/** Recorded, written as source 1 and found again: the same text and the same document. */
-async function checkRecord(given: string | Uint8Array, document: Document): Promise<void> {
-  const text = typeof given === "string" ? given : new TextDecoder("utf-8", { ignoreBOM: true }).decode(given);
+/** Checks that a document survives being stored, written to /etc/corium/config.yaml and found again. */
+async function checkRecord(input: string | Uint8Array, document: Document): Promise<void> {
+  const text = typeof input === "string" ? input : new TextDecoder("utf-8", { ignoreBOM: true }).decode(input);
   const requester = { kind: "local" } as const;
   const { id } = state.documents.add({ text, atMs: NOW_MS, requester, origin: "apply" });
-  demand(state.documents.get(id)?.text === text, "the record holds another text");
+  assertThat(state.documents.get(id)?.text === text, "the record holds another text");
   const written = await writeSource(host, paths.config, text);
-  demand(written.ok, "source 1 could not be written");
+  assertThat(written.ok, "source 1 could not be written");
   const found = await findDocument(host, { paths, cmdline: "" });
-  demand(found.kind === "found", `source 1 is not found: ${JSON.stringify(found).slice(0, 300)}`);
-  demand(found.text === text, "source 1 holds another text");
-  demand(JSON.stringify(parse(found.text).document) === JSON.stringify(document), "source 1 holds another document");
+  assertThat(found.kind === "found", `source 1 is not found: ${JSON.stringify(found).slice(0, 300)}`);
+  assertThat(found.text === text, "source 1 holds another text");
+  assertThat(
+    JSON.stringify(parse(found.text).document) === JSON.stringify(document),
+    "source 1 holds another document",
+  );
 }

@@ -1,4 +1,4 @@
-/** B154: whatever comes over the wire, the daemon answers or hangs up, and goes on. */
+/** Checks that the daemon responds or closes the connection, and keeps running, whatever bytes it receives. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { connect } from "node:tls";
 
@@ -12,7 +12,7 @@ import { realRandom } from "../../lib/host/random.ts";
 import { mintServer } from "../support/mint-server.ts";
 import { fakeApi } from "../support/fake-api.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const RUNS = Number(process.env["CORIUM_RAW_HTTP_RUNS"] ?? 300);
@@ -32,13 +32,13 @@ beforeAll(async () => {
 });
 afterAll(() => listener.close());
 
-/** The status line of the first answer; empty when it hung up or said nothing. */
+/** Sends raw bytes and returns the first response's status line, or an empty string if there was no response. */
 function send(bytes: Uint8Array): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
     const socket = connect({ host: "127.0.0.1", port: listener.port, rejectUnauthorized: false }, () => {
       socket.write(bytes);
-      // What is not finished is not answered: this is about what it does to the daemon.
+      // An incomplete request gets no response, so disconnect. The test is about its effect on the daemon.
       timer = setTimeout(() => socket.destroy(), 150);
     });
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -85,7 +85,7 @@ const CORPUS: readonly string[] = [
   "\r\n\r\n\r\n",
 ];
 
-test("the corpus of known traps: never a success, never the end", async () => {
+test("known malformed requests never succeed and never crash the daemon", async () => {
   for (const trap of CORPUS) {
     const status = Number(/^HTTP\/1\.1 (\d{3})/.exec(await send(latin1(trap)))?.[1] ?? 400);
     expect([trap.slice(0, 60), status >= 400 || status === 100]).toEqual([trap.slice(0, 60), true]);
@@ -93,7 +93,7 @@ test("the corpus of known traps: never a success, never the end", async () => {
   expect(await isAlive()).toBe(true);
 }, 60_000);
 
-test("random bytes and broken requests", async () => {
+test("random bytes and broken requests never succeed or cause a server error", async () => {
   const piece = fc.oneof(
     fc.constantFrom(...CORPUS),
     fc.string({ unit: "binary", maxLength: 200 }),

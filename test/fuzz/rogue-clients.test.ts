@@ -1,7 +1,7 @@
 /**
- * Nobody is let in who must not be, and nobody is taken for another: against the compiled binary, all kinds of clients
- * at once. `CORIUM_ROGUE_TRIES=1000` is the long form; it is run again for each new version of the runtime, which
- * accepted foreign certificates at random before.
+ * Checks against the compiled binary, with many kinds of clients at once, that no unauthorized client is accepted and
+ * no client is mistaken for another. Run the long form, `CORIUM_ROGUE_TRIES=1000`, for each new Bun version, because an
+ * earlier one accepted foreign certificates at random.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -20,16 +20,16 @@ import type { Cast } from "./rogues.ts";
 import { makeCast } from "./rogues.ts";
 import { request } from "./tls-client.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const TRIES = Number(process.env["CORIUM_ROGUE_TRIES"] ?? 60);
-const AT_ONCE = 24;
+const CONCURRENCY = 24;
 const TIMEOUT_MS = 60_000 + TRIES * 1_500;
 
-const folder = mkdtempSync(join(tmpdir(), "corium-rogues-"));
-const stateDir = join(folder, "state");
-let cast: Cast;
+const directory = mkdtempSync(join(tmpdir(), "corium-rogues-"));
+const stateDir = join(directory, "state");
+let clients: Cast;
 let daemon: Bun.Subprocess<"ignore", "ignore", "pipe">;
 let port = 0;
 
@@ -40,43 +40,46 @@ const open = (): State => {
 };
 
 beforeAll(async () => {
-  const corium = join(folder, "corium");
+  const corium = join(directory, "corium");
   compile(join(import.meta.dir, "../../main.ts"), corium, "1.2.3");
   const nowMs = Date.now();
-  cast = await makeCast(nowMs);
-  const authority = parseAuthority(cast.authority.certificate);
+  clients = await makeCast(nowMs);
+  const authority = parseAuthority(clients.authority.certificate);
   if (!authority.ok) throw new Error(authority.error.message);
   const state = open();
   const { pem, fingerprint } = authority.value;
   state.claim.record({ operatorCA: pem, fingerprint, atMs: nowMs, by: "enroll" });
-  const revoked = readClient(new Uint8Array(derOf(cast.revoked.certificate)), authority.value);
+  const revoked = readClient(new Uint8Array(derOf(clients.revoked.certificate)), authority.value);
   if (!revoked.ok) throw new Error(revoked.error.message);
   state.claim.revoke(revoked.value.issuer, revoked.value.serial, nowMs);
   state.close();
   daemon = Bun.spawn([corium, "serve", "--state-dir", stateDir, "--address", "127.0.0.1", "--port", "0"], {
-    env: { PATH: process.env["PATH"] ?? "", TMPDIR: folder },
+    env: { PATH: process.env["PATH"] ?? "", TMPDIR: directory },
     stdin: "ignore",
     stdout: "ignore",
     stderr: "pipe",
   });
-  let said = "";
+  let output = "";
   for await (const chunk of daemon.stderr) {
-    said += new TextDecoder().decode(chunk);
-    port = Number(/listening on port (\d+)/.exec(said)?.[1] ?? 0);
+    output += new TextDecoder().decode(chunk);
+    port = Number(/listening on port (\d+)/.exec(output)?.[1] ?? 0);
     if (port > 0) break;
   }
-  if (port === 0) throw new Error(said);
+  if (port === 0) throw new Error(output);
 }, 120_000);
 
 afterAll(async () => {
   daemon?.kill();
   await daemon?.exited;
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 const derOf = (pem: string): Buffer => Buffer.from(pem.replace(/-----[A-Z ]+-----/g, ""), "base64");
 
-/** The daemon gives out none, so this one is from a server of the test's that has the node's certificate and key. */
+/**
+ * Returns an admin's TLS session. The daemon issues none, so it comes from a test server that has the node's
+ * certificate and key.
+ */
 async function sessionOfAnAdmin(): Promise<Buffer> {
   const pem = await Bun.file(join(stateDir, "api/server.pem")).text();
   const twin = createServer({ cert: pem, key: pem, requestCert: true, rejectUnauthorized: false }, (socket) => {
@@ -84,24 +87,24 @@ async function sessionOfAnAdmin(): Promise<Buffer> {
   });
   await new Promise<void>((resolve) => twin.listen(0, "127.0.0.1", resolve));
   const session = Promise.withResolvers<Buffer>();
-  const admin = cast.good.find(({ role }) => role === "admin")?.credentials ?? cast.revoked;
+  const admin = clients.good.find(({ role }) => role === "admin")?.credentials ?? clients.revoked;
   const options = { port: (twin.address() as AddressInfo).port, credentials: admin, onSession: session.resolve };
   await request(options, ["GET /", "GET /"]);
   twin.close();
   return session.promise;
 }
 
-/** All of them, `AT_ONCE` at any time, in an order that mixes the kinds. */
+/** Runs all jobs in order, `CONCURRENCY` at a time, so that different kinds of clients overlap. */
 async function inParallel(jobs: readonly (() => Promise<void>)[]): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
     for (let job = jobs[next++]; job !== undefined; job = jobs[next++]) await job();
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, worker));
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
 }
 
 test(
-  "rogue, expired, self-signed, revoked and missing certificates beside good ones: none accepted, none mixed up",
+  "refuses foreign, expired, self-signed, revoked and missing certificates, and never confuses concurrent valid clients",
   async () => {
     const counts = new Map<string, number>();
     const count = (key: string): void => void counts.set(key, (counts.get(key) ?? 0) + 1);
@@ -109,13 +112,13 @@ test(
     const foreign = await sessionOfAnAdmin();
     const before = performance.now();
     const jobs = Array.from({ length: TRIES }, (_, round) => [
-      ...cast.rogues.map(({ kind, credentials, reason }) => async () => {
+      ...clients.rogues.map(({ kind, credentials, reason }) => async () => {
         const [first, second] = await request({ port, ...(credentials === undefined ? {} : { credentials }) }, [
           "GET /v1/operations",
           "POST /v1/lifecycle/reboot",
         ]);
-        for (const answer of [first, second]) {
-          expect([kind, answer?.status, (JSON.parse(answer?.body ?? "{}") as { reason: string }).reason]).toEqual([
+        for (const response of [first, second]) {
+          expect([kind, response?.status, (JSON.parse(response?.body ?? "{}") as { reason: string }).reason]).toEqual([
             kind,
             401,
             reason,
@@ -123,15 +126,15 @@ test(
         }
         count(kind);
       }),
-      ...cast.good.map(({ name, role, credentials }) => async () => {
+      ...clients.good.map(({ name, role, credentials }) => async () => {
         const onSession = (session: Buffer): void => void sessions.push(session);
-        const answers = await request({ port, credentials, onSession }, [
+        const responses = await request({ port, credentials, onSession }, [
           "GET /v1/operations",
           `POST /v1/operations/${name}-${round}/retry`,
           "GET /v1/audit?since=999999999",
         ]);
         const isAdmin = role === "admin";
-        expect([name, ...answers.map(({ status }) => status)]).toEqual([
+        expect([name, ...responses.map(({ status }) => status)]).toEqual([
           name,
           200,
           isAdmin ? 404 : 403,
@@ -140,8 +143,8 @@ test(
         count(`good: ${name}`);
       }),
       async () => {
-        const [answer] = await request({ port, session: foreign }, ["GET /v1/operations"]);
-        expect(answer?.status).toBe(401);
+        const [response] = await request({ port, session: foreign }, ["GET /v1/operations"]);
+        expect(response?.status).toBe(401);
         count("a session taken up without a certificate");
       },
     ]).flat();
@@ -151,15 +154,15 @@ test(
     const seconds = ((performance.now() - before) / 1000).toFixed(1);
     const residentKiB = Number(/VmRSS:\s+(\d+)/.exec(await Bun.file(`/proc/${daemon.pid}/status`).text())?.[1]);
     process.stderr.write(
-      `${jobs.length - TRIES * cast.good.length} wrong handshakes and ${TRIES * cast.good.length} good ones, of ${counts.size} kinds, in ${seconds} s; the daemon holds ${Math.round(residentKiB / 1024)} MiB\n`,
+      `${jobs.length - TRIES * clients.good.length} wrong handshakes and ${TRIES * clients.good.length} good ones, of ${counts.size} kinds, in ${seconds} s; the daemon holds ${Math.round(residentKiB / 1024)} MiB\n`,
     );
     expect(residentKiB).toBeLessThan(512 * 1024);
 
-    // What each of the good ones asked for is in the audit under its own name and no other's.
+    // Each valid client's request must be audited under its own name.
     const state = open();
     const audited = state.audit.last(10_000_000).filter(({ route }) => route.endsWith("/retry"));
     state.close();
-    expect(audited).toHaveLength(TRIES * cast.good.length);
+    expect(audited).toHaveLength(TRIES * clients.good.length);
     for (const { route, requester } of audited) {
       const name = /operations\/(\w+)-\d+\/retry/.exec(route)?.[1];
       expect(requester.kind === "operator" && requester.name).toBe(name ?? "");
@@ -169,10 +172,14 @@ test(
 );
 
 test.skipIf(Bun.which("openssl") === null)(
-  "openssl gets no session either, and TLS 1.2 no connection [needs openssl]",
+  "issues no session to openssl and refuses TLS 1.2 [needs openssl]",
   async () => {
-    const files = { cert: join(folder, "c.pem"), key: join(folder, "c.key"), session: join(folder, "session.pem") };
-    const good = cast.good[0]?.credentials;
+    const files = {
+      cert: join(directory, "c.pem"),
+      key: join(directory, "c.key"),
+      session: join(directory, "session.pem"),
+    };
+    const good = clients.good[0]?.credentials;
     await Bun.write(files.cert, good?.certificate ?? "");
     await Bun.write(files.key, good?.privateKey ?? "");
     const openssl = async (...more: string[]): Promise<string> => {
@@ -200,11 +207,11 @@ test.skipIf(Bun.which("openssl") === null)(
   },
 );
 
-test("the revocation of a certificate ends what its open connection may do", async () => {
-  const [, , victim] = cast.good;
-  const authority = parseAuthority(cast.authority.certificate);
-  if (victim === undefined || !authority.ok) throw new Error("no cast");
-  const identity = readClient(new Uint8Array(derOf(victim.credentials.certificate)), authority.value);
+test("revoking a certificate takes effect on its open connection", async () => {
+  const [, , client] = clients.good;
+  const authority = parseAuthority(clients.authority.certificate);
+  if (client === undefined || !authority.ok) throw new Error("no cast");
+  const identity = readClient(new Uint8Array(derOf(client.credentials.certificate)), authority.value);
   if (!identity.ok) throw new Error("unreadable");
   let hasRevoked = false;
   const onAnswer = (): void => {
@@ -215,6 +222,6 @@ test("the revocation of a certificate ends what its open connection may do", asy
     state.close();
   };
   const health = "GET /v1/health";
-  const answers = await request({ port, credentials: victim.credentials, onAnswer }, [health, health]);
-  expect(answers.map(({ status }) => status)).toEqual([200, 401]);
+  const responses = await request({ port, credentials: client.credentials, onAnswer }, [health, health]);
+  expect(responses.map(({ status }) => status)).toEqual([200, 401]);
 });

@@ -1,4 +1,4 @@
-/** Clients that must never be let in, and good ones, each with what the node must answer. */
+/** Creates test clients, both valid ones and ones that must be refused, with the response that each should get. */
 import { realRandom } from "../../lib/host/random.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
@@ -12,7 +12,7 @@ const DAY_MS = 86_400_000;
 export interface Rogue {
   readonly kind: string;
   readonly credentials?: KeyPair;
-  /** The `reason` of its 401. */
+  /** The `reason` expected in the 401 response. */
   readonly reason: string;
 }
 
@@ -26,12 +26,12 @@ export interface Cast {
   readonly authority: KeyPair;
   readonly rogues: readonly Rogue[];
   readonly good: readonly Good[];
-  /** Good by all but its revocation. */
+  /** A certificate that is valid except for being revoked. */
   readonly revoked: KeyPair;
 }
 
-interface Crafted {
-  /** Absent: its own key. */
+interface CertificateOptions {
+  /** The signing key pair. If absent, the certificate is self-signed. */
   readonly signer?: KeyPair;
   readonly subject?: string;
   readonly notAfterMs?: number;
@@ -39,16 +39,16 @@ interface Crafted {
   readonly isAuthority?: boolean;
 }
 
-/** A certificate by hand: whatever the signer's key signs. */
-async function craft(nowMs: number, crafted: Crafted): Promise<KeyPair> {
+/** Creates a certificate with arbitrary properties, signed by the given key. */
+async function craft(nowMs: number, options: CertificateOptions): Promise<KeyPair> {
   const keys = (await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"])) as CryptoKeyPair;
-  const { signer } = crafted;
+  const { signer } = options;
   const signerKey = signer === undefined ? undefined : x509.PemConverter.decodeFirst(signer.privateKey);
   const certificate = await x509.X509CertificateGenerator.create({
-    subject: crafted.subject ?? MALLORY,
+    subject: options.subject ?? MALLORY,
     issuer: signer === undefined ? MALLORY : new x509.X509Certificate(signer.certificate).subject,
     notBefore: new Date(nowMs - 2 * DAY_MS),
-    notAfter: new Date(crafted.notAfterMs ?? nowMs + DAY_MS),
+    notAfter: new Date(options.notAfterMs ?? nowMs + DAY_MS),
     signingAlgorithm: ALGORITHM,
     publicKey: keys.publicKey,
     signingKey:
@@ -56,8 +56,8 @@ async function craft(nowMs: number, crafted: Crafted): Promise<KeyPair> {
         ? keys.privateKey
         : await crypto.subtle.importKey("pkcs8", signerKey, ALGORITHM, false, ["sign"]),
     extensions: [
-      new x509.ExtendedKeyUsageExtension([...(crafted.purposes ?? [x509.ExtendedKeyUsage.clientAuth])]),
-      new x509.BasicConstraintsExtension(crafted.isAuthority === true, undefined, true),
+      new x509.ExtendedKeyUsageExtension([...(options.purposes ?? [x509.ExtendedKeyUsage.clientAuth])]),
+      new x509.BasicConstraintsExtension(options.isAuthority === true, undefined, true),
     ],
   });
   return {
@@ -68,7 +68,7 @@ async function craft(nowMs: number, crafted: Crafted): Promise<KeyPair> {
 
 export async function makeCast(nowMs: number): Promise<Cast> {
   const authority = await mintAuthority({ commonName: "operators", nowMs, random: realRandom });
-  // A CA of the same name: only its key tells it apart.
+  // This CA has the same name as the real one and differs only in its key.
   const other = await mintAuthority({ commonName: "operators", nowMs, random: realRandom });
   const issue = (signer: KeyPair, name: string, role: OperatorRole): Promise<KeyPair> =>
     issueClient({ authority: signer, name, role, nowMs, random: realRandom });
@@ -81,12 +81,12 @@ export async function makeCast(nowMs: number): Promise<Cast> {
     ),
   );
   const revoked = await issue(authority, "revoked", "admin");
-  const lone = await mintAuthority({ commonName: "admin1", nowMs, random: realRandom });
+  const unrelatedCa = await mintAuthority({ commonName: "admin1", nowMs, random: realRandom });
   const admin = good.find(({ role }) => role === "admin")?.credentials ?? revoked;
   const purpose = x509.ExtendedKeyUsage;
   const rogues: readonly Rogue[] = [
     { kind: "no certificate", reason: "no-certificate" },
-    { kind: "another CA", credentials: await issue(lone, "admin1", "admin"), reason: "wrong-ca" },
+    { kind: "another CA", credentials: await issue(unrelatedCa, "admin1", "admin"), reason: "wrong-ca" },
     { kind: "another CA of the same name", credentials: await issue(other, "admin1", "admin"), reason: "wrong-ca" },
     { kind: "self-signed", credentials: await craft(nowMs, {}), reason: "wrong-ca" },
     { kind: "signed by an operator", credentials: await craft(nowMs, { signer: admin }), reason: "wrong-ca" },

@@ -1,4 +1,7 @@
-/** What people do to a whole document: fields of the wrong kind, at their bounds, misspelt, twice, secrets astray. */
+/**
+ * Introduces human mistakes into a valid document: wrong types, boundary values, misspelt or duplicate fields, and
+ * misplaced secrets.
+ */
 import { stringify } from "yaml";
 import { fromEntries } from "../../config/schema/walk.ts";
 import { growDocument, type Grown, type Plain } from "./grammar.ts";
@@ -6,7 +9,7 @@ import { pick, type Draw } from "./secrets.ts";
 
 export interface FuzzDocument {
   readonly text: string | Uint8Array;
-  /** None of these may be seen in anything that is made of the document, not even six characters of one. */
+  /** No output derived from the document may contain any of these secrets, or even six characters of one. */
   readonly secrets: readonly string[];
 }
 
@@ -20,31 +23,31 @@ const ODD: readonly unknown[] = [
 const odd = (draw: Draw): unknown => structuredClone(pick(draw, ODD));
 const KEYS = ["__proto__", "constructor", "toString", "<<", "frobnicate", "a b", "é", "", "x".repeat(90), "1", "null", "role", "name", "\u001b[2J"]; // prettier-ignore
 
-/** Where the schema, not the user, says which keys there are. */
+/** The maps whose keys are defined by the schema and not by the user. */
 const SECRET_MAPS = ["join", "ha", "luks", "wireguard", "peers", "api"];
 const SECRET_FIELDS = ["token", "authPass", "passphrase", "privateKey", "presharedKey"];
 const FREE = ["labels", "values", "patch", "options", "filesystemOptions", "datasets"];
 
-interface Place {
+interface ValueSlot {
   readonly parent: Plain | unknown[];
   readonly key: string | number;
-  /** The nearest named field above. */
+  /** The nearest enclosing field name. */
   readonly field: string;
 }
 
-/** Every value with the map or list that it is in, free maps as one. */
-function placesIn(value: unknown, field: string): Place[] {
+/** Lists every value with the map or list that contains it. A free-form map counts as a single value. */
+function listSlots(value: unknown, field: string): ValueSlot[] {
   if (typeof value !== "object" || value === null || FREE.includes(field)) return [];
   if (Array.isArray(value))
-    return value.flatMap((item, key) => [{ parent: value, key, field }, ...placesIn(item, field)]);
+    return value.flatMap((item, key) => [{ parent: value, key, field }, ...listSlots(item, field)]);
   return Object.entries(value).flatMap(([key, item]) => [
     { parent: value as Plain, key, field },
-    ...placesIn(item, key),
+    ...listSlots(item, key),
   ]);
 }
 
-const at = ({ parent, key }: Place): unknown => (parent as Plain)[key];
-const put = ({ parent, key }: Pick<Place, "parent" | "key">, value: unknown): void =>
+const at = ({ parent, key }: ValueSlot): unknown => (parent as Plain)[key];
+const put = ({ parent, key }: Pick<ValueSlot, "parent" | "key">, value: unknown): void =>
   void Object.defineProperty(parent, key, { value, enumerable: true, writable: true, configurable: true });
 
 function misspell(draw: Draw, word: string): string {
@@ -53,8 +56,8 @@ function misspell(draw: Draw, word: string): string {
   return pick(draw, [before + after.slice(1), `${before}e${after}`, word.toUpperCase(), `${word}s`]);
 }
 
-function slipOnce(draw: Draw, { tree, secrets }: Grown): void {
-  const places = placesIn(tree, "");
+function addMistake(draw: Draw, { tree, secrets }: Grown): void {
+  const places = listSlots(tree, "");
   if (places.length === 0) return;
   const place = pick(draw, places);
   const { parent, key } = place;
@@ -66,11 +69,11 @@ function slipOnce(draw: Draw, { tree, secrets }: Grown): void {
   else if (kind === 5 && !Array.isArray(parent)) put({ parent, key: misspell(draw, String(key)) }, at(place));
   else if (kind === 6 && Array.isArray(parent)) parent.push(structuredClone(at(place)));
   else if (kind === 7) put(place, [at(place)]);
-  else if (secrets.length > 0) strayOnce(draw, places, pick(draw, secrets));
+  else if (secrets.length > 0) misplaceSecret(draw, places, pick(draw, secrets));
 }
 
-/** A secret as a key, in a list or a map, under a misspelt name, or in the field beside its own. */
-function strayOnce(draw: Draw, places: readonly Place[], secret: string): void {
+/** Misplaces a secret: as a key, in a list or map, under a misspelt name, or in a neighboring field. */
+function misplaceSecret(draw: Draw, places: readonly ValueSlot[], secret: string): void {
   const inMaps = places.filter(({ parent, field }) => SECRET_MAPS.includes(field) && !Array.isArray(parent));
   if (inMaps.length === 0) return;
   const { parent } = pick(draw, inMaps);
@@ -88,7 +91,7 @@ function strayOnce(draw: Draw, places: readonly Place[], secret: string): void {
   ])();
 }
 
-/** As cloud-init's user would embed it. */
+/** Embeds the document in a cloud-config, as a cloud-init user would. */
 const embed = (tree: Plain): Plain => ({
   hostname: "shop-7",
   users: [{ name: "ops" }],
@@ -115,14 +118,17 @@ function write(draw: Draw, tree: Plain): string {
   });
 }
 
-/** Whole in two of five cases, else with one to four slips; in either shape, in many a style. */
+/**
+ * Generates a document that is valid in two of five cases and otherwise has one to four mistakes. It may be standalone
+ * or a cloud-config, in various YAML styles.
+ */
 export function slippedDocument(draw: Draw): FuzzDocument {
   const { tree, secrets } = growDocument(draw);
-  const grown = { tree: fromEntries(Object.entries(tree)), secrets };
-  const slips = pick(draw, [0, 0, 1, 2, 4]);
-  for (let slip = 0; slip < slips; slip++) slipOnce(draw, grown);
+  const generated = { tree: fromEntries(Object.entries(tree)), secrets };
+  const mistakeCount = pick(draw, [0, 0, 1, 2, 4]);
+  for (let mistake = 0; mistake < mistakeCount; mistake++) addMistake(draw, generated);
   const isEmbedded = draw(3) === 0;
-  const body = write(draw, isEmbedded ? embed(grown.tree) : grown.tree);
+  const body = write(draw, isEmbedded ? embed(generated.tree) : generated.tree);
   const text = isEmbedded ? `#cloud-config\n${body}` : body;
   const ending = pick<(line: string) => string>(draw, [
     (line) => line,

@@ -1,4 +1,4 @@
-/** One HTTPS request over a connection of its own, with everything of TLS in the caller's hand. */
+/** A minimal HTTPS client that gives the caller full control over TLS. */
 import { connect } from "node:tls";
 
 import type { KeyPair } from "../../lib/pki/model.ts";
@@ -11,18 +11,18 @@ export interface Answer {
 export interface ClientOptions {
   readonly port: number;
   readonly credentials?: KeyPair;
-  /** A session to take up again. */
+  /** A TLS session to resume. */
   readonly session?: Buffer;
   readonly onSession?: (session: Buffer) => void;
-  /** Between two requests. */
-  readonly onAnswer?: (answer: Answer) => void;
+  /** Runs after each response, before the next request is sent. */
+  readonly onAnswer?: (response: Answer) => void;
 }
 
-/** The requests one after the other over one connection; rejects when it breaks. */
+/** Sends the requests one after another over a single connection, and rejects if the connection breaks. */
 export function request(options: ClientOptions, requests: readonly string[]): Promise<readonly Answer[]> {
   const { credentials } = options;
   return new Promise((resolve, reject) => {
-    const answers: Answer[] = [];
+    const responses: Answer[] = [];
     let received = "";
     const socket = connect({
       host: "127.0.0.1",
@@ -32,31 +32,31 @@ export function request(options: ClientOptions, requests: readonly string[]): Pr
       ...(options.session === undefined ? {} : { session: options.session }),
     });
     const sendNext = (): void => {
-      const next = requests[answers.length];
+      const next = requests[responses.length];
       if (next === undefined) {
         socket.destroy();
-        resolve(answers);
+        resolve(responses);
       } else socket.write(`${next} HTTP/1.1\r\nhost: node\r\ncontent-length: 0\r\n\r\n`);
     };
     socket.setTimeout(20_000, () => socket.destroy(new Error("timed out")));
     socket.on("secureConnect", sendNext);
     socket.on("session", (session) => options.onSession?.(session));
     const beganMs = performance.now();
-    const broke = (why: string): void => {
-      const when = `${Math.round(performance.now() - beganMs)} ms and ${answers.length} answers`;
+    const failWith = (why: string): void => {
+      const when = `${Math.round(performance.now() - beganMs)} ms and ${responses.length} answers`;
       reject(new Error(`${why} after ${when} of: ${requests.join(", ")}`));
     };
-    socket.on("error", ({ message }: Error) => broke(message));
-    socket.on("close", () => broke("closed early"));
+    socket.on("error", ({ message }: Error) => failWith(message));
+    socket.on("close", () => failWith("closed early"));
     socket.on("data", (chunk) => {
       received += chunk.toString("latin1");
       const end = received.indexOf("\r\n\r\n");
       const length = Number(/\r\ncontent-length: (\d+)/i.exec(received)?.[1] ?? 0);
       if (end < 0 || received.length < end + 4 + length) return;
       const status = Number(received.slice(9, 12));
-      const answer = { status, body: received.slice(end + 4, end + 4 + length) };
-      answers.push(answer);
-      options.onAnswer?.(answer);
+      const response = { status, body: received.slice(end + 4, end + 4 + length) };
+      responses.push(response);
+      options.onAnswer?.(response);
       received = received.slice(end + 4 + length);
       sendNext();
     });

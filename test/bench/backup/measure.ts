@@ -1,4 +1,4 @@
-/** Runs one command, and records what it and the nodes' daemons use meanwhile. */
+/** Runs one command and records the CPU and memory that it and the nodes' daemons use. */
 import { statfsSync, writeFileSync } from "node:fs";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { childrenOf, readIfPresent } from "../../../sandbox/container/process.ts";
@@ -15,7 +15,7 @@ export interface Usage {
 export interface Measured extends Usage {
   readonly startedAtMs: number;
   readonly wallMs: number;
-  /** One for each node. The peak includes how much the node's tmpfs grew. */
+  /** The usage of each node's daemon. The peak includes the growth of the node's tmpfs. */
   readonly daemons: readonly Usage[];
 }
 
@@ -54,7 +54,8 @@ export async function measure(
   const daemons = nodes.map(watchDaemon);
   const startedAtMs = Date.now();
   const child = Bun.spawn([...argv], { ...options, stdin: "ignore", stdout: "ignore", stderr: "pipe" });
-  // The kernel's own maximum for a child includes this process, from which it was forked.
+  // Sample the peak, because the kernel's maximum for a child includes the memory of this process, from which it was
+  // forked.
   let peakBytes = 0;
   const sampler = setInterval(() => {
     peakBytes = Math.max(peakBytes, peakOf(child.pid));

@@ -1,4 +1,4 @@
-/** The document that the bench's node runs, and the largest that a node takes. */
+/** Provides the document that the benchmark node runs, and the largest documents that a node accepts. */
 import { DOCUMENT_BODY_BYTES } from "../../../supervisor/server/route.ts";
 
 const HEAD = `role: single
@@ -18,13 +18,13 @@ const setting = (at: number): string =>
 const times = (count: number, make: (at: number) => string): string =>
   Array.from({ length: count }, (_, at) => make(at)).join("");
 
-/** 200 lines or so. */
+/** A typical document of about 200 lines. */
 export const USUAL_DOCUMENT = HEAD + times(48, setting);
 
-/** As many pieces as fit into the body of a request. */
+/** Builds a document with as many repeated entries as fit in a request body. */
 function largest(head: string, make: (at: number) => string): string {
-  const room = DOCUMENT_BODY_BYTES - JSON.stringify({ document: head }).length;
-  return head + times(Math.floor(room / (JSON.stringify(make(9_999)).length - 2)), make);
+  const availableBytes = DOCUMENT_BODY_BYTES - JSON.stringify({ document: head }).length;
+  return head + times(Math.floor(availableBytes / (JSON.stringify(make(9_999)).length - 2)), make);
 }
 
 const configMap = (at: number): string =>

@@ -1,4 +1,7 @@
-/** `measure.main.ts FOLDER`, inside the namespaces: a line for each figure. docs/benchmarks.md says what they are. */
+/**
+ * Runs inside the namespaces as `measure.main.ts DIRECTORY` and prints one line per measurement. docs/benchmarks.md
+ * explains them.
+ */
 import { join } from "node:path";
 import { API_PORT, type NodeAnswer } from "../../../api/wire.ts";
 import { HEAP_ENVIRONMENT } from "../../../lib/core/heap-environment.ts";
@@ -10,18 +13,18 @@ import { startServer } from "./server.ts";
 
 const READERS = 4;
 
-const say = (text: string): void => void process.stdout.write(`${text}\n`);
+const print = (text: string): void => void process.stdout.write(`${text}\n`);
 
-const folder = process.argv[2] ?? "";
-const { readonly: reader, admin } = await layNode(folder);
+const directory = process.argv[2] ?? "";
+const { readonly: reader, admin } = await layNode(directory);
 const paths = nodePaths();
-const corium = await startServer([join(folder, "corium"), "serve", "--address", "127.0.0.1"], {
+const corium = await startServer([join(directory, "corium"), "serve", "--address", "127.0.0.1"], {
   TMPDIR: paths.tmpDir,
   ...HEAP_ENVIRONMENT,
 });
 
 async function call(as: KeyPair, path: string, body?: unknown): Promise<string> {
-  const answer = await fetch(`https://127.0.0.1:${API_PORT}${path}`, {
+  const response = await fetch(`https://127.0.0.1:${API_PORT}${path}`, {
     tls: { cert: as.certificate, key: as.privateKey, rejectUnauthorized: false },
     keepalive: false,
     ...(body !== undefined && {
@@ -30,20 +33,22 @@ async function call(as: KeyPair, path: string, body?: unknown): Promise<string> 
       headers: { "content-type": "application/json" },
     }),
   });
-  const text = await answer.text();
-  if (!answer.ok) throw new Error(`${path}: ${answer.status} ${text.slice(0, 1000)}`);
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${path}: ${response.status} ${text.slice(0, 1000)}`);
   return text;
 }
 
-/** One after another in the same daemon: each begins with what the ones before have left. */
+/**
+ * Runs the workloads one after another in the same daemon, so each starts with the memory that the earlier ones left.
+ */
 async function measurePeak(): Promise<void> {
-  const read = async (path: string, wanted: number): Promise<void> => {
+  const read = async (path: string, expectedLines: number): Promise<void> => {
     const got = (await call(reader, path)).split("\n").length - 1;
-    if (got < wanted) throw new Error(`${path}: only ${got} lines`);
+    if (got < expectedLines) throw new Error(`${path}: only ${got} lines`);
   };
   const atOnce = (path: string, lines: number) => () =>
     Promise.all(Array.from({ length: READERS }, () => read(path, lines)));
-  const burdens: Record<string, () => Promise<unknown>> = {
+  const workloads: Record<string, () => Promise<unknown>> = {
     "one status": async () => {
       const node = JSON.parse(await call(reader, "/v1/node")) as NodeAnswer;
       if (node.health.verdict !== "healthy") throw new Error(`the node is not healthy: ${JSON.stringify(node)}`);
@@ -52,11 +57,11 @@ async function measurePeak(): Promise<void> {
     [`${READERS} readers of ${LOG_LINES} log lines`]: atOnce(`/v1/logs?lines=${LOG_LINES}`, LOG_LINES),
   };
   for (const [name, document] of Object.entries(LARGEST_DOCUMENTS)) {
-    burdens[`the plan for 1 MiB of ${name}`] = () => call(admin, "/v1/config?dryRun=true", { document });
+    workloads[`the plan for 1 MiB of ${name}`] = () => call(admin, "/v1/config?dryRun=true", { document });
   }
-  for (const [name, burden] of Object.entries(burdens)) {
-    await burden();
-    say(`${name}: ${corium.peakMiB().toFixed(0)} MiB`);
+  for (const [name, workload] of Object.entries(workloads)) {
+    await workload();
+    print(`${name}: ${corium.peakMiB().toFixed(0)} MiB`);
     corium.forgetPeak();
   }
 }

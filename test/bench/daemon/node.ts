@@ -1,6 +1,6 @@
 /**
- * A claimed node in service, laid over /etc, /run and /var of a mount namespace. STAND-INS: shell scripts for its programs,
- * and a server that calls its Node ready. The daemon, its database, its watches and its rendered files are the real ones.
+ * Sets up a claimed, running node over /etc, /run and /var in a mount namespace. Its programs are fake shell scripts,
+ * and a fake API server reports its Node as ready. The daemon, database, watches and generated files are real.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -22,7 +22,7 @@ import { putInService } from "../../support/daemon.ts";
 import { USUAL_DOCUMENT } from "./documents.ts";
 
 const FACTS = { hostname: "n1", machineId: "m", addresses: {}, k0sVersion: "v1.36.3+k0s.2" };
-const CARD = {
+const NETWORK_INTERFACE = {
   ifname: "eth0",
   flags: ["UP"],
   addr_info: [{ family: "inet", local: "192.0.2.5", prefixlen: 24, scope: "global" }],
@@ -40,7 +40,7 @@ for word; do case $word in
   --reverse) order=tac ;; --lines=*) count=$(echo "$word" | tr -dc 0-9) ;; --cursor=*) from=$(echo "$word" | cut -c10-) ;;
 esac; done
 $order /var/journal.json | sed -n "/$from/,\$p" | head -n "$count"`,
-  ip: `case "$*" in *addr*) echo '${JSON.stringify([CARD])}' ;; *) echo [] ;; esac`,
+  ip: `case "$*" in *addr*) echo '${JSON.stringify([NETWORK_INTERFACE])}' ;; *) echo [] ;; esac`,
   findmnt: `echo '{"filesystems":[]}'`,
   lsblk: `echo '{"blockdevices":[]}'`,
   ...Object.fromEntries(["mdadm", "wg", "udevadm", "blkid", "timedatectl", "dmidecode"].map((name) => [name, ""])),
@@ -56,17 +56,25 @@ function run(...argv: string[]): void {
   if (exitCode !== 0) throw new Error(`${argv.join(" ")}: ${stderr.toString()}`);
 }
 
-/** Returns a certificate for each role. */
-export async function layNode(folder: string): Promise<Readonly<Record<OperatorRole, KeyPair>>> {
-  // Anywhere else it would cover the machine's own /etc.
+/** Sets up the benchmark node and returns a client certificate for each role. */
+export async function layNode(directory: string): Promise<Readonly<Record<OperatorRole, KeyPair>>> {
+  // Outside its own namespaces, this would mount over the machine's real /etc.
   if (process.pid !== 1) throw new Error("this runs in namespaces of its own alone: `bun run bench daemon`");
   run("ip", "link", "set", "lo", "up");
   run("hostname", FACTS.hostname);
-  put(join(folder, "bin/k0s"), `#!/bin/sh\n[ "$1" != version ] || echo ${FACTS.k0sVersion}\n`, 0o755);
-  run("mount", "-t", "overlay", "overlay", "-o", `lowerdir=${folder}/bin:${dirname(K0S_BINARY)}`, dirname(K0S_BINARY));
-  for (const place of ["/usr/local/sbin", "/run", "/var", "/etc"]) {
-    mkdirSync(join(folder, place), { recursive: true });
-    run("mount", "--no-mtab", "--bind", join(folder, place), place);
+  put(join(directory, "bin/k0s"), `#!/bin/sh\n[ "$1" != version ] || echo ${FACTS.k0sVersion}\n`, 0o755);
+  run(
+    "mount",
+    "-t",
+    "overlay",
+    "overlay",
+    "-o",
+    `lowerdir=${directory}/bin:${dirname(K0S_BINARY)}`,
+    dirname(K0S_BINARY),
+  );
+  for (const mountPoint of ["/usr/local/sbin", "/run", "/var", "/etc"]) {
+    mkdirSync(join(directory, mountPoint), { recursive: true });
+    run("mount", "--no-mtab", "--bind", join(directory, mountPoint), mountPoint);
   }
   for (const [name, script] of Object.entries(PROGRAMS))
     put(`/usr/local/sbin/${name}`, `#!/bin/sh\n${script}\n`, 0o755);
@@ -77,12 +85,15 @@ export async function layNode(folder: string): Promise<Readonly<Record<OperatorR
   const now = { nowMs: Date.now(), random: realRandom };
   const authority = await mintAuthority({ commonName: "bench", ...now });
   const paths = nodePaths();
-  putInService(paths.stateDir, USUAL_DOCUMENT, { rendered: layFiles(), also: (state) => record(state, authority) });
+  putInService(paths.stateDir, USUAL_DOCUMENT, {
+    rendered: writeGeneratedFiles(),
+    also: (state) => record(state, authority),
+  });
   put(paths.config, USUAL_DOCUMENT);
   mkdirSync(paths.tmpDir);
   const own = await mintServer({ hostname: FACTS.hostname, ...now });
   put(`${paths.apiDir}/server.pem`, own.privateKey + own.certificate);
-  layKubernetes(await mintServer({ hostname: "localhost", ...now }));
+  startFakeKubernetes(await mintServer({ hostname: "localhost", ...now }));
   const issue = (role: OperatorRole) => issueClient({ authority, name: role, role, ...now });
   return { readonly: await issue("readonly"), operator: await issue("operator"), admin: await issue("admin") };
 }
@@ -95,8 +106,8 @@ const journalLine = (at: number): string =>
     MESSAGE: `time="2026-01-01 10:00:00" level=info msg="${at} ${"what k0s says ".repeat(20)}" component=kubelet`,
   })}\n`;
 
-/** What a first boot renders; returns the digests. */
-function layFiles(): Record<string, string> {
+/** Writes the files that a first boot generates, and returns their digests. */
+function writeGeneratedFiles(): Record<string, string> {
   const { document, findings } = parseDocument(USUAL_DOCUMENT, { nowMs: Date.now() });
   if (document === undefined) throw new Error(JSON.stringify(findings));
   const files = [...expectedNode({ document, node: FACTS, owned: [] }).files.values()];
@@ -106,7 +117,7 @@ function layFiles(): Record<string, string> {
   return Object.fromEntries(files.map(({ path, content }) => [path, sha256Of(content)]));
 }
 
-/** The claim, and the history of a node that has run for long. */
+/** Records the claim and the history of a long-running node. */
 function record(state: State, { certificate }: KeyPair): void {
   const atMs = Date.now();
   state.claim.record({ operatorCA: certificate, fingerprint: fingerprintOfPem(certificate) ?? "", atMs, by: "enroll" });
@@ -128,7 +139,7 @@ function record(state: State, { certificate }: KeyPair): void {
   }
 }
 
-function layKubernetes({ certificate, privateKey }: KeyPair): void {
+function startFakeKubernetes({ certificate, privateKey }: KeyPair): void {
   const ready = { kind: "Node", status: { conditions: [{ type: "Ready", status: "True" }] } };
   const { port } = Bun.serve({
     hostname: "127.0.0.1",

@@ -1,13 +1,13 @@
-/** A server under measurement, and what the kernel says of it. */
+/** Starts a server to benchmark and reads its peak memory from /proc. */
 import { readFileSync, writeFileSync } from "node:fs";
 
 export interface Server {
-  /** The largest resident set since `forgetPeak`. */
+  /** Returns the peak resident memory since the last `forgetPeak`. */
   readonly peakMiB: () => number;
   readonly forgetPeak: () => void;
 }
 
-/** Resolves when it listens. Ends with the namespace. */
+/** Starts the server and resolves once it is listening. The server exits when the namespace is torn down. */
 export async function startServer(argv: readonly string[], env: Readonly<Record<string, string>>): Promise<Server> {
   const { pid, stderr } = Bun.spawn([...argv], { env, stdout: "ignore", stderr: "pipe" });
   await new Promise<void>((resolve, reject) => {
