@@ -14,7 +14,7 @@ import {
 } from "./bootenv.ts";
 import type { BootEnv, Slot, SlotState } from "./bootenv.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const ID = "0123456789abcdef0123456789abcdef";
@@ -36,7 +36,7 @@ const environments: fc.Arbitrary<BootEnv> = fc
   .map(({ a, b, ...rest }) => ({ id: ID, ...rest, state: { A: a, B: b } }));
 
 describe("boot environment", () => {
-  test("what is written is read back", () => {
+  test("decodes to the same environment that was encoded", () => {
     fc.assert(
       fc.property(environments, (env) => {
         const bytes = encodeBootEnv(env);
@@ -49,16 +49,16 @@ describe("boot environment", () => {
   test("a write torn between its sectors leaves the old or the new environment, never a mixture", () => {
     fc.assert(
       fc.property(environments, environments, fc.boolean(), (before, after, firstSectorWritten) => {
-        const [old, young] = [encodeBootEnv(before), encodeBootEnv(after)];
+        const [oldBytes, newBytes] = [encodeBootEnv(before), encodeBootEnv(after)];
         const torn = new Uint8Array(BOOT_ENV_BYTES);
-        torn.set((firstSectorWritten ? young : old).subarray(0, 512), 0);
-        torn.set((firstSectorWritten ? old : young).subarray(512), 512);
+        torn.set((firstSectorWritten ? newBytes : oldBytes).subarray(0, 512), 0);
+        torn.set((firstSectorWritten ? oldBytes : newBytes).subarray(512), 512);
         expect(decodeBootEnv(torn)).toEqual({ ok: true, value: firstSectorWritten ? after : before });
       }),
     );
   });
 
-  test("every byte of the second sector is the same in every environment", () => {
+  test("keeps the second sector identical in every environment", () => {
     fc.assert(
       fc.property(environments, (env) => {
         expect(new TextDecoder().decode(encodeBootEnv(env).subarray(512))).toBe("#".repeat(512));
@@ -66,7 +66,7 @@ describe("boot environment", () => {
     );
   });
 
-  test("no damaged environment crashes the reader or invents a slot", () => {
+  test("rejects a damaged environment without crashing or inventing a slot", () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 0, maxLength: 1100 }), (bytes) => {
         expect(decodeBootEnv(bytes).ok).toBe(false);
@@ -81,11 +81,11 @@ describe("boot environment", () => {
 
   const editenv = Bun.which("grub-editenv");
   test.skipIf(editenv === null)(
-    "GRUB's own tool reads it and keeps its layout when it writes [needs grub-editenv]",
+    "grub-editenv reads the environment and keeps its layout when writing [needs grub-editenv]",
     () => {
-      const folder = mkdtempSync(join(tmpdir(), "bootenv-"));
+      const directory = mkdtempSync(join(tmpdir(), "bootenv-"));
       try {
-        const file = join(folder, "env");
+        const file = join(directory, "env");
         writeFileSync(file, encodeBootEnv({ ...newBootEnv(ID), try: "B" }));
         const list = Bun.spawnSync([editenv ?? "", file, "list"]).stdout.toString();
         expect(list).toContain("gen=100000001\n");
@@ -97,13 +97,13 @@ describe("boot environment", () => {
           "version=1\nroothash=ab\nhashoffset=4096\nargs=a=b c\\d\n",
         );
       } finally {
-        rmSync(folder, { recursive: true, force: true });
+        rmSync(directory, { recursive: true, force: true });
       }
     },
   );
 });
 
-test("what a slot says of itself is read back, whatever its arguments hold; a part of it says nothing", () => {
+test("slot.env round-trips with any kernel arguments, and a truncated one is rejected", () => {
   fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...'a =\\#"') }), (args) => {
       const slot = { version: "1.2.3-dev", rootHash: "ab".repeat(32), hashOffsetBytes: 4096, args };

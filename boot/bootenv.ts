@@ -1,8 +1,9 @@
 /**
- * The boot environment `/corium/env` on the ESP, read and written by GRUB and by `corium bootstate`.
- * Exactly 1024 bytes in grubenv format; every variable has a fixed width and lies in the first 512 bytes, the
- * second 512 are constant. So a write torn between sectors gives the old or the new one, never a mixture, and
- * GRUB's own `save_env`, which replaces a value in place when its length stays, keeps the layout.
+ * The boot environment is the file `/corium/env` on the ESP. Both GRUB and `corium bootstate` read and write it. It is
+ * exactly 1024 bytes in grubenv format. Every variable has a fixed width and lies in the first 512 bytes, and the
+ * second 512 bytes never change. A write that is torn between the two sectors therefore leaves the old or the new
+ * environment, never a mixture. GRUB's `save_env` keeps this layout, because it replaces a value in place if its length
+ * is unchanged.
  */
 import { fail } from "../lib/core/app-error.ts";
 import type { AppError } from "../lib/core/app-error.ts";
@@ -11,39 +12,47 @@ import type { Result } from "../lib/core/result.ts";
 
 export const BOOT_ENV_BYTES = 1024;
 
-/** Where it lies on the ESP. */
+/** The path of the boot environment file, relative to the root of the ESP. */
 export const BOOT_ENV_PATH = "corium/env";
 
-/** No leading zeros ever, so GRUB's `-gt` and a plain comparison of text agree. */
+/**
+ * Generations start this high so that they never have leading zeros. GRUB's `-gt` and a plain string comparison then
+ * agree.
+ */
 export const FIRST_GENERATION = 100_000_001;
-const LAST_GENERATION = 999_999_999;
+const LAST_BOOT_ENV_GENERATION = 999_999_999;
 
 export type Slot = "A" | "B";
 
-/** `void`: nothing was ever written there. All four letters long: the width is fixed. */
+/**
+ * The state of an A/B slot; `void` means that it has never been written. All values have four letters because the field
+ * has a fixed width.
+ */
 export type SlotState = "good" | "fail" | "void";
 
 export interface BootEnv {
-  /** Installation id: 32 lower-case hex digits. A disk of another installation is not ours to boot from. */
+  /** The installation id, as 32 lower-case hex digits. The node must not boot from a disk of another installation. */
   readonly id: string;
-  /** Grows with each write of ours: of two ESPs the higher one is right. */
+  /** Corium increments this counter on every write. If two ESPs differ, the one with the higher generation wins. */
   readonly generation: number;
-  /** The slot that boots when nothing else is asked for. */
+  /** The slot that boots unless a trial boot is armed. */
   readonly good: Slot;
-  /** Boot this one once; GRUB clears it before it does. */
+  /** The slot to boot once as a trial. GRUB clears this field before it boots the slot. */
   readonly try?: Slot;
-  /** GRUB has started the trial of this slot; still set after a boot of the other one: the trial failed. */
+  /**
+   * The slot whose trial boot GRUB has started. If this is still set after the other slot has booted, the trial failed.
+   */
   readonly tried?: Slot;
   readonly state: Readonly<Record<Slot, SlotState>>;
 }
 
 const SIGNATURE = "# GRUB Environment Block\n";
 const FIELDS = ["id", "gen", "good", "try", "tried", "stA", "stB"] as const;
-const HALF_BYTES = BOOT_ENV_BYTES / 2;
+const SECTOR_BYTES = BOOT_ENV_BYTES / 2;
 
 export const otherSlot = (slot: Slot): Slot => (slot === "A" ? "B" : "A");
 
-/** What a fresh installation starts with: slot A good, slot B empty. */
+/** Returns the boot environment of a fresh installation: slot A is good and slot B is empty. */
 export const newBootEnv = (installation: string): BootEnv => ({
   id: installation,
   generation: FIRST_GENERATION,
@@ -53,7 +62,7 @@ export const newBootEnv = (installation: string): BootEnv => ({
 
 export function encodeBootEnv(env: BootEnv): Uint8Array {
   if (!/^[0-9a-f]{32}$/.test(env.id)) throw new Error(`not an installation id: ${env.id}`);
-  if (env.generation < FIRST_GENERATION || env.generation > LAST_GENERATION) {
+  if (env.generation < FIRST_GENERATION || env.generation > LAST_BOOT_ENV_GENERATION) {
     throw new Error(`generation out of range: ${env.generation}`);
   }
   const values = {
@@ -70,14 +79,14 @@ export function encodeBootEnv(env: BootEnv): Uint8Array {
 }
 
 export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
-  const bad = (what: string) =>
-    fail("boot-environment", `the boot environment is unusable: ${what}`, {
+  const invalid = (reason: string) =>
+    fail("boot-environment", `the boot environment is unusable: ${reason}`, {
       hint: "the node still boots its last good slot; a renewal from the medium repairs it (docs/renew.md)",
     });
-  if (bytes.length !== BOOT_ENV_BYTES) return bad(`${bytes.length} bytes instead of ${BOOT_ENV_BYTES}`);
+  if (bytes.length !== BOOT_ENV_BYTES) return invalid(`${bytes.length} bytes instead of ${BOOT_ENV_BYTES}`);
   const text = new TextDecoder("latin1").decode(bytes);
-  if (!text.startsWith(SIGNATURE)) return bad("no GRUB signature");
-  if (!/^#+$/.test(text.slice(HALF_BYTES))) return bad("variables in the second sector");
+  if (!text.startsWith(SIGNATURE)) return invalid("no GRUB signature");
+  if (!/^#+$/.test(text.slice(SECTOR_BYTES))) return invalid("variables in the second sector");
   const values = new Map<string, string>();
   for (const line of text.slice(SIGNATURE.length).split("\n")) {
     const [name, value] = line.split("=", 2);
@@ -85,9 +94,9 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   }
   const id = values.get("id") ?? "";
   const generation = Number(values.get("gen"));
-  if (!/^[0-9a-f]{32}$/.test(id)) return bad("no installation id");
-  if (!Number.isInteger(generation) || generation < FIRST_GENERATION || generation > LAST_GENERATION) {
-    return bad("no generation");
+  if (!/^[0-9a-f]{32}$/.test(id)) return invalid("no installation id");
+  if (!Number.isInteger(generation) || generation < FIRST_GENERATION || generation > LAST_BOOT_ENV_GENERATION) {
+    return invalid("no generation");
   }
   const slot = (name: string): Slot | undefined => {
     const value = values.get(name);
@@ -98,8 +107,8 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
     return value === "good" || value === "fail" || value === "void" ? value : undefined;
   };
   const [good, trial, tried, stateA, stateB] = [slot("good"), slot("try"), slot("tried"), state("stA"), state("stB")];
-  if (good === undefined) return bad("no good slot");
-  if (stateA === undefined || stateB === undefined) return bad("no slot state");
+  if (good === undefined) return invalid("no good slot");
+  if (stateA === undefined || stateB === undefined) return invalid("no slot state");
   return ok({
     id,
     generation,
@@ -110,7 +119,10 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   });
 }
 
-/** The environment that GRUB chooses among several ESPs: the newest, and of two as new the one with no trial. */
+/**
+ * Returns the environment that GRUB chooses among several ESPs: the highest generation, and on a tie the one with no
+ * trial boot armed.
+ */
 export function newestEnv(envs: readonly BootEnv[]): BootEnv | undefined {
   const isBetter = (a: BootEnv, b: BootEnv): boolean =>
     a.generation > b.generation || (a.generation === b.generation && a.try === undefined && b.try !== undefined);
@@ -120,18 +132,18 @@ export function newestEnv(envs: readonly BootEnv[]): BootEnv | undefined {
   );
 }
 
-/** What GRUB reads from `slot.env` beside kernel and initrd of a slot. */
+/** The contents of `slot.env`, which GRUB reads from the directory that holds a slot's kernel and initrd. */
 export interface SlotEnv {
   readonly version: string;
-  /** dm-verity root hash, 64 hex digits. */
+  /** The dm-verity root hash, as 64 hex digits. */
   readonly rootHash: string;
-  /** Where the hash tree starts in the root image: the size of the squashfs in it. */
+  /** The offset of the hash tree in the root image, which equals the size of the squashfs before it. */
   readonly hashOffsetBytes: number;
-  /** Carried kernel arguments: `console=ttyS0,115200 ip=…`. One line. */
+  /** The kernel arguments that are carried over to the installed system, on one line: `console=ttyS0,115200 ip=…`. */
   readonly args: string;
 }
 
-/** Also grubenv format; never written by GRUB, so its length is free. */
+/** Encodes `slot.env` in grubenv format. GRUB never writes this file, so its length is not fixed. */
 export function encodeSlotEnv(slot: SlotEnv): Uint8Array {
   // grub_envblk_set escapes only the backslash and the newline.
   const args = slot.args.replaceAll("\n", " ").replaceAll("\\", "\\\\");
@@ -142,7 +154,7 @@ export function encodeSlotEnv(slot: SlotEnv): Uint8Array {
   return new TextEncoder().encode(text.padEnd(size, "#"));
 }
 
-/** `undefined`: not what `encodeSlotEnv` writes. */
+/** Parses `slot.env`. Returns undefined if the text is not in the format that `encodeSlotEnv` writes. */
 export function decodeSlotEnv(text: string): SlotEnv | undefined {
   const fields = /^version=(.+)\nroothash=([0-9a-f]{64})\nhashoffset=(\d+)\nargs=(.*)\n/.exec(
     text.startsWith(SIGNATURE) ? text.slice(SIGNATURE.length) : "",

@@ -5,68 +5,68 @@ import type { BootEnv, Slot, SlotState } from "./bootenv.ts";
 import { decide, parseRequest, primarySlot } from "./bootstate.ts";
 import type { Request } from "./bootstate.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const ID = "0123456789abcdef0123456789abcdef";
 
-function next(env: BootEnv, words: string, booted: Slot): BootEnv {
-  const request = parseRequest(words.split(" "));
-  if (request === undefined) throw new Error(`no request: ${words}`);
-  const decided = decide(env, request, booted);
-  if (!decided.ok) throw new Error(decided.error.message);
-  return decided.value.next ?? env;
+function applyCommand(env: BootEnv, command: string, booted: Slot): BootEnv {
+  const request = parseRequest(command.split(" "));
+  if (request === undefined) throw new Error(`no request: ${command}`);
+  const outcome = decide(env, request, booted);
+  if (!outcome.ok) throw new Error(outcome.error.message);
+  return outcome.value.next ?? env;
 }
 
-/** What grub.cfg does at a start: a trial is cleared before it runs. */
-function grub(env: BootEnv): { readonly env: BootEnv; readonly booted: Slot } {
+/** Simulates grub.cfg at boot: an armed trial is cleared before the trial slot starts. */
+function simulateGrubBoot(env: BootEnv): { readonly env: BootEnv; readonly booted: Slot } {
   if (env.try === undefined) return { env, booted: env.good };
   const { try: trial, ...rest } = env;
   return { env: { ...rest, tried: trial }, booted: trial };
 }
 
-describe("as RAUC calls it", () => {
-  const installing = next(newBootEnv(ID), "set-state B bad", "A");
-  const armed = next(installing, "set-primary B", "A");
+describe("boot state transitions in the order that RAUC requests them", () => {
+  const installing = applyCommand(newBootEnv(ID), "set-state B bad", "A");
+  const armed = applyCommand(installing, "set-primary B", "A");
 
-  test("set-state bad while it writes, set-primary makes it bootable and arms one trial", () => {
+  test("set-state bad marks the slot failed, then set-primary makes it bootable and arms one trial boot", () => {
     expect(installing.state.B).toBe("fail");
     expect(armed).toMatchObject({ good: "A", try: "B", state: { A: "good", B: "good" } });
     expect(primarySlot(armed)).toBe("B");
     expect(armed.generation).toBe(newBootEnv(ID).generation + 2);
   });
 
-  test("a trial that was cut falls back to the old slot, and says that it was tried", () => {
-    const trial = grub(armed);
+  test("an interrupted trial boot falls back to the old slot and is recorded as tried", () => {
+    const trial = simulateGrubBoot(armed);
     expect(trial.booted).toBe("B");
-    const after = grub(trial.env);
+    const after = simulateGrubBoot(trial.env);
     expect(after.booted).toBe("A");
     expect(after.env.tried).toBe("B");
   });
 
-  test("a trial marked good stays", () => {
-    const good = next(grub(armed).env, "mark-good", "B");
-    expect(grub(good).booted).toBe("B");
+  test("a trial slot that is marked good boots from then on", () => {
+    const good = applyCommand(simulateGrubBoot(armed).env, "mark-good", "B");
+    expect(simulateGrubBoot(good).booted).toBe("B");
     expect(good).toMatchObject({ good: "B", state: { A: "good", B: "good" } });
     expect("tried" in good).toBe(false);
   });
 
-  test("marking the running slot good after a failed trial forgets nothing but the trial", () => {
-    const back = next(grub(grub(armed).env).env, "mark-good", "A");
-    expect(back).toMatchObject({ good: "A" });
+  test("marking the running slot good after a failed trial keeps it as the good slot", () => {
+    const afterFallback = applyCommand(simulateGrubBoot(simulateGrubBoot(armed).env).env, "mark-good", "A");
+    expect(afterFallback).toMatchObject({ good: "A" });
   });
 
-  test("after a failed upgrade the node boots the last good one, not the one before it", () => {
-    const v2 = next(grub(armed).env, "mark-good", "B");
-    const v3 = next(next(v2, "set-state A bad", "B"), "set-primary A", "B");
-    expect(grub(grub(v3).env).booted).toBe("B");
+  test("after a failed upgrade the node boots the last good version, not an older one", () => {
+    const v2 = applyCommand(simulateGrubBoot(armed).env, "mark-good", "B");
+    const v3 = applyCommand(applyCommand(v2, "set-state A bad", "B"), "set-primary A", "B");
+    expect(simulateGrubBoot(simulateGrubBoot(v3).env).booted).toBe("B");
   });
 
-  test("bad disarms a trial that was armed before", () => {
-    expect("try" in next(armed, "set-state B bad", "A")).toBe(false);
+  test("marking a slot bad disarms its trial boot", () => {
+    expect("try" in applyCommand(armed, "set-state B bad", "A")).toBe(false);
   });
 
-  test("the slot that boots can't be marked bad", () => {
+  test("refuses to mark the default boot slot bad", () => {
     for (const env of [newBootEnv(ID), armed]) {
       expect(decide(env, { kind: "set-state", slot: "A", verdict: "bad" }, "A")).toMatchObject({
         ok: false,
@@ -75,20 +75,20 @@ describe("as RAUC calls it", () => {
     }
   });
 
-  test("an empty slot is bad, and marking another slot than the running one good commits nothing", () => {
-    const words = (env: BootEnv, slot: Slot) => decide(env, { kind: "get-state", slot }, "A");
-    expect(words(newBootEnv(ID), "B")).toMatchObject({ value: { answer: "bad\n" } });
-    const whole = next(newBootEnv(ID), "set-state B good", "A");
-    expect(words(whole, "B")).toMatchObject({ value: { answer: "good\n" } });
-    expect(grub(whole).booted).toBe("A");
+  test("reports an empty slot as bad, and marking the inactive slot good does not switch to it", () => {
+    const getState = (env: BootEnv, slot: Slot) => decide(env, { kind: "get-state", slot }, "A");
+    expect(getState(newBootEnv(ID), "B")).toMatchObject({ value: { answer: "bad\n" } });
+    const markedGood = applyCommand(newBootEnv(ID), "set-state B good", "A");
+    expect(getState(markedGood, "B")).toMatchObject({ value: { answer: "good\n" } });
+    expect(simulateGrubBoot(markedGood).booted).toBe("A");
   });
 
-  test("what changes nothing writes nothing", () => {
+  test("writes nothing if a request changes nothing", () => {
     expect(decide(newBootEnv(ID), { kind: "mark-good" }, "A")).toEqual({ ok: true, value: { answer: "" } });
   });
 });
 
-test("whatever is asked in whatever order: a good slot is left to boot, and the environment can be written", () => {
+test("any sequence of requests and reboots leaves a good slot to boot and an encodable environment", () => {
   const slots = fc.constantFrom<Slot>("A", "B");
   const requests = fc.oneof(
     fc.record({ kind: fc.constant("set-primary" as const), slot: slots }),
@@ -105,10 +105,10 @@ test("whatever is asked in whatever order: a good slot is left to boot, and the 
       let env = newBootEnv(ID);
       let booted: Slot = "A";
       for (const step of steps) {
-        if (step === "reboot") ({ env, booted } = grub(env));
+        if (step === "reboot") ({ env, booted } = simulateGrubBoot(env));
         else {
-          const decided = decide(env, step, booted);
-          if (decided.ok) env = decided.value.next ?? env;
+          const outcome = decide(env, step, booted);
+          if (outcome.ok) env = outcome.value.next ?? env;
         }
         const state: SlotState = env.state[env.good];
         expect(state).toBe("good");
@@ -118,7 +118,7 @@ test("whatever is asked in whatever order: a good slot is left to boot, and the 
   );
 });
 
-test("requests that are none", () => {
+test("rejects malformed bootstate commands", () => {
   for (const words of [
     "",
     "get",

@@ -1,8 +1,7 @@
 /**
- * Which slot boots: the transitions of the boot environment behind `corium bootstate`, after the custom boot
- * loader backend of RAUC. RAUC calls, while it installs: set-state TARGET bad, then set-primary TARGET; so the
- * latter must itself make the slot bootable, and arms a trial of one boot. Only mark-good makes it the slot that
- * boots from then on.
+ * The boot environment transitions behind `corium bootstate`, which implements RAUC's custom bootloader backend. During
+ * an install, RAUC calls `set-state TARGET bad` and then `set-primary TARGET`. So set-primary must itself make the slot
+ * bootable, and it arms a single trial boot. Only mark-good makes that slot the default for later boots.
  */
 import { fail } from "../lib/core/app-error.ts";
 import type { AppError } from "../lib/core/app-error.ts";
@@ -11,23 +10,26 @@ import type { Result } from "../lib/core/result.ts";
 import { otherSlot } from "./bootenv.ts";
 import type { BootEnv, Slot } from "./bootenv.ts";
 
-/** The slot that the next boot starts. */
 export const primarySlot = (env: BootEnv): Slot => env.try ?? env.good;
 
-/** As RAUC wants it: an empty slot is as bad as a broken one. */
+/** Returns a slot's state in RAUC's terms, where an empty slot counts as bad, like a broken one. */
 export const slotVerdict = (env: BootEnv, slot: Slot): "good" | "bad" => (env.state[slot] === "good" ? "good" : "bad");
 
 type Without<T, K extends keyof T> = Omit<T, K>;
-const disarmed = ({ try: _armed, ...rest }: BootEnv): Without<BootEnv, "try"> => rest;
-const settled = ({ try: _armed, tried: _started, ...rest }: BootEnv): Without<BootEnv, "try" | "tried"> => rest;
+const withoutArmedTrial = ({ try: _armed, ...rest }: BootEnv): Without<BootEnv, "try"> => rest;
+const withoutTrialState = ({ try: _armed, tried: _started, ...rest }: BootEnv): Without<BootEnv, "try" | "tried"> =>
+  rest;
 
-/** Boot `slot` once; when it is the good one already, boot nothing else. */
+/**
+ * Marks `slot` bootable and arms one trial boot of it. If it is already the default slot, any armed trial is cleared
+ * instead.
+ */
 export function setPrimary(env: BootEnv, slot: Slot): BootEnv {
-  const bootable: BootEnv = { ...settled(env), state: { ...env.state, [slot]: "good" } };
+  const bootable: BootEnv = { ...withoutTrialState(env), state: { ...env.state, [slot]: "good" } };
   return slot === env.good ? bootable : { ...bootable, try: slot };
 }
 
-/** Refused when it would leave nothing to boot. */
+/** Marks a slot as failed. Refuses the default slot, because that would leave nothing to boot. */
 export function markBad(env: BootEnv, slot: Slot): Result<BootEnv, AppError> {
   if (env.good === slot) {
     const other = otherSlot(slot);
@@ -35,14 +37,17 @@ export function markBad(env: BootEnv, slot: Slot): Result<BootEnv, AppError> {
       hint: env.state[other] === "good" ? `make slot ${other} the good one first` : "there is no other good slot",
     });
   }
-  const kept: BootEnv = env.try === slot ? disarmed(env) : env;
+  const kept: BootEnv = env.try === slot ? withoutArmedTrial(env) : env;
   return ok({ ...kept, state: { ...env.state, [slot]: "fail" } });
 }
 
-/** `booted`: the slot that runs. Of the other one it only says that its content is whole. */
+/**
+ * Marks a slot as good. The running slot (`booted`) also becomes the default; for the other slot this only records that
+ * its contents are intact.
+ */
 export function markGood(env: BootEnv, slot: Slot, booted: Slot): BootEnv {
   const state = { ...env.state, [slot]: "good" as const };
-  return slot === booted ? { ...settled(env), good: slot, state } : { ...env, state };
+  return slot === booted ? { ...withoutTrialState(env), good: slot, state } : { ...env, state };
 }
 
 export type Request =
@@ -56,7 +61,10 @@ export type Request =
 
 const isSlot = (text: string | undefined): text is Slot => text === "A" || text === "B";
 
-/** `undefined`: not a call we know. The words are RAUC's, but for show and mark-good. */
+/**
+ * Parses the arguments of `corium bootstate`, or returns undefined if they are invalid. All commands but show and
+ * mark-good are defined by RAUC.
+ */
 export function parseRequest(argv: readonly string[]): Request | undefined {
   const [kind, slot, verdict, ...rest] = argv;
   if (rest.length > 0) return undefined;
@@ -72,16 +80,16 @@ export function parseRequest(argv: readonly string[]): Request | undefined {
 }
 
 export interface Outcome {
-  /** For standard output. */
+  /** The text to print on standard output. */
   readonly answer: string;
-  /** To be written, its generation one higher; absent: nothing to write. */
+  /** The environment to write, with its generation incremented. It is absent if nothing changed. */
   readonly next?: BootEnv;
 }
 
 const sameExceptGeneration = (a: BootEnv, b: BootEnv): boolean =>
   a.good === b.good && a.try === b.try && a.tried === b.tried && a.state.A === b.state.A && a.state.B === b.state.B;
 
-/** What a request says and changes; writes nothing where nothing differs. */
+/** Computes the output of a bootstate request and the new boot environment, if the request changes it. */
 export function decide(env: BootEnv, request: Request, booted: Slot): Result<Outcome, AppError> {
   const change = (next: BootEnv): Result<Outcome, AppError> =>
     ok(

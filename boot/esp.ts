@@ -1,4 +1,7 @@
-/** The boot environment on one ESP: mounted for a moment, read, written in place, read back. */
+/**
+ * Reads and writes the boot environment on one ESP. The ESP is mounted briefly, and each write is made in place and
+ * read back.
+ */
 import { fail } from "../lib/core/app-error.ts";
 import type { AppError } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -9,108 +12,120 @@ import type { BootEnv } from "./bootenv.ts";
 
 export type Runner = Pick<Host, "exec" | "files" | "clock">;
 
-/** Where one is mounted for a moment. */
+/** The directory where an ESP is temporarily mounted. */
 export const ESP_FOLDER = "/run/corium/esp";
-const LOCK = "/run/corium/esp.lock";
+const LOCK_FILE = "/run/corium/esp.lock";
 const LOCK_WAIT_MS = 120_000;
-/** Nobody needs it for so long: its holder was killed. */
+/** No holder needs the lock for this long, so an older lock belongs to a process that was killed. */
 const LOCK_STALE_MS = 300_000;
 
 /**
- * On a mirrored system the daemon and `corium bootstate` both mount ESPs; one that is mounted read-only can't be mounted
- * for writing by another, and what could not be read must not pass for what is not there.
+ * Runs `work` while holding the ESP lock. On a mirrored system both the daemon and `corium bootstate` mount ESPs. An
+ * ESP that one has mounted read-only cannot be mounted read-write by the other, and such a failure must not be mistaken
+ * for a missing environment.
  */
 export async function withEspLock<T>(
   host: Runner,
   work: () => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
-  const until = host.clock.monotonicMs() + LOCK_WAIT_MS;
+  const deadlineMs = host.clock.monotonicMs() + LOCK_WAIT_MS;
   for (;;) {
     const now = host.clock.monotonicMs();
-    const taken = await host.files.write(LOCK, String(now), { mode: 0o600, isNew: true });
-    if (taken.ok) break;
-    if (taken.error.code !== "EEXIST") return taken;
-    const since = await host.files.readText(LOCK);
-    if (since.ok && now - Number(since.value) > LOCK_STALE_MS) await host.files.remove(LOCK);
-    else if (now > until) return fail("boot-environment", "the ESPs are being written by another program");
+    const acquired = await host.files.write(LOCK_FILE, String(now), { mode: 0o600, isNew: true });
+    if (acquired.ok) break;
+    if (acquired.error.code !== "EEXIST") return acquired;
+    const lockedAt = await host.files.readText(LOCK_FILE);
+    if (lockedAt.ok && now - Number(lockedAt.value) > LOCK_STALE_MS) await host.files.remove(LOCK_FILE);
+    else if (now > deadlineMs) return fail("boot-environment", "the ESPs are being written by another program");
     await host.clock.sleep(500);
   }
   try {
     return await work();
   } finally {
-    await host.files.remove(LOCK);
+    await host.files.remove(LOCK_FILE);
   }
 }
 
 export async function must(
   host: Runner,
   argv: readonly string[],
-  what: string,
+  failureMessage: string,
   stdin?: Uint8Array,
 ): Promise<Result<void, AppError>> {
-  const done = await host.exec({ argv, timeoutMs: 30_000, ...(stdin !== undefined && { stdin }) });
-  if (done.exitCode === 0) return ok(undefined);
+  const result = await host.exec({ argv, timeoutMs: 30_000, ...(stdin !== undefined && { stdin }) });
+  if (result.exitCode === 0) return ok(undefined);
   return fail(
     "boot-environment",
-    `${what}: ${done.stderr.trim() || `exit status ${done.exitCode ?? done.signal ?? "unknown"}`}`,
+    `${failureMessage}: ${result.stderr.trim() || `exit status ${result.exitCode ?? result.signal ?? "unknown"}`}`,
   );
 }
 
-const BUSY_TRIES = 50;
-const BUSY_AGAIN_MS = 200;
+const MAX_UNMOUNT_ATTEMPTS = 50;
+const UNMOUNT_RETRY_MS = 200;
 
-/** Whoever asks how full the file systems are holds each of them for a moment: `target is busy` is waited for. */
-async function unmount(host: Runner, folder: string): Promise<Result<void, AppError>> {
-  for (let tries = 1; ; tries += 1) {
-    const done = await must(host, ["umount", folder], "the ESP can't be unmounted");
-    if (done.ok || tries >= BUSY_TRIES || !done.error.message.includes("busy")) return done;
-    await host.clock.sleep(BUSY_AGAIN_MS);
+/**
+ * Retries while umount reports `target is busy`, because any process that checks filesystem usage holds each mount
+ * briefly.
+ */
+async function unmount(host: Runner, mountPoint: string): Promise<Result<void, AppError>> {
+  for (let attempt = 1; ; attempt += 1) {
+    const result = await must(host, ["umount", mountPoint], "the ESP can't be unmounted");
+    if (result.ok || attempt >= MAX_UNMOUNT_ATTEMPTS || !result.error.message.includes("busy")) return result;
+    await host.clock.sleep(UNMOUNT_RETRY_MS);
   }
 }
 
-/** The ESP is mounted only for the moment: after a power cut a mounted FAT says it was not cleanly unmounted. */
+/**
+ * Mounts an ESP only while `use` runs, because a FAT filesystem that is mounted during a power loss is left marked
+ * dirty.
+ */
 export async function withEsp<T>(
   host: Runner,
   device: string,
   mode: "ro" | "rw",
-  use: (folder: string) => Promise<Result<T, AppError>>,
-  folder = ESP_FOLDER,
+  use: (mountPoint: string) => Promise<Result<T, AppError>>,
+  mountPoint = ESP_FOLDER,
 ): Promise<Result<T, AppError>> {
-  const made = await host.files.mkdir(folder, { mode: 0o700 });
-  if (!made.ok) return made;
+  const created = await host.files.mkdir(mountPoint, { mode: 0o700 });
+  if (!created.ok) return created;
   const options = `${mode},nodev,nosuid,noexec,umask=0077`;
-  const mounted = await must(host, ["mount", "-t", "vfat", "-o", options, device, folder], "the ESP can't be mounted");
+  const mounted = await must(
+    host,
+    ["mount", "-t", "vfat", "-o", options, device, mountPoint],
+    "the ESP can't be mounted",
+  );
   if (!mounted.ok) return mounted;
-  const result = await use(folder);
-  const unmounted = await unmount(host, folder);
+  const result = await use(mountPoint);
+  const unmounted = await unmount(host, mountPoint);
   return result.ok && !unmounted.ok ? unmounted : result;
 }
 
-const readIn = async (host: Runner, folder: string): Promise<Result<BootEnv, AppError>> => {
-  const read = await host.files.read(`${folder}/${BOOT_ENV_PATH}`, { maxBytes: BOOT_ENV_BYTES });
+const readMountedBootEnv = async (host: Runner, mountPoint: string): Promise<Result<BootEnv, AppError>> => {
+  const read = await host.files.read(`${mountPoint}/${BOOT_ENV_PATH}`, { maxBytes: BOOT_ENV_BYTES });
   return read.ok ? decodeBootEnv(read.value) : read;
 };
 
 export const readEnv = (host: Runner, device: string): Promise<Result<BootEnv, AppError>> =>
-  withEsp(host, device, "ro", (folder) => readIn(host, folder));
+  withEsp(host, device, "ro", (mountPoint) => readMountedBootEnv(host, mountPoint));
 
 export const writeEnv = (host: Runner, device: string, env: BootEnv): Promise<Result<void, AppError>> =>
-  withEsp(host, device, "rw", async (folder) => {
-    // One write of 1024 bytes into the file as it lies: a rename or truncation would move what GRUB knows.
+  withEsp(host, device, "rw", async (mountPoint) => {
+    // Overwrite the file in place with a single 1024-byte write. A rename or truncation would move the blocks that GRUB
+    // knows.
     const argv = [
       "dd",
-      `of=${folder}/${BOOT_ENV_PATH}`,
+      `of=${mountPoint}/${BOOT_ENV_PATH}`,
       "bs=1024",
       "count=1",
       "iflag=fullblock",
       "conv=notrunc,fsync",
       "status=none",
     ];
-    const put = await must(host, argv, "the boot environment can't be written", encodeBootEnv(env));
-    if (!put.ok) return put;
-    const back = await readIn(host, folder);
-    if (!back.ok) return back;
-    return back.value.generation === env.generation
+    const written = await must(host, argv, "the boot environment can't be written", encodeBootEnv(env));
+    if (!written.ok) return written;
+    const readBack = await readMountedBootEnv(host, mountPoint);
+    if (!readBack.ok) return readBack;
+    return readBack.value.generation === env.generation
       ? ok(undefined)
       : fail("boot-environment", "the boot environment was written but reads back otherwise");
   });

@@ -15,22 +15,22 @@ import {
 } from "./layout.ts";
 import type { LayoutInput, PartitionRole } from "./layout.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const GIB = 1024 ** 3;
 
-function input(over: Partial<LayoutInput> = {}): LayoutInput {
+function layoutInput(overrides: Partial<LayoutInput> = {}): LayoutInput {
   const partUuids = Object.fromEntries(
     PARTITIONS.map(({ role, number }) => [role, `00000000-0000-4000-8000-00000000000${number}`]),
   ) as Record<PartitionRole, string>;
   const diskGuid = "11111111-2222-4333-8444-555555555555";
-  return { diskSizeBytes: 20 * GIB, sectorBytes: 512, rootImageBytes: 300_000_001, diskGuid, partUuids, ...over };
+  return { diskSizeBytes: 20 * GIB, sectorBytes: 512, rootImageBytes: 300_000_001, diskGuid, partUuids, ...overrides };
 }
 
 describe("planLayout", () => {
   for (const sectorBytes of [512, 4096]) {
-    test(`${sectorBytes}-byte sectors: partitions follow each other, aligned, inside the usable area`, () => {
+    test(`with ${sectorBytes}-byte sectors, partitions are contiguous, aligned and inside the usable area`, () => {
       fc.assert(
         fc.property(
           fc.integer({ min: 7, max: 4000 }),
@@ -38,7 +38,7 @@ describe("planLayout", () => {
           fc.integer({ min: 1, max: GIB / 2 }),
           (gib, extraSectors, rootImageBytes) => {
             const diskSizeBytes = gib * GIB + extraSectors * sectorBytes;
-            const planned = planLayout(input({ diskSizeBytes, sectorBytes, rootImageBytes }));
+            const planned = planLayout(layoutInput({ diskSizeBytes, sectorBytes, rootImageBytes }));
             expect(planned.ok).toBe(true);
             if (!planned.ok) return;
             let end = ALIGNMENT_BYTES;
@@ -63,8 +63,8 @@ describe("planLayout", () => {
     ["20 GB", 20_000_000_000, 512],
     ["2 TB", 2_000_398_934_016, 512],
     ["2 TB, 4Kn", 2_000_398_934_016, 4096],
-  ])("on a disk of %s the data partition takes all that is left", (_, diskSizeBytes, sectorBytes) => {
-    const planned = planLayout(input({ diskSizeBytes, sectorBytes }));
+  ])("on a disk of %s the data partition takes all remaining space", (_, diskSizeBytes, sectorBytes) => {
+    const planned = planLayout(layoutInput({ diskSizeBytes, sectorBytes }));
     if (!planned.ok) throw new Error(planned.error.message);
     const { partitions } = planned.value;
     const data = partitionOf(planned.value, "data");
@@ -72,15 +72,15 @@ describe("planLayout", () => {
     expect(diskSizeBytes - (data.startBytes + data.sizeBytes)).toBeLessThanOrEqual(2 * ALIGNMENT_BYTES);
   });
 
-  test("what fills /var can't take the room of the node's own records", () => {
-    const planned = planLayout(input());
+  test("puts the node's state on its own partition, so a full /var cannot take its space", () => {
+    const planned = planLayout(layoutInput());
     if (!planned.ok) throw new Error(planned.error.message);
     expect(partitionOf(planned.value, "state").sizeBytes).toBe(GIB);
     expect(partitionOf(planned.value, "state").number).not.toBe(partitionOf(planned.value, "data").number);
   });
 
-  test("virtio disk of 4.3 GB as the only disk: refused with needed and found bytes", () => {
-    const planned = planLayout(input({ diskSizeBytes: 4_300_000_000 }));
+  test("refuses a 4.3 GB disk and reports the required and actual size", () => {
+    const planned = planLayout(layoutInput({ diskSizeBytes: 4_300_000_000 }));
     expect(planned).toMatchObject({
       ok: false,
       error: {
@@ -90,46 +90,46 @@ describe("planLayout", () => {
     });
   });
 
-  test("a disk of exactly the needed size is taken, one byte less is not", () => {
+  test("accepts a disk of exactly the required size and refuses one that is a byte smaller", () => {
     const needed = neededBytes(300_000_001, 4096);
-    expect(planLayout(input({ sectorBytes: 4096, diskSizeBytes: needed })).ok).toBe(true);
-    expect(planLayout(input({ sectorBytes: 4096, diskSizeBytes: needed - 1 })).ok).toBe(false);
+    expect(planLayout(layoutInput({ sectorBytes: 4096, diskSizeBytes: needed })).ok).toBe(true);
+    expect(planLayout(layoutInput({ sectorBytes: 4096, diskSizeBytes: needed - 1 })).ok).toBe(false);
   });
 
-  test("other sectors are refused", () => {
-    expect(planLayout(input({ sectorBytes: 520 }))).toMatchObject({ ok: false, error: { code: "sector-size" } });
+  test("refuses unsupported sector sizes", () => {
+    expect(planLayout(layoutInput({ sectorBytes: 520 }))).toMatchObject({ ok: false, error: { code: "sector-size" } });
   });
 });
 
 describe("sfdiskScript", () => {
-  test("counts in the sectors of the disk", () => {
-    const at = (sectorBytes: number): string => {
-      const planned = planLayout(input({ sectorBytes }));
+  test("expresses start and size in the disk's own sector size", () => {
+    const scriptFor = (sectorBytes: number): string => {
+      const planned = planLayout(layoutInput({ sectorBytes }));
       if (!planned.ok) throw new Error(planned.error.message);
       return sfdiskScript(planned.value);
     };
-    expect(at(512)).toContain("start=2048, size=2048, type=21686148");
-    expect(at(4096)).toContain("start=256, size=256, type=21686148");
-    expect(at(4096)).toContain("start=512, size=131072, type=c12a7328");
+    expect(scriptFor(512)).toContain("start=2048, size=2048, type=21686148");
+    expect(scriptFor(4096)).toContain("start=256, size=256, type=21686148");
+    expect(scriptFor(4096)).toContain("start=512, size=131072, type=c12a7328");
   });
 
   const sfdisk = Bun.which("sfdisk");
-  test.skipIf(sfdisk === null)("sfdisk makes exactly this table [needs sfdisk]", () => {
-    const folder = mkdtempSync(join(tmpdir(), "layout-"));
+  test.skipIf(sfdisk === null)("sfdisk creates exactly the planned table [needs sfdisk]", () => {
+    const directory = mkdtempSync(join(tmpdir(), "layout-"));
     try {
-      const image = join(folder, "disk");
+      const image = join(directory, "disk");
       writeFileSync(image, "");
       truncateSync(image, 20 * GIB);
       const partUuids = Object.fromEntries(PARTITIONS.map(({ role }) => [role, randomUUID()])) as Record<
         PartitionRole,
         string
       >;
-      const planned = planLayout(input({ partUuids }));
+      const planned = planLayout(layoutInput({ partUuids }));
       if (!planned.ok) throw new Error(planned.error.message);
-      const made = Bun.spawnSync([sfdisk ?? "", "--no-tell-kernel", image], {
+      const result = Bun.spawnSync([sfdisk ?? "", "--no-tell-kernel", image], {
         stdin: Buffer.from(sfdiskScript(planned.value)),
       });
-      expect(made.stderr.toString()).toBe("");
+      expect(result.stderr.toString()).toBe("");
       const dump = JSON.parse(Bun.spawnSync([sfdisk ?? "", "--json", image]).stdout.toString()) as {
         partitiontable: {
           id: string;
@@ -155,7 +155,7 @@ describe("sfdiskScript", () => {
         })),
       );
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     }
   });
 });

@@ -12,18 +12,22 @@ const MIB = 1024 * 1024;
 /** Every partition starts and ends on a multiple of this, whatever the sector size. */
 export const ALIGNMENT_BYTES = MIB;
 
-/** Below this a node has no room for container images: the disk is refused. */
+/** Below this size a node has no space for container images, so the disk is refused. */
 export const MINIMUM_DATA_BYTES = 2048 * MIB;
 
 /**
- * Options of mkfs.ext4 for a boot partition. GRUB's ext2 driver reads neither a journal nor the features that mke2fs added
- * lately, and looks each block up by itself: large ones, where mke2fs would choose small ones for a filesystem of this size.
+ * The mkfs.ext4 options for a boot partition. GRUB's ext2 driver reads neither a journal nor the features that mke2fs
+ * added recently. It also looks up each block separately, so the options force large blocks where mke2fs would choose
+ * small ones for a filesystem of this size.
  */
 export const GRUB_EXT4 = ["-b", "4096", "-O", "^has_journal,^metadata_csum_seed,^orphan_file,^64bit"] as const;
 
 const BIOS_BOOT = "21686148-6449-6e6f-744e-656564454649";
 const EFI_SYSTEM = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b";
-/** Plain Linux data on purpose: systemd-gpt-auto-generator mounts root, /usr and /var types by itself. */
+/**
+ * The generic Linux data type is deliberate: systemd-gpt-auto-generator would automatically mount the root, /usr and
+ * /var types.
+ */
 const LINUX_DATA = "0fc63daf-8483-4772-8e79-3d69d8477de4";
 
 export type PartitionRole = "bios" | "esp" | "bootA" | "bootB" | "rootA" | "rootB" | "state" | "data";
@@ -35,7 +39,7 @@ interface PartitionKind {
   readonly typeGuid: string;
 }
 
-/** In the order of their numbers. */
+/** The partitions of a system disk, ordered by partition number. */
 export const PARTITIONS: readonly PartitionKind[] = [
   { role: "bios", number: 1, name: "corium-bios", typeGuid: BIOS_BOOT },
   { role: "esp", number: 2, name: "corium-esp", typeGuid: EFI_SYSTEM },
@@ -47,7 +51,7 @@ export const PARTITIONS: readonly PartitionKind[] = [
   { role: "data", number: 8, name: "corium-data", typeGuid: LINUX_DATA },
 ];
 
-/** The partitions of a slot. */
+/** The boot and root partitions that belong to each A/B slot. */
 export const SLOT_ROLES = {
   A: { boot: "bootA", root: "rootA" },
   B: { boot: "bootB", root: "rootB" },
@@ -55,17 +59,22 @@ export const SLOT_ROLES = {
 
 export interface LayoutInput {
   readonly diskSizeBytes: number;
-  /** The logical sector: 512 or 4096. Read it from the disk, never assume it. */
+  /** The logical sector size, 512 or 4096. Always read it from the disk instead of assuming it. */
   readonly sectorBytes: number;
-  /** Size of the root image (squashfs and verity tree); a slot holds twice as much, for the images to come. */
+  /**
+   * The size of the root image (squashfs and verity tree). A slot is twice as large, to leave space for future images.
+   */
   readonly rootImageBytes: number;
   readonly diskGuid: string;
-  /** One per partition, chosen before anything is written: the intent that is journalled. */
+  /**
+   * One UUID for each partition. They are chosen before anything is written, so that they can be journalled as the
+   * intent.
+   */
   readonly partUuids: Readonly<Record<PartitionRole, string>>;
 }
 
 export interface LayoutPartition extends PartitionKind {
-  /** Lower case, as in /dev/disk/by-partuuid. */
+  /** The partition UUID in lower case, as in /dev/disk/by-partuuid. */
   readonly partUuid: string;
   readonly startBytes: number;
   readonly sizeBytes: number;
@@ -80,7 +89,7 @@ export interface Layout {
 const roundUp = (value: number): number => Math.ceil(value / ALIGNMENT_BYTES) * ALIGNMENT_BYTES;
 const roundDown = (value: number): number => Math.floor(value / ALIGNMENT_BYTES) * ALIGNMENT_BYTES;
 
-/** A root partition of a disk that is installed with an image of this size. */
+/** Returns the size of each root partition on a disk that is installed with an image of the given size. */
 export const slotBytes = (rootImageBytes: number): number => roundUp(2 * rootImageBytes);
 
 function fixedSizeBytes(role: Exclude<PartitionRole, "data">, rootImageBytes: number): number {
@@ -102,17 +111,23 @@ function fixedSizeBytes(role: Exclude<PartitionRole, "data">, rootImageBytes: nu
   }
 }
 
-/** Protective MBR, header and 16 KiB of entries: LBA 34 with 512-byte sectors, 6 with 4096; mirrored at the end. */
+/**
+ * Returns the size of the GPT header plus 16 KiB of entries, which is mirrored at the end of the disk. With the
+ * protective MBR the table ends at LBA 34 for 512-byte sectors and at LBA 6 for 4096-byte sectors.
+ */
 export const gptBytes = (sectorBytes: number): number => sectorBytes + 16_384;
 
-/** The smallest disk that takes this image. */
+/** Returns the size of the smallest disk that this root image can be installed on. */
 export function neededBytes(rootImageBytes: number, sectorBytes: number): number {
   const fixed = PARTITIONS.map(({ role }) => (role === "data" ? 0 : fixedSizeBytes(role, rootImageBytes)));
   const sum = fixed.reduce((total, size) => total + size, ALIGNMENT_BYTES);
   return sum + MINIMUM_DATA_BYTES + gptBytes(sectorBytes);
 }
 
-/** Where everything goes; refuses a disk that is too small, naming needed and found bytes. */
+/**
+ * Computes the start and size of every partition. Refuses a disk that is too small and reports the required and actual
+ * size.
+ */
 export function planLayout(input: LayoutInput): Result<Layout, AppError> {
   const { diskSizeBytes, sectorBytes, rootImageBytes } = input;
   if (sectorBytes !== 512 && sectorBytes !== 4096) {
@@ -142,8 +157,8 @@ export function partitionOf(layout: Layout, role: PartitionRole): LayoutPartitio
 }
 
 /**
- * Standard input of `sfdisk --wipe always --wipe-partitions always DISK`. sfdisk counts in the sectors of the
- * disk itself, so start and size are computed for `layout.sectorBytes` (sfdisk(8), "unit: sectors").
+ * Renders the standard input for `sfdisk --wipe always --wipe-partitions always DISK`. sfdisk counts in the disk's own
+ * sectors, so start and size are computed for `layout.sectorBytes` (sfdisk(8), "unit: sectors").
  */
 export function sfdiskScript(layout: Layout): string {
   const sectors = (bytes: number): number => bytes / layout.sectorBytes;

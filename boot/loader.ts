@@ -1,33 +1,37 @@
 /**
- * GRUB's BIOS boot code on a GPT disk, without grub-install: boot.img goes into the first 440 bytes of the disk
- * and is told where core.img is; core.img goes into the BIOS boot partition and is told where its own
- * second sector is. The offsets are GRUB's include/grub/i386/pc/boot.h; `util/setup.c` does the same.
+ * Prepares GRUB's BIOS boot code for a GPT disk without grub-install. boot.img goes into the first 440 bytes of the
+ * disk and is patched with the location of core.img. core.img goes into the BIOS boot partition and is patched with the
+ * location of its own second sector. The offsets come from GRUB's include/grub/i386/pc/boot.h; `util/setup.c` does the
+ * same.
  */
 import { fail } from "../lib/core/app-error.ts";
 import type { AppError } from "../lib/core/app-error.ts";
 import { ok } from "../lib/core/result.ts";
 import type { Result } from "../lib/core/result.ts";
 
-/** Behind it lie the disk signature and the partition table, which stay. */
+/**
+ * The size of the boot code in the MBR. The disk signature and partition table follow it and must not be overwritten.
+ */
 export const BOOT_CODE_BYTES = 440;
 
 const SECTOR_BYTES = 512;
-/** Where the boot code holds the number of core.img's first sector, in eight bytes. */
+/** The offset at which the boot code stores the number of core.img's first sector, as eight bytes. */
 export const KERNEL_SECTOR_OFFSET = 0x5c;
 const BOOT_DRIVE_CHECK_OFFSET = 0x66;
-/** The last entry (12 bytes) of diskboot's block list ends its sector. */
+/** The first entry (12 bytes) of diskboot's block list lies at the very end of its sector. */
 const FIRST_BLOCK_OFFSET = SECTOR_BYTES - 12;
 
 export interface BootSectors {
-  /** Written at byte 0 of the disk. */
+  /** The patched boot.img, to be written at byte 0 of the disk. */
   readonly bootCode: Uint8Array;
-  /** Written where the boot code was told that it is. */
+  /** The patched core.img, to be written at the sector that the boot code points to. */
   readonly core: Uint8Array;
 }
 
 /**
- * `biosStartBytes`: where core.img goes, in partition 1. GRUB counts in BIOS sectors of 512 bytes; a BIOS that shows
- * 4096-byte sectors can't run this code, such a machine boots by UEFI.
+ * Returns copies of boot.img and core.img that are patched for core.img at `biosStartBytes`, in partition 1. GRUB
+ * counts in 512-byte BIOS sectors. A BIOS that presents 4096-byte sectors cannot run this code, so such a machine boots
+ * by UEFI.
  */
 export function bootSectors(
   bootImage: Uint8Array,
@@ -43,7 +47,7 @@ export function bootSectors(
   const bootCode = bootImage.slice(0, BOOT_CODE_BYTES);
   const bootView = new DataView(bootCode.buffer);
   bootView.setBigUint64(KERNEL_SECTOR_OFFSET, firstSector, true);
-  // Two NOPs in place of a jump: some BIOSes pass a wrong drive number (util/setup.c, "buggy BIOSes").
+  // Replace a jump with two NOPs, because some BIOSes pass a wrong drive number (util/setup.c, "buggy BIOSes").
   bootView.setUint16(BOOT_DRIVE_CHECK_OFFSET, 0x9090, true);
   const core = coreImage.slice();
   new DataView(core.buffer).setBigUint64(FIRST_BLOCK_OFFSET, firstSector + 1n, true);

@@ -1,4 +1,7 @@
-/** `corium bootstate`: the boot environment on the ESP of the disk that was booted, or on those of a mirrored system. */
+/**
+ * Implements `corium bootstate`, which reads and writes the boot environment on the booted disk's ESP, or on both ESPs
+ * of a mirrored system.
+ */
 import { fail } from "../lib/core/app-error.ts";
 import type { AppError } from "../lib/core/app-error.ts";
 import type { BootFacts } from "../lib/core/paths.ts";
@@ -13,7 +16,7 @@ import type { Runner } from "./esp.ts";
 import { readMirror } from "./mirror/read.ts";
 import { espsInSync } from "./mirror/parse.ts";
 
-/** One request of `corium bootstate`; the answer is its standard output. */
+/** Executes one `corium bootstate` request and returns the text for standard output. */
 export async function bootState(host: Runner, facts: BootFacts, request: Request): Promise<Result<string, AppError>> {
   const { slot } = facts;
   const booted = facts.partUuids?.esp;
@@ -22,14 +25,15 @@ export async function bootState(host: Runner, facts: BootFacts, request: Request
       hint: "boot from the installed disk",
     });
   }
-  const plain = `/dev/disk/by-partuuid/${booted}`;
-  const work = (): Promise<Result<string, AppError>> => answer(host, facts, { request, slot, booted: plain });
+  const bootedEspPath = `/dev/disk/by-partuuid/${booted}`;
+  const work = (): Promise<Result<string, AppError>> =>
+    executeRequest(host, facts, { request, slot, booted: bootedEspPath });
   return facts.isMirrored === true ? withEspLock(host, work) : work();
 }
 
 /**
- * Writes the environment of a disk that booted before its installation had ended. GRUB takes slot A where it finds no
- * environment, or one that power cut short. Without one the node could never change its slot.
+ * Writes the initial boot environment if the disk booted before its installation had finished. GRUB boots slot A if the
+ * environment is missing or was truncated by a power loss, but without one the node could never switch slots.
  */
 export async function completeEnv(host: Runner, facts: BootFacts): Promise<Result<void, AppError>> {
   const esp = facts.partUuids?.esp;
@@ -39,45 +43,49 @@ export async function completeEnv(host: Runner, facts: BootFacts): Promise<Resul
   return found.ok ? ok(undefined) : writeEnv(host, device, newBootEnv(facts.installation));
 }
 
-interface Asked {
+interface RequestContext {
   readonly request: Request;
   readonly slot: Slot;
-  /** Device of the ESP that was booted from. */
+  /** The device path of the ESP that the system booted from. */
   readonly booted: string;
 }
 
-async function answer(
+async function executeRequest(
   host: Runner,
   facts: BootFacts,
-  { request, slot, booted }: Asked,
+  { request, slot, booted }: RequestContext,
 ): Promise<Result<string, AppError>> {
   const { installation } = facts;
-  const devices = await espDevices(host, facts, booted);
+  const devices = await listWritableEsps(host, facts, booted);
   if (!devices.ok) return devices;
   const read: Result<BootEnv, AppError>[] = [];
   for (const device of devices.value) read.push(await readEnv(host, device));
   const found = newestEnv(read.flatMap((each) => (each.ok ? [each.value] : [])));
-  // One of two disks may hold nothing that can be read: it is written anew by whoever keeps them equal.
+  // One of the two disks may have no readable environment. The task that keeps the mirror's bootloaders in sync
+  // rewrites it.
   const [first] = read;
   if (found === undefined)
     return first?.ok === false ? first : fail("boot-environment", "there is no boot environment");
   if (found.id !== installation) {
     return fail("boot-environment", `the boot environment belongs to installation ${found.id}, not to ${installation}`);
   }
-  const decided = decide(found, request, slot);
-  if (!decided.ok) return decided;
-  const { next } = decided.value;
-  if (next === undefined) return ok(decided.value.answer);
-  // One after the other: a cut leaves one of them whole, and the newer generation is right.
+  const outcome = decide(found, request, slot);
+  if (!outcome.ok) return outcome;
+  const { next } = outcome.value;
+  if (next === undefined) return ok(outcome.value.answer);
+  // Write the ESPs one at a time, so that a power loss leaves one of them intact. The newer generation wins.
   for (const device of devices.value) {
     const written = await writeEnv(host, device, next);
     if (!written.ok) return written;
   }
-  return ok(decided.value.answer);
+  return ok(outcome.value.answer);
 }
 
-/** The ESPs to write. In a mirror only those of disks whose members are all in sync: a stale disk must not win. */
-async function espDevices(
+/**
+ * Returns the ESPs to write. In a mirror only fully synced disks qualify, because a stale disk must not get the newest
+ * generation.
+ */
+async function listWritableEsps(
   host: Runner,
   { isMirrored, installation }: BootFacts,
   booted: string,

@@ -1,5 +1,8 @@
 import type { Slot } from "./bootenv.ts";
 
-/** Where RAUC's configuration looks for a partition of a slot. The link is made when an upgrade is staged. */
+/**
+ * Returns the symlink through which RAUC's configuration finds a slot's partition. The link is created when an upgrade
+ * is staged.
+ */
 export const slotLink = (kind: "root" | "boot", slot: Slot): string =>
   `/run/corium/slots/${kind}-${slot.toLowerCase()}`;

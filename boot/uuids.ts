@@ -1,33 +1,40 @@
 /**
- * Every UUID of an installed system follows from its installation id: 32 hex digits, which are also the UUID of the
- * table and of the first partition of its disk. So a half-made disk names itself, and nothing has to be remembered.
+ * Every UUID of an installed system is derived from its installation id. The id's 32 hex digits are also the UUID of
+ * the disk's partition table and of its first partition. A partly installed disk therefore identifies itself, and
+ * nothing has to be stored elsewhere.
  */
 import { createHash } from "node:crypto";
 import type { PartitionRole } from "./layout.ts";
 import { PARTITIONS } from "./layout.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-/** What of a mirrored system is an array of one partition of each disk; firmware and GRUB's first stage read no md. */
+/**
+ * The partitions that a mirrored system puts on RAID 1. The BIOS boot partition and ESP are excluded, because the
+ * firmware and GRUB's first stage cannot read md arrays.
+ */
 export type MirroredRole = Exclude<PartitionRole, "bios" | "esp">;
 
 export const isMirrored = (role: PartitionRole): role is MirroredRole => role !== "bios" && role !== "esp";
 
-/** The digits alone, as the boot environment has them. */
+/** Returns a UUID as lower-case hex digits without dashes, the form that the boot environment uses. */
 export const bare = (uuid: string): string => uuid.replaceAll("-", "").toLowerCase();
 
 export const guidOf = (hex: string): string =>
   `${hex.slice(0, 8)}-${hex.slice(8, 12)}-${hex.slice(12, 16)}-${hex.slice(16, 20)}-${hex.slice(20, 32)}`;
 
-/** The first partition is called as the table; the others follow by hash (RFC 9562 version 8: an own recipe). */
+/**
+ * Derives the partition UUIDs from the installation id. The first partition shares the table's UUID, and the others are
+ * hashes (RFC 9562 version 8, for custom schemes).
+ */
 export function partUuidsOf(installation: string): Readonly<Record<PartitionRole, string>> {
   const entries = PARTITIONS.map(({ role }) => [
     role,
-    role === "bios" ? guidOf(installation) : derived(installation, role),
+    role === "bios" ? guidOf(installation) : deriveUuid(installation, role),
   ]);
   return Object.fromEntries(entries) as Record<PartitionRole, string>;
 }
 
-function derived(installation: string, role: string): string {
+function deriveUuid(installation: string, role: string): string {
   const hex = sha256Of(`corium ${installation} ${role}`);
   return guidOf(`${hex.slice(0, 12)}8${hex.slice(13, 16)}8${hex.slice(17, 32)}`);
 }
@@ -35,21 +42,21 @@ function derived(installation: string, role: string): string {
 const MASK = createHash("sha256").update("corium mirror").digest();
 
 /**
- * The second disk of a mirrored system is laid out as if it were the disk of an installation of this name. The twin of
- * the twin is the installation again: either disk alone says whose it is, and no two partitions are called the same.
+ * Derives the id from which the second disk of a mirrored system gets its UUIDs. Applying it twice gives the
+ * installation id again, so either disk alone identifies its installation, and no two partitions share a UUID.
  */
 export const twinOf = (installation: string): string =>
   [...Buffer.from(installation, "hex")]
-    .map((byte, at) => (byte ^ (MASK[at] ?? 0)).toString(16).padStart(2, "0"))
+    .map((byte, index) => (byte ^ (MASK[index] ?? 0)).toString(16).padStart(2, "0"))
     .join("");
 
-/** `8:8:8:8`, as mdadm writes it. */
+/** Derives the UUID of a system array in mdadm's notation: four groups of eight hex digits, separated by colons. */
 export function arrayUuidOf(installation: string, role: MirroredRole): string {
-  const hex = bare(derived(installation, `array ${role}`));
+  const hex = bare(deriveUuid(installation, `array ${role}`));
   return (hex.match(/.{8}/g) ?? []).join(":");
 }
 
-/** `/dev/md/corium-root-a`, and its name in the superblock. */
+/** Returns the name of a system array, such as `corium-root-a`, as used in /dev/md and in the superblock. */
 export const arrayNameOf = (role: MirroredRole): string => PARTITIONS.find((each) => each.role === role)?.name ?? role;
 
 export const MIRRORED_ROLES: readonly MirroredRole[] = PARTITIONS.map(({ role }) => role).filter(isMirrored);

@@ -1,30 +1,40 @@
 import type { LuksFormatStep } from "./model.ts";
 
-/** Mappings of ours; `corium-root` is the root's. */
+/**
+ * Returns the device-mapper name of a LUKS volume. The prefix keeps it apart from `corium-root`, the mapping of the
+ * root filesystem.
+ */
 export const mappingName = (name: string): string => `corium-luks-${name}`;
 export const mappingPath = (name: string): string => `/dev/mapper/${mappingName(name)}`;
-/** Made by systemd-cryptsetup-generator from our line of crypttab. Of what a name may hold only the dash is escaped. */
+/**
+ * Returns the unit that systemd-cryptsetup-generator creates from the volume's crypttab line. The dash is the only
+ * character of a valid name that needs escaping.
+ */
 export const cryptsetupUnit = (name: string): string =>
   `systemd-cryptsetup@${mappingName(name).replaceAll("-", "\\x2d")}.service`;
 
-/** By which the header is found whatever it lies on. */
+/** Returns a path that finds a LUKS header by UUID, whichever device it is on. */
 export const headerPath = (uuid: string): string => `/dev/disk/by-uuid/${uuid}`;
 
-/** What device-mapper calls an open LUKS 2 volume of this header and name. */
+/** Returns the UUID that device-mapper gives an open LUKS 2 volume with this header UUID and name. */
 export const mappingUuid = (uuid: string, name: string): string =>
   `CRYPT-LUKS2-${uuid.replaceAll("-", "")}-${mappingName(name)}`;
 
 export const KEY_FOLDER = "/var/lib/corium/luks";
-/** The passphrase of a volume, 0600, beside which nothing of it is kept. */
+/** Returns the file (mode 0600) that holds a volume's passphrase. The passphrase is stored nowhere else. */
 export const passphraseFile = (name: string): string => `${KEY_FOLDER}/${name}.key`;
-/** The random first key of a TPM volume: there only until the TPM opens it. */
+/**
+ * Returns the file that holds the random initial key of a TPM volume. The file exists only until the TPM can unlock the
+ * volume.
+ */
 export const bootstrapKeyFile = (name: string): string => `${KEY_FOLDER}/${name}.bootstrap`;
 
 /**
- * What a person chose is made expensive to guess, at a fixed cost: a benchmark takes ten seconds on a slow machine and
- * picks another cost on each. 64 random bytes need none of that.
+ * A passphrase chosen by a person gets an expensive key derivation. The cost is fixed, because a benchmark takes ten
+ * seconds on a slow machine and picks a different cost on each. The 64 random bytes of a TPM volume's key need no such
+ * protection.
  */
-const derivation = {
+const KEY_DERIVATION_OPTIONS = {
   passphrase: [
     "--pbkdf",
     "argon2id",
@@ -38,7 +48,7 @@ const derivation = {
   tpm2: ["--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000"],
 } as const;
 
-/** Without a label: that is the mark of completion, as with filesystems. */
+/** Formats without a label. As with filesystems, the label is set later to mark the format as complete. */
 export const formatArgv = ({
   unlock,
   uuid,
@@ -52,7 +62,7 @@ export const formatArgv = ({
   "luks2",
   "--uuid",
   uuid,
-  ...derivation[unlock],
+  ...KEY_DERIVATION_OPTIONS[unlock],
   device.path,
   keyFile,
 ];
@@ -66,14 +76,15 @@ export const labelArgv = (path: string, label: string): string[] => [
   path,
 ];
 
-/** fsync of the device node. */
+/** Builds the command that calls fsync on a device node. */
 export const syncArgv = (path: string): string[] => ["sync", path];
 
 export const dumpArgv = (path: string): string[] => ["cryptsetup", "luksDump", "--dump-json-metadata", path];
 
 /**
- * Whether a key opens it: 0, or 2 when not. `--disable-external-tokens`: as long as the TPM opens the volume any key at all
- * would pass, because the token's plugin goes first. `-`: on stdin.
+ * Builds the command that tests a key: it exits with 0 if the key unlocks the volume and with 2 if not. Without
+ * `--disable-external-tokens` any key would pass while the TPM can unlock the volume, because the token plugin is tried
+ * first. A `keyFile` of `-` reads the key from stdin.
  */
 export const testKeyArgv = (path: string, keyFile: string): string[] => [
   "cryptsetup",
@@ -85,7 +96,7 @@ export const testKeyArgv = (path: string, keyFile: string): string[] => [
   path,
 ];
 
-/** Whether the TPM opens it, and nothing else. */
+/** Builds the command that tests whether the TPM alone unlocks the volume. */
 export const testTpmArgv = (path: string): string[] => [
   "cryptsetup",
   "open",
@@ -96,11 +107,11 @@ export const testTpmArgv = (path: string): string[] => [
   path,
 ];
 
-/** With a key on stdin. */
-export const openArgv = (path: string, mapping: string, more: readonly string[] = []): string[] => [
+/** Builds the command that opens a volume with a key read from stdin. */
+export const openArgv = (path: string, mapping: string, extraOptions: readonly string[] = []): string[] => [
   "cryptsetup",
   "open",
-  ...more,
+  ...extraOptions,
   "--type",
   "luks2",
   "--disable-external-tokens",
@@ -110,11 +121,10 @@ export const openArgv = (path: string, mapping: string, more: readonly string[] 
   mapping,
 ];
 
-/** With the TPM. */
-export const openTpmArgv = (path: string, mapping: string, more: readonly string[] = []): string[] => [
+export const openTpmArgv = (path: string, mapping: string, extraOptions: readonly string[] = []): string[] => [
   "cryptsetup",
   "open",
-  ...more,
+  ...extraOptions,
   "--type",
   "luks2",
   "--token-only",
@@ -126,18 +136,19 @@ export const openTpmArgv = (path: string, mapping: string, more: readonly string
 
 export const closeArgv = (mapping: string): string[] => ["cryptsetup", "close", mapping];
 
-const tpm = ["--tpm2-device=auto", "--tpm2-pcrs=7"] as const;
+const TPM_OPTIONS = ["--tpm2-device=auto", "--tpm2-pcrs=7"] as const;
 
 export const enrollArgv = (path: string, keyFile: string): string[] => [
   "systemd-cryptenroll",
   `--unlock-key-file=${keyFile}`,
-  ...tpm,
+  ...TPM_OPTIONS,
   path,
 ];
 
 /**
- * Slots of a TPM that does not open the volume any more, before a new one is made. Not both in one call: for another TPM
- * that measures the same systemd-cryptenroll says "This PCR set is already enrolled", does nothing and exits with 0.
+ * Builds the command that wipes stale TPM key slots before a new one is enrolled. Wiping and enrolling must be separate
+ * calls: for a different TPM with the same measurements, systemd-cryptenroll prints "This PCR set is already enrolled",
+ * does nothing and exits with 0.
  */
 export const wipeTpmArgv = (path: string, keyFile: string): string[] => [
   "systemd-cryptenroll",
@@ -146,7 +157,7 @@ export const wipeTpmArgv = (path: string, keyFile: string): string[] => [
   path,
 ];
 
-/** By kind, never by number: a number that was read a moment ago may be another slot now. */
+/** Wipes key slots by type, never by number, because a number read a moment ago may now refer to another slot. */
 export const wipePasswordArgv = (path: string): string[] => [
   "systemd-cryptenroll",
   "--unlock-tpm2-device=auto",
@@ -154,7 +165,10 @@ export const wipePasswordArgv = (path: string): string[] => [
   path,
 ];
 
-/** Prints the key and a newline on stdout, prose on stderr. */
+/**
+ * Builds the command that enrolls a recovery key. It prints the key and a newline on stdout, and explanatory text on
+ * stderr.
+ */
 export const recoveryArgv = (path: string, keyFile: string | undefined, isReplacing: boolean): string[] => [
   "systemd-cryptenroll",
   keyFile === undefined ? "--unlock-tpm2-device=auto" : `--unlock-key-file=${keyFile}`,
@@ -163,5 +177,5 @@ export const recoveryArgv = (path: string, keyFile: string | undefined, isReplac
   path,
 ];
 
-/** `NAME UUID` of every mapping. */
+/** This command prints `NAME UUID` for every device-mapper mapping. */
 export const mappingsArgv = ["dmsetup", "info", "-c", "--noheadings", "--separator", " ", "-o", "name,uuid"] as const;

@@ -2,21 +2,24 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { appError } from "../lib/core/app-error.ts";
 import type { ExecResult } from "../lib/core/ports.ts";
 
-/** cryptsetup(8), "RETURN CODES": 1 wrong parameters, 2 no permission (bad passphrase), 4 wrong device, 5 exists or busy. */
+/**
+ * cryptsetup(8) lists these return codes: 1 wrong parameters, 2 no permission (bad passphrase), 4 wrong device, 5
+ * already exists or busy.
+ */
 export const WRONG_KEY = 2;
 
-export function toolFailed(message: string, ran: ExecResult, hint?: string): AppError {
-  const program = ran.argv[0] ?? "";
-  const how =
-    ran.failure !== undefined
-      ? `${program} is ${ran.failure}`
-      : ran.timedOut
+export function toolFailed(message: string, result: ExecResult, hint?: string): AppError {
+  const program = result.argv[0] ?? "";
+  const reason =
+    result.failure !== undefined
+      ? `${program} is ${result.failure}`
+      : result.timedOut
         ? `${program} did not end in time`
-        : ran.signal !== null
-          ? `${program} was killed by ${ran.signal}`
-          : `${program} exited with ${ran.exitCode ?? "unknown"}`;
-  const details = ran.stderr.split("\n").filter((line) => line.trim() !== "");
-  return appError(program, `${message}: ${how}`, {
+        : result.signal !== null
+          ? `${program} was killed by ${result.signal}`
+          : `${program} exited with ${result.exitCode ?? "unknown"}`;
+  const details = result.stderr.split("\n").filter((line) => line.trim() !== "");
+  return appError(program, `${message}: ${reason}`, {
     details: details.slice(-5),
     ...(hint === undefined ? {} : { hint }),
   });

@@ -1,4 +1,4 @@
-/** Whether a volume can be bound to this machine's TPM, and whether that would mean anything. */
+/** Checks whether a LUKS volume can be bound to this machine's TPM, and whether the binding would protect it. */
 import type { Finding } from "../lib/core/finding.ts";
 import type { TpmFacts } from "./model.ts";
 
@@ -14,8 +14,8 @@ const error = (code: string, path: string, message: string, hint: string): Findi
 });
 
 /**
- * PCR 7 measures whose programs the firmware starts. Without Secure Boot, or under a BIOS, it is the same whatever is
- * started, so that a key bound to it opens for everybody at the machine.
+ * PCR 7 measures which signers the firmware trusts. Without Secure Boot, or under a BIOS, its value is the same
+ * whatever is booted, so anyone with access to the machine can unseal a key that is bound to it.
  */
 export function lintTpm(name: string, path: string, facts: TpmFacts): readonly Finding[] {
   if (facts.versionMajor !== 2) {
@@ -24,8 +24,8 @@ export function lintTpm(name: string, path: string, facts: TpmFacts): readonly F
     return [error("no-tpm2", path, message, "switch the TPM on in the firmware's setup; or unlock: passphrase")];
   }
   if (facts.isEfi && facts.isSecureBoot) return [];
-  const why = facts.isEfi ? "Secure Boot is off" : "this machine was started by a BIOS";
-  const message = `${why}: PCR 7 of the TPM does not tell one program from another, and volume ${name} is bound to it`;
+  const reason = facts.isEfi ? "Secure Boot is off" : "this machine was started by a BIOS";
+  const message = `${reason}: PCR 7 of the TPM does not tell one program from another, and volume ${name} is bound to it`;
   if (!facts.isAcknowledged) {
     const hint = `start with Secure Boot; or accept that only a disk that leaves the machine is protected, with the kernel argument ${PCR7_ARGUMENT}=${ACKNOWLEDGED}`;
     return [error("pcr7-unmeasured", path, message, hint)];

@@ -3,20 +3,26 @@ import type { StepBase } from "../lib/core/step.ts";
 
 export type Unlock = "tpm2" | "passphrase";
 
-/** What holds the header: a whole disk, which must be found behind its path, or an array by its stable name. */
+/**
+ * The device that holds a LUKS header: either a whole disk, whose identity must be verified at its path, or an array
+ * under its stable name.
+ */
 export interface VolumeDevice {
   readonly path: string;
   readonly identity?: DiskIdentity;
 }
 
-/** The key of a volume on the state partition: what the document gave, checked against a header that is there already. */
+/**
+ * A step that stores the document's passphrase on the state partition, after checking it against the header if one
+ * already exists.
+ */
 export interface LuksKeyStep extends StepBase {
   readonly kind: "luks:key";
   readonly name: string;
   readonly device: VolumeDevice;
   readonly uuid: string;
   readonly keyFile: string;
-  /** The secret's field path: `luks[vault].passphraseFrom`. */
+  /** The path of the secret's field in the document, such as `luks[vault].passphraseFrom`. */
   readonly field: string;
 }
 
@@ -24,16 +30,16 @@ export interface LuksFormatStep extends StepBase {
   readonly kind: "luks:format";
   readonly name: string;
   readonly device: VolumeDevice;
-  /** The header's UUID, chosen beforehand. */
+  /** The header's UUID, which is chosen before formatting. */
   readonly uuid: string;
-  /** Set as the very last act: a header that has it has its first key. */
+  /** The label is set last, so a header with this label is known to have its first key. */
   readonly label: string;
   readonly unlock: Unlock;
   readonly keyFile: string;
   readonly destroys: readonly DiskIdentity[];
 }
 
-/** Binds the volume to the TPM, then takes the bootstrap key away again. */
+/** A step that binds the volume to the TPM and then removes the bootstrap key. */
 export interface LuksEnrollStep extends StepBase {
   readonly kind: "luks:enroll";
   readonly name: string;
@@ -42,7 +48,7 @@ export interface LuksEnrollStep extends StepBase {
   readonly keyFile: string;
 }
 
-/** Our line of /etc/crypttab. */
+/** A step that writes the volume's line to /etc/crypttab. */
 export interface LuksCrypttabStep extends StepBase {
   readonly kind: "luks:crypttab";
   readonly line: string;
@@ -57,7 +63,7 @@ export interface LuksOpenStep extends StepBase {
 
 export type LuksStep = LuksKeyStep | LuksFormatStep | LuksEnrollStep | LuksCrypttabStep | LuksOpenStep;
 
-/** What opens a key slot; `password` is any slot that no token stands for. */
+/** The kind of credential that unlocks a key slot. Any slot without a LUKS token counts as `password`. */
 export type SlotKind = "password" | "tpm2" | "recovery" | "other";
 
 export interface KeySlot {
@@ -71,17 +77,20 @@ export interface Header {
   readonly tpm2Pcrs: readonly (readonly number[])[];
 }
 
-/** What this machine's TPM is good for; read before anything is planned. */
+/** The facts that decide whether this machine's TPM can protect a volume. They are read before planning. */
 export interface TpmFacts {
-  /** `/sys/class/tpm/tpm0/tpm_version_major`; absent without a TPM. */
+  /** The value of `/sys/class/tpm/tpm0/tpm_version_major`. It is absent if the machine has no TPM. */
   readonly versionMajor?: number;
   readonly isEfi: boolean;
   readonly isSecureBoot: boolean;
-  /** `corium.luks-pcr7=acknowledged` on the kernel command line. */
+  /** True if the kernel command line has `corium.luks-pcr7=acknowledged`. */
   readonly isAcknowledged: boolean;
 }
 
-/** What the declared unlock found behind a header that nobody recorded. */
+/**
+ * The contents of a LUKS volume that the node has no record of, found by opening it with the unlock method in the
+ * document.
+ */
 export interface Probed {
   readonly uuid: string;
   readonly filesystem?: { readonly type: string; readonly uuid?: string; readonly label?: string };

@@ -6,8 +6,8 @@ import { hasSlot, isBoundToTpm, parseHeader, parseMappings } from "./parse.ts";
 
 const captured = readFileSync(join(import.meta.dir, "testdata/luksdump-tpm2-recovery.txt"), "utf8");
 
-describe("parseHeader", () => {
-  test("a slot is what its token says; one that no token names is opened by a password", () => {
+describe("parseLuksHeader", () => {
+  test("takes each key slot's kind from its token, and treats a slot without a token as a password", () => {
     const header = parseHeader(captured);
     expect(header).toEqual({
       ok: true,
@@ -23,7 +23,7 @@ describe("parseHeader", () => {
     });
   });
 
-  test("bound is to PCR 7 alone: no image of ours changes it, however many are staged one over another", () => {
+  test("counts a volume as TPM-bound only if it uses PCR 7 alone, which upgrades do not change", () => {
     const bound = (pcrs: readonly number[]): boolean => {
       const text = captured.replace(/"tpm2-pcrs":\[\s*7\s*\]/, `"tpm2-pcrs":${JSON.stringify(pcrs)}`);
       const header = parseHeader(text);
@@ -32,7 +32,7 @@ describe("parseHeader", () => {
     expect([bound([7]), bound([]), bound([4, 7]), bound([11])]).toEqual([true, false, false, false]);
   });
 
-  test("whatever is printed, it is a header or an error", () => {
+  test("returns a header or an error for any input", () => {
     fc.assert(
       fc.property(
         fc.oneof(
@@ -53,7 +53,7 @@ describe("parseHeader", () => {
   });
 });
 
-test("mappings by name; what device-mapper says when there are none is no mapping", () => {
+test('parses mappings by name and finds no Corium mapping in "No devices found"', () => {
   expect([...parseMappings("corium-root \ncorium-luks-a CRYPT-LUKS2-00-corium-luks-a\n")]).toEqual([
     ["corium-luks-a", "CRYPT-LUKS2-00-corium-luks-a"],
   ]);

@@ -6,7 +6,7 @@ import { ok } from "../lib/core/result.ts";
 import type { Header, KeySlot, SlotKind } from "./model.ts";
 import { parseJson } from "../lib/core/json.ts";
 
-const dump = z.looseObject({
+const luksDumpSchema = z.looseObject({
   keyslots: z.record(z.string(), z.unknown()),
   tokens: z
     .record(
@@ -20,21 +20,30 @@ const dump = z.looseObject({
     .default({}),
 });
 
-const kinds: Readonly<Record<string, SlotKind>> = { "systemd-tpm2": "tpm2", "systemd-recovery": "recovery" };
+const SLOT_KIND_BY_TOKEN_TYPE: Readonly<Record<string, SlotKind>> = {
+  "systemd-tpm2": "tpm2",
+  "systemd-recovery": "recovery",
+};
 
-/** `cryptsetup luksDump --dump-json-metadata`. A slot is of the kind of the token that names it. */
+/**
+ * Parses the output of `cryptsetup luksDump --dump-json-metadata`. A key slot's kind comes from the token that refers
+ * to it.
+ */
 export function parseHeader(stdout: string): Result<Header, AppError> {
   const json = parseJson(stdout);
   if (json === undefined) return fail("not-json", "cryptsetup luksDump printed no JSON");
-  const parsed = dump.safeParse(json);
+  const parsed = luksDumpSchema.safeParse(json);
   if (!parsed.success) {
-    const where = parsed.error.issues[0]?.path.join(".") ?? "";
-    return fail("not-understood", `cryptsetup luksDump printed what was not expected: ${where}`);
+    const fieldPath = parsed.error.issues[0]?.path.join(".") ?? "";
+    return fail("not-understood", `cryptsetup luksDump printed what was not expected: ${fieldPath}`);
   }
   const tokens = Object.values(parsed.data.tokens);
   const slots = Object.keys(parsed.data.keyslots).map((key): KeySlot => {
     const token = tokens.find(({ keyslots }) => keyslots.includes(key));
-    return { number: Number(key), kind: token === undefined ? "password" : (kinds[token.type] ?? "other") };
+    return {
+      number: Number(key),
+      kind: token === undefined ? "password" : (SLOT_KIND_BY_TOKEN_TYPE[token.type] ?? "other"),
+    };
   });
   return ok({
     slots: slots.toSorted((a, b) => a.number - b.number),
@@ -44,11 +53,11 @@ export function parseHeader(stdout: string): Result<Header, AppError> {
 
 export const hasSlot = (header: Header, kind: SlotKind): boolean => header.slots.some((slot) => slot.kind === kind);
 
-/** Bound to PCR 7 and to nothing else. */
+/** Returns true if the volume has a TPM key slot and is bound to PCR 7 only. */
 export const isBoundToTpm = (header: Header): boolean =>
   hasSlot(header, "tpm2") && header.tpm2Pcrs.every((pcrs) => pcrs.length === 1 && pcrs[0] === 7);
 
-/** `dmsetup info -c -o name,uuid`: UUID by name. */
+/** Parses the output of `dmsetup info -c -o name,uuid` into a map from name to UUID. */
 export const parseMappings = (stdout: string): ReadonlyMap<string, string> =>
   new Map(
     stdout.split("\n").flatMap((line) => {

@@ -11,14 +11,14 @@ import type {
 } from "./model.ts";
 import { crypttabLine } from "./render.ts";
 
-/** LUKS 2 holds 47 bytes; names are at most 32. */
+/** The label always fits: a LUKS 2 label holds 47 bytes, and volume names have at most 32. */
 export const headerLabel = (name: string): string => `corium-${name}`;
 
 export interface VolumeOrder {
   readonly name: string;
   readonly unlock: Unlock;
   readonly device: VolumeDevice;
-  /** `disk /dev/sdb (…)`, `array data`. */
+  /** A description of the device for messages, such as `disk /dev/sdb (…)` or `array data`. */
   readonly deviceName: string;
   readonly uuid: string;
   readonly disks: readonly DiskIdentity[];
@@ -27,45 +27,45 @@ export interface VolumeOrder {
 const keyFileOf = ({ name, unlock }: Pick<VolumeOrder, "name" | "unlock">): string =>
   unlock === "tpm2" ? bootstrapKeyFile(name) : passphraseFile(name);
 
-export const keyStep = (order: VolumeOrder, field: string): LuksKeyStep => ({
+export const keyStep = (volume: VolumeOrder, field: string): LuksKeyStep => ({
   kind: "luks:key",
-  id: `luks:${order.name}:key`,
-  title: `keep the passphrase of volume ${order.name}`,
-  name: order.name,
-  device: order.device,
-  uuid: order.uuid,
-  keyFile: keyFileOf(order),
+  id: `luks:${volume.name}:key`,
+  title: `keep the passphrase of volume ${volume.name}`,
+  name: volume.name,
+  device: volume.device,
+  uuid: volume.uuid,
+  keyFile: keyFileOf(volume),
   field,
 });
 
-export const formatStep = (order: VolumeOrder): LuksFormatStep => ({
+export const formatStep = (volume: VolumeOrder): LuksFormatStep => ({
   kind: "luks:format",
-  id: `luks:${order.name}:format`,
-  title: `encrypt ${order.deviceName} as volume ${order.name}`,
-  name: order.name,
-  device: order.device,
-  uuid: order.uuid,
-  label: headerLabel(order.name),
-  unlock: order.unlock,
-  keyFile: keyFileOf(order),
-  destroys: order.disks,
+  id: `luks:${volume.name}:format`,
+  title: `encrypt ${volume.deviceName} as volume ${volume.name}`,
+  name: volume.name,
+  device: volume.device,
+  uuid: volume.uuid,
+  label: headerLabel(volume.name),
+  unlock: volume.unlock,
+  keyFile: keyFileOf(volume),
+  destroys: volume.disks,
 });
 
-export const enrollStep = (order: VolumeOrder): LuksEnrollStep => ({
+export const enrollStep = (volume: VolumeOrder): LuksEnrollStep => ({
   kind: "luks:enroll",
-  id: `luks:${order.name}:enroll`,
-  title: `bind volume ${order.name} to the TPM`,
-  name: order.name,
-  device: order.device,
-  uuid: order.uuid,
-  keyFile: keyFileOf(order),
+  id: `luks:${volume.name}:enroll`,
+  title: `bind volume ${volume.name} to the TPM`,
+  name: volume.name,
+  device: volume.device,
+  uuid: volume.uuid,
+  keyFile: keyFileOf(volume),
 });
 
-export const crypttabStep = (order: VolumeOrder): LuksCrypttabStep => ({
+export const crypttabStep = (volume: VolumeOrder): LuksCrypttabStep => ({
   kind: "luks:crypttab",
-  id: `luks:${order.name}:crypttab`,
-  title: `record volume ${order.name} for the next boots`,
-  line: crypttabLine(order),
+  id: `luks:${volume.name}:crypttab`,
+  title: `record volume ${volume.name} for the next boots`,
+  line: crypttabLine(volume),
 });
 
 export const openStep = ({ name, uuid, unlock }: VolumeOrder): LuksOpenStep => ({

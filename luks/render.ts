@@ -1,14 +1,14 @@
 /**
- * /etc/crypttab. Our lines stand between two markers, sorted by name; what is outside them is left as it is.
- * `headless=1`: nobody is asked at a console that may not be there. `nofail`: the node boots and answers with a volume
- * locked. `token-timeout=10s`: so long a TPM may take to show up.
+ * Renders /etc/crypttab. Corium keeps its lines between two markers, sorted by name, and leaves everything else
+ * unchanged. `headless=1` prevents a prompt on a console that may not exist. `nofail` lets the node boot and serve its
+ * API with a volume locked. `token-timeout=10s` is how long a TPM may take to appear.
  */
 import { mappingName, passphraseFile } from "./argv.ts";
 import type { Unlock } from "./model.ts";
 
 export const CRYPTTAB = "/etc/crypttab";
-const BEGIN = "# corium: volumes of this node, written by corium";
-const END = "# corium: end";
+const BEGIN_MARKER = "# corium: volumes of this node, written by corium";
+const END_MARKER = "# corium: end";
 
 export interface RecordedVolume {
   readonly name: string;
@@ -17,47 +17,47 @@ export interface RecordedVolume {
 }
 
 export function crypttabLine({ name, uuid, unlock }: RecordedVolume): string {
-  const [key, how] = unlock === "tpm2" ? ["none", ",tpm2-device=auto"] : [passphraseFile(name), ""];
-  return `${mappingName(name)} UUID=${uuid} ${key} luks${how},headless=1,nofail,token-timeout=10s`;
+  const [key, unlockOption] = unlock === "tpm2" ? ["none", ",tpm2-device=auto"] : [passphraseFile(name), ""];
+  return `${mappingName(name)} UUID=${uuid} ${key} luks${unlockOption},headless=1,nofail,token-timeout=10s`;
 }
 
-const nameOf = (line: string): string => line.split(/\s/)[0] ?? "";
+const mappingNameOf = (line: string): string => line.split(/\s/)[0] ?? "";
 
-/** Between our markers, and everything else. */
-function split(text: string): { readonly ours: readonly string[]; readonly others: string } {
+/** Splits crypttab into the lines between Corium's markers and the remaining text. */
+function splitManagedLines(text: string): { readonly ours: readonly string[]; readonly others: string } {
   const lines = text.split("\n");
-  const begin = lines.indexOf(BEGIN);
-  const end = begin === -1 ? -1 : lines.indexOf(END, begin);
-  const isWhole = begin !== -1 && end !== -1;
-  const outside = isWhole ? [...lines.slice(0, begin), ...lines.slice(end + 1)] : lines;
-  const ours = isWhole ? lines.slice(begin + 1, end).filter((line) => line !== "") : [];
+  const begin = lines.indexOf(BEGIN_MARKER);
+  const end = begin === -1 ? -1 : lines.indexOf(END_MARKER, begin);
+  const hasBothMarkers = begin !== -1 && end !== -1;
+  const outside = hasBothMarkers ? [...lines.slice(0, begin), ...lines.slice(end + 1)] : lines;
+  const ours = hasBothMarkers ? lines.slice(begin + 1, end).filter((line) => line !== "") : [];
   return { ours, others: outside.join("\n").replace(/\n+$/, "") };
 }
 
-function joined(others: string, ours: readonly string[]): string {
-  const block = ours.length === 0 ? [] : [BEGIN, ...ours.toSorted(), END];
+function joinManagedLines(others: string, ours: readonly string[]): string {
+  const block = ours.length === 0 ? [] : [BEGIN_MARKER, ...ours.toSorted(), END_MARKER];
   return [...(others === "" ? [] : [others]), ...block].map((line) => `${line}\n`).join("");
 }
 
-/** The text with this line of ours in it, instead of an older one of the same name. */
+/** Returns the crypttab text with `line` added to Corium's block, replacing any line for the same mapping. */
 export function withLine(text: string, line: string): string {
-  const { ours, others } = split(text);
-  return joined(others, [...ours.filter((each) => nameOf(each) !== nameOf(line)), line]);
+  const { ours, others } = splitManagedLines(text);
+  return joinManagedLines(others, [...ours.filter((each) => mappingNameOf(each) !== mappingNameOf(line)), line]);
 }
 
-/** Without our lines of these mappings. */
+/** Returns the crypttab text with the lines for these mappings removed from Corium's block. */
 export function withoutLines(text: string, mappings: readonly string[]): string {
-  const { ours, others } = split(text);
-  return joined(
+  const { ours, others } = splitManagedLines(text);
+  return joinManagedLines(
     others,
-    ours.filter((line) => !mappings.includes(nameOf(line))),
+    ours.filter((line) => !mappings.includes(mappingNameOf(line))),
   );
 }
 
-/** Mappings of our lines. */
-export const lineNames = (text: string): readonly string[] => split(text).ours.map(nameOf);
+/** Returns the mapping names in Corium's block of crypttab. */
+export const lineNames = (text: string): readonly string[] => splitManagedLines(text).ours.map(mappingNameOf);
 
-/** The whole file of a node that has no lines but ours; undefined without volumes. */
+/** Renders a complete crypttab that has only Corium's lines. Returns undefined if there are no volumes. */
 export function renderCrypttab(volumes: readonly RecordedVolume[]): string | undefined {
   if (volumes.length === 0) return undefined;
   return volumes.reduce((text, volume) => withLine(text, crypttabLine(volume)), "");

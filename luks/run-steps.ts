@@ -1,4 +1,4 @@
-/** Carries out the steps of luks/model.ts. */
+/** Executes the LUKS steps that are defined in luks/model.ts. */
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -26,13 +26,13 @@ import type { LuksEnrollStep, LuksFormatStep, LuksKeyStep, LuksOpenStep, LuksSte
 import { hasSlot, isBoundToTpm } from "./parse.ts";
 import { CRYPTTAB, withLine } from "./render.ts";
 
-/** Argon2 takes a second or two on a slow machine; a TPM may be slower than that. */
+/** The timeout is long because Argon2 takes a second or two on a slow machine, and a TPM may be slower still. */
 const toolTimeoutMs = 5 * 60_000;
 const appearTimeoutMs = 30_000;
 const BOOTSTRAP_KEY_BYTES = 64;
 
 export const luksExecutors: Executors<LuksStep> = {
-  "luks:key": { argv: (step) => [testKeyArgv(step.device.path, "-")], check: checkKey, run: keepKey },
+  "luks:key": { argv: (step) => [testKeyArgv(step.device.path, "-")], check: checkKey, run: storePassphrase },
   "luks:format": {
     argv: (step) => [
       formatArgv(step),
@@ -41,7 +41,7 @@ export const luksExecutors: Executors<LuksStep> = {
       syncArgv(step.device.path),
     ],
     check: checkFormat,
-    run: format,
+    run: formatVolume,
   },
   "luks:enroll": {
     argv: (step) => [
@@ -50,22 +50,22 @@ export const luksExecutors: Executors<LuksStep> = {
       wipePasswordArgv(step.device.path),
     ],
     check: checkEnroll,
-    run: enroll,
+    run: enrollTpm,
   },
   "luks:crypttab": {
     argv: () => [],
-    check: async (step, { host }) => ok((await crypttab(host)).split("\n").includes(step.line) ? "done" : "todo"),
+    check: async (step, { host }) => ok((await readCrypttab(host)).split("\n").includes(step.line) ? "done" : "todo"),
     run: async (step, { host }) =>
-      host.files.write(CRYPTTAB, withLine(await crypttab(host), step.line), { mode: 0o644 }),
+      host.files.write(CRYPTTAB, withLine(await readCrypttab(host), step.line), { mode: 0o644 }),
   },
   "luks:open": {
     argv: (step) => [["systemctl", "start", cryptsetupUnit(step.name)]],
     check: async (step, { host }) => ok((await isOpen(host, step)) ? "done" : "todo"),
-    run: open,
+    run: openVolume,
   },
 };
 
-async function crypttab(host: Host): Promise<string> {
+async function readCrypttab(host: Host): Promise<string> {
   const text = await host.files.readText(CRYPTTAB);
   return text.ok ? text.value : "";
 }
@@ -73,18 +73,21 @@ async function crypttab(host: Host): Promise<string> {
 const secretOf = ({ field }: LuksKeyStep, secrets: StepContext["secrets"]): Secret | undefined => secrets.get(field);
 
 async function checkKey(step: LuksKeyStep, { host, secrets }: StepContext): Promise<Result<StepState, AppError>> {
-  const kept = await host.files.readText(step.keyFile);
-  return ok(kept.ok && kept.value === secretOf(step, secrets)?.reveal().trim() ? "done" : "todo");
+  const storedKey = await host.files.readText(step.keyFile);
+  return ok(storedKey.ok && storedKey.value === secretOf(step, secrets)?.reveal().trim() ? "done" : "todo");
 }
 
-/** A header of ours that is there already must open with it: else the file would lock the volume out at the next boot. */
-async function keepKey(step: LuksKeyStep, { host, secrets }: StepContext): Promise<Result<void, AppError>> {
+/**
+ * Stores the passphrase in its key file. If the volume's header already exists, the passphrase must unlock it, or the
+ * volume would stay locked at the next boot.
+ */
+async function storePassphrase(step: LuksKeyStep, { host, secrets }: StepContext): Promise<Result<void, AppError>> {
   const secret = secretOf(step, secrets);
   if (secret === undefined) return fail("secret-missing", `there is no value for ${step.field}`);
   const text = secret.reveal().trim();
-  const marks = await readHeaderMarks(host, step.device.path);
-  // Without a label its first key may not be in it yet.
-  if (marks.ok && marks.value?.uuid === step.uuid && marks.value.label !== undefined) {
+  const headerId = await readHeaderMarks(host, step.device.path);
+  // A header without a label may not have its first key yet, so it is not tested.
+  if (headerId.ok && headerId.value?.uuid === step.uuid && headerId.value.label !== undefined) {
     const tested = await host.exec({
       argv: testKeyArgv(step.device.path, "-"),
       stdin: text,
@@ -100,37 +103,40 @@ async function keepKey(step: LuksKeyStep, { host, secrets }: StepContext): Promi
 }
 
 async function writeKey(host: Host, path: string, content: string | Uint8Array): Promise<Result<void, AppError>> {
-  const made = await host.files.mkdir(KEY_FOLDER, { mode: 0o700 });
-  return made.ok ? host.files.write(path, content, { mode: 0o600 }) : made;
+  const created = await host.files.mkdir(KEY_FOLDER, { mode: 0o700 });
+  return created.ok ? host.files.write(path, content, { mode: 0o600 }) : created;
 }
 
-/** Done is a header with both the UUID chosen and the label that is set last: without it the first key may be missing. */
+/**
+ * The format is complete once the header has both the chosen UUID and the label. The label is set last, so without it
+ * the first key may be missing.
+ */
 async function checkFormat(step: LuksFormatStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
-  const marks = await readHeaderMarks(host, step.device.path);
-  if (!marks.ok) return marks;
-  return ok(marks.value?.uuid === step.uuid && marks.value.label === step.label ? "done" : "todo");
+  const headerId = await readHeaderMarks(host, step.device.path);
+  if (!headerId.ok) return headerId;
+  return ok(headerId.value?.uuid === step.uuid && headerId.value.label === step.label ? "done" : "todo");
 }
 
-async function format(step: LuksFormatStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
+async function formatVolume(step: LuksFormatStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   const { path } = step.device;
-  const there = await waitFor(host, path, report);
-  if (!there.ok) return there;
-  const kept = await host.files.stat(step.keyFile);
-  if (!kept.ok) return kept;
-  if (kept.value === null) {
+  const appeared = await waitForDevice(host, path, report);
+  if (!appeared.ok) return appeared;
+  const keyFileStat = await host.files.stat(step.keyFile);
+  if (!keyFileStat.ok) return keyFileStat;
+  if (keyFileStat.value === null) {
     if (step.unlock !== "tpm2") return fail("secret-missing", `${step.keyFile} is not there`);
     const key = await writeKey(host, step.keyFile, host.random.bytes(BOOTSTRAP_KEY_BYTES));
     if (!key.ok) return key;
   }
   for (const argv of [formatArgv(step), syncArgv(path), labelArgv(path, step.label), syncArgv(path)]) {
-    const ran = await host.exec({ argv, timeoutMs: toolTimeoutMs });
-    if (ran.exitCode !== 0) return err(toolFailed(`volume ${step.name} could not be made on ${path}`, ran));
+    const result = await host.exec({ argv, timeoutMs: toolTimeoutMs });
+    if (result.exitCode !== 0) return err(toolFailed(`volume ${step.name} could not be made on ${path}`, result));
   }
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
   return ok(undefined);
 }
 
-/** Done: the TPM's slot is there, no password opens the volume any more, and the bootstrap key is gone. */
+/** Enrollment is complete once the TPM key slot exists, no password slot remains and the bootstrap key is deleted. */
 async function checkEnroll(step: LuksEnrollStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   const key = await host.files.stat(step.keyFile);
   if (!key.ok) return key;
@@ -140,12 +146,12 @@ async function checkEnroll(step: LuksEnrollStep, { host }: StepContext): Promise
   return ok(isBoundToTpm(header.value) && !hasSlot(header.value, "password") ? "done" : "todo");
 }
 
-async function enroll(step: LuksEnrollStep, { host }: StepContext): Promise<Result<void, AppError>> {
+async function enrollTpm(step: LuksEnrollStep, { host }: StepContext): Promise<Result<void, AppError>> {
   const { path } = step.device;
-  const failed = `volume ${step.name} could not be bound to the TPM`;
+  const failureMessage = `volume ${step.name} could not be bound to the TPM`;
   const run = async (argv: readonly string[]): Promise<Result<void, AppError>> => {
-    const ran = await host.exec({ argv, timeoutMs: toolTimeoutMs });
-    return ran.exitCode === 0 ? ok(undefined) : err(toolFailed(failed, ran));
+    const result = await host.exec({ argv, timeoutMs: toolTimeoutMs });
+    return result.exitCode === 0 ? ok(undefined) : err(toolFailed(failureMessage, result));
   };
   const opensByTpm = async (): Promise<boolean> =>
     (await host.exec({ argv: testTpmArgv(path), timeoutMs: toolTimeoutMs })).exitCode === 0;
@@ -159,8 +165,8 @@ async function enroll(step: LuksEnrollStep, { host }: StepContext): Promise<Resu
     }
     const enrolled = await run(enrollArgv(path, step.keyFile));
     if (!enrolled.ok) return enrolled;
-    // Never on trust: after this the TPM is all that opens it.
-    if (!(await opensByTpm())) return fail("tpm", `${failed}: the TPM does not open it afterwards`);
+    // Verify the enrollment, because after this step only the TPM can unlock the volume.
+    if (!(await opensByTpm())) return fail("tpm", `${failureMessage}: the TPM does not open it afterwards`);
   }
   const bound = await readHeader(host, path);
   if (!bound.ok) return bound;
@@ -171,14 +177,16 @@ async function enroll(step: LuksEnrollStep, { host }: StepContext): Promise<Resu
   const after = await readHeader(host, path);
   if (!after.ok) return after;
   if (hasSlot(after.value, "password") || !(await opensByTpm()))
-    return fail("tpm", `${failed}: its slots are not as they should be after the first key was taken away`);
+    return fail("tpm", `${failureMessage}: its slots are not as they should be after the first key was taken away`);
   return host.files.remove(step.keyFile);
 }
 
-/** The way of every boot: what works here works then. */
-async function open(step: LuksOpenStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
-  const there = await waitFor(host, headerPath(step.uuid), report);
-  if (!there.ok) return there;
+/**
+ * Opens the volume through its systemd unit, as every boot does, so that success here means it will also open at boot.
+ */
+async function openVolume(step: LuksOpenStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
+  const appeared = await waitForDevice(host, headerPath(step.uuid), report);
+  if (!appeared.ok) return appeared;
   const reloaded = await host.systemd.daemonReload();
   if (!reloaded.ok) return reloaded;
   const unit = cryptsetupUnit(step.name);
@@ -196,15 +204,15 @@ async function open(step: LuksOpenStep, { host, report }: StepContext): Promise<
       hint,
     });
   }
-  return waitFor(host, mappingPath(step.name), report);
+  return waitForDevice(host, mappingPath(step.name), report);
 }
 
-async function waitFor(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
-  const until = host.clock.monotonicMs() + appearTimeoutMs;
+async function waitForDevice(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
+  const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
   for (;;) {
     const stat = await host.files.stat(path);
     if (stat.ok && stat.value !== null) return ok(undefined);
-    if (host.clock.monotonicMs() > until)
+    if (host.clock.monotonicMs() > deadlineMs)
       return fail("device-absent", `${path} did not appear within ${appearTimeoutMs / 1000} s`);
     report(`waiting for ${path} to appear`);
     await host.clock.sleep(500);

@@ -1,6 +1,6 @@
 /**
- * Boot code, core image and ESP of one disk → the other. Only onto a disk whose members are all in sync, and from one
- * that is: GRUB reads kernel and arguments from the disk whose environment it took.
+ * Copies the boot code, core image and ESP from one disk of a mirrored system to the other. All array members of both
+ * disks must be in sync, because GRUB reads the kernel and its arguments from the disk whose environment it chose.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -13,77 +13,81 @@ import { PARTITIONS } from "../layout.ts";
 import { BOOT_CODE_BYTES } from "../loader.ts";
 import type { MirrorDisk } from "./model.ts";
 
-const numberOf = (role: "bios" | "esp"): number => PARTITIONS.find((each) => each.role === role)?.number ?? 0;
-const partition = (disk: MirrorDisk, role: "bios" | "esp"): string => disk.partitions.get(numberOf(role)) ?? "";
+const partitionNumber = (role: "bios" | "esp"): number => PARTITIONS.find((each) => each.role === role)?.number ?? 0;
+const partitionPath = (disk: MirrorDisk, role: "bios" | "esp"): string =>
+  disk.partitions.get(partitionNumber(role)) ?? "";
 
-const FROM = "/run/corium/esp-from";
-const TO = "/run/corium/esp-to";
-const [ENV_FOLDER = "", ENV_NAME = ""] = BOOT_ENV_PATH.split("/");
+const SOURCE_MOUNT = "/run/corium/esp-from";
+const TARGET_MOUNT = "/run/corium/esp-to";
+const [ENV_DIRECTORY = "", ENV_NAME = ""] = BOOT_ENV_PATH.split("/");
 
 /**
- * Done is a disk that holds byte for byte what the other one boots from. Says whether anything had to be written. While
- * more than its environment is written it has none: a cut in between leaves a disk that neither GRUB nor a later copy
- * takes anything from.
+ * Makes the target disk's bootloader byte-for-byte equal to the source's, and returns whether anything had to be
+ * written. While files other than the boot environment are being written, the target has no environment. After a power
+ * loss at that point, neither GRUB nor a later copy uses anything from that disk.
  */
 export async function copyLoader(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<boolean, AppError>> {
   if (!(await isLoaderEqual(host, from, to))) {
-    // Boot code last of these: a BIOS that finds none takes the other disk, one that finds some waits in GRUB for the rest.
-    for (const part of [makeEsp, fillEsp, copyCore, copyCode]) {
-      const done = await part(host, from, to);
-      if (!done.ok) return done;
+    // The boot code goes last: a BIOS that finds none tries the other disk, but one that finds it hangs in GRUB if the
+    // rest is missing.
+    for (const step of [formatEsp, copyEspFiles, copyCoreImage, copyBootCode]) {
+      const result = await step(host, from, to);
+      if (!result.ok) return result;
     }
   }
-  // Last, and in place.
-  const wanted = await readEnv(host, partition(from, "esp"));
-  if (!wanted.ok) return wanted;
-  const found = await readEnv(host, partition(to, "esp"));
-  if (found.ok && isSame(found.value, wanted.value)) return ok(false);
-  const written = await writeEnv(host, partition(to, "esp"), wanted.value);
+  // The boot environment is written last, and in place.
+  const sourceEnv = await readEnv(host, partitionPath(from, "esp"));
+  if (!sourceEnv.ok) return sourceEnv;
+  const targetEnv = await readEnv(host, partitionPath(to, "esp"));
+  if (targetEnv.ok && isSameBootEnv(targetEnv.value, sourceEnv.value)) return ok(false);
+  const written = await writeEnv(host, partitionPath(to, "esp"), sourceEnv.value);
   return written.ok ? ok(true) : written;
 }
 
-/** Whether `copyLoader` would write nothing. */
+/** Returns true if `syncBootloader` would have nothing to write. */
 export async function isBootEqual(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
-  const wanted = await readEnv(host, partition(from, "esp"));
-  const found = await readEnv(host, partition(to, "esp"));
-  return wanted.ok && found.ok && isSame(wanted.value, found.value) && isLoaderEqual(host, from, to);
+  const sourceEnv = await readEnv(host, partitionPath(from, "esp"));
+  const targetEnv = await readEnv(host, partitionPath(to, "esp"));
+  return (
+    sourceEnv.ok && targetEnv.ok && isSameBootEnv(sourceEnv.value, targetEnv.value) && isLoaderEqual(host, from, to)
+  );
 }
 
-const isSame = (a: BootEnv, b: BootEnv): boolean => JSON.stringify(a) === JSON.stringify(b);
+const isSameBootEnv = (a: BootEnv, b: BootEnv): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-/** All but the environment. An ESP that can't be mounted has nothing that is equal. */
+/** Compares everything except the boot environment. An ESP that cannot be mounted counts as different. */
 async function isLoaderEqual(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
-  if (!(await isEqual(host, from.path, to.path, BOOT_CODE_BYTES))) return false;
-  if (!(await isEqual(host, partition(from, "bios"), partition(to, "bios")))) return false;
-  const argv = ["diff", "--recursive", "--brief", `--exclude=${ENV_NAME}`, FROM, TO];
+  if (!(await haveSameBytes(host, from.path, to.path, BOOT_CODE_BYTES))) return false;
+  if (!(await haveSameBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios")))) return false;
+  const argv = ["diff", "--recursive", "--brief", `--exclude=${ENV_NAME}`, SOURCE_MOUNT, TARGET_MOUNT];
   const compare = async (): Promise<Result<boolean, AppError>> =>
     ok((await host.exec({ argv, timeoutMs: 60_000 })).exitCode === 0);
   const equal = await withEsp(
     host,
-    partition(from, "esp"),
+    partitionPath(from, "esp"),
     "ro",
-    () => withEsp(host, partition(to, "esp"), "ro", compare, TO),
-    FROM,
+    () => withEsp(host, partitionPath(to, "esp"), "ro", compare, TARGET_MOUNT),
+    SOURCE_MOUNT,
   );
   return equal.ok && equal.value;
 }
 
-async function isEqual(host: Runner, from: string, to: string, bytes?: number): Promise<boolean> {
+async function haveSameBytes(host: Runner, from: string, to: string, bytes?: number): Promise<boolean> {
   const limit = bytes === undefined ? [] : [`--bytes=${bytes}`];
   return (await host.exec({ argv: ["cmp", "--silent", ...limit, from, to], timeoutMs: 60_000 })).exitCode === 0;
 }
 
-/** Made anew, so that what was there before is gone with certainty, its environment too. */
-const makeEsp = (host: Runner, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
-  const path = partition(to, "esp");
+/** Reformats the ESP, which guarantees that its old contents are gone, including the boot environment. */
+const formatEsp = (host: Runner, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
+  const path = partitionPath(to, "esp");
   const argv = ["mkfs.vfat", "-F", "32", "-S", String(to.sectorBytes), "-i", to.espPartUuid.slice(0, 8)];
   return must(host, [...argv, "-n", "CORIUM-ESP", path], `the ESP ${path} can't be made`);
 };
 
-const copyCore = (host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
-  copyBytes(host, partition(from, "bios"), partition(to, "bios"), ["bs=64K"]);
+const copyCoreImage = (host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
+  copyBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios"), ["bs=64K"]);
 
-const copyCode = (host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
+const copyBootCode = (host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
   copyBytes(host, from.path, to.path, [`bs=${BOOT_CODE_BYTES}`, "count=1"]);
 
 const copyBytes = (
@@ -96,25 +100,41 @@ const copyBytes = (
   return must(host, argv, `the boot loader can't be written to ${to}`);
 };
 
-function fillEsp(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> {
+function copyEspFiles(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> {
   const fill = async (): Promise<Result<void, AppError>> => {
-    // No chmod: FAT refuses the modes it does not have.
-    const made = await must(host, ["mkdir", "-p", `${TO}/${ENV_FOLDER}`], `the ESP of ${to.path} can't be filled`);
-    if (!made.ok) return made;
-    const top = await host.files.list(FROM);
-    if (!top.ok) return top;
-    const beside = await host.files.list(`${FROM}/${ENV_FOLDER}`);
-    if (!beside.ok) return beside;
+    // Plain mkdir avoids a chmod, which FAT refuses for modes that it does not support.
+    const created = await must(
+      host,
+      ["mkdir", "-p", `${TARGET_MOUNT}/${ENV_DIRECTORY}`],
+      `the ESP of ${to.path} can't be filled`,
+    );
+    if (!created.ok) return created;
+    const rootEntries = await host.files.list(SOURCE_MOUNT);
+    if (!rootEntries.ok) return rootEntries;
+    const envDirectoryEntries = await host.files.list(`${SOURCE_MOUNT}/${ENV_DIRECTORY}`);
+    if (!envDirectoryEntries.ok) return envDirectoryEntries;
     const entries = [
-      ...top.value.filter((name) => name !== ENV_FOLDER),
-      ...beside.value.filter((name) => name !== ENV_NAME).map((name) => `${ENV_FOLDER}/${name}`),
+      ...rootEntries.value.filter((name) => name !== ENV_DIRECTORY),
+      ...envDirectoryEntries.value.filter((name) => name !== ENV_NAME).map((name) => `${ENV_DIRECTORY}/${name}`),
     ];
     for (const entry of entries) {
-      const argv = ["cp", "--recursive", "--no-target-directory", `${FROM}/${entry}`, `${TO}/${entry}`];
+      const argv = [
+        "cp",
+        "--recursive",
+        "--no-target-directory",
+        `${SOURCE_MOUNT}/${entry}`,
+        `${TARGET_MOUNT}/${entry}`,
+      ];
       const copied = await must(host, argv, `the ESP of ${to.path} can't be filled`);
       if (!copied.ok) return copied;
     }
-    return must(host, ["sync", "--file-system", TO], `the ESP of ${to.path} can't be written`);
+    return must(host, ["sync", "--file-system", TARGET_MOUNT], `the ESP of ${to.path} can't be written`);
   };
-  return withEsp(host, partition(from, "esp"), "ro", () => withEsp(host, partition(to, "esp"), "rw", fill, TO), FROM);
+  return withEsp(
+    host,
+    partitionPath(from, "esp"),
+    "ro",
+    () => withEsp(host, partitionPath(to, "esp"), "rw", fill, TARGET_MOUNT),
+    SOURCE_MOUNT,
+  );
 }

@@ -1,37 +1,37 @@
-/** The two disks of a mirrored system, as the kernel sees their arrays now. */
+/** Types for the two disks of a mirrored system and the kernel's current view of their RAID arrays. */
 import type { MirroredRole } from "../uuids.ts";
 
 /**
- * `joining`: a copy is being made onto it; `gone`: its device is not there any more, which an idle array does not notice
- * by itself; `faulty`: it failed and was thrown out.
+ * The state of a RAID member. `joining` means that data is being copied onto it. `gone` means that its device has
+ * disappeared, which an idle array does not notice by itself. `faulty` means that it failed and the kernel ejected it.
  */
 export type MemberState = "in-sync" | "joining" | "gone" | "faulty";
 
 export interface MirrorMember {
-  /** The partition's name: `vda5`. */
+  /** The kernel name of the partition, such as `vda5`. */
   readonly kernelName: string;
   readonly state: MemberState;
 }
 
 export interface MirrorArray {
   readonly role: MirroredRole;
-  /** `/dev/md127`. */
+  /** The array's device path, such as `/dev/md127`. */
   readonly path: string;
-  /** As assembled, before anything wrote to it: nothing is copied to a member then. */
+  /** True from assembly until the first write to the array. In this state the kernel does not rebuild members. */
   readonly isAutoReadOnly: boolean;
   readonly members: readonly MirrorMember[];
 }
 
-/** A disk with our partitions; a member of any array or none. */
+/** A disk with Corium's partition table, whether or not its partitions are members of the arrays. */
 export interface MirrorDisk {
   readonly path: string;
-  /** By partition number of the layout: `/dev/vda2`. */
+  /** Device paths such as `/dev/vda2`, keyed by partition number. */
   readonly partitions: ReadonlyMap<number, string>;
   readonly espPartUuid: string;
   readonly sectorBytes: number;
-  /** Every array has a member here that has all its content. Only then may its ESP be written. */
+  /** True if every array has a fully synced member on this disk. Only then may the disk's ESP be written. */
   readonly isInSync: boolean;
-  /** Roles without a working or joining member here. */
+  /** The roles of the arrays that have no member on this disk. */
   readonly lacking: readonly MirroredRole[];
 }
 
@@ -40,5 +40,5 @@ export interface Mirror {
   readonly disks: readonly MirrorDisk[];
 }
 
-/** As many as are mirrored over. */
+/** The number of disks in a complete system mirror. */
 export const MIRROR_WIDTH = 2;

@@ -6,7 +6,7 @@ import { joinSystem, systemArrays } from "./report.ts";
 
 const id = "0123456789abcdef0123456789abcdef";
 
-test("an array is known by its UUID in any spelling, and none of another installation is", () => {
+test("recognises an array by its UUID in either notation, and ignores arrays of another installation", () => {
   for (const role of MIRRORED_ROLES) {
     const uuid = arrayUuidOf(id, role);
     expect(uuid).toMatch(/^[0-9a-f]{8}(:[0-9a-f]{8}){3}$/);
@@ -17,7 +17,7 @@ test("an array is known by its UUID in any spelling, and none of another install
   }
 });
 
-test("a member is in sync only when the kernel says so, and gone when its device is", () => {
+test("reports a member as in sync only if the kernel does, and as gone if its device is missing", () => {
   expect(memberState("in_sync\n", true)).toBe("in-sync");
   expect(memberState("in_sync,write_mostly\n", true)).toBe("in-sync");
   expect(memberState("spare\n", true)).toBe("joining");
@@ -25,24 +25,24 @@ test("a member is in sync only when the kernel says so, and gone when its device
   expect(memberState("in_sync\n", false)).toBe("gone");
 });
 
-test("what went on alone says so in its own superblock", () => {
+test("detects from its superblock that a member ran without its peer", () => {
   const line = (state: string): string => `   Array State : ${state} ('A' == active, '.' == missing, 'R' == replacing)`;
   expect(ranAlone(line("AA"))).toBe(false);
   for (const state of ["A.", ".A"]) expect(ranAlone(line(state))).toBe(true);
 });
 
-describe("the arrays of the system as one", () => {
-  const report = (more: Partial<ArrayReport> = {}): ArrayReport => ({
+describe("the combined report of the system arrays", () => {
+  const report = (overrides: Partial<ArrayReport> = {}): ArrayReport => ({
     name: "corium-data",
     level: "raid1",
     state: "healthy",
     active: 2,
     expected: 2,
     members: [],
-    ...more,
+    ...overrides,
   });
 
-  test("the worst stands for all", () => {
+  test("uses the state of the worst array", () => {
     expect(joinSystem([report(), report()])).toEqual(report({ name: "system" }));
     expect(joinSystem([report(), report({ state: "degraded", active: 1 }), report()])).toEqual(
       report({ name: "system", state: "degraded", active: 1 }),
@@ -53,7 +53,7 @@ describe("the arrays of the system as one", () => {
     expect(joinSystem([])).toBeUndefined();
   });
 
-  test("there are six", () => {
+  test("covers six arrays", () => {
     expect(systemArrays(id)).toHaveLength(6);
   });
 });

@@ -1,4 +1,4 @@
-/** What sysfs and lsblk show → the mirror. Pure. */
+/** Pure functions that build the state of the system mirror from sysfs and lsblk output. */
 import type { BlockNode } from "../../disks/model.ts";
 import { contentNodes, physicalDisks } from "../../disks/inventory.ts";
 import { PARTITIONS } from "../layout.ts";
@@ -7,17 +7,19 @@ import { arrayUuidOf, bare, MIRRORED_ROLES } from "../uuids.ts";
 import type { MemberState, Mirror, MirrorArray, MirrorDisk } from "./model.ts";
 import { MIRROR_WIDTH } from "./model.ts";
 
-/** `md/uuid` of sysfs has dashes, mdadm has colons: the digits are the same. */
-const digits = (uuid: string): string => bare(uuid.replaceAll(":", "").trim());
+/** Strips separators from a UUID, because sysfs (`md/uuid`) writes dashes where mdadm writes colons. */
+const uuidDigits = (uuid: string): string => bare(uuid.replaceAll(":", "").trim());
 
-/** Whose array is it? `undefined`: not one of this installation. */
+/** Returns the role of the array with this UUID, or undefined if it does not belong to this installation. */
 export const roleOfArray = (installation: string, uuid: string): MirroredRole | undefined =>
-  MIRRORED_ROLES.find((role) => digits(arrayUuidOf(installation, role)) === digits(uuid));
+  MIRRORED_ROLES.find((role) => uuidDigits(arrayUuidOf(installation, role)) === uuidDigits(uuid));
 
-/** `md/dev-NAME/state`: words with commas; `in_sync` is absent while a copy is made. */
-export function memberState(text: string, isThere: boolean): MemberState {
+/**
+ * Parses `md/dev-NAME/state`, a comma-separated list of flags. `in_sync` is absent while the member is being rebuilt.
+ */
+export function memberState(text: string, isDevicePresent: boolean): MemberState {
   const words = text.trim().split(",");
-  if (!isThere) return "gone";
+  if (!isDevicePresent) return "gone";
   if (words.includes("faulty")) return "faulty";
   return words.includes("in_sync") ? "in-sync" : "joining";
 }
@@ -26,46 +28,57 @@ export const numberOf = (role: MirroredRole): number => PARTITIONS.find((each) =
 
 const ESP_NUMBER = PARTITIONS.find(({ role }) => role === "esp")?.number ?? 2;
 
-/** Our table: each partition under its name. The state partition may still be called half-made (install/table.ts). */
-const isOurTable = (top: BlockNode): boolean =>
+/**
+ * Checks that every partition has its expected name. The state partition is exempt, because it may still have the name
+ * that marks an unfinished installation (install/table.ts).
+ */
+const hasCoriumPartitionTable = (diskNode: BlockNode): boolean =>
   PARTITIONS.every(({ role, number, name }) =>
-    contentNodes(top).some((node) => node.partitionNumber === number && (role === "state" || node.partLabel === name)),
+    contentNodes(diskNode).some(
+      (node) => node.partitionNumber === number && (role === "state" || node.partLabel === name),
+    ),
   );
 
 export function buildMirror(arrays: readonly MirrorArray[], tree: readonly BlockNode[]): Mirror {
   const disks = physicalDisks({ tree, diskTypes: ["disk"] })
-    .filter(({ top }) => isOurTable(top))
-    .map(({ top }) => toDisk(top, arrays));
+    .filter(({ top: diskNode }) => hasCoriumPartitionTable(diskNode))
+    .map(({ top: diskNode }) => toDisk(diskNode, arrays));
   return { arrays, disks };
 }
 
-function toDisk(top: BlockNode, arrays: readonly MirrorArray[]): MirrorDisk {
-  const nodes = contentNodes(top).slice(1);
-  const stateOf = (role: MirroredRole): MemberState | undefined => {
+function toDisk(diskNode: BlockNode, arrays: readonly MirrorArray[]): MirrorDisk {
+  const nodes = contentNodes(diskNode).slice(1);
+  const memberStateOf = (role: MirroredRole): MemberState | undefined => {
     const name = nodes.find((node) => node.partitionNumber === numberOf(role))?.kernelName;
     return arrays.find((array) => array.role === role)?.members.find((member) => member.kernelName === name)?.state;
   };
   return {
-    path: top.path,
+    path: diskNode.path,
     partitions: new Map(nodes.map((node) => [node.partitionNumber ?? 0, node.path])),
     espPartUuid: nodes.find((node) => node.partitionNumber === ESP_NUMBER)?.partUuid ?? "",
-    sectorBytes: top.logicalSectorBytes,
-    isInSync: MIRRORED_ROLES.every((role) => stateOf(role) === "in-sync"),
-    lacking: MIRRORED_ROLES.filter((role) => stateOf(role) === undefined),
+    sectorBytes: diskNode.logicalSectorBytes,
+    isInSync: MIRRORED_ROLES.every((role) => memberStateOf(role) === "in-sync"),
+    lacking: MIRRORED_ROLES.filter((role) => memberStateOf(role) === undefined),
   };
 }
 
-/** `mdadm --examine` of a member, "Array State : A.": it went on alone, so what it holds is no older state of ours. */
-export const ranAlone = (examined: string): boolean => /^\s*Array State : [A-Z]*\./m.test(examined);
+/**
+ * Detects "Array State : A." in a member's `mdadm --examine` output. Such a member ran without its peer, so its data
+ * has diverged and is not merely out of date.
+ */
+export const ranAlone = (examineOutput: string): boolean => /^\s*Array State : [A-Z]*\./m.test(examineOutput);
 
-/** ESPs that may be written, by their paths of this boot. */
+/**
+ * Returns the ESPs that may be written, which are those on fully synced disks. The device paths are valid for this boot
+ * only.
+ */
 export const espsInSync = ({ disks }: Mirror): readonly string[] => disks.filter(({ isInSync }) => isInSync).map(espOf);
 
-/** `/dev/vda2`. */
+/** Returns the device path of a disk's ESP, such as `/dev/vda2`. */
 export const espOf = ({ partitions }: MirrorDisk): string => partitions.get(ESP_NUMBER) ?? "";
 
-/** `/dev/vda7`. */
+/** Returns the device path of a disk's state partition, such as `/dev/vda7`. */
 export const stateOf = ({ partitions }: MirrorDisk): string => partitions.get(numberOf("state")) ?? "";
 
-/** Two disks have everything. */
+/** Returns true if two disks each hold a fully synced member of every system array. */
 export const isWhole = ({ disks }: Mirror): boolean => disks.filter(({ isInSync }) => isInSync).length >= MIRROR_WIDTH;

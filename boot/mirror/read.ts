@@ -1,4 +1,4 @@
-/** Reads the mirror of the running system. */
+/** Reads the state of the running system's RAID 1 mirror. */
 import { readTree } from "../../disks/read-inventory.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -8,7 +8,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { Mirror, MirrorArray, MirrorMember } from "./model.ts";
 import { buildMirror, memberState, roleOfArray } from "./parse.ts";
 
-/** From sysfs alone: cheap enough to look every few seconds. */
+/** Reads the system arrays from sysfs alone, which is cheap enough to poll every few seconds. */
 export async function readMirrorArrays(
   host: Pick<Host, "files">,
   installation: string,

@@ -1,6 +1,6 @@
 /**
- * A disk that was away and is there again. Nobody but us takes its members back: mdadm leaves out what is older, and the
- * rules that would add it are not in the image.
+ * Re-adds a mirror disk that was missing and has returned. Nothing else does this: mdadm leaves out-of-date members out
+ * of the array, and the udev rules that would add them are not in the image.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
@@ -10,27 +10,27 @@ import { MIRROR_WIDTH } from "./model.ts";
 import { numberOf, ranAlone, roleOfArray } from "./parse.ts";
 
 export interface Rejoined {
-  /** Partitions that were taken back. */
+  /** The partitions that were added back to their arrays. */
   readonly added: readonly string[];
   readonly problems: readonly AppError[];
 }
 
 const timeoutMs = 60_000;
 
-/** Lets go of members whose device is gone, and takes members back that say they are of the same array. */
+/** Removes members whose device is gone, and re-adds partitions whose superblock names the same array. */
 export async function rejoin(host: Runner, mirror: Mirror, installation: string): Promise<Rejoined> {
   const added: string[] = [];
   const problems: AppError[] = [];
   for (const array of mirror.arrays) {
     if (array.members.some(({ state }) => state === "gone")) {
-      // The array comes first on the line: mdadm takes it for a device otherwise.
+      // The array must be the first argument, or mdadm treats it as a member device.
       await host.exec({ argv: ["mdadm", array.path, "--fail", "detached", "--remove", "detached"], timeoutMs });
     }
     if (array.members.some(({ state }) => state === "joining")) await makeWritable(host, array);
     if (array.members.filter(({ state }) => state !== "gone").length >= MIRROR_WIDTH) continue;
     for (const disk of mirror.disks.filter(({ lacking }) => lacking.includes(array.role))) {
       const path = disk.partitions.get(numberOf(array.role));
-      const outcome = path === undefined ? undefined : await takeBack(host, array, disk, path, installation);
+      const outcome = path === undefined ? undefined : await readdMember(host, array, disk, path, installation);
       if (typeof outcome === "string") added.push(outcome);
       else if (outcome !== undefined) problems.push(outcome);
     }
@@ -38,12 +38,15 @@ export async function rejoin(host: Runner, mirror: Mirror, installation: string)
   return { added, problems };
 }
 
-/** Root and boot slots are never written to: without this a copy to their new member would wait for ever. */
+/**
+ * Takes an array out of auto-read-only mode. Root and boot slots are never written to, so their rebuild would otherwise
+ * never start.
+ */
 async function makeWritable(host: Runner, { path, isAutoReadOnly }: MirrorArray): Promise<void> {
   if (isAutoReadOnly) await host.exec({ argv: ["mdadm", "--readwrite", path], timeoutMs });
 }
 
-async function takeBack(
+async function readdMember(
   host: Runner,
   array: MirrorArray,
   disk: MirrorDisk,
@@ -52,7 +55,7 @@ async function takeBack(
 ): Promise<string | AppError | undefined> {
   const exported = await host.exec({ argv: ["mdadm", "--examine", "--export", path], timeoutMs });
   const uuid = /^MD_UUID=(\S+)$/m.exec(exported.stdout)?.[1];
-  // Another installation's disk, or one that holds nothing: `cctl disk replace` is asked for by a person.
+  // The disk is empty or belongs to another installation. Using it requires an operator to run `cctl disk replace`.
   if (exported.exitCode !== 0 || uuid === undefined || roleOfArray(installation, uuid) !== array.role) return undefined;
   const examined = await host.exec({ argv: ["mdadm", "--examine", path], timeoutMs });
   if (examined.exitCode !== 0) return undefined;
@@ -66,14 +69,14 @@ async function takeBack(
     );
   }
   await makeWritable(host, array);
-  const again = await host.exec({ argv: ["mdadm", array.path, "--re-add", path], timeoutMs });
-  if (again.exitCode === 0) return path;
-  // Its bitmap reaches back no longer: what is on it is stale, and it is copied from the start. mdadm makes no new member
-  // of one whose superblock is still there.
+  const readded = await host.exec({ argv: ["mdadm", array.path, "--re-add", path], timeoutMs });
+  if (readded.exitCode === 0) return path;
+  // The write-intent bitmap does not reach back far enough, so the member is stale and needs a full rebuild. mdadm does
+  // not add a device as a new member while its old superblock is present.
   await host.exec({ argv: ["mdadm", "--zero-superblock", path], timeoutMs });
-  const anew = await host.exec({ argv: ["mdadm", array.path, "--add", path], timeoutMs });
-  if (anew.exitCode === 0) return path;
+  const addedAsNew = await host.exec({ argv: ["mdadm", array.path, "--add", path], timeoutMs });
+  if (addedAsNew.exitCode === 0) return path;
   return appError("mdadm", `${path} can't be taken back into ${array.path}`, {
-    details: anew.stderr.trim().split("\n").slice(-3),
+    details: addedAsNew.stderr.trim().split("\n").slice(-3),
   });
 }

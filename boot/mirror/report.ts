@@ -1,9 +1,12 @@
-/** The arrays of a mirrored system as one line for people: it is whole only when each of them is. Pure. */
+/**
+ * Pure functions that report the arrays of a mirrored system as a single array, which is healthy only if all of them
+ * are.
+ */
 import type { ArrayReport, WantedArray } from "../../raid/report.ts";
 import { arrayNameOf, arrayUuidOf, MIRRORED_ROLES } from "../uuids.ts";
 import { MIRROR_WIDTH } from "./model.ts";
 
-/** The name under which status, console and `cctl` show them. */
+/** The name under which the status, the console and `cctl` show the combined system arrays. */
 export const SYSTEM_ARRAY = "system";
 
 export const systemArrays = (installation: string): readonly WantedArray[] =>
@@ -14,8 +17,7 @@ export const systemArrays = (installation: string): readonly WantedArray[] =>
     memberCount: MIRROR_WIDTH,
   }));
 
-/** Worst first. */
-const RANK = [
+const STATES_WORST_FIRST = [
   "failed",
   "missing",
   "inactive",
@@ -26,9 +28,9 @@ const RANK = [
   "checking",
   "healthy",
 ];
-const rankOf = ({ state }: ArrayReport): number => RANK.indexOf(state);
+const rankOf = ({ state }: ArrayReport): number => STATES_WORST_FIRST.indexOf(state);
 
-/** The worst of them stands for all, with the least members. */
+/** Combines the system arrays into one report, with the worst state and the lowest number of active members. */
 export function joinSystem(reports: readonly ArrayReport[]): ArrayReport | undefined {
   const [worst] = reports.toSorted((a, b) => rankOf(a) - rankOf(b));
   if (worst === undefined) return undefined;

@@ -4,66 +4,71 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { judgeClock, unsyncedLimitMs } from "./clock.ts";
 import { waitForClock } from "./gather.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const built = Date.UTC(2026, 5, 1);
-const at = (year: number, month = 0): number => Date.UTC(year, month, 1);
-const judge = (nowMs: number, more: { isSynced?: boolean; waitedMs?: number; lastSeenMs?: number } = {}) =>
+const imageBuiltMs = Date.UTC(2026, 5, 1);
+const startOf = (year: number, month = 0): number => Date.UTC(year, month, 1);
+const evaluate = (nowMs: number, options: { isSynced?: boolean; waitedMs?: number; lastSeenMs?: number } = {}) =>
   judgeClock({
     nowMs,
-    floor: { imageMs: built, ...(more.lastSeenMs === undefined ? {} : { lastSeenMs: more.lastSeenMs }) },
-    isSynced: more.isSynced ?? false,
-    waitedMs: more.waitedMs ?? 0,
+    floor: { imageMs: imageBuiltMs, ...(options.lastSeenMs === undefined ? {} : { lastSeenMs: options.lastSeenMs }) },
+    isSynced: options.isSynced ?? false,
+    waitedMs: options.waitedMs ?? 0,
   });
 
-describe("clock", () => {
-  test("a machine that thinks it is 1970 or 2000 waits visibly and without end", () => {
+describe("clock plausibility", () => {
+  test("waits indefinitely and shows the date if the clock says 1970 or 2000", () => {
     for (const year of [1970, 2000]) {
-      const verdict = judge(at(year), { waitedMs: 10 * unsyncedLimitMs, isSynced: year === 2000 });
+      const verdict = evaluate(startOf(year), { waitedMs: 10 * unsyncedLimitMs, isSynced: year === 2000 });
       expect(verdict.kind).toBe("wait");
       expect(verdict.kind === "wait" ? verdict.message : "").toContain(`${year}-01-01T00:00Z`);
     }
   });
 
-  test("a clock of 2040 is believed only from a time server", () => {
-    expect(judge(at(2040), { waitedMs: 10 * unsyncedLimitMs }).kind).toBe("wait");
-    expect(judge(at(2040), { isSynced: true }).kind).toBe("ok");
+  test("trusts a clock that says 2040 only if it is synchronised by NTP", () => {
+    expect(evaluate(startOf(2040), { waitedMs: 10 * unsyncedLimitMs }).kind).toBe("wait");
+    expect(evaluate(startOf(2040), { isSynced: true }).kind).toBe("ok");
   });
 
-  test("a plausible clock is waited for two minutes, then taken with a warning", () => {
-    expect(judge(at(2026, 8)).kind).toBe("wait");
-    expect(judge(at(2026, 8), { waitedMs: unsyncedLimitMs - 1 }).kind).toBe("wait");
-    expect(judge(at(2026, 8), { waitedMs: unsyncedLimitMs }).kind).toBe("warn");
-    expect(judge(at(2026, 8), { isSynced: true }).kind).toBe("ok");
+  test("waits two minutes for NTP, then accepts a plausible clock with a warning", () => {
+    expect(evaluate(startOf(2026, 8)).kind).toBe("wait");
+    expect(evaluate(startOf(2026, 8), { waitedMs: unsyncedLimitMs - 1 }).kind).toBe("wait");
+    expect(evaluate(startOf(2026, 8), { waitedMs: unsyncedLimitMs }).kind).toBe("warn");
+    expect(evaluate(startOf(2026, 8), { isSynced: true }).kind).toBe("ok");
   });
 
-  test("the last time seen on disk counts more than an older image", () => {
-    expect(judge(at(2027), { isSynced: true, lastSeenMs: at(2028) }).kind).toBe("wait");
+  test("uses the last confirmed time as the floor if it is later than the image's build time", () => {
+    expect(evaluate(startOf(2027), { isSynced: true, lastSeenMs: startOf(2028) }).kind).toBe("wait");
   });
 
-  test("below the floor is never taken, whatever else is true", () => {
+  test("never accepts a time before the floor", () => {
     fc.assert(
-      fc.property(fc.integer({ min: 0, max: built - 1 }), fc.boolean(), fc.nat(), (nowMs, isSynced, waitedMs) => {
-        expect(judge(nowMs, { isSynced, waitedMs }).kind).toBe("wait");
-      }),
+      fc.property(
+        fc.integer({ min: 0, max: imageBuiltMs - 1 }),
+        fc.boolean(),
+        fc.nat(),
+        (nowMs, isSynced, waitedMs) => {
+          expect(evaluate(nowMs, { isSynced, waitedMs }).kind).toBe("wait");
+        },
+      ),
     );
   });
 
-  test("the message changes at most every half minute: a serial line is slow", () => {
+  test("changes the waiting message at most every 30 seconds, for slow serial consoles", () => {
     const messages = new Set<string>();
     for (let waitedMs = 0; waitedMs < unsyncedLimitMs; waitedMs += 1000) {
-      const verdict = judge(at(2026, 8) + waitedMs, { waitedMs });
+      const verdict = evaluate(startOf(2026, 8) + waitedMs, { waitedMs });
       if (verdict.kind === "wait") messages.add(verdict.message);
     }
     expect(messages.size).toBe(4);
   });
 });
 
-describe("waiting for it", () => {
+describe("waiting for the clock", () => {
   const at2026 = Date.UTC(2026, 0, 1);
 
-  test("two minutes from boot, said, then a warning; a retry does not wait again", async () => {
+  test("reports progress until two minutes after boot, then warns, and does not wait again on retry", async () => {
     const host = fakeHost({ nowMs: at2026, programs: { timedatectl: () => "no\n" } });
     const messages: string[] = [];
     const report = (message: string): void => void messages.push(message);
@@ -76,7 +81,7 @@ describe("waiting for it", () => {
     expect(messages).toEqual([]);
   });
 
-  test("a later time that was confirmed by mistake, and taken back, was waited for to its end", async () => {
+  test("stops waiting once a future time that was confirmed by mistake is corrected", async () => {
     const host = fakeHost({ nowMs: at2026, programs: { timedatectl: () => "no\n" } });
     let lastSeenMs = Date.UTC(2031, 0, 1);
     const messages: string[] = [];
@@ -84,14 +89,14 @@ describe("waiting for it", () => {
       messages.push(message);
       lastSeenMs = at2026;
     };
-    const done = await waitForClock(host, async () => ({ imageMs: at2026 - 1000, lastSeenMs }), { report });
-    expect([done.ok, messages[0]]).toEqual([true, expect.stringMatching(/2026-01-01.*2031-01-01/)]);
+    const result = await waitForClock(host, async () => ({ imageMs: at2026 - 1000, lastSeenMs }), { report });
+    expect([result.ok, messages[0]]).toEqual([true, expect.stringMatching(/2026-01-01.*2031-01-01/)]);
   });
 
-  test("a clock below the floor is waited for until somebody sets it", async () => {
+  test("waits until a clock that is before the floor has been set", async () => {
     const host = fakeHost({ nowMs: 0, programs: { timedatectl: () => "no\n" } });
     const messages: string[] = [];
-    const done = await waitForClock(
+    const result = await waitForClock(
       host,
       { imageMs: at2026 },
       {
@@ -101,7 +106,7 @@ describe("waiting for it", () => {
         },
       },
     );
-    expect(done.ok).toBe(true);
+    expect(result.ok).toBe(true);
     expect(messages[0]).toContain("1970-01-01");
   });
 });

@@ -1,66 +1,69 @@
 /**
- * May the clock be believed? Certificates are minted next: with a clock that is wrong they are not yet valid
- * tomorrow, or dead today. The floor is the latest moment that has certainly passed.
+ * Decides whether the system clock can be trusted before certificates are issued. With a wrong clock they would be not
+ * yet valid or already expired. The clock floor is the latest moment that is known to have passed.
  */
 export interface ClockFloor {
-  /** The image was built then. */
+  /** The time when the OS image was built. */
   readonly imageMs: number;
-  /** Latest time that a time server or a person has confirmed. */
+  /** The latest time that an NTP server or an operator has confirmed. */
   readonly lastSeenMs?: number;
 }
 
 export type ClockVerdict =
   | { readonly kind: "ok" }
-  /** Plausible, but nobody confirmed it for long enough. */
+  /** The time is plausible, but the wait for NTP ended without confirming it. */
   | { readonly kind: "warn"; readonly message: string }
   | { readonly kind: "wait"; readonly message: string };
 
 const yearMs = 365.25 * 24 * 3600 * 1000;
-/** An image that is run later than this after all that is known: rather a broken clock than a patient owner. */
-const plausibleMs = 10 * yearMs;
+/** A time this far past the floor more likely comes from a broken clock than from a very old image. */
+const maxPlausibleAgeMs = 10 * yearMs;
 export const unsyncedLimitMs = 120_000;
 
 export const floorOf = (floor: ClockFloor): number => Math.max(floor.imageMs, floor.lastSeenMs ?? 0);
 
-/** How each message begins that a person or a time server has to do something about; the console shows its key then. */
+/**
+ * The prefix of every message that says the clock must be fixed by an operator or NTP. When it appears, the console
+ * offers its key for setting the time.
+ */
 export const CLOCK_IS_WRONG = "waiting for the right time";
 
 export function judgeClock(input: {
   readonly nowMs: number;
   readonly floor: ClockFloor;
   readonly isSynced: boolean;
-  /** How long time servers were asked already. */
+  /** How long the node has already waited for NTP. */
   readonly waitedMs: number;
 }): ClockVerdict {
   const floor = floorOf(input.floor);
-  const now = isoOf(input.nowMs);
-  const cure = "a time server (corium.ntp=), the key s of the console or 'cctl time set' is needed";
+  const now = formatIsoMinute(input.nowMs);
+  const hint = "a time server (corium.ntp=), the key s of the console or 'cctl time set' is needed";
   if (input.nowMs < floor) {
     return {
       kind: "wait",
-      message: `${CLOCK_IS_WRONG}: the clock says ${now}, it is after ${isoOf(floor)}; ${cure}`,
+      message: `${CLOCK_IS_WRONG}: the clock says ${now}, it is after ${formatIsoMinute(floor)}; ${hint}`,
     };
   }
   if (input.isSynced) return { kind: "ok" };
-  if (input.nowMs > floor + plausibleMs) {
+  if (input.nowMs > floor + maxPlausibleAgeMs) {
     return {
       kind: "wait",
-      message: `${CLOCK_IS_WRONG}: the clock says ${now}, years after ${isoOf(floor)}; ${cure}`,
+      message: `${CLOCK_IS_WRONG}: the clock says ${now}, years after ${formatIsoMinute(floor)}; ${hint}`,
     };
   }
   if (input.waitedMs < unsyncedLimitMs) {
-    const leftS = Math.ceil((unsyncedLimitMs - input.waitedMs) / 1000);
-    // Rounded, so that a slow console is not redrawn each second.
+    const remainingSeconds = Math.ceil((unsyncedLimitMs - input.waitedMs) / 1000);
+    // The remaining time is rounded so that a slow console is not redrawn every second.
     return {
       kind: "wait",
-      message: `waiting up to ${Math.ceil(leftS / 30) * 30} s for time synchronisation (the clock says ${now.slice(0, 10)})`,
+      message: `waiting up to ${Math.ceil(remainingSeconds / 30) * 30} s for time synchronisation (the clock says ${now.slice(0, 10)})`,
     };
   }
   return { kind: "warn", message: `no time server answered; the clock (${now}) is taken as it is` };
 }
 
-/** To the minute: a message that changes each second would flood a serial line. */
-function isoOf(ms: number): string {
+/** Formats a time to the minute, because a message that changes every second would flood a serial console. */
+function formatIsoMinute(ms: number): string {
   const text = Number.isFinite(ms) && Math.abs(ms) < 8.64e15 ? new Date(ms).toISOString() : String(ms);
   return text.replace(/:\d\d\.\d+Z$/, "Z");
 }

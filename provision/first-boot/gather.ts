@@ -1,4 +1,7 @@
-/** What is read from the machine before anything is decided, and the waits of a first boot. Changes nothing. */
+/**
+ * Reads the machine facts that first-boot planning needs, and waits for the clock and for secrets. Nothing here changes
+ * the machine.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Document, SecretSource } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -18,7 +21,7 @@ import { backoffMs, judgeFileError, judgeHttpError, judgeStatus, judgeText } fro
 import { outboundOf, readOutbound } from "../outbound/read.ts";
 import { readNetwork } from "../network/read.ts";
 
-/** The wait for whatever comes: long enough for a slow console, short enough for a person. */
+/** The poll interval is long enough for a slow console and short enough to feel responsive. */
 const pollMs = 1_000;
 
 export async function readFacts(host: Host): Promise<Result<MachineFacts, AppError>> {
@@ -26,38 +29,38 @@ export async function readFacts(host: Host): Promise<Result<MachineFacts, AppErr
   if (!network.ok) return network;
   const cgroups = await host.files.stat("/sys/fs/cgroup/cgroup.controllers");
   const k0sVersion = await readK0sVersion(host);
-  const systemUuid = (await textOf(host, "/sys/class/dmi/id/product_uuid")).trim();
+  const systemUuid = (await readTextOrEmpty(host, "/sys/class/dmi/id/product_uuid")).trim();
   return ok({
-    hostname: (await textOf(host, "/proc/sys/kernel/hostname")).trim(),
-    machineId: (await textOf(host, "/etc/machine-id")).trim(),
+    hostname: (await readTextOrEmpty(host, "/proc/sys/kernel/hostname")).trim(),
+    machineId: (await readTextOrEmpty(host, "/etc/machine-id")).trim(),
     ...(systemUuid === "" ? {} : { systemUuid }),
     ...network.value,
     nameservers: await readNameservers(host),
-    memoryBytes: parseMemory(await textOf(host, "/proc/meminfo")),
-    kernel: (await textOf(host, "/proc/sys/kernel/osrelease")).trim(),
+    memoryBytes: parseMemory(await readTextOrEmpty(host, "/proc/meminfo")),
+    kernel: (await readTextOrEmpty(host, "/proc/sys/kernel/osrelease")).trim(),
     hasCgroup2: cgroups.ok && cgroups.value !== null,
-    oldK0s: await findOldK0s(host),
+    oldK0s: await findOldK0sData(host),
     ...(k0sVersion === undefined ? {} : { k0sVersion }),
   });
 }
 
-const textOf = async (host: Host, path: string): Promise<string> => {
+const readTextOrEmpty = async (host: Host, path: string): Promise<string> => {
   const text = await host.files.readText(path, { maxBytes: 65_536 });
   return text.ok ? text.value : "";
 };
 
-/** Behind systemd-resolved's stub the servers are in its own file. */
+/** Reads the upstream DNS servers. Behind systemd-resolved's stub they are listed in resolved's own resolv.conf. */
 export async function readNameservers(host: Host): Promise<readonly string[]> {
-  const upstream = parseNameservers(await textOf(host, "/run/systemd/resolve/resolv.conf"));
-  return upstream.length > 0 ? upstream : parseNameservers(await textOf(host, "/etc/resolv.conf"));
+  const upstream = parseNameservers(await readTextOrEmpty(host, "/run/systemd/resolve/resolv.conf"));
+  return upstream.length > 0 ? upstream : parseNameservers(await readTextOrEmpty(host, "/etc/resolv.conf"));
 }
 
-async function findOldK0s(host: Host): Promise<readonly string[]> {
+async function findOldK0sData(host: Host): Promise<readonly string[]> {
   const found: string[] = [];
   for (const name of ["pki", "etcd", "db", "kubelet.conf", "kubelet"]) {
     const stat = await host.files.stat(`/var/lib/k0s/${name}`);
     if (!stat.ok || stat.value === null) continue;
-    // Empty folders come with the image (tmpfiles) and with mount points.
+    // Empty directories do not count, because the image (tmpfiles) and mount points create them.
     const entries = stat.value.kind === "directory" ? await host.files.list(`/var/lib/k0s/${name}`) : undefined;
     if (entries?.ok !== true || entries.value.length > 0) found.push(name);
   }
@@ -65,11 +68,14 @@ async function findOldK0s(host: Host): Promise<readonly string[]> {
 }
 
 async function readK0sVersion(host: Host): Promise<string | undefined> {
-  const ran = await callK0s(host, ["version"]);
-  return ran.exitCode === 0 ? /v\d\S*/.exec(ran.stdout)?.[0] : undefined;
+  const result = await callK0s(host, ["version"]);
+  return result.exitCode === 0 ? /v\d\S*/.exec(result.stdout)?.[0] : undefined;
 }
 
-/** The image's age is a floor: systemd keeps it as the time of this file (systemd-timesyncd(8), "clock-epoch"). */
+/**
+ * Returns the image's build time, a lower bound for the clock. systemd stores it as a file's mtime
+ * (systemd-timesyncd(8), "clock-epoch").
+ */
 export async function readImageTime(host: Host): Promise<number> {
   for (const path of ["/usr/lib/clock-epoch", "/usr/lib/os-release"]) {
     const stat = await host.files.stat(path);
@@ -81,29 +87,32 @@ export async function readImageTime(host: Host): Promise<number> {
 export async function isClockSynced(host: Host): Promise<boolean> {
   const flag = await host.files.stat("/run/systemd/timesync/synchronized");
   if (flag.ok && flag.value !== null) return true;
-  const ran = await host.exec({ argv: ["timedatectl", "show", "-p", "NTPSynchronized", "--value"], timeoutMs: 10_000 });
-  return ran.stdout.trim() === "yes";
+  const result = await host.exec({
+    argv: ["timedatectl", "show", "-p", "NTPSynchronized", "--value"],
+    timeoutMs: 10_000,
+  });
+  return result.stdout.trim() === "yes";
 }
 
 export interface Waiting {
-  /** Only called when the message is another one. */
+  /** This callback receives progress messages. It is called only when the message changes. */
   readonly report: (message: string) => void;
   readonly signal?: AbortSignal;
 }
 
 /**
- * Resolves to a warning when the clock was taken unconfirmed; fails only when it is aborted. `floor` is read anew at each
- * look: a person may say meanwhile that it was wrong.
+ * Waits until the clock can be trusted. Resolves to a warning if the clock was accepted unconfirmed, and fails only if
+ * aborted. `floor` is read again on every poll, because an operator may correct it in the meantime.
  */
 export async function waitForClock(
   host: Host,
   floor: ClockFloor | (() => Promise<ClockFloor>),
   { report, signal }: Waiting,
-  isAskedAnew = false,
+  shouldRestartWait = false,
 ): Promise<Result<string | undefined, AppError>> {
-  // Since boot, as a rule: time servers were asked from then on, and a retry need not wait again.
-  const sinceMs = isAskedAnew ? host.clock.monotonicMs() : 0;
-  let last = "";
+  // The wait normally counts from boot, because NTP has been trying since then. A retry therefore does not wait again.
+  const sinceMs = shouldRestartWait ? host.clock.monotonicMs() : 0;
+  let lastMessage = "";
   for (;;) {
     const verdict = judgeClock({
       nowMs: host.clock.nowMs(),
@@ -113,46 +122,51 @@ export async function waitForClock(
     });
     if (verdict.kind === "ok") return ok(undefined);
     if (verdict.kind === "warn") return ok(verdict.message);
-    if (verdict.message !== last) report(verdict.message);
-    last = verdict.message;
+    if (verdict.message !== lastMessage) report(verdict.message);
+    lastMessage = verdict.message;
     await host.clock.sleep(pollMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the right time");
   }
 }
 
 export interface SecretSourceField {
-  /** Where it stands in the document: the key of the resolved secret. */
+  /** The field's path in the document, which is also the key of the resolved secret. */
   readonly path: string;
   readonly source: SecretSource;
-  /** Where an earlier attempt has put it: a source may give it once only. One try at the source, then this. */
+  /**
+   * The file where an earlier attempt stored the secret, because a source may provide it only once. The source is tried
+   * once before this file is used.
+   */
   readonly fallbackFile?: string;
-  /** Is it this source that gave what is stored? Without it: whatever is stored will do. */
+  /** Checks that the stored value came from this source. If the check is absent, any stored value is accepted. */
   readonly isFromSource?: (stored: string) => boolean;
 }
 
 export interface Fetching extends Waiting {
-  /** Whose CAs and proxy hold. Absent: those that the node runs with. */
+  /** The document whose CAs and proxy to use. If it is absent, the node's current settings are used. */
   readonly document?: Document;
 }
 
-/** All of them at once, so that their waits overlap; every failure is told, not only the first. */
+/**
+ * Resolves all secrets concurrently, so that their waits overlap. The error lists every failure, not only the first.
+ */
 export async function resolveSecrets(
   host: Host,
   fields: readonly SecretSourceField[],
-  waiting: Fetching,
+  options: Fetching,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const outcomes = await Promise.all(
-    fields.map(async (field) => ({ field, got: await resolveOne(host, field, waiting) })),
+    fields.map(async (field) => ({ field, got: await resolveSecret(host, field, options) })),
   );
   const failures = outcomes.flatMap(({ field, got }) => (got.ok ? [] : [{ field, error: got.error }]));
-  const [first, ...more] = failures;
+  const [first, ...otherFailures] = failures;
   if (first !== undefined) {
     return err(
       appError("secret", `no value for ${first.field.path}`, {
         cause: first.error,
-        details: more.map(({ field, error }) => {
-          const cure = error.hint === undefined ? "" : `; ${error.hint}`;
-          return `no value for ${field.path}: ${error.message}${cure}`;
+        details: otherFailures.map(({ field, error }) => {
+          const hint = error.hint === undefined ? "" : `; ${error.hint}`;
+          return `no value for ${field.path}: ${error.message}${hint}`;
         }),
       }),
     );
@@ -160,7 +174,7 @@ export async function resolveSecrets(
   return ok(new Map(outcomes.flatMap(({ field, got }) => (got.ok ? [[field.path, got.value] as const] : []))));
 }
 
-async function resolveOne(
+async function resolveSecret(
   host: Host,
   field: SecretSourceField,
   { report, signal, document }: Fetching,
@@ -179,8 +193,8 @@ async function resolveOne(
       return fallback === "" ? err(outcome.error) : ok(new Secret(field.path, fallback));
     }
     const reason = outcome.error.cause?.message ?? outcome.error.message;
-    const cure = outcome.error.hint === undefined ? "" : `; ${outcome.error.hint}`;
-    report(`waiting up to ${source.waitFor ?? ""} for ${field.path}: ${reason}${cure}`);
+    const hint = outcome.error.hint === undefined ? "" : `; ${outcome.error.hint}`;
+    report(`waiting up to ${source.waitFor ?? ""} for ${field.path}: ${reason}${hint}`);
     await host.clock.sleep(Math.min(backoffMs(attempt), leftMs), signal);
     if (signal?.aborted === true) return fail("stopped", `stopped while waiting for ${field.path}`);
   }
@@ -200,15 +214,15 @@ async function attemptSecret(host: Host, { path, source }: SecretSourceField, do
   }
   const url = source.url ?? "";
   const outbound = document === undefined ? ok(await readOutbound(host)) : await outboundOf(host, document);
-  // The proxy's password may be given while this waits.
+  // Retry later, because the operator may supply the proxy password during the wait.
   if (!outbound.ok) return { kind: "later", error: outbound.error };
-  const answer = await host.http({
+  const response = await host.http({
     url,
     timeoutMs: 30_000,
     maxBytes: 1_048_576,
     ...(bearer === undefined ? {} : { bearer }),
     ...outbound.value,
   });
-  if (!answer.ok) return judgeHttpError(answer.error, shownUrl(url), await isClockSynced(host));
-  return judgeStatus(answer.value.status, new TextDecoder().decode(answer.value.body), shownUrl(url));
+  if (!response.ok) return judgeHttpError(response.error, shownUrl(url), await isClockSynced(host));
+  return judgeStatus(response.value.status, new TextDecoder().decode(response.value.body), shownUrl(url));
 }

@@ -20,7 +20,7 @@ const nic = (name: string, ...cidrs: string[]): Link => ({
   isLoopback: false,
   addresses: cidrs.map((cidr) => address(cidr)),
 });
-const machine = (changes: Partial<MachineFacts> = {}): MachineFacts => ({
+const machineFacts = (changes: Partial<MachineFacts> = {}): MachineFacts => ({
   hostname: "n1",
   machineId: "0".repeat(32),
   links: [nic("eth0", "192.168.1.10/24")],
@@ -33,127 +33,144 @@ const machine = (changes: Partial<MachineFacts> = {}): MachineFacts => ({
   k0sVersion: "v1.36.4+k0s.1-sim",
   ...changes,
 });
-const lint = (document: Document, facts = machine(), probes: Probes = { answering: [] }, hasK0sRecord = false) =>
+const lint = (document: Document, facts = machineFacts(), probes: Probes = { answering: [] }, hasK0sRecord = false) =>
   lintBootstrap({ document, facts, probes, hasK0sRecord });
-const codes = (...of: Parameters<typeof lint>): string[] => lint(...of).map(({ code }) => code);
+const findingCodes = (...args: Parameters<typeof lint>): string[] => lint(...args).map(({ code }) => code);
 
-const ha = (virtualIP: string, more: Partial<Document["ha"]> = {}): Document =>
+const haDocument = (virtualIP: string, overrides: Partial<Document["ha"]> = {}): Document =>
   makeDocument({
     role: "controller",
     cluster: { name: "c", endpoint: "192.168.1.50", subjectAltNames: [] },
-    ha: { enabled: true, virtualIP, authPass: "x", unicastPeers: [], ...more },
+    ha: { enabled: true, virtualIP, authPass: "x", unicastPeers: [], ...overrides },
   });
 
-describe("lint", () => {
-  test("a sound machine passes without a word", () => {
+describe("first-boot checks", () => {
+  test("reports nothing for a suitable machine", () => {
     expect(lint(makeDocument())).toEqual([]);
-    expect(lint(ha("192.168.1.50/24"))).toEqual([]);
+    expect(lint(haDocument("192.168.1.50/24"))).toEqual([]);
   });
 
-  test("a virtual address of another size took the route to another network with it from holder to holder", () => {
-    const [wide, ...more] = lint(ha("192.168.1.50/16"));
+  test("warns if the virtual IP's prefix length differs from the network's", () => {
+    const [wide, ...more] = lint(haDocument("192.168.1.50/16"));
     expect([wide?.severity, wide?.code, wide?.hint, more]).toEqual([
       "warning",
       "vip-prefix",
       "write 192.168.1.50/24",
       [],
     ]);
-    expect(codes(ha("192.168.1.50/25"))).toEqual(["vip-prefix"]);
-    expect(codes(ha("192.168.1.50/32"))).toEqual([]);
+    expect(findingCodes(haDocument("192.168.1.50/25"))).toEqual(["vip-prefix"]);
+    expect(findingCodes(haDocument("192.168.1.50/32"))).toEqual([]);
   });
 
-  test("everything wrong is told at once", () => {
-    const found = codes(
+  test("reports all problems at once", () => {
+    const found = findingCodes(
       makeDocument({ kubernetes: { version: "v1.35.8+k0s.1" } }),
-      machine({ hasCgroup2: false, memoryBytes: 1, oldK0s: ["pki", "etcd"], nameservers: ["10.96.0.10"] }),
+      machineFacts({ hasCgroup2: false, memoryBytes: 1, oldK0s: ["pki", "etcd"], nameservers: ["10.96.0.10"] }),
     );
     expect(found).toEqual(["no-cgroup2", "memory", "k0s-version", "old-k0s", "range-overlap"]);
   });
 
-  test("old k0s data is refused unless an earlier attempt of ours made it", () => {
-    const facts = machine({ oldK0s: ["pki"] });
-    expect(codes(makeDocument(), facts)).toEqual(["old-k0s"]);
-    expect(codes(makeDocument(), facts, { answering: [] }, true)).toEqual([]);
+  test("refuses existing k0s data unless an earlier attempt on this node created it", () => {
+    const facts = machineFacts({ oldK0s: ["pki"] });
+    expect(findingCodes(makeDocument(), facts)).toEqual(["old-k0s"]);
+    expect(findingCodes(makeDocument(), facts, { answering: [] }, true)).toEqual([]);
   });
 
-  test("the node's own LAN inside the pod range names the interface", () => {
-    const [finding] = lint(makeDocument(), machine({ links: [nic("eth0", "10.244.7.2/24")], nameservers: [] }));
+  test("names the interface whose network overlaps the pod range", () => {
+    const [finding] = lint(makeDocument(), machineFacts({ links: [nic("eth0", "10.244.7.2/24")], nameservers: [] }));
     expect(finding).toMatchObject({ code: "range-overlap", path: "network.podCIDR" });
     expect(finding?.message).toContain("eth0");
   });
 
-  test("a virtual address off the subnet, at its edge, own, or the gateway is refused", () => {
-    expect(codes(ha("10.0.0.5/24"))).toEqual(["vip-off-subnet"]);
-    expect(codes(ha("192.168.1.255/24"))).toEqual(["vip-boundary"]);
-    expect(codes(ha("192.168.1.0/24"))).toEqual(["vip-boundary"]);
-    expect(codes(ha("192.168.1.10/24"))).toEqual(["vip-own"]);
-    const six = machine({ links: [nic("eth0", "192.168.1.10/24", "fd00::10/64")] });
-    expect(codes(ha("fd00::/64"), six)).toEqual(["vip-boundary"]);
-    expect(codes(ha("fd00::50/64"), six)).toEqual([]);
-    expect(codes(ha("192.168.1.1/24"))).toEqual(["vip-gateway"]);
-    expect(codes(ha("192.168.1.50/24", { interface: "eth7" }))).toEqual(["no-link"]);
+  test("refuses a virtual IP that is off the subnet, a boundary address, the node's own or the gateway", () => {
+    expect(findingCodes(haDocument("10.0.0.5/24"))).toEqual(["vip-off-subnet"]);
+    expect(findingCodes(haDocument("192.168.1.255/24"))).toEqual(["vip-boundary"]);
+    expect(findingCodes(haDocument("192.168.1.0/24"))).toEqual(["vip-boundary"]);
+    expect(findingCodes(haDocument("192.168.1.10/24"))).toEqual(["vip-own"]);
+    const ipv6Machine = machineFacts({ links: [nic("eth0", "192.168.1.10/24", "fd00::10/64")] });
+    expect(findingCodes(haDocument("fd00::/64"), ipv6Machine)).toEqual(["vip-boundary"]);
+    expect(findingCodes(haDocument("fd00::50/64"), ipv6Machine)).toEqual([]);
+    expect(findingCodes(haDocument("192.168.1.1/24"))).toEqual(["vip-gateway"]);
+    expect(findingCodes(haDocument("192.168.1.50/24", { interface: "eth7" }))).toEqual(["no-link"]);
   });
 
-  test("the link of the virtual address can be named by its MAC address, which one link only has", () => {
+  test("accepts a MAC address as the virtual IP's interface if exactly one link has it", () => {
     const [eth0, eth1] = [nic("eth0", "192.168.1.10/24"), nic("eth1", "192.168.1.11/24")];
-    const of = (mac: string): Document => ha("192.168.1.50/24", { interface: mac });
+    const withInterface = (mac: string): Document => haDocument("192.168.1.50/24", { interface: mac });
     const links = [
       { ...eth0, mac: "52:54:00:00:00:0a" },
       { ...eth1, mac: "52:54:00:00:00:0b" },
     ];
-    expect(codes(of("52:54:00:00:00:0B"), machine({ links }))).toEqual([]);
-    const [none] = lint(of("52:54:00:00:00:0c"), machine({ links }));
+    expect(findingCodes(withInterface("52:54:00:00:00:0B"), machineFacts({ links }))).toEqual([]);
+    const [none] = lint(withInterface("52:54:00:00:00:0c"), machineFacts({ links }));
     expect(none).toMatchObject({ code: "no-link", path: "ha.interface" });
     expect(none?.hint).toContain("eth1 (52:54:00:00:00:0b)");
     const [several] = lint(
-      of("52:54:00:00:00:0a"),
-      machine({ links: links.map((link) => ({ ...link, mac: "52:54:00:00:00:0a" })) }),
+      withInterface("52:54:00:00:00:0a"),
+      machineFacts({ links: links.map((link) => ({ ...link, mac: "52:54:00:00:00:0a" })) }),
     );
     expect(several?.message).toBe("2 links have the address '52:54:00:00:00:0a': eth0, eth1");
   });
 
-  test("founding a second cluster under one address: give it a join", () => {
+  test("refuses to create a cluster at a virtual IP that is in use, and suggests joining", () => {
     const probes = { answering: ["192.168.1.50:6443"], holders: ["52:54:00:00:00:02"] };
-    const [finding] = lint(ha("192.168.1.50/24"), machine(), probes);
+    const [finding] = lint(haDocument("192.168.1.50/24"), machineFacts(), probes);
     expect(finding).toMatchObject({ code: "cluster-exists", hint: "give this node a join token" });
-    expect(codes({ ...ha("192.168.1.50/24"), join: { token: "t" } }, machine(), probes)).toEqual([]);
-    const [taken] = lint(ha("192.168.1.50/24"), machine(), { ...probes, answering: [] });
+    expect(findingCodes({ ...haDocument("192.168.1.50/24"), join: { token: "t" } }, machineFacts(), probes)).toEqual(
+      [],
+    );
+    const [taken] = lint(haDocument("192.168.1.50/24"), machineFacts(), { ...probes, answering: [] });
     expect(taken).toMatchObject({ code: "vip-taken", path: "ha.virtualIP" });
     expect(taken?.message).toContain("52:54:00:00:00:02");
-    expect(codes(ha("192.168.1.50/24"), machine(), probes, true)).toEqual([]);
+    expect(findingCodes(haDocument("192.168.1.50/24"), machineFacts(), probes, true)).toEqual([]);
   });
 
-  test("one list of peers for all controllers names each to itself: k0s would refuse it after the disks were made", () => {
+  test("refuses the node's own address among the unicast peers", () => {
     const peers = ["192.168.1.11", "192.168.1.10"];
-    expect(lint(ha("192.168.1.50/24", { unicastPeers: peers }))).toMatchObject([
+    expect(lint(haDocument("192.168.1.50/24", { unicastPeers: peers }))).toMatchObject([
       { code: "peer-own", severity: "error", path: "ha.unicastPeers[1]" },
     ]);
-    expect(codes(ha("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] }))).toEqual([]);
+    expect(findingCodes(haDocument("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] }))).toEqual([]);
   });
 
-  test("two clusters on one network pick the same virtual router id and fight", () => {
+  test("refuses a virtual router id that another cluster on the network uses", () => {
     const heard = [
       { from: "192.168.1.77", virtualRouterId: 60 },
       { from: "192.168.1.78", virtualRouterId: 51 },
     ];
-    const [finding] = lint(ha("192.168.1.50/24", { virtualRouterID: 60 }), machine(), { answering: [], heard });
+    const [finding] = lint(haDocument("192.168.1.50/24", { virtualRouterID: 60 }), machineFacts(), {
+      answering: [],
+      heard,
+    });
     expect(finding).toMatchObject({ code: "vrid-taken", severity: "error", path: "ha.virtualRouterID" });
     expect(finding?.message).toContain("192.168.1.77");
     expect(finding?.hint).toContain("heard: 51, 60");
-    // Without one in the document it is k0s's own.
-    expect(codes(ha("192.168.1.50/24"), machine(), { answering: [], heard })).toEqual(["vrid-taken"]);
-    expect(codes(ha("192.168.1.50/24", { virtualRouterID: 61 }), machine(), { answering: [], heard })).toEqual([]);
-    expect(codes({ ...ha("192.168.1.50/24"), join: { token: "t" } }, machine(), { answering: [], heard })).toEqual([]);
+    // If the document sets no virtual router id, k0s's default applies.
+    expect(findingCodes(haDocument("192.168.1.50/24"), machineFacts(), { answering: [], heard })).toEqual([
+      "vrid-taken",
+    ]);
+    expect(
+      findingCodes(haDocument("192.168.1.50/24", { virtualRouterID: 61 }), machineFacts(), { answering: [], heard }),
+    ).toEqual([]);
+    expect(
+      findingCodes({ ...haDocument("192.168.1.50/24"), join: { token: "t" } }, machineFacts(), {
+        answering: [],
+        heard,
+      }),
+    ).toEqual([]);
   });
 
-  test("an endpoint name that leads elsewhere is refused with what it resolves to", () => {
-    const document = { ...ha("192.168.1.50/24"), cluster: { name: "c", endpoint: "k.example", subjectAltNames: [] } };
-    const [finding] = lint(document, machine(), { answering: [], endpointAddresses: ["192.0.2.9"] });
+  test("refuses an endpoint name that does not resolve to the virtual IP, and shows its address", () => {
+    const document = {
+      ...haDocument("192.168.1.50/24"),
+      cluster: { name: "c", endpoint: "k.example", subjectAltNames: [] },
+    };
+    const [finding] = lint(document, machineFacts(), { answering: [], endpointAddresses: ["192.0.2.9"] });
     expect(finding?.message).toContain("192.0.2.9");
-    expect(codes(document, machine(), { answering: [], endpointAddresses: ["192.168.1.50"] })).toEqual([]);
+    expect(findingCodes(document, machineFacts(), { answering: [], endpointAddresses: ["192.168.1.50"] })).toEqual([]);
   });
 
-  test("a tunnel that swallows the LAN, the service range or a peer's endpoint is refused", () => {
+  test("refuses allowedIPs that cover the LAN, the service range or a peer's endpoint", () => {
     const overlay = (allowedIPs: string[], endpoint = "203.0.113.1:51820"): Document =>
       makeDocument({
         wireguard: [
@@ -166,64 +183,69 @@ describe("lint", () => {
           },
         ],
       });
-    expect(codes(overlay(["10.10.0.0/24"]))).toEqual([]);
-    expect(codes(overlay(["192.168.0.0/16"]))).toEqual(["overlay-swallows"]);
-    expect(codes(overlay(["10.100.0.0/16"]))).toEqual(["overlay-swallows"]);
-    expect(codes(overlay(["203.0.113.0/24"]))).toEqual(["overlay-swallows"]);
-    expect(codes(overlay(["0.0.0.0/0"])).length).toBe(3);
-    expect(codes(overlay(["::/0"], "[2001:db8::1]:51820"))).toEqual(["overlay-swallows"]);
+    expect(findingCodes(overlay(["10.10.0.0/24"]))).toEqual([]);
+    expect(findingCodes(overlay(["192.168.0.0/16"]))).toEqual(["overlay-swallows"]);
+    expect(findingCodes(overlay(["10.100.0.0/16"]))).toEqual(["overlay-swallows"]);
+    expect(findingCodes(overlay(["203.0.113.0/24"]))).toEqual(["overlay-swallows"]);
+    expect(findingCodes(overlay(["0.0.0.0/0"])).length).toBe(3);
+    expect(findingCodes(overlay(["::/0"], "[2001:db8::1]:51820"))).toEqual(["overlay-swallows"]);
   });
 
-  test("a tunnel that swallows the virtual address is refused", () => {
+  test("refuses allowedIPs that cover the virtual IP", () => {
     const peers = [{ publicKey: "k", allowedIPs: ["192.168.1.50/32"] }];
     const overlay = { name: "wg0", address: ["10.10.0.2/24"], nodeAddress: false, generateKey: true, peers };
-    const found = lint({ ...ha("192.168.1.50/24"), wireguard: [overlay] });
+    const found = lint({ ...haDocument("192.168.1.50/24"), wireguard: [overlay] });
     expect(found.map(({ path, message }) => `${path}: ${message}`)).toContain(
       "wireguard[0].peers[0].allowedIPs[0]: '192.168.1.50/32' takes the virtual address (192.168.1.50) into the tunnel",
     );
   });
 
-  test("a tunnel that swallows what a peer's name leads to is refused; a name that leads nowhere is waited for", () => {
+  test("refuses allowedIPs that cover a peer's resolved address, and accepts a name that does not resolve", () => {
     const peers = [{ publicKey: "k", endpoint: "hub.example.net:51820", allowedIPs: ["203.0.113.0/24"] }];
     const overlay = { name: "wg0", address: ["10.10.0.2/24"], nodeAddress: false, generateKey: true, peers };
     const document = makeDocument({ wireguard: [overlay] });
-    const leads = (...addresses: string[]) =>
-      codes(document, machine(), { answering: [], overlayEndpoints: [{ name: "hub.example.net", addresses }] });
-    expect(leads("203.0.113.9")).toEqual(["overlay-swallows"]);
-    expect(leads("198.51.100.9")).toEqual([]);
-    expect(leads()).toEqual([]);
+    const codesWhenResolvedTo = (...addresses: string[]) =>
+      findingCodes(document, machineFacts(), {
+        answering: [],
+        overlayEndpoints: [{ name: "hub.example.net", addresses }],
+      });
+    expect(codesWhenResolvedTo("203.0.113.9")).toEqual(["overlay-swallows"]);
+    expect(codesWhenResolvedTo("198.51.100.9")).toEqual([]);
+    expect(codesWhenResolvedTo()).toEqual([]);
   });
 
-  test("an overlay that does not fit through the uplink is a warning that says what would", () => {
+  test("warns if the overlay's MTU is too large for the uplink, and suggests a value", () => {
     const overlay = (endpoint: string, mtu?: number): Document => {
       const peers = [{ publicKey: "k", endpoint, allowedIPs: ["10.10.0.3/32"] }];
       const spec = { name: "wg0", address: ["10.10.0.2/24"], nodeAddress: false, generateKey: true, peers };
       return makeDocument({ wireguard: [{ ...spec, ...(mtu === undefined ? {} : { mtu }) }] });
     };
-    const narrow = machine({ links: [{ ...nic("eth0", "192.168.1.10/24"), mtu: 1450 }] });
-    expect(lint(overlay("203.0.113.1:51820"), narrow)).toMatchObject([
+    const lowMtuMachine = machineFacts({ links: [{ ...nic("eth0", "192.168.1.10/24"), mtu: 1450 }] });
+    expect(lint(overlay("203.0.113.1:51820"), lowMtuMachine)).toMatchObject([
       { code: "overlay-mtu", severity: "warning", path: "wireguard[0].mtu", hint: "at most 1390, on both sides" },
     ]);
-    expect(lint(overlay("[2001:db8::1]:51820"), narrow)[0]?.hint).toBe("at most 1370, on both sides");
-    expect(codes(overlay("203.0.113.1:51820", 1390), narrow)).toEqual([]);
-    expect(codes(overlay("203.0.113.1:51820"))).toEqual([]);
+    expect(lint(overlay("[2001:db8::1]:51820"), lowMtuMachine)[0]?.hint).toBe("at most 1370, on both sides");
+    expect(findingCodes(overlay("203.0.113.1:51820", 1390), lowMtuMachine)).toEqual([]);
+    expect(findingCodes(overlay("203.0.113.1:51820"))).toEqual([]);
   });
 
-  test("a leased controller address is a warning", () => {
-    const facts = machine({ links: [{ ...nic("eth0"), addresses: [address("192.168.1.10/24", true)] }] });
+  test("warns if a controller's address comes from DHCP", () => {
+    const facts = machineFacts({ links: [{ ...nic("eth0"), addresses: [address("192.168.1.10/24", true)] }] });
     expect(lint(makeDocument({ role: "controller" }), facts)).toMatchObject([
       { code: "leased-address", severity: "warning" },
     ]);
-    expect(codes(makeDocument({ role: "worker" }), facts)).toEqual([]);
+    expect(findingCodes(makeDocument({ role: "worker" }), facts)).toEqual([]);
   });
 });
 
 describe("recorded addresses", () => {
-  const two = machine({ links: [nic("eth0", "192.168.1.10/24"), nic("eth1", "10.0.0.10/24")] });
+  const twoNicMachine = machineFacts({ links: [nic("eth0", "192.168.1.10/24"), nic("eth1", "10.0.0.10/24")] });
 
-  test("the virtual address never ends up as node-ip, api or peer address", () => {
-    const holder = machine({ links: [nic("eth0", "192.168.1.50/24", "192.168.1.10/24"), nic("eth1", "10.0.0.10/24")] });
-    const recorded = recordAddresses(ha("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] }), holder);
+  test("never records the virtual IP as the node, API or peer address", () => {
+    const holder = machineFacts({
+      links: [nic("eth0", "192.168.1.50/24", "192.168.1.10/24"), nic("eth1", "10.0.0.10/24")],
+    });
+    const recorded = recordAddresses(haDocument("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] }), holder);
     expect(recorded).toEqual({
       apiAddress: "192.168.1.10",
       peerAddress: "192.168.1.10",
@@ -232,35 +254,35 @@ describe("recorded addresses", () => {
     });
   });
 
-  test("nor does an IPv6 one, however it is written", () => {
-    const holder = machine({ links: [nic("eth0", "fd00:0::50/64", "fd00::10/64"), nic("eth1", "10.0.0.10/24")] });
-    const recorded = recordAddresses(ha("fd00::50/64", { unicastPeers: ["fd00::11"] }), holder);
+  test("never records an IPv6 virtual IP, in any notation", () => {
+    const holder = machineFacts({ links: [nic("eth0", "fd00:0::50/64", "fd00::10/64"), nic("eth1", "10.0.0.10/24")] });
+    const recorded = recordAddresses(haDocument("fd00::50/64", { unicastPeers: ["fd00::11"] }), holder);
     expect(new Set(Object.values(recorded))).toEqual(new Set(["fd00::10"]));
     expect(Object.keys(recorded).toSorted()).toEqual(["apiAddress", "nodeIp", "peerAddress", "unicastSourceIp"]);
   });
 
-  test("nor one of privacy or on its way out, while there is another", () => {
-    const passing = { ...address("fd00::99/64"), isPassing: true as const };
-    const link = { ...nic("eth0"), addresses: [passing, address("fd00::10/64")] };
-    expect(recordAddresses(ha("fd00::50/64"), machine({ links: [link] })).nodeIp).toBe("fd00::10");
-    const only = machine({ links: [{ ...link, addresses: [passing] }] });
-    expect(recordAddresses(ha("fd00::50/64"), only).nodeIp).toBe("fd00::99");
+  test("prefers a stable address to a temporary or deprecated one", () => {
+    const temporary = { ...address("fd00::99/64"), isPassing: true as const };
+    const link = { ...nic("eth0"), addresses: [temporary, address("fd00::10/64")] };
+    expect(recordAddresses(haDocument("fd00::50/64"), machineFacts({ links: [link] })).nodeIp).toBe("fd00::10");
+    const only = machineFacts({ links: [{ ...link, addresses: [temporary] }] });
+    expect(recordAddresses(haDocument("fd00::50/64"), only).nodeIp).toBe("fd00::99");
   });
 
-  test("what was recorded and is on no interface any more is found", () => {
+  test("finds recorded addresses that are no longer on any interface", () => {
     const recorded = { apiAddress: "192.168.1.10", peerAddress: "192.168.1.10", nodeIp: "fd00::10" };
     expect(goneAddresses(recorded, ["192.168.1.10", "fd00:0:0::10"])).toEqual([]);
     expect(goneAddresses(recorded, ["192.168.1.11", "fd00::10"])).toEqual(["192.168.1.10"]);
     expect(goneAddresses({}, ["192.168.1.11"])).toEqual([]);
   });
 
-  test("where there may be several addresses the kubelet's is pinned in its unit, and one that comes later changes nothing", () => {
-    const document = ha("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] });
-    const recorded = recordAddresses(document, machine());
+  test("pins the kubelet's address in its unit, so that an address added later has no effect", () => {
+    const document = haDocument("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] });
+    const recorded = recordAddresses(document, machineFacts());
     expect(recorded.nodeIp).toBe("192.168.1.10");
     expect(renderK0s({ document, addresses: recorded }).installArgv).toContain("--node-ip=192.168.1.10");
-    const later = machine({ links: [nic("eth0", "10.0.0.99/24", "192.168.1.50/24", "192.168.1.10/24")] });
-    // As a node in service renders: from the record, whatever the machine has now.
+    const later = machineFacts({ links: [nic("eth0", "10.0.0.99/24", "192.168.1.50/24", "192.168.1.10/24")] });
+    // A node in service renders from the recorded addresses, not from those the machine has now.
     expect(
       goneAddresses(
         recorded,
@@ -269,28 +291,28 @@ describe("recorded addresses", () => {
     ).toEqual([]);
   });
 
-  test("with one NIC k0s chooses, with several the default route's is taken", () => {
-    expect(recordAddresses(makeDocument(), machine())).toEqual({});
-    expect(recordAddresses(makeDocument({ role: "worker" }), two)).toEqual({ nodeIp: "192.168.1.10" });
+  test("lets k0s choose with one NIC, and uses the default route's address with several", () => {
+    expect(recordAddresses(makeDocument(), machineFacts())).toEqual({});
+    expect(recordAddresses(makeDocument({ role: "worker" }), twoNicMachine)).toEqual({ nodeIp: "192.168.1.10" });
   });
 
-  test("a cluster of two families has k0s choose nothing: both addresses of the default route's link, none of privacy", () => {
+  test("records both stable addresses of the default route's link for a dual-stack cluster", () => {
     const dual = makeDocument({
       role: "worker",
       k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } },
     });
-    const passing = { ...address("fd00::99/64"), isPassing: true as const };
-    const link = { ...nic("eth0"), addresses: [address("192.168.1.10/24"), passing, address("fd00::10/64")] };
-    const wanted = { nodeIp: "192.168.1.10", secondNodeIp: "fd00::10" };
-    expect(recordAddresses(dual, machine({ links: [link] }))).toEqual(wanted);
-    expect(recordAddresses(dual, machine({ links: [link, nic("eth1", "10.0.0.10/24", "fd01::10/64")] }))).toEqual(
-      wanted,
+    const temporary = { ...address("fd00::99/64"), isPassing: true as const };
+    const link = { ...nic("eth0"), addresses: [address("192.168.1.10/24"), temporary, address("fd00::10/64")] };
+    const expected = { nodeIp: "192.168.1.10", secondNodeIp: "fd00::10" };
+    expect(recordAddresses(dual, machineFacts({ links: [link] }))).toEqual(expected);
+    expect(recordAddresses(dual, machineFacts({ links: [link, nic("eth1", "10.0.0.10/24", "fd01::10/64")] }))).toEqual(
+      expected,
     );
-    expect(recordAddresses(dual, machine())).toEqual({ nodeIp: "192.168.1.10" });
-    expect(recordAddresses(makeDocument({ role: "worker" }), machine({ links: [link] }))).toEqual({});
+    expect(recordAddresses(dual, machineFacts())).toEqual({ nodeIp: "192.168.1.10" });
+    expect(recordAddresses(makeDocument({ role: "worker" }), machineFacts({ links: [link] }))).toEqual({});
   });
 
-  test("an overlay that carries the node's address wins", () => {
+  test("prefers the address of an overlay that sets nodeAddress", () => {
     const overlay = {
       name: "wg0",
       address: ["fd10::2/64", "10.10.0.2/24"],
@@ -298,26 +320,28 @@ describe("recorded addresses", () => {
       generateKey: true,
       peers: [],
     };
-    expect(recordAddresses(makeDocument({ role: "controller", wireguard: [overlay] }), two).nodeIp).toBe("10.10.0.2");
+    expect(recordAddresses(makeDocument({ role: "controller", wireguard: [overlay] }), twoNicMachine).nodeIp).toBe(
+      "10.10.0.2",
+    );
   });
 });
 
-test("an overlay with the name of the network card took its network away", () => {
+test("refuses an overlay that has the name of a network interface", () => {
   const overlay = (name: string): Document =>
     makeDocument({
       role: "single",
       wireguard: [{ name, address: ["10.9.0.1/24"], nodeAddress: false, generateKey: true, peers: [] }],
     } as Partial<Document>);
-  expect(codes(overlay("eth0"))).toContain("overlay-name");
-  expect(codes(overlay("wg0"))).not.toContain("overlay-name");
-  const links = [...machine().links, { ...nic("wg0", "10.9.0.1/24"), kind: "wireguard" }];
-  expect(codes(overlay("wg0"), machine({ links }))).not.toContain("overlay-name");
+  expect(findingCodes(overlay("eth0"))).toContain("overlay-name");
+  expect(findingCodes(overlay("wg0"))).not.toContain("overlay-name");
+  const links = [...machineFacts().links, { ...nic("wg0", "10.9.0.1/24"), kind: "wireguard" }];
+  expect(findingCodes(overlay("wg0"), machineFacts({ links }))).not.toContain("overlay-name");
 });
 
-test("the plan of a first boot refuses registries on k0s 1.35", () => {
+test("refuses registries on k0s 1.35", () => {
   const text = "role: single\nregistries: [{host: docker.io, mirrors: [https://r.example.net]}]\n";
   const { document, findings } = parseDocument(text, { nowMs: 0 });
   if (document === undefined) throw new Error(JSON.stringify(findings));
-  expect(codes(document, machine({ k0sVersion: "v1.35.8+k0s.1" }))).toContain("k0s-too-old");
-  expect(codes(document)).not.toContain("k0s-too-old");
+  expect(findingCodes(document, machineFacts({ k0sVersion: "v1.35.8+k0s.1" }))).toContain("k0s-too-old");
+  expect(findingCodes(document)).not.toContain("k0s-too-old");
 });

@@ -1,6 +1,7 @@
 /**
- * Everything that can be known to fail fails here: all at once, before the first change. Pure; the facts were read
- * by gather.ts. What a single domain can tell (disks, tokens) its own planner says.
+ * Checks a document against the machine and reports every predictable failure at once, before the first change. The
+ * checks are pure; read-inputs.ts reads the facts. Problems within one domain (disks, tokens) are reported by that
+ * domain's planner.
  */
 import { K0S_ROUTER_ID } from "../../config/schema/service.ts";
 import type { Document } from "../../config/document.ts";
@@ -23,19 +24,24 @@ import { defaultRoute, globalAddresses, siteLinks } from "../machine/facts.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { DEFAULT_MTU } from "../../wireguard/peers.ts";
 
-/** What was heard when the network was asked about a cluster that this document would found. */
+/** The results of probing the network, before planning, for conflicts with the cluster that the document describes. */
 export interface Probes {
-  /** Link addresses that answer for the virtual address; absent where nobody could be asked. */
+  /** The MAC addresses that respond for the virtual IP. The field is absent if the probe could not run. */
   readonly holders?: readonly string[];
-  /** VRRP heard for four seconds on its link; absent where it could not be heard. */
+  /**
+   * The VRRP advertisements received in four seconds on the virtual IP's link. The field is absent if listening failed.
+   */
   readonly heard?: readonly Pick<Advertisement, "from" | "virtualRouterId">[];
-  /** Peers of overlays that are named. */
+  /** The resolved addresses of overlay peers that are given by host name. */
   readonly overlayEndpoints?: readonly ResolvedName[];
-  /** Servers of secrets that are named, where there is an overlay that may lead to them. */
+  /**
+   * The resolved host names of secret servers. They are resolved only if the document has an overlay that may route to
+   * them.
+   */
   readonly secretServers?: readonly ResolvedName[];
-  /** `10.0.0.9:6443`: an API server is there already. */
+  /** The endpoints, such as `10.0.0.9:6443`, where an API server already responds. */
   readonly answering: readonly string[];
-  /** Addresses of a cluster.endpoint that is a name; absent when it is an address. */
+  /** The resolved addresses of cluster.endpoint. The field is absent if the endpoint is an IP address. */
   readonly endpointAddresses?: readonly string[];
 }
 
@@ -43,7 +49,7 @@ export interface LintInput {
   readonly document: Document;
   readonly facts: MachineFacts;
   readonly probes: Probes;
-  /** An earlier attempt of ours got as far as k0s. */
+  /** True if an earlier first-boot attempt on this node reached the k0s steps. */
   readonly hasK0sRecord: boolean;
 }
 
@@ -53,7 +59,7 @@ export function lintBootstrap(input: LintInput): readonly Finding[] {
   const { document, facts } = input;
   return [
     ...lintMachine(document, facts),
-    ...lintOldData(input),
+    ...lintOldK0sData(input),
     ...lintRanges(document, facts),
     ...lintOverlay(document, facts, input.probes),
     ...lintOverlayMtu(document, facts),
@@ -82,11 +88,11 @@ function lintMachine(document: Document, facts: MachineFacts): Finding[] {
       error("no-cgroup2", "", "the kernel has no cgroup v2 hierarchy at /sys/fs/cgroup", "kubelet needs it"),
     );
   }
-  const [neededMib, wishedMib] = document.role === "worker" ? [384, 900] : [512, 1800];
+  const [neededMib, recommendedMib] = document.role === "worker" ? [384, 900] : [512, 1800];
   const foundMib = Math.floor(facts.memoryBytes / MIB);
   if (foundMib < neededMib) {
     findings.push(error("memory", "role", `the machine has ${foundMib} MiB of memory, ${neededMib} MiB are needed`));
-  } else if (foundMib < wishedMib) {
+  } else if (foundMib < recommendedMib) {
     findings.push(warning("memory", "role", `${foundMib} MiB of memory are little for a ${document.role ?? "node"}`));
   }
   const { version } = document.kubernetes;
@@ -110,7 +116,7 @@ function lintMachine(document: Document, facts: MachineFacts): Finding[] {
   return findings;
 }
 
-function lintOldData({ facts, hasK0sRecord }: LintInput): Finding[] {
+function lintOldK0sData({ facts, hasK0sRecord }: LintInput): Finding[] {
   if (facts.oldK0s.length === 0 || hasK0sRecord) return [];
   return [
     error(
@@ -122,14 +128,17 @@ function lintOldData({ facts, hasK0sRecord }: LintInput): Finding[] {
   ];
 }
 
-/** networkd matches by name: the network of the overlay would take the place of the link's own. */
+/**
+ * Refuses an overlay that is named like an existing link. networkd matches by name, so the overlay's configuration
+ * would replace the link's.
+ */
 function lintOverlayNames(document: Document, { links }: MachineFacts): Finding[] {
-  return document.wireguard.flatMap(({ name }, at) =>
+  return document.wireguard.flatMap(({ name }, index) =>
     links.some((link) => link.name === name && link.kind !== "wireguard")
       ? [
           error(
             "overlay-name",
-            `wireguard[${at}].name`,
+            `wireguard[${index}].name`,
             `this machine has a link '${name}' already`,
             "choose another name",
           ),
@@ -138,15 +147,18 @@ function lintOverlayNames(document: Document, { links }: MachineFacts): Finding[
   );
 }
 
-/** Links that are there without us: the document's own overlays come up later and are checked by their own rules. */
-const outsideLinks = (document: Document, facts: Pick<MachineFacts, "links">): readonly Link[] =>
+/** Returns the links other than the document's overlays, which come up later and have their own checks. */
+const nonOverlayLinks = (document: Document, facts: Pick<MachineFacts, "links">): readonly Link[] =>
   siteLinks(document, facts).filter((link) => !document.wireguard.some((overlay) => overlay.name === link.name));
 
-/** The node's own network in a cluster range: packets for its gateway would go to a pod. */
+/**
+ * Refuses a pod or service range that overlaps the node's own network, because packets for the gateway would go to a
+ * pod.
+ */
 function lintRanges(document: Document, facts: MachineFacts): Finding[] {
   const findings: Finding[] = [];
-  const own = [
-    ...outsideLinks(document, facts).flatMap((link) =>
+  const localRanges = [
+    ...nonOverlayLinks(document, facts).flatMap((link) =>
       globalAddresses(link).map(({ address, prefix }) => ({
         what: `the network of ${link.name}`,
         range: `${address}/${prefix}`,
@@ -157,7 +169,7 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
   ];
   for (const field of ["podCIDR", "serviceCIDR"] as const) {
     const cluster = document.network[field];
-    for (const { what, range } of own) {
+    for (const { what, range } of localRanges) {
       if (!rangesOverlap(cluster, range)) continue;
       findings.push(
         error(
@@ -172,7 +184,10 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
   return findings;
 }
 
-/** A peer that takes the node's own network, its service range or its own endpoint into the tunnel cuts the node off. */
+/**
+ * Refuses allowedIPs that route the node's own network, the service range, the virtual IP or a peer's endpoint into the
+ * tunnel, which would cut the node off.
+ */
 export function lintOverlay(
   document: Document,
   facts: Pick<MachineFacts, "links">,
@@ -180,7 +195,7 @@ export function lintOverlay(
 ): Finding[] {
   const findings: Finding[] = [];
   const vip = document.ha.virtualIP?.split("/")[0];
-  const own = outsideLinks(document, facts).flatMap((link) =>
+  const localRanges = nonOverlayLinks(document, facts).flatMap((link) =>
     globalAddresses(link).map(({ address, prefix }) => ({
       what: `the network of ${link.name}`,
       range: `${address}/${prefix}`,
@@ -192,8 +207,8 @@ export function lintOverlay(
       return host !== undefined && (host.includes(":") || /^[\d.]+$/.test(host)) ? [host] : [];
     }),
   );
-  const victims = [
-    ...own,
+  const protectedRanges = [
+    ...localRanges,
     { what: "the service range", range: document.network.serviceCIDR },
     ...(vip === undefined ? [] : [{ what: "the virtual address", range: vip }]),
     ...endpoints.map((range) => ({ what: "a peer's endpoint", range })),
@@ -201,12 +216,12 @@ export function lintOverlay(
       addresses.map((range) => ({ what: `a peer's endpoint, ${name}`, range })),
     ),
   ];
-  document.wireguard.forEach((overlay, at) =>
-    overlay.peers.forEach((peer, peerAt) =>
-      peer.allowedIPs.forEach((allowed, allowedAt) => {
-        for (const { what, range } of victims) {
+  document.wireguard.forEach((overlay, index) =>
+    overlay.peers.forEach((peer, peerIndex) =>
+      peer.allowedIPs.forEach((allowed, allowedIndex) => {
+        for (const { what, range } of protectedRanges) {
           if (!rangesOverlap(allowed, range)) continue;
-          const path = `wireguard[${at}].peers[${peerAt}].allowedIPs[${allowedAt}]`;
+          const path = `wireguard[${index}].peers[${peerIndex}].allowedIPs[${allowedIndex}]`;
           findings.push(error("overlay-swallows", path, `'${allowed}' takes ${what} (${range}) into the tunnel`));
         }
       }),
@@ -215,19 +230,23 @@ export function lintOverlay(
   return findings;
 }
 
-/** B038: what WireGuard puts around a packet, where the outer one is IPv4, and where it is IPv6. */
-const AROUND = { 4: 60, 6: 80 } as const;
+/** WireGuard's overhead for each packet, by the IP version of the outer packet. */
+const WIREGUARD_OVERHEAD_BYTES = { 4: 60, 6: 80 } as const;
 
 function lintOverlayMtu(document: Document, facts: MachineFacts): Finding[] {
   const link = facts.links.find(({ name }) => name === defaultRoute(facts.routes)?.device);
   if (link === undefined || link.mtu === 0) return [];
-  return document.wireguard.flatMap(({ name, mtu = DEFAULT_MTU, peers }, at) => {
+  return document.wireguard.flatMap(({ name, mtu = DEFAULT_MTU, peers }, index) => {
     const hosts = peers.flatMap(({ endpoint }) => splitEndpoint(endpoint ?? "")?.host ?? []);
-    // A name may lead to either; that it has an IPv6 address is not known to matter.
-    const around = hosts.some((host) => host.includes(":")) ? AROUND[6] : AROUND[4];
-    if (hosts.length === 0 || mtu + around <= link.mtu) return [];
+    // A host name may resolve to either family, so IPv6 overhead is assumed only for a literal IPv6 address.
+    const overheadBytes = hosts.some((host) => host.includes(":"))
+      ? WIREGUARD_OVERHEAD_BYTES[6]
+      : WIREGUARD_OVERHEAD_BYTES[4];
+    if (hosts.length === 0 || mtu + overheadBytes <= link.mtu) return [];
     const message = `mtu ${mtu} of overlay ${name} does not fit through ${link.name}, which takes ${link.mtu} bytes`;
-    return [warning("overlay-mtu", `wireguard[${at}].mtu`, message, `at most ${link.mtu - around}, on both sides`)];
+    return [
+      warning("overlay-mtu", `wireguard[${index}].mtu`, message, `at most ${link.mtu - overheadBytes}, on both sides`),
+    ];
   });
 }
 
@@ -239,15 +258,16 @@ function lintHa({ document, facts, probes, hasK0sRecord }: LintInput): Finding[]
   const link = vrrpLink(document, facts);
   const path = "ha.virtualIP";
   if (link === undefined) {
-    const wanted = ha.interface === undefined ? "there is no default route" : `there is no interface '${ha.interface}'`;
-    const several = vrrpLinks(document, facts).map(({ name }) => name);
-    if (several.length > 0) {
-      const message = `${several.length} links have the address '${ha.interface}': ${several.join(", ")}`;
+    const problem =
+      ha.interface === undefined ? "there is no default route" : `there is no interface '${ha.interface}'`;
+    const candidates = vrrpLinks(document, facts).map(({ name }) => name);
+    if (candidates.length > 0) {
+      const message = `${candidates.length} links have the address '${ha.interface}': ${candidates.join(", ")}`;
       return [error("no-link", "ha.interface", message, "name the one that is to hold the virtual address")];
     }
     const present = facts.links.filter((each) => !each.isLoopback).map(({ name, mac }) => `${name} (${mac})`);
     return [
-      error("no-link", "ha.interface", `${wanted} to hold the virtual address`, `present: ${present.join(", ")}`),
+      error("no-link", "ha.interface", `${problem} to hold the virtual address`, `present: ${present.join(", ")}`),
     ];
   }
   const networks = globalAddresses(link, familyOf(vip));
@@ -264,7 +284,8 @@ function lintHa({ document, facts, probes, hasK0sRecord }: LintInput): Finding[]
     );
   } else {
     const { first, last } = boundaryAddresses(`${network.address}/${network.prefix}`);
-    // IPv6 has no broadcast; the first address is every router's (RFC 4291, section 2.6.1).
+    // IPv6 has no broadcast address, and its first address is the subnet-router anycast address (RFC 4291, section
+    // 2.6.1).
     const bits = familyOf(vip) === 4 ? 32 : 128;
     const taken = bits === 32 ? [first, last] : [first];
     if (network.prefix < bits - 1 && taken.some((each) => isSameAddress(each, vip))) {
@@ -276,39 +297,41 @@ function lintHa({ document, facts, probes, hasK0sRecord }: LintInput): Finding[]
       findings.push(warning("vip-prefix", path, message, `write ${vip}/${network.prefix}`));
     }
   }
-  ha.unicastPeers.forEach((peer, at) => {
+  ha.unicastPeers.forEach((peer, index) => {
     if (!facts.links.some((each) => each.addresses.some(({ address }) => isSameAddress(address, peer)))) return;
     const message = `'${peer}' is an address of this node itself, and k0s refuses its own among its peers`;
-    findings.push(error("peer-own", `ha.unicastPeers[${at}]`, message, "name the other controllers only"));
+    findings.push(error("peer-own", `ha.unicastPeers[${index}]`, message, "name the other controllers only"));
   });
-  // After k0s was started once, keepalived may hold the address on this very node.
+  // Once k0s has been started, keepalived on this node may itself hold the virtual IP.
   if (!hasK0sRecord) {
     if (facts.links.some((each) => each.addresses.some(({ address }) => isSameAddress(address, vip)))) {
       findings.push(
         error("vip-own", path, `'${vip}' is an address of this node already`, "the virtual address must be free"),
       );
     }
-    findings.push(...lintFounding(document, vip, probes));
+    findings.push(...lintNewCluster(document, vip, probes));
   }
   if (facts.routes.some(({ gateway }) => gateway !== undefined && isSameAddress(gateway, vip))) {
     findings.push(error("vip-gateway", path, `'${vip}' is the gateway`));
   }
   const resolved = probes.endpointAddresses;
   if (resolved !== undefined && !resolved.some((address) => isSameAddress(address, vip))) {
-    const got = resolved.length === 0 ? "does not resolve" : `resolves to ${resolved.join(", ")}`;
+    const resolution = resolved.length === 0 ? "does not resolve" : `resolves to ${resolved.join(", ")}`;
     findings.push(
       error(
         "endpoint-elsewhere",
         "cluster.endpoint",
-        `'${cluster.endpoint ?? ""}' ${got}, not to the virtual address '${vip}'`,
+        `'${cluster.endpoint ?? ""}' ${resolution}, not to the virtual address '${vip}'`,
       ),
     );
   }
   return findings;
 }
 
-/** Founding beside a cluster that is there already would give two clusters one address. */
-function lintFounding(document: Document, vip: string, { answering, holders = [], heard = [] }: Probes): Finding[] {
+/**
+ * Refuses to create a new cluster if its virtual IP or router id is in use, because two clusters would then share it.
+ */
+function lintNewCluster(document: Document, vip: string, { answering, holders = [], heard = [] }: Probes): Finding[] {
   if (document.join !== undefined) return [];
   if (answering.length > 0) {
     const message = `this cluster exists already: ${answering.join(", ")} answers`;
@@ -330,7 +353,10 @@ function lintFounding(document: Document, vip: string, { answering, holders = []
   return findings;
 }
 
-/** A controller's address is in its certificates and in etcd: a lease that changes takes it out of the cluster. */
+/**
+ * Warns if a controller's address comes from DHCP. The address is in its certificates and in etcd, so a changed lease
+ * takes it out of the cluster.
+ */
 function lintLease(document: Document, facts: MachineFacts): Finding[] {
   if (document.role === "worker" || document.role === "single" || document.role === undefined) return [];
   const recorded = recordAddresses(document, facts);

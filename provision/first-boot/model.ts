@@ -1,55 +1,64 @@
-/** Steps of the node itself; the other domains have their own. Plain data, never a secret. */
+/**
+ * The first-boot steps that concern the node as a whole; storage, WireGuard and k0s define their own. Steps are plain
+ * data and never contain a secret.
+ */
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { Joining } from "./join/judge.ts";
 import type { PartStep } from "../parts/model.ts";
 
-/** Waits until the clock can be believed. */
+/** A step that waits until the system clock can be trusted. */
 export interface ClockStep extends StepBase {
   readonly kind: "node:clock";
-  /** The time servers, or the way to them, are the document's: that none has answered since the boot says nothing. */
+  /**
+   * True if the document sets the NTP servers or the network that reaches them. The wait then starts again, because the
+   * lack of a response since boot means nothing.
+   */
   readonly isAskedAnew?: boolean;
 }
 
-/** Gets secrets from where the document says they are. */
+/** A step that fetches secrets from the sources that the document names. */
 export interface SecretsStep extends StepBase {
   readonly kind: "node:secrets";
-  /** Field paths, e.g. `join.tokenFrom`. */
+  /** The paths of the secret fields in the document, such as `join.tokenFrom`. */
   readonly fields: readonly string[];
 }
 
-/** Asks the cluster whether it takes this node under its name. Changes nothing. */
+/** A read-only step that checks whether the cluster will accept this node under its name. */
 export interface JoinStep extends StepBase {
   readonly kind: "node:join";
-  /** Where the token stands among the secrets. */
+  /** The key of the join token in the map of resolved secrets. */
   readonly tokenField: string;
   readonly joining: Joining;
 }
 
-/** Asks whether the cluster that this node would found is there already. Changes nothing. */
+/** A read-only step that checks that the cluster this node would create does not exist already. */
 export interface FoundStep extends StepBase {
   readonly kind: "node:found";
-  /** `https://HOST:PORT` of cluster.endpoint. */
+  /** The URL of cluster.endpoint, as `https://HOST:PORT`. */
   readonly server: string;
 }
 
-/** Moves a stack out of k0s's directory if the join step found that the cluster has handed it over. */
+/**
+ * A step that moves a manifest stack out of k0s's directory if the join step found that the cluster has handed it over
+ * to GitOps.
+ */
 export interface HandoverStep extends StepBase {
   readonly kind: "node:handover";
 }
 
-/** Removes what an earlier document of this first boot had written and this one does not want. */
+/** A step that removes what an earlier document wrote during this first boot and the current document does not want. */
 export interface EarlierStep extends StepBase {
   readonly kind: "node:earlier";
   readonly files: readonly string[];
-  /** Interfaces of those files. */
+  /** The WireGuard interfaces that the removed files defined. */
   readonly overlays: readonly string[];
   readonly timers: readonly string[];
-  /** Lines of /etc/crypttab, by their mapping. */
+  /** The mapping names of the lines to remove from /etc/crypttab. */
   readonly mappings: readonly string[];
 }
 
-/** What the node runs from now on, recorded as facts. */
+/** A step that records the node's configuration as the baseline that it runs from now on. */
 export interface BaselineStep extends StepBase {
   readonly kind: "node:baseline";
   readonly documentSha256: string;
@@ -57,11 +66,11 @@ export interface BaselineStep extends StepBase {
   readonly machineId: string;
   readonly addresses: RecordedAddresses;
   readonly k0sVersion: string;
-  /** Paths of every rendered file; their digests are taken when it runs. */
+  /** The paths of all rendered files. Their digests are computed when the step runs. */
   readonly rendered: readonly string[];
 }
 
-/** The last act: bootstrap is over. */
+/** The final step, which writes the marker file that says bootstrap is complete. */
 export interface MarkerStep extends StepBase {
   readonly kind: "node:marker";
   readonly path: string;

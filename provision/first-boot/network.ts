@@ -1,6 +1,6 @@
 /**
- * The document's network at first boot, before anything needs it. Nobody is there to confirm it, so the node judges: links
- * that do worse than those that the machine was booted with are taken back.
+ * Applies the document's network settings at first boot, before anything needs them. No operator is there to confirm
+ * them, so the node checks them itself and rolls back links that work worse than those it booted with.
  */
 import type { Document } from "../../config/document.ts";
 import { findUnwritten } from "../../lib/files/write.ts";
@@ -36,22 +36,28 @@ export interface NetworkPorts {
   readonly warn: (message: string) => void;
 }
 
-type Done = Promise<Result<void, AppError>>;
+type AsyncResult = Promise<Result<void, AppError>>;
 
-/** There from before the links are written until they are judged. */
-const trialPath = ({ paths }: NetworkPorts): string => `${paths.stateDir}/state/links-on-trial`;
+/** This marker file exists from just before the link files are written until they have been verified. */
+const unverifiedMarkerPath = ({ paths }: NetworkPorts): string => `${paths.stateDir}/state/links-on-trial`;
 
-/** After a cut in the middle of a trial: the document itself may only be reached over the boot's network. */
-export async function dropUnjudgedLinks(ports: NetworkPorts): Done {
-  const mark = await ports.host.files.stat(trialPath(ports));
-  if (!mark.ok || mark.value === null) return mark.ok ? ok(undefined) : mark;
-  const dropped = await setLinks(ports, []);
-  return dropped.ok ? ports.host.files.remove(trialPath(ports)) : dropped;
+/**
+ * Removes link files that a power loss left unverified, because the document itself may be reachable only over the
+ * network that the machine booted with.
+ */
+export async function dropUnjudgedLinks(ports: NetworkPorts): AsyncResult {
+  const marker = await ports.host.files.stat(unverifiedMarkerPath(ports));
+  if (!marker.ok || marker.value === null) return marker.ok ? ok(undefined) : marker;
+  const dropped = await replaceLinkFiles(ports, []);
+  return dropped.ok ? ports.host.files.remove(unverifiedMarkerPath(ports)) : dropped;
 }
 
-/** A reset leaves the links, and the machine may have been carried to another site since. */
-export async function judgeKeptLinks(ports: NetworkPorts): Done {
-  const paths = await listLinks(ports.host);
+/**
+ * Verifies the link files that a reset left in place and rolls them back if they fail, because the machine may have
+ * moved to another site since.
+ */
+export async function judgeKeptLinks(ports: NetworkPorts): AsyncResult {
+  const paths = await listLinkFiles(ports.host);
   if (!paths.ok || paths.value.length === 0) return paths.ok ? ok(undefined) : paths;
   const files: RenderedFile[] = [];
   for (const path of paths.value) {
@@ -59,124 +65,147 @@ export async function judgeKeptLinks(ports: NetworkPorts): Done {
     if (!text.ok) return text;
     files.push({ path, mode: 0o644, content: text.value });
   }
-  const judged = await judgeLinks(ports, files);
-  if (judged.ok && !judged.value.ok) ports.warn(`from before the reset: ${judged.value.error.message}`);
-  return judged.ok ? ok(undefined) : judged;
+  const verdict = await applyLinksOrRevert(ports, files);
+  if (verdict.ok && !verdict.value.ok) ports.warn(`from before the reset: ${verdict.value.error.message}`);
+  return verdict.ok ? ok(undefined) : verdict;
 }
 
-/** Also removes what an earlier document of this first boot had set. May be run again. */
-export async function raiseNetwork(ports: NetworkPorts, document: Document): Done {
+/**
+ * Applies the document's links, DNS and NTP settings, and removes those of an earlier document in this first boot. It
+ * is safe to run again.
+ */
+export async function raiseNetwork(ports: NetworkPorts, document: Document): AsyncResult {
   const { host, warn } = ports;
   const links = renderLinks(document);
-  const raised = links.length === 0 ? await setLinks(ports, []) : await tryLinks(ports, document, links);
-  if (!raised.ok) return raised;
+  const applied =
+    links.length === 0 ? await replaceLinkFiles(ports, []) : await applyDocumentLinks(ports, document, links);
+  if (!applied.ok) return applied;
   const files = [...renderDns(document), ...renderTime(document)];
   const unwanted = [DNS_FILE, TIME_FILE].filter((path) => !files.some((file) => file.path === path));
-  const earlier = await findEarlier(host, { files: unwanted, volumes: [] });
-  return changeParts({ host, reason: "first-boot", warn }, [...files, ...earlier.files.map((path) => ({ path }))]);
+  const leftovers = await findEarlier(host, { files: unwanted, volumes: [] });
+  return changeParts({ host, reason: "first-boot", warn }, [...files, ...leftovers.files.map((path) => ({ path }))]);
 }
 
-async function tryLinks(ports: NetworkPorts, document: Document, files: readonly RenderedFile[]): Done {
+async function applyDocumentLinks(
+  ports: NetworkPorts,
+  document: Document,
+  files: readonly RenderedFile[],
+): AsyncResult {
   const { host, report } = ports;
-  // A card whose driver is slow may show up after this program has started.
-  const wrong = await waitUntilNothingLacks(host, () => readWrongCards(host, document), report);
-  if (wrong.length > 0) {
+  // A network interface with a slow driver may appear after this program has started.
+  const problems = await waitUntilNothingLacks(host, () => findInterfaceProblems(host, document), report);
+  if (problems.length > 0) {
     return fail("refused", "this machine can't have the document's links, nothing was changed", {
-      details: wrong.flatMap((finding) => finding.split("\n")),
+      details: problems.flatMap((finding) => finding.split("\n")),
       hint: "correct the document or the machine, then 'cctl retry'",
     });
   }
-  const marked = await host.files.write(trialPath(ports), "", { mode: 0o600 });
+  const marked = await host.files.write(unverifiedMarkerPath(ports), "", { mode: 0o600 });
   if (!marked.ok) return marked;
-  const judged = await judgeLinks(ports, files);
-  const unmarked = judged.ok ? await host.files.remove(trialPath(ports)) : judged;
+  const verdict = await applyLinksOrRevert(ports, files);
+  const unmarked = verdict.ok ? await host.files.remove(unverifiedMarkerPath(ports)) : verdict;
   if (!unmarked.ok) return unmarked;
-  return judged.ok ? judged.value : judged;
+  return verdict.ok ? verdict.value : verdict;
 }
 
-async function readWrongCards(host: Host, document: Document): Promise<readonly string[]> {
+async function findInterfaceProblems(host: Host, document: Document): Promise<readonly string[]> {
   const network = await readNetwork(host);
   return network.ok ? lintCards(document, network.value).map((one) => formatFinding(one)) : [network.error.message];
 }
 
-/** The verdict; an error instead of it leaves the links half set. */
-async function judgeLinks(
+/**
+ * Applies link files and reverts them if the boot network works better. The inner result says whether the links work.
+ * An outer error means that they may be left partly applied.
+ */
+async function applyLinksOrRevert(
   ports: NetworkPorts,
   files: readonly RenderedFile[],
-): Promise<Result<Awaited<Done>, AppError>> {
+): Promise<Result<Awaited<AsyncResult>, AppError>> {
   const { host, report, warn } = ports;
   const wanted = files.map(({ content }) => parseWantedLink(content));
   const waitForLinks = () => waitUntilNothingLacks(host, () => readLacks(host, wanted), report);
   report("setting the document's links");
-  const set = await setLinks(ports, files);
+  const set = await replaceLinkFiles(ports, files);
   if (!set.ok) return set;
   const down = await waitForLinks();
-  const lacks = down.length > 0 ? down : await waitUntilNothingLacks(host, () => readSilent(host, wanted), report);
-  if (lacks.length === 0) return ok(ok(undefined));
-  const why = lacks.join("; ");
-  const back = await setLinks(ports, []);
-  if (!back.ok) return back;
-  const trying = `${why}: trying the network that the machine was booted with`;
-  const worse = await waitUntilNothingLacks(
+  const unmet =
+    down.length > 0 ? down : await waitUntilNothingLacks(host, () => findUnreachableGateways(host, wanted), report);
+  if (unmet.length === 0) return ok(ok(undefined));
+  const reason = unmet.join("; ");
+  const reverted = await replaceLinkFiles(ports, []);
+  if (!reverted.ok) return reverted;
+  const trying = `${reason}: trying the network that the machine was booted with`;
+  const bootNetworkProblems = await waitUntilNothingLacks(
     host,
-    () => readBootLacks(host, down.length === 0),
+    () => findBootNetworkProblems(host, down.length === 0),
     () => report(trying),
   );
   const hint = "correct the document or the cabling, then 'cctl apply' it, 'cctl retry' or start the node again";
-  if (worse.length === 0) {
-    return ok(fail("cut-off", `the document's links cut this node off and were taken back: ${why}`, { hint }));
+  if (bootNetworkProblems.length === 0) {
+    return ok(fail("cut-off", `the document's links cut this node off and were taken back: ${reason}`, { hint }));
   }
-  const again = await setLinks(ports, files);
-  if (!again.ok) return again;
-  const still = await waitForLinks();
-  if (still.length > 0) return ok(fail("links", `the document's links do not come up: ${still.join("; ")}`, { hint }));
-  if (down.length === 0) warn(`${why}; the links stay, for the network that the machine was booted with is no better`);
+  const reapplied = await replaceLinkFiles(ports, files);
+  if (!reapplied.ok) return reapplied;
+  const stillDown = await waitForLinks();
+  if (stillDown.length > 0)
+    return ok(fail("links", `the document's links do not come up: ${stillDown.join("; ")}`, { hint }));
+  if (down.length === 0)
+    warn(`${reason}; the links stay, for the network that the machine was booted with is no better`);
   return ok(ok(undefined));
 }
 
-/** These files, and no others of links. What is as it should be stays untouched, and so does its link. */
-async function setLinks({ host, warn }: NetworkPorts, files: readonly RenderedFile[]): Done {
-  const there = await listLinks(host);
-  if (!there.ok) return there;
-  const gone = there.value.filter((path) => !files.some((file) => file.path === path)).map((path) => ({ path }));
+/**
+ * Makes these the only link files. Files that are already correct are not rewritten, so their links are not disturbed.
+ */
+async function replaceLinkFiles({ host, warn }: NetworkPorts, files: readonly RenderedFile[]): AsyncResult {
+  const existing = await listLinkFiles(host);
+  if (!existing.ok) return existing;
+  const removals = existing.value.filter((path) => !files.some((file) => file.path === path)).map((path) => ({ path }));
   const unwritten = await findUnwritten(host, files);
-  return unwritten.ok ? changeParts({ host, reason: "first-boot", warn }, [...unwritten.value, ...gone]) : unwritten;
+  return unwritten.ok
+    ? changeParts({ host, reason: "first-boot", warn }, [...unwritten.value, ...removals])
+    : unwritten;
 }
 
-async function listLinks({ files }: Host): Promise<Result<readonly string[], AppError>> {
+async function listLinkFiles({ files }: Host): Promise<Result<readonly string[], AppError>> {
   const names = await files.list(NETWORK_FOLDER);
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
   return ok(names.value.filter((name) => name.startsWith(LINK_PREFIX)).map((name) => `${NETWORK_FOLDER}/${name}`));
 }
 
-/** By ARP or neighbour discovery, which a router answers even where it drops pings. */
-async function isHeard(host: Host, link: Link | undefined, address: string): Promise<boolean> {
+/** Checks reachability by ARP or neighbour discovery, which a router responds to even if it drops pings. */
+async function isNeighbourReachable(host: Host, link: Link | undefined, address: string): Promise<boolean> {
   if (link === undefined) return false;
   const own = ownAddressOn(link, address);
-  const answers = await whoAnswers(host, { device: link.name, address, ...(own === undefined ? {} : { own }) });
-  return answers !== undefined && answers.length > 0;
+  const responders = await whoAnswers(host, { device: link.name, address, ...(own === undefined ? {} : { own }) });
+  return responders !== undefined && responders.length > 0;
 }
 
-async function readSilent(host: Host, wanted: readonly WantedLink[]): Promise<readonly string[]> {
+async function findUnreachableGateways(host: Host, wanted: readonly WantedLink[]): Promise<readonly string[]> {
   const network = await readNetwork(host);
   if (!network.ok) return [network.error.message];
-  const silent: string[] = [];
+  const problems: string[] = [];
   for (const { id, gateways } of wanted.filter(({ isRequired }) => isRequired)) {
     for (const gateway of gateways) {
-      if (await isHeard(host, findLink(network.value, id), gateway)) continue;
-      silent.push(`the gateway ${gateway} does not answer on ${id}`);
+      if (await isNeighbourReachable(host, findLink(network.value, id), gateway)) continue;
+      problems.push(`the gateway ${gateway} does not answer on ${id}`);
     }
   }
-  return silent;
+  return problems;
 }
 
-/** The boot's network is better than links that are down if it has an address, and than a silent gateway if its own answers. */
-async function readBootLacks(host: Host, needsGateway: boolean): Promise<readonly string[]> {
+/**
+ * Lists what the boot network lacks to be the better choice. It needs an address to beat links that are down, and a
+ * responding gateway to beat links whose gateway is unreachable.
+ */
+async function findBootNetworkProblems(host: Host, needsGateway: boolean): Promise<readonly string[]> {
   const network = await readNetwork(host);
   if (!network.ok) return [network.error.message];
   const { links, routes } = network.value;
   if (!links.some((link) => isNic(link) && link.hasCarrier && globalAddresses(link).length > 0)) return ["an address"];
   if (!needsGateway) return [];
   const { device = "", gateway } = defaultRoute(routes) ?? {};
-  return gateway !== undefined && (await isHeard(host, findLink(network.value, device), gateway)) ? [] : ["a gateway"];
+  return gateway !== undefined && (await isNeighbourReachable(host, findLink(network.value, device), gateway))
+    ? []
+    : ["a gateway"];
 }

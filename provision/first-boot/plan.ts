@@ -1,4 +1,7 @@
-/** Document + facts + what we remember → every step of a first boot, in order. Pure; nothing is left to decide. */
+/**
+ * Plans every step of a first boot, in order, from the document, the machine facts and the node's stored state. The
+ * planner is pure and leaves no decision to the executors.
+ */
 import { isIP } from "node:net";
 import type { Document, SecretSource } from "../../config/document.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
@@ -37,7 +40,7 @@ import { type Part, PARTS, partStep } from "../parts/table.ts";
 
 export type ProvisionStep = NodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;
 
-/** A secret that the document names but does not hold. */
+/** A secret that the document refers to by its source instead of containing it. */
 export interface NamedSecret {
   readonly path: string;
   readonly source: SecretSource;
@@ -53,33 +56,38 @@ export interface BootstrapInput {
   readonly replaced?: readonly ReplacedDisk[];
   readonly intents: readonly Intent[];
   readonly secrets: readonly NamedSecret[];
-  /** An earlier attempt of ours got as far as k0s. */
+  /** True if an earlier first-boot attempt on this node reached the k0s steps. */
   readonly hasK0sRecord: boolean;
   readonly marker: string;
-  /** Where the document has encrypted volumes. */
+  /** This field is present only if the document has encrypted volumes. */
   readonly volumes?: VolumeFacts;
-  /** Mount units that documents of this node made. */
+  /** The mount units that this node's documents have created. */
   readonly written?: readonly WrittenMount[];
-  /** What earlier documents of this first boot had written and this one does not want, as far as it is there. */
+  /** The leftovers of earlier documents in this first boot that still exist and that this document does not want. */
   readonly earlier?: Earlier;
-  /** What lies at mount points of the document while nothing is mounted there. */
+  /** The files in each of the document's mount points while nothing is mounted there, which a mount would hide. */
   readonly hidden?: ReadonlyMap<string, readonly string[]>;
   readonly uuid: () => string;
-  /** `--wipe-own`: what was ours before then may be lost where the document says `wipe`. */
+  /**
+   * Set by `--wipe-own`: where the document says `wipe`, data that this node created before this time may be destroyed.
+   */
   readonly ownLossSinceMs?: number;
-  /** The node goes on from a backup, whose data takes the place of a datastore that k0s left here. */
+  /** The backup that the node is restored from. Its data replaces any datastore that k0s left here. */
   readonly restored?: Restored;
-  /** The stack that an earlier attempt found to be handed over in the cluster that k0s has begun to join. */
+  /**
+   * The manifest stack that, as an earlier attempt found, was handed over to GitOps in the cluster that k0s has started
+   * to join.
+   */
   readonly handedOver?: string | undefined;
 }
 
 export interface BootstrapPlan {
-  /** Empty when there is an error among the findings. */
+  /** The steps are empty if any finding is an error. */
   readonly steps: readonly ProvisionStep[];
   readonly findings: readonly Finding[];
   readonly rendered: RenderedNode;
   readonly addresses: RecordedAddresses;
-  /** To be recorded once the storage steps ran. */
+  /** The storage ownership records to save once the storage steps have run. */
   readonly owned: readonly OwnedStorage[];
 }
 
@@ -98,7 +106,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   });
   const storage = planStorage(input);
   const overlays = planWireguard(document);
-  const earlier = planEarlier(input.earlier ?? { files: [], volumes: [] }, hasK0sRecord);
+  const leftovers = planEarlier(input.earlier ?? { files: [], volumes: [] }, hasK0sRecord);
   const findings = [
     ...lintRole(document),
     ...(restored === undefined ? [] : [...lintRestore(document, restored), ...lintJoin(document)]),
@@ -108,34 +116,35 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     ...lintInstalled(document, input.inventory),
     ...storage.findings,
     ...overlays.findings,
-    ...earlier.findings,
+    ...leftovers.findings,
     ...rendered.findings,
   ];
   const base = { findings, rendered, addresses, owned: storage.owned };
   if (hasErrors(findings)) return { ...base, steps: [], owned: [] };
   const [direct, behindOverlay] = splitSecrets(input);
-  const ask = [...joinSteps(input, rendered.hostname, addresses), ...foundSteps(input)];
-  const isLate = isAskedThroughOverlay(input);
+  const clusterChecks = [...joinSteps(input, rendered.hostname, addresses), ...existingClusterCheckSteps(input)];
+  const needsOverlayForChecks = isClusterCheckedThroughOverlay(input);
   const k0s = planK0s(document, renderK0s({ document, addresses }));
   const stepsOf = (part: Part): readonly ProvisionStep[] => {
     const step = partStep(part, rendered.files, rendered.hostname);
-    // A part that is not named here is its files and its notice, and has no step while it has no files.
-    const own: Readonly<Record<string, readonly ProvisionStep[]>> = {
-      // Set before the machine was looked at (network/first-boot.ts).
+    // A part that is not listed here gets one generic step that writes its files and runs its hooks, or no step if it
+    // has no files.
+    const stepsByPart: Readonly<Record<string, readonly ProvisionStep[]>> = {
+      // These parts were applied before the machine was inspected (network.ts).
       links: [],
       dns: [],
       time: [],
-      storage: [...storage.steps, ...earlier.steps],
+      storage: [...storage.steps, ...leftovers.steps],
       overlay: [
         ...overlays.steps,
         ...secretsStep("secrets:overlay", behindOverlay, " through the overlay"),
-        ...(isLate ? ask : []),
+        ...(needsOverlayForChecks ? clusterChecks : []),
       ],
       manifests: step.files.length === 0 ? [] : [step, ...handoverSteps(input)],
       "k0s-service": aroundK0s(k0s, document, rendered.hostname, restored),
       timers: [step],
     };
-    return own[part.name] ?? (step.files.length === 0 ? [] : [step]);
+    return stepsByPart[part.name] ?? (step.files.length === 0 ? [] : [step]);
   };
   const steps: readonly ProvisionStep[] = [
     {
@@ -145,9 +154,9 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
       ...(setsNetwork(document) ? { isAskedAnew: true } : {}),
     },
     ...secretsStep("secrets", direct, ""),
-    ...(isLate ? [] : ask),
+    ...(needsOverlayForChecks ? [] : clusterChecks),
     ...PARTS.flatMap(stepsOf),
-    ...lastSteps(input, rendered, addresses),
+    ...finalSteps(input, rendered, addresses),
   ];
   return { ...base, steps };
 }
@@ -165,7 +174,10 @@ function lintRole(document: Document): Finding[] {
   ];
 }
 
-/** Volumes are opened before the overlay is up, so that what lies behind it is out of their reach. */
+/**
+ * Refuses a LUKS secret that is reachable only through the overlay, because volumes are opened before the overlay is
+ * up.
+ */
 function lintLateSecrets({ document, secrets, probes }: BootstrapInput): Finding[] {
   return secrets
     .filter(({ path, source }) => path.startsWith("luks") && source.url !== undefined)
@@ -179,26 +191,32 @@ function lintLateSecrets({ document, secrets, probes }: BootstrapInput): Finding
     }));
 }
 
-/** Those that can only be reached once the tunnel is up wait for it; the tunnel's own never do. */
+/**
+ * Splits secrets into those that can be fetched directly and those that must wait for the overlay. WireGuard's own
+ * secrets never wait.
+ */
 function splitSecrets({
   document,
   secrets,
   probes,
 }: BootstrapInput): readonly [readonly NamedSecret[], readonly NamedSecret[]] {
-  const isLater = ({ path, source }: NamedSecret): boolean =>
+  const needsOverlay = ({ path, source }: NamedSecret): boolean =>
     source.url !== undefined &&
     !path.startsWith("wireguard") &&
     isBehindOverlay(source.url, document, probes.secretServers);
-  return [secrets.filter((secret) => !isLater(secret)), secrets.filter(isLater)];
+  return [secrets.filter((secret) => !needsOverlay(secret)), secrets.filter(needsOverlay)];
 }
 
-function secretsStep(id: string, secrets: readonly NamedSecret[], how: string): readonly NodeStep[] {
+function secretsStep(id: string, secrets: readonly NamedSecret[], titleSuffix: string): readonly NodeStep[] {
   if (secrets.length === 0) return [];
   const fields = secrets.map(({ path }) => path);
-  return [{ kind: "node:secrets", id, title: `get ${fields.join(", ")}${how}`, fields }];
+  return [{ kind: "node:secrets", id, title: `get ${fields.join(", ")}${titleSuffix}`, fields }];
 }
 
-/** Not once k0s began here: then the name that the cluster knows may be this node's. */
+/**
+ * The check is skipped once k0s has started here, because the node that the cluster knows by this name may then be this
+ * one.
+ */
 function joinSteps(
   { document, facts, hasK0sRecord }: BootstrapInput,
   hostname: string,
@@ -229,15 +247,18 @@ function handoverSteps({ document, hasK0sRecord }: BootstrapInput): readonly Nod
   return [{ kind: "node:handover", id: "handover", title: "leave out the CNI's stack if it was handed over" }];
 }
 
-/** Not once k0s began here: then the cluster that answers may be this node's. */
-function foundSteps({ document, hasK0sRecord }: BootstrapInput): readonly NodeStep[] {
-  const server = serverToFound(document);
+/** The check is skipped once k0s has started here, because the cluster that responds may then be this node's own. */
+function existingClusterCheckSteps({ document, hasK0sRecord }: BootstrapInput): readonly NodeStep[] {
+  const server = newClusterServerUrl(document);
   if (server === undefined || hasK0sRecord) return [];
   return [{ kind: "node:found", id: "found", title: `make sure no cluster answers at ${server}`, server }];
 }
 
-/** The API server of a founder's cluster.endpoint, unless that is the virtual address: `lintBootstrap` judges that one. */
-function serverToFound({ cluster: { endpoint }, join, ha, k0s }: Document): string | undefined {
+/**
+ * Returns the API server URL of cluster.endpoint for a node that creates a cluster. Returns undefined if the endpoint
+ * is the virtual IP, which `lintBootstrap` checks.
+ */
+function newClusterServerUrl({ cluster: { endpoint }, join, ha, k0s }: Document): string | undefined {
   if (endpoint === undefined || join !== undefined) return undefined;
   const vip = virtualAddressOf(ha);
   if (vip !== undefined && (isIP(endpoint) === 0 || isSameAddress(endpoint, vip))) return undefined;
@@ -246,17 +267,17 @@ function serverToFound({ cluster: { endpoint }, join, ha, k0s }: Document): stri
   return URL.canParse(server) ? server : undefined;
 }
 
-/** Where it can't be told that the cluster is reached without the tunnel, it is asked once the tunnel is there. */
-function isAskedThroughOverlay({ document }: BootstrapInput): boolean {
+/** Unless the cluster is known to be reachable without the overlay, it is checked only after the overlay is up. */
+function isClusterCheckedThroughOverlay({ document }: BootstrapInput): boolean {
   if (document.wireguard.length === 0) return false;
   const token = document.join?.token;
-  const server = token === undefined ? serverToFound(document) : readJoinToken(token)?.server;
+  const server = token === undefined ? newClusterServerUrl(document) : readJoinToken(token)?.server;
   return server === undefined || !isIpUrl(server) || isBehindOverlay(server, document);
 }
 
 const isIpUrl = (url: string): boolean => isIP(new URL(url).hostname.replace(/^\[|\]$/g, "")) !== 0;
 
-function lastSteps(input: BootstrapInput, rendered: RenderedNode, addresses: RecordedAddresses): readonly NodeStep[] {
+function finalSteps(input: BootstrapInput, rendered: RenderedNode, addresses: RecordedAddresses): readonly NodeStep[] {
   return [
     {
       kind: "node:baseline",
@@ -273,7 +294,7 @@ function lastSteps(input: BootstrapInput, rendered: RenderedNode, addresses: Rec
   ];
 }
 
-/** `id: title`, then each program below it. */
+/** Formats a plan as one `id: title` line for each step, followed by the step's commands, indented. */
 export function describePlan<S extends StepBase>(
   steps: readonly S[],
   argvOf: (step: S) => readonly (readonly string[])[],
@@ -281,10 +302,11 @@ export function describePlan<S extends StepBase>(
   return steps
     .flatMap((step) => [
       `${step.id}: ${step.title}`,
-      ...argvOf(step).map((argv) => `    ${argv.map(quoted).join(" ")}`),
+      ...argvOf(step).map((argv) => `    ${argv.map(shellQuote).join(" ")}`),
     ])
     .map((line) => `${line}\n`)
     .join("");
 }
 
-const quoted = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+const shellQuote = (word: string): string =>
+  /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;

@@ -1,4 +1,7 @@
-/** Asks the network, before anything is decided, whether what the document wants is there already. Changes nothing. */
+/**
+ * Probes the network before planning, to find out whether the document's cluster or addresses are already in use.
+ * Nothing is changed.
+ */
 import type { Document } from "../../config/document.ts";
 import { secretFields } from "../../config/secrets.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -10,14 +13,14 @@ import type { Probes } from "./lint.ts";
 import type { ResolvedName } from "../machine/secrets.ts";
 
 /**
- * At most a few seconds. `isFounding`: neither does it join, nor did k0s of this very node ever start; then it is asked
- * whether the cluster is there already.
+ * Probes the network, which takes a few seconds at most. It looks for an existing cluster only if `isCreatingCluster`
+ * is set, meaning that the node does not join one and has never started k0s.
  */
 export async function probeNetwork(
   host: Host,
   document: Document,
   network: Network,
-  isFounding: boolean,
+  isCreatingCluster: boolean,
 ): Promise<Probes> {
   const [endpointAddresses, overlayEndpoints, secretServers] = await Promise.all([
     resolveEndpoint(host, document),
@@ -30,69 +33,73 @@ export async function probeNetwork(
     ...(secretServers.length === 0 ? {} : { secretServers }),
   };
   const vip = virtualAddressOf(document.ha);
-  if (vip === undefined || !isFounding) return { answering: [], ...resolved };
+  if (vip === undefined || !isCreatingCluster) return { answering: [], ...resolved };
   const targets = [vip, ...document.ha.unicastPeers].flatMap((address) =>
     [6443, 9443].map((port) => (address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`)),
   );
   const link = vrrpLink(document, network);
-  const [answers, holders, heard] = await Promise.all([
+  const [isResponding, holders, heard] = await Promise.all([
     Promise.all(targets.map((target) => isAnswering(host, target))),
-    link === undefined ? undefined : whoAnswers(host, askedOn(link.name, vip, ownAddressOn(link, vip))),
+    link === undefined ? undefined : whoAnswers(host, neighbourQuery(link.name, vip, ownAddressOn(link, vip))),
     link === undefined ? undefined : hearAdvertisements(host, link.name),
   ]);
   return {
-    answering: targets.filter((_, index) => answers[index] === true),
+    answering: targets.filter((_, index) => isResponding[index] === true),
     ...(holders === undefined ? {} : { holders }),
     ...(heard === undefined ? {} : { heard }),
     ...resolved,
   };
 }
 
-const askedOn = (device: string, address: string, own: string | undefined) => ({
+const neighbourQuery = (device: string, address: string, own: string | undefined) => ({
   device,
   address,
   ...(own === undefined ? {} : { own }),
 });
 
-const isName = (host: string): boolean => !host.includes(":") && !/^[\d.]+$/.test(host);
+const isHostName = (host: string): boolean => !host.includes(":") && !/^[\d.]+$/.test(host);
 
 async function resolveEndpoint(host: Host, { ha, cluster }: Document): Promise<readonly string[] | undefined> {
   const { endpoint } = cluster;
-  if (!ha.enabled || ha.virtualIP === undefined || endpoint === undefined || !isName(endpoint)) return undefined;
+  if (!ha.enabled || ha.virtualIP === undefined || endpoint === undefined || !isHostName(endpoint)) return undefined;
   return resolveName(host, endpoint);
 }
 
 const peerNames = ({ wireguard }: Document): readonly string[] =>
   wireguard.flatMap(({ peers }) => peers.flatMap(({ endpoint }) => splitEndpoint(endpoint ?? "")?.host ?? []));
 
-/** Without an overlay they are where they are. */
+/** The names only matter if there is an overlay that may route to them. */
 const secretServerNames = (document: Document): readonly string[] =>
   document.wireguard.length === 0
     ? []
     : secretFields(document).flatMap(({ source }) => URL.parse(source?.url ?? "")?.hostname ?? []);
 
-/** Those that resolve: an overlay comes up with the others too. */
+/**
+ * Resolves the host names among `hosts`. A name that does not resolve is not an error, because an overlay comes up
+ * without it.
+ */
 async function resolveNames(host: Host, hosts: readonly string[]): Promise<readonly ResolvedName[]> {
-  const names = new Set(hosts.filter(isName));
+  const names = new Set(hosts.filter(isHostName));
   return Promise.all([...names].map(async (name) => ({ name, addresses: await resolveName(host, name, 5_000) })));
 }
 
-/** Whatever speaks there, even a broken TLS, is somebody. */
+/** Returns true if anything responds at the endpoint, even with broken TLS. */
 export async function isAnswering(host: Host, target: string): Promise<boolean> {
-  const answer = await host.http({ url: `https://${target}/version`, timeoutMs: 3_000, maxBytes: 65_536 });
-  return answer.ok || !["refused", "timeout", "dns", "unreachable"].includes(answer.error.code);
+  const response = await host.http({ url: `https://${target}/version`, timeoutMs: 3_000, maxBytes: 65_536 });
+  return response.ok || !["refused", "timeout", "dns", "unreachable"].includes(response.error.code);
 }
 
 /**
- * Only an API server's own words count: its version, or the Status with which it turns a stranger away. A load balancer
- * that waits for its first controller takes connections too. The CA is unknown here, and nothing is sent but the question.
+ * Returns true only for a real API server response: its version, or the Status with which it rejects an anonymous
+ * client. Accepting the connection is not enough, because a load balancer without backends does that too. The CA is not
+ * known here, so the request carries no credentials.
  */
 export async function isKubernetesAt(host: Host, server: string): Promise<boolean> {
-  const answer = await host.http({ url: `${server}/version`, isPinned: true, timeoutMs: 10_000, maxBytes: 65_536 });
-  return answer.ok && /"gitVersion"\s*:|"kind"\s*:\s*"Status"/.test(new TextDecoder().decode(answer.value.body));
+  const response = await host.http({ url: `${server}/version`, isPinned: true, timeoutMs: 10_000, maxBytes: 65_536 });
+  return response.ok && /"gitVersion"\s*:|"kind"\s*:\s*"Status"/.test(new TextDecoder().decode(response.value.body));
 }
 
 async function resolveName(host: Host, name: string, timeoutMs = 15_000): Promise<readonly string[]> {
-  const ran = await host.exec({ argv: ["getent", "ahosts", name], timeoutMs });
-  return [...new Set([...ran.stdout.matchAll(/^(\S+)\s/gm)].map((match) => match[1] ?? ""))];
+  const result = await host.exec({ argv: ["getent", "ahosts", name], timeoutMs });
+  return [...new Set([...result.stdout.matchAll(/^(\S+)\s/gm)].map((match) => match[1] ?? ""))];
 }

@@ -1,11 +1,11 @@
-/** The operator CA that a document names, inline or by its source. */
+/** Reads the operator CA that a document gives inline or by a source. */
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { resolveSecrets } from "./gather.ts";
 
-/** PEM, not looked at; undefined when the document names none. */
+/** Returns the operator CA as unvalidated PEM, or undefined if the document has none. */
 export async function readOperatorCa(
   host: Host,
   document: Document,

@@ -1,4 +1,7 @@
-/** What a restore asks of a document, and the steps that it adds to a first boot. Pure. */
+/**
+ * Pure functions that check whether a document can be used for a restore and plan the steps that a restore adds to a
+ * first boot.
+ */
 import type { Document } from "../../config/document.ts";
 import { mountPointsOf } from "../../config/mount-points.ts";
 import { joins } from "../../k0s/argv.ts";
@@ -22,31 +25,44 @@ export interface TidyStep extends StepBase {
 
 export type RestoreStep = UnpackStep | TidyStep;
 
-/** `db` goes whole: SQLite's old log would destroy the restored database, and k0s does not refuse that. */
+/**
+ * The whole `db` directory is replaced, because an old SQLite log would corrupt the restored database and k0s does not
+ * detect that.
+ */
 export const REPLACED = ["etcd", "db", "pki"].map((name) => `${K0S_DATA}/${name}`);
 
 export const UNPACK = { id: "restore:unpack", title: "put the backup's datastore and certificates in place" } as const;
 export const TIDY = { id: "restore:tidy", title: "delete what the former controllers left in the cluster" } as const;
 
-/** `k0s`: the steps that install and start it. */
+/**
+ * If a backup is being restored, adds the unpack step before and the cleanup step after the steps that install and
+ * start k0s.
+ */
 export function aroundK0s<S>(
-  k0s: readonly S[],
+  k0sSteps: readonly S[],
   document: Document,
   hostname: string,
   restored?: Restored,
 ): readonly (S | RestoreStep)[] {
-  if (restored === undefined) return k0s;
+  if (restored === undefined) return k0sSteps;
   const stacks = document.manifests
     .map(({ name }) => name)
     .filter((name) => name !== restored.firstBoot?.handedOver?.stack);
-  return [{ kind: UNPACK.id, ...UNPACK, restored, stacks }, ...k0s, { kind: TIDY.id, ...TIDY, restored, hostname }];
+  return [
+    { kind: UNPACK.id, ...UNPACK, restored, stacks },
+    ...k0sSteps,
+    { kind: TIDY.id, ...TIDY, restored, hostname },
+  ];
 }
 
-/** Then a reset leaves k0s's data where it is, unless it wipes the disks. */
+/**
+ * Returns true if k0s's data directory is on a data disk. A reset then leaves that data in place unless it wipes the
+ * disks.
+ */
 export const isOnDataDisk = (document: Document): boolean =>
-  mountPointsOf(document).some((point) => `${K0S_DATA}/`.startsWith(`${point}/`));
+  mountPointsOf(document).some((mountPoint) => `${K0S_DATA}/`.startsWith(`${mountPoint}/`));
 
-const unfit = (path: string, message: string, hint: string): Finding => ({
+const restoreUnfitError = (path: string, message: string, hint: string): Finding => ({
   severity: "error",
   code: "restore-unfit",
   path,
@@ -56,28 +72,40 @@ const unfit = (path: string, message: string, hint: string): Finding => ({
 
 export function lintRestore(document: Document, { datastore }: Pick<Restored, "datastore">): readonly Finding[] {
   if (document.role === "worker" || document.role === undefined) {
-    return [unfit("role", "a backup is restored onto a controller", "give it the role that the backup's node had")];
+    return [
+      restoreUnfitError(
+        "role",
+        "a backup is restored onto a controller",
+        "give it the role that the backup's node had",
+      ),
+    ];
   }
   const { type } = document.storage;
-  const mountPoints = mountPointsOf(document).filter((point) =>
-    REPLACED.some((path) => `${point}/`.startsWith(`${path}/`)),
+  const mountPoints = mountPointsOf(document).filter((mountPoint) =>
+    REPLACED.some((path) => `${mountPoint}/`.startsWith(`${path}/`)),
   );
   return [
     ...(type === datastore
       ? []
       : [
-          unfit("storage.type", `the backup is of ${datastore}, and this is ${type}`, "k0s can't convert between them"),
+          restoreUnfitError(
+            "storage.type",
+            `the backup is of ${datastore}, and this is ${type}`,
+            "k0s can't convert between them",
+          ),
         ]),
-    ...mountPoints.map((point) =>
-      unfit(
+    ...mountPoints.map((mountPoint) =>
+      restoreUnfitError(
         "",
-        `a disk is mounted at ${point}, and k0s restores only into a folder that it makes itself`,
+        `a disk is mounted at ${mountPoint}, and k0s restores only into a folder that it makes itself`,
         "restore onto a machine that waits for a document, with the disk at /var/lib/k0s",
       ),
     ),
   ];
 }
 
-/** At a first boot k0s would take the token for the way to its data. */
+/** Refuses `join` in a restore, because at first boot k0s would use the token to get its data instead of the backup. */
 export const lintJoin = (document: Document): readonly Finding[] =>
-  joins(document) ? [unfit("join", "a restored controller founds its cluster, and joins none", "take join out")] : [];
+  joins(document)
+    ? [restoreUnfitError("join", "a restored controller founds its cluster, and joins none", "take join out")]
+    : [];

@@ -1,4 +1,7 @@
-/** Executors of the node's own steps. What they need beside the host comes in as small ports, so tests need no database. */
+/**
+ * Executors for the node-level steps of a first boot. Their dependencies other than the host are injected, so tests
+ * need no database.
+ */
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -20,49 +23,55 @@ import { partExecutor } from "../parts/change.ts";
 
 export interface NodePorts {
   readonly clockFloor: () => Promise<ClockFloor>;
-  /** A time server has confirmed what the clock says. */
+  /** Records that an NTP server has confirmed the clock. */
   readonly clockConfirmed: () => void;
-  /** An event that a person should see later. */
+  /** Records a warning event for the operator to read later. */
   readonly warn: (message: string) => void;
-  /** Its CAs and its proxy hold before their files are written. */
+  /** The document's CAs and proxy apply to requests even before their files are written. */
   readonly document: Document;
   /** The secret sources of the document, by field path. */
   readonly secretSources: ReadonlyMap<string, SecretSourceField>;
-  /** The check of what is resolved: right kind of token, length of the pass, … . A value is a warning. */
+  /**
+   * Validates a resolved secret, such as the kind of a token or the length of a password. A returned string is a
+   * warning.
+   */
   readonly checkSecret: (path: string, secret: Secret) => Result<string | undefined, AppError>;
-  /** What a source gave, and it is good. */
+  /** Records a secret that a source returned and that passed validation. */
   readonly noteSecret: (path: string, secret: Secret) => void;
-  /** The same map that the steps see; filled here. */
+  /** The map of secrets that all steps read. The secrets step fills it. */
   readonly secrets: Map<string, Secret>;
-  /** A hand-over of the CNI that the cluster made before this controller joins. */
+  /** Tracks a handover of the CNI to GitOps that the cluster made before this controller joined. */
   readonly handover: {
     record(stack: string): void;
     setStackAside(): Promise<Result<void, AppError>>;
     isSetAside(path: string): boolean;
   };
   readonly baseline: {
-    /** Is this very node recorded? */
+    /** Returns true if the baseline of this same node is already recorded. */
     isRecorded(step: BaselineStep): boolean;
     record(step: BaselineStep, rendered: RenderedDigests): Result<void, AppError>;
   };
-  /** After the marker: the database knows as well, so that neither of the two alone passes for a fresh machine. */
+  /**
+   * Records completion in the database after the marker file is written, so that losing only one of them does not make
+   * the node look fresh.
+   */
   readonly recordMarker: (atMs: number) => void;
 }
 
 export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
-  let isClockTaken = false;
-  let hasAsked = false;
+  let isClockAccepted = false;
+  let isClusterChecked = false;
   let isStackChecked = false;
   return {
     "node:clock": {
       argv: () => [],
-      check: async () => ok(isClockTaken ? "done" : "todo"),
+      check: async () => ok(isClockAccepted ? "done" : "todo"),
       run: async ({ isAskedAnew }, { host, report }) => {
-        const taken = await waitForClock(host, ports.clockFloor, { report }, isAskedAnew);
-        if (!taken.ok) return taken;
-        if (taken.value === undefined) ports.clockConfirmed();
-        else ports.warn(taken.value);
-        isClockTaken = true;
+        const accepted = await waitForClock(host, ports.clockFloor, { report }, isAskedAnew);
+        if (!accepted.ok) return accepted;
+        if (accepted.value === undefined) ports.clockConfirmed();
+        else ports.warn(accepted.value);
+        isClockAccepted = true;
         return ok(undefined);
       },
     },
@@ -85,31 +94,31 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
     },
     "node:join": {
       argv: () => [],
-      check: async () => ok(hasAsked ? "done" : "todo"),
+      check: async () => ok(isClusterChecked ? "done" : "todo"),
       run: async ({ tokenField, joining }, { host, secrets, report }) => {
         const token = secrets.get(tokenField);
         if (token === undefined) return fail("secret", `no value for ${tokenField}`);
-        const asked = await askCluster(
+        const joinCheck = await askCluster(
           host,
           { token, joining, onHandedOver: (stack) => ports.handover.record(stack) },
           report,
         );
-        if (!asked.ok) return asked;
-        if (asked.value !== undefined) ports.warn(asked.value);
-        hasAsked = true;
+        if (!joinCheck.ok) return joinCheck;
+        if (joinCheck.value !== undefined) ports.warn(joinCheck.value);
+        isClusterChecked = true;
         return ok(undefined);
       },
     },
     "node:found": {
       argv: () => [],
-      check: async () => ok(hasAsked ? "done" : "todo"),
+      check: async () => ok(isClusterChecked ? "done" : "todo"),
       run: async ({ server }, { host }) => {
         if (await isKubernetesAt(host, server)) {
           return fail("cluster-exists", `cluster.endpoint: this cluster exists already: ${server} answers`, {
             hint: "give this node a join token; or another cluster.endpoint, if it is to found a cluster of its own",
           });
         }
-        hasAsked = true;
+        isClusterChecked = true;
         return ok(undefined);
       },
     },
@@ -152,7 +161,10 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
   };
 }
 
-/** The digests of the files as they are on the node, secrets filled in: drift is what differs from these. */
+/**
+ * Computes the digests of files as they are on the node, with secrets filled in. Drift is detected against these
+ * digests.
+ */
 export async function digestFiles(host: Host, paths: readonly string[]): Promise<Result<RenderedDigests, AppError>> {
   const digests: Record<string, string> = {};
   for (const path of [...paths].sort()) {

@@ -21,8 +21,8 @@ const [k0s, shop] = [sampleBundle("k0s"), sampleBundle("shop")];
 const SEEDED = { name: "k0s", sha256: k0s.sha256, seed: "k0s.tar" };
 const SERVED = { name: "shop", sha256: shop.sha256, url: "http://depot.lan/shop.tar?key=hidden" };
 
-/** Breaks each connection after a hundred bytes. */
-const serving =
+/** Serves content but drops each connection after 100 bytes. */
+const flakyServer =
   (content: string): Http =>
   async ({ url, range, take }) => {
     const rest = Buffer.from(content).subarray(range?.offset);
@@ -33,29 +33,29 @@ const serving =
       : ok({ status: 206, body: rest, url });
   };
 
-function machine(
+function createMachine(
   options: FakeHostOptions = {},
-  onStick: Readonly<Record<string, string>> = { "K0S.TAR": k0s.content },
+  usbFiles: Readonly<Record<string, string>> = { "K0S.TAR": k0s.content },
 ) {
-  const media = new Map([["/dev/sdb1", { filesystem: "vfat", label: "CORIUM", files: onStick }]]);
+  const media = new Map([["/dev/sdb1", { filesystem: "vfat", label: "CORIUM", files: usbFiles }]]);
   const host = fakeHost({
-    http: serving(shop.content),
+    http: flakyServer(shop.content),
     ...options,
     files: { ...mediaFiles, ...options.files },
     programs: { ...mediaPrograms(() => lsblk, media), ...imagePrograms },
   });
   const change = async (bundles: readonly NamedBundle[], reason: Reason = "apply"): Promise<string> => {
     const file = { path: IMAGE_LIST, mode: 0o600, content: JSON.stringify(bundles) };
-    const done = await changeParts({ host, reason, warn: () => {} }, [file]);
-    return done.ok ? "done" : formatError(done.error);
+    const result = await changeParts({ host, reason, warn: () => {} }, [file]);
+    return result.ok ? "done" : formatError(result.error);
   };
-  const filesIn = (folder: string) =>
-    host.paths(`${folder}/`).filter((path) => /\.(tar|fetch)$/.test(path) && host.node(path)?.kind === "file");
+  const filesIn = (directory: string) =>
+    host.paths(`${directory}/`).filter((path) => /\.(tar|fetch)$/.test(path) && host.node(path)?.kind === "file");
   return { host, media, change, filesIn, asked: () => host.calls.filter((call) => call.startsWith("http")) };
 }
 
-test("a bundle from the stick asks nothing of the network, and needs no stick the next time", async () => {
-  const { host, media, change, asked } = machine();
+test("takes a bundle from the USB drive without the network, and does not need the drive again", async () => {
+  const { host, media, change, asked } = createMachine();
   expect(await change([SEEDED])).toBe("done");
   expect([host.text(k0s.path), asked()]).toEqual([k0s.content, []]);
   expect(host.text("/proc/self/mounts")).not.toContain("sdb1");
@@ -64,54 +64,64 @@ test("a bundle from the stick asks nothing of the network, and needs no stick th
   expect(await change([SEEDED])).toBe("done");
 });
 
-test("a download goes on where its connection broke", async () => {
-  const { host, change } = machine();
+test("resumes a download where the connection broke", async () => {
+  const { host, change } = createMachine();
   expect([await change([SERVED]), host.text(shop.path)]).toEqual(["done", shop.content]);
 });
 
 const gzipped = "\u001f\u008b".padEnd(600, "z");
 
 test.each([
-  ["another file", { http: serving(`${shop.content}!`) }, SERVED, `wanted ${shop.sha256}`],
-  ["no tar", { http: serving(gzipped) }, { ...SERVED, sha256: sha256Of(gzipped) }, "no plain tar"],
-  ["no such file", { http: async ({ url }) => ok({ status: 404, body: Buffer.of(), url }) }, SERVED, "answers 404"],
-  ["no such seed", {}, { ...SEEDED, name: "shop", seed: "shop.tar" }, "no seed medium has a file shop.tar"],
-  ["nothing pushed", {}, { name: "shop", sha256: shop.sha256 }, "cctl images push NODE FILE --name shop"],
+  ["wrong hash", { http: flakyServer(`${shop.content}!`) }, SERVED, `wanted ${shop.sha256}`],
+  ["not a tar file", { http: flakyServer(gzipped) }, { ...SERVED, sha256: sha256Of(gzipped) }, "no plain tar"],
+  [
+    "file not found on the server",
+    { http: async ({ url }) => ok({ status: 404, body: Buffer.of(), url }) },
+    SERVED,
+    "answers 404",
+  ],
+  [
+    "file not on the seed media",
+    {},
+    { ...SEEDED, name: "shop", seed: "shop.tar" },
+    "no seed medium has a file shop.tar",
+  ],
+  ["bundle not pushed", {}, { name: "shop", sha256: shop.sha256 }, "cctl images push NODE FILE --name shop"],
 ] satisfies [string, FakeHostOptions, NamedBundle, string][])(
-  "%s: it is said, and the good bundle is not placed either",
-  async (_, options, bad, said) => {
-    const { change, filesIn } = machine(options);
+  "%s: reports the error and does not install the valid bundle either",
+  async (_, options, bad, expectedMessage) => {
+    const { change, filesIn } = createMachine(options);
     const error = await change([SEEDED, bad]);
-    expect(error).toContain(said);
+    expect(error).toContain(expectedMessage);
     expect(error).not.toContain("hidden");
     expect(filesIn("/var/lib/k0s")).toEqual([]);
   },
 );
 
-test.each([[SEEDED], [SERVED]])("without room for its images unpacked a bundle is refused", async (bundle) => {
-  const { change, filesIn } = machine({ freeBytes: () => 256 * 1024 * 1024 + 500 });
+test.each([[SEEDED], [SERVED]])("refuses a bundle if there is no space for its unpacked images", async (bundle) => {
+  const { change, filesIn } = createMachine({ freeBytes: () => 256 * 1024 * 1024 + 500 });
   expect(await change([bundle])).toContain("with its images unpacked");
   expect(filesIn("/var/lib/k0s")).toEqual([]);
 });
 
-test("an undo and a boot fetch nothing, and a bundle that is no longer named stays", async () => {
-  const { change, filesIn, asked } = machine();
+test("fetches nothing on undo or boot, and keeps a bundle that the document no longer lists", async () => {
+  const { change, filesIn, asked } = createMachine();
   await change([SEEDED]);
   for (const reason of ["undo", "recovery", "re-render"] as const) expect(await change([SERVED], reason)).toBe("done");
   expect([await change([]), asked(), filesIn(K0S_IMAGES)]).toEqual(["done", [], [k0s.path]]);
 });
 
-test("after a power cut at any call k0s sees whole bundles only, and the first boot ends with all of them", async () => {
+test("after a power loss at any call, k0s sees only complete bundles and the first boot installs all of them", async () => {
   const carried = sampleBundle("carried");
   const wanted = [SEEDED, SERVED, { name: "carried", sha256: carried.sha256, seed: "gone.tar" }];
   const contents = new Map([k0s, shop, carried].map(({ path, content }) => [path, content]));
-  let cuts = 0;
-  for (let isCut = true; isCut; cuts += 1) {
-    const { host, change, filesIn } = machine();
+  let powerLosses = 0;
+  for (let wasInterrupted = true; wasInterrupted; powerLosses += 1) {
+    const { host, change, filesIn } = createMachine();
     host.put(pathIn(WAITING_IMAGES, carried), carried.content);
     host.sync();
-    host.dieAt(1 + Math.floor(cuts / 2), cuts % 2 === 0 ? "before" : "after");
-    isCut = await change(wanted, "first-boot").then(
+    host.dieAt(1 + Math.floor(powerLosses / 2), powerLosses % 2 === 0 ? "before" : "after");
+    wasInterrupted = await change(wanted, "first-boot").then(
       () => false,
       (thrown: unknown) => thrown instanceof MachineDied || Promise.reject(thrown),
     );
@@ -122,12 +132,12 @@ test("after a power cut at any call k0s sees whole bundles only, and the first b
     expect(new Map(filesIn(K0S_IMAGES).map((path) => [path, host.text(path)]))).toEqual(contents);
     expect([...filesIn(INCOMING), ...filesIn(WAITING_IMAGES)]).toEqual([]);
   }
-  expect(cuts).toBeGreaterThan(50);
+  expect(powerLosses).toBeGreaterThan(50);
 }, 120_000);
 
-test("an installation takes a bundle of the boot medium along, and finds a wrong one before it writes", async () => {
+test("an installation copies a bundle from the boot media, and detects a wrong hash before writing", async () => {
   const boot = { mode: "live", medium: { device: "/dev/sr0", mountPoint: "/run/corium/medium" } } as const;
-  const { host } = machine({ files: { "/run/corium/medium/corium/k0s.tar": k0s.content } }, {});
+  const { host } = createMachine({ files: { "/run/corium/medium/corium/k0s.tar": k0s.content } }, {});
   const step = { kind: "install:images", id: "i", title: "", dataPath: "/dev/data", bundles: [SEEDED] } as const;
   const wrong = await checkSeeds(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
   expect(wrong.ok ? "" : formatError(wrong.error)).toContain(`has the SHA-256 ${k0s.sha256}`);

@@ -1,4 +1,7 @@
-/** Brings the bundles that a document names to where k0s imports them: all of them, or none. */
+/**
+ * Fetches the image bundles that a document lists into the directory that k0s imports from. Either all of them are
+ * installed or none.
+ */
 import { K0S_IMAGES } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Notice } from "../../lib/core/notice.ts";
@@ -15,30 +18,33 @@ import { copyBundle, makeRoom, removeBundles, sealBundle, sizeOf } from "./store
 
 const SEED_MOUNT = "/run/corium/seed/images";
 
-/** No bundle is ever removed here, so that an undo needs neither the stick nor the server, and a boot waits for none. */
+/**
+ * These hooks never remove an installed bundle, so an undo needs neither the USB drive nor the server, and a boot waits
+ * for neither.
+ */
 export const imagesNotice: Notice = {
   async after([file], { host, reason, warn }) {
-    const dropUnplaced = () => removeBundles(host, INCOMING, ({ ending }) => ending === "fetch");
-    const dropped = await dropUnplaced();
+    const removePartialFetches = () => removeBundles(host, INCOMING, ({ ending }) => ending === "fetch");
+    const dropped = await removePartialFetches();
     const [before, wanted] = [parseImageList(file?.old), parseImageList(file?.next)];
     if (reason !== "apply" && reason !== "first-boot") {
-      const preferred = await preferReturning(host, before, wanted);
+      const preferred = await preferReaddedBundles(host, before, wanted);
       if (!preferred.ok) warn(preferred.error.message);
       return ok(undefined);
     }
-    const placed = dropped.ok ? await placeAll(host, wanted) : dropped;
+    const placed = dropped.ok ? await installAllBundles(host, wanted) : dropped;
     if (!placed.ok) {
-      await dropUnplaced();
+      await removePartialFetches();
       return placed;
     }
-    const preferred = await preferReturning(host, before, wanted);
+    const preferred = await preferReaddedBundles(host, before, wanted);
     if (!preferred.ok) return preferred;
     return removeBundles(host, WAITING_IMAGES, (bundle) => wanted.some((each) => isSameBundle(each, bundle)));
   },
 };
 
-/** A document that goes back to a bundle which is still in place gets that bundle's images back. */
-async function preferReturning(
+/** If a document returns to a bundle that is still installed, makes that bundle's images take precedence again. */
+async function preferReaddedBundles(
   host: Host,
   before: readonly Bundle[],
   wanted: readonly Bundle[],
@@ -52,13 +58,13 @@ async function preferReturning(
   return ok(undefined);
 }
 
-async function placeAll(host: Host, wanted: readonly NamedBundle[]): Promise<Result<void, AppError>> {
+async function installAllBundles(host: Host, wanted: readonly NamedBundle[]): Promise<Result<void, AppError>> {
   const fetched: NamedBundle[] = [];
   for (const bundle of wanted) {
     if ((await sizeOf(host, pathIn(K0S_IMAGES, bundle))) !== undefined) continue;
     const path = pathIn(INCOMING, bundle, "fetch");
-    const got = await bring(host, bundle, path);
-    const sealed = got.ok ? await sealBundle(host, path, bundle) : got;
+    const result = await fetchBundle(host, bundle, path);
+    const sealed = result.ok ? await sealBundle(host, path, bundle) : result;
     if (!sealed.ok) return notHad(bundle, sealed.error);
     fetched.push(bundle);
   }
@@ -72,7 +78,7 @@ async function placeAll(host: Host, wanted: readonly NamedBundle[]): Promise<Res
 export const notHad = ({ name }: NamedBundle, { hint, ...cause }: AppError) =>
   fail("images", `images: the bundle ${name} can't be had`, { cause, ...(hint !== undefined && { hint }) });
 
-async function bring(host: Host, bundle: NamedBundle, path: string): Promise<Result<void, AppError>> {
+async function fetchBundle(host: Host, bundle: NamedBundle, path: string): Promise<Result<void, AppError>> {
   const waiting = pathIn(WAITING_IMAGES, bundle);
   const waitingBytes = await sizeOf(host, waiting);
   if (waitingBytes !== undefined) return copyBundle(host, waiting, path, waitingBytes);
@@ -84,7 +90,10 @@ async function bring(host: Host, bundle: NamedBundle, path: string): Promise<Res
   });
 }
 
-/** `boot`: of a live system, whose own medium counts too. */
+/**
+ * Runs `use` on a file from the seed media, and fails if none has it. Pass `boot` on a live system to search its boot
+ * media too.
+ */
 export async function fromSeed(
   host: Host,
   file: string,
@@ -99,13 +108,21 @@ export async function fromSeed(
   });
 }
 
-/** The hash decides, so neither the scheme nor the server's certificate does. The size is known only at the end. */
+/**
+ * Downloads a bundle. Its hash is verified afterwards, so neither the URL scheme nor the server's certificate matters.
+ * The size is known only at the end.
+ */
 async function download(host: Host, url: string, path: string): Promise<Result<void, AppError>> {
   const outbound = await readOutbound(host);
   const request = { url, timeoutMs: SILENCE_MS, maxBytes: LARGEST_IMAGES_BYTES, isPinned: true, ...outbound };
-  const got = await fetchStretch(host, request, { offset: 0, length: LARGEST_IMAGES_BYTES }, async (offset, bytes) => {
-    const room = await makeRoom(host, INCOMING, offset + bytes.length, offset);
-    return room.ok ? host.large.writeAt(path, offset, bytes) : room;
-  });
-  return got.ok ? ok(undefined) : got;
+  const result = await fetchStretch(
+    host,
+    request,
+    { offset: 0, length: LARGEST_IMAGES_BYTES },
+    async (offset, bytes) => {
+      const space = await makeRoom(host, INCOMING, offset + bytes.length, offset);
+      return space.ok ? host.large.writeAt(path, offset, bytes) : space;
+    },
+  );
+  return result.ok ? ok(undefined) : result;
 }

@@ -13,7 +13,7 @@ import { IMAGE_LIST } from "./render.ts";
 
 type Sample = ReturnType<typeof sampleBundle>;
 
-/** Four bundles in the order of their file names, three of them with one name. */
+/** Four bundles sorted by file name. Three of them share a bundle name. */
 const BUNDLES = [...["1", "2", "3"].map((layers) => sampleBundle("shop", layers)), sampleBundle("web")].toSorted(
   (a, b) => (a.path < b.path ? -1 : 1),
 );
@@ -21,7 +21,10 @@ const [first, second] = BUNDLES as [Sample, Sample];
 const anyOrder = fc.shuffledSubarray(BUNDLES, { minLength: 1 });
 const pathsOf = (bundles: readonly Sample[]): string[] => bundles.map(({ path }) => path);
 
-/** The bundles in the order of their last import at a start of k0s, which reads its directory by name and follows links. */
+/**
+ * Returns the bundles in the order that k0s last imports each at startup. k0s reads its directory in name order and
+ * follows links.
+ */
 async function importOrder(host: FakeHost): Promise<string[]> {
   const listed = await host.files.list(K0S_IMAGES);
   const entries = (listed.ok ? listed.value : []).map((entry) => `${K0S_IMAGES}/${entry}`);
@@ -32,20 +35,20 @@ async function importOrder(host: FakeHost): Promise<string[]> {
 async function push(host: FakeHost, bundle: Sample): Promise<void> {
   const bytes = Buffer.from(bundle.content);
   const pushed = { ...bundle, sizeBytes: bytes.length, isInService: true };
-  const begun = await advancePush(host, pushed);
-  if (begun.ok && begun.value.state === "partial") await receivePart(host, pushed, 0, bytes);
+  const started = await advancePush(host, pushed);
+  if (started.ok && started.value.state === "partial") await receivePart(host, pushed, 0, bytes);
   expect(await advancePush(host, pushed)).toMatchObject({ value: { state: "in-place" } });
 }
 
-async function name(host: FakeHost, bundle: Sample, reason: Reason): Promise<void> {
+async function declareBundle(host: FakeHost, bundle: Sample, reason: Reason): Promise<void> {
   host.put(pathIn(WAITING_IMAGES, bundle), bundle.content);
   const content = JSON.stringify([{ name: bundle.name, sha256: bundle.sha256 }]);
-  const done = await changeParts({ host, reason, warn: () => {} }, [{ path: IMAGE_LIST, mode: 0o600, content }]);
-  expect(done.ok).toBe(true);
+  const result = await changeParts({ host, reason, warn: () => {} }, [{ path: IMAGE_LIST, mode: 0o600, content }]);
+  expect(result.ok).toBe(true);
 }
 
-/** An earlier release put each bundle there and did nothing else. */
-async function olderNode(bundles: readonly Sample[]): Promise<FakeHost> {
+/** Creates a node as an earlier release left it, with bundle files but no ordering links. */
+async function nodeFromEarlierRelease(bundles: readonly Sample[]): Promise<FakeHost> {
   const host = fakeHost({ programs: imagePrograms });
   for (const { path, content } of bundles) {
     host.put(path, content);
@@ -58,7 +61,7 @@ async function olderNode(bundles: readonly Sample[]): Promise<FakeHost> {
 test("pushed bundles are imported in the order of their last push", () =>
   fc.assert(
     fc.asyncProperty(fc.array(fc.constantFrom(...BUNDLES), { maxLength: 8 }), async (pushes) => {
-      const host = await olderNode([]);
+      const host = await nodeFromEarlierRelease([]);
       for (const bundle of pushes) await push(host, bundle);
       const expected = pushes.filter((bundle, index) => pushes.lastIndexOf(bundle) === index);
       expect(await importOrder(host)).toEqual(pathsOf(expected));
@@ -68,21 +71,21 @@ test("pushed bundles are imported in the order of their last push", () =>
 test.each([
   [first, second],
   [second, first],
-])("the bundle of an apply wins, and the one before it wins again after an undo (%#)", async (old, next) => {
-  const host = await olderNode([]);
-  await name(host, old, "first-boot");
-  await name(host, next, "apply");
+])("the newly applied bundle wins, and the previous one wins again after an undo (%#)", async (old, next) => {
+  const host = await nodeFromEarlierRelease([]);
+  await declareBundle(host, old, "first-boot");
+  await declareBundle(host, next, "apply");
   expect(await importOrder(host)).toEqual(pathsOf([old, next]));
-  await name(host, old, "undo");
+  await declareBundle(host, old, "undo");
   expect(await importOrder(host)).toEqual(pathsOf([next, old]));
-  await name(host, next, "apply");
+  await declareBundle(host, next, "apply");
   expect(await importOrder(host)).toEqual(pathsOf([old, next]));
 });
 
 test("bundles that an earlier release left are ordered by age, also if the repair loses power at any call", () =>
   fc.assert(
     fc.asyncProperty(anyOrder, fc.integer({ min: 1, max: 10 }), async (bundles, call) => {
-      const host = await olderNode(bundles);
+      const host = await nodeFromEarlierRelease(bundles);
       host.dieAt(call, "after");
       await repairOrder(host).catch((error: unknown) => expect(error).toBeInstanceOf(MachineDied));
       host.boot();
@@ -91,8 +94,8 @@ test("bundles that an earlier release left are ordered by age, also if the repai
     }),
   ));
 
-test("bundles whose names are in order get no link, and a removed bundle leaves none", async () => {
-  const host = await olderNode([first]);
+test("creates no link for bundles that already sort in order, and removes the link of a deleted bundle", async () => {
+  const host = await nodeFromEarlierRelease([first]);
   await push(host, second);
   expect(host.paths(`${K0S_IMAGES}/`)).toEqual(pathsOf([first, second]));
   await push(host, first);

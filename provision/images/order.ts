@@ -1,7 +1,8 @@
 /**
- * Makes the bundle that came last win where bundles share an image tag. At each start k0s imports every entry of its directory in
- * name order, and the last import of a tag stays. A bundle whose name sorts too early therefore gets a numbered symbolic link that
- * sorts after all files, so that k0s imports it once more. No bundle is moved: k0s would unpin its images.
+ * Ensures that the newest bundle wins when bundles share an image tag. At every start k0s imports all entries of its
+ * directory in name order, and the last import of a tag wins. A bundle whose name sorts too early therefore gets a
+ * numbered symbolic link that sorts after all files, so that k0s imports it once more. Bundles are never renamed,
+ * because k0s would unpin their images.
  */
 import { K0S_IMAGES } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -22,15 +23,15 @@ interface BundleLink extends Bundle {
   readonly number: number;
 }
 
-/** Both lists are in name order. */
-interface Directory {
+/** The bundle files and ordering links in k0s's image directory, each sorted by name. */
+interface ImageDirectory {
   readonly files: readonly BundleFile[];
   readonly links: readonly BundleLink[];
 }
 
-type Done = Promise<Result<void, AppError>>;
+type AsyncResult = Promise<Result<void, AppError>>;
 
-async function readDirectory(host: Host): Promise<Result<Directory, AppError>> {
+async function readDirectory(host: Host): Promise<Result<ImageDirectory, AppError>> {
   const listed = await host.files.list(K0S_IMAGES);
   if (!listed.ok) return listed.error.code === "ENOENT" ? ok({ files: [], links: [] }) : listed;
   const files: BundleFile[] = [];
@@ -53,10 +54,10 @@ async function readDirectory(host: Host): Promise<Result<Directory, AppError>> {
 const includes = (bundles: readonly Bundle[], bundle: Bundle): boolean =>
   bundles.some((each) => isSameBundle(each, bundle));
 
-const addLink = (host: Host, bundle: Bundle, number: number): Done =>
+const addLink = (host: Host, bundle: Bundle, number: number): AsyncResult =>
   host.files.symlink(pathIn(K0S_IMAGES, bundle), `${K0S_IMAGES}/~${number}-${bundle.name}-${bundle.sha256}.tar`);
 
-async function removeLinks(host: Host, links: readonly BundleLink[]): Done {
+async function removeLinks(host: Host, links: readonly BundleLink[]): AsyncResult {
   for (const { path } of links) {
     const removed = await host.files.remove(path);
     if (!removed.ok) return removed;
@@ -64,8 +65,11 @@ async function removeLinks(host: Host, links: readonly BundleLink[]): Done {
   return ok(undefined);
 }
 
-/** Orders the bundles that an earlier release left without links by the age of their files. Returns the directory as it is then. */
-export async function repairOrder(host: Host): Promise<Result<Directory, AppError>> {
+/**
+ * Adds ordering links, by file age, for bundles that an earlier release left without any. Returns the resulting
+ * directory contents.
+ */
+export async function repairOrder(host: Host): Promise<Result<ImageDirectory, AppError>> {
   const read = await readDirectory(host);
   if (!read.ok) return read;
   const { files, links } = read.value;
@@ -80,15 +84,18 @@ export async function repairOrder(host: Host): Promise<Result<Directory, AppErro
   return readDirectory(host);
 }
 
-/** A running k0s imports the new link within seconds. */
-async function linkLast(host: Host, bundle: Bundle, { links }: Directory): Done {
+/** Links a bundle so that it is imported last. A running k0s imports the new link within seconds. */
+async function linkLast(host: Host, bundle: Bundle, { links }: ImageDirectory): AsyncResult {
   const linked = await addLink(host, bundle, (links.at(-1)?.number ?? MIDDLE_NUMBER) + 1);
   const earlier = links.filter((link) => isSameBundle(link, bundle));
   return linked.ok ? removeLinks(host, earlier) : linked;
 }
 
-/** Moves a checked bundle into k0s's directory, as the newest. Its link comes first: k0s skips one that leads nowhere. */
-export async function placeBundle(host: Host, from: string, bundle: Bundle): Done {
+/**
+ * Moves a verified bundle into k0s's directory as the newest. The link is created first, which is safe because k0s
+ * skips dangling links.
+ */
+export async function placeBundle(host: Host, from: string, bundle: Bundle): AsyncResult {
   const directory = await repairOrder(host);
   if (!directory.ok) return directory;
   const stat = await host.files.stat(from);
@@ -100,19 +107,23 @@ export async function placeBundle(host: Host, from: string, bundle: Bundle): Don
   return linked.ok ? host.files.rename(from, to) : linked;
 }
 
-/** Makes a bundle that is in place the newest again, if one of `rivals` (by default any bundle) is imported after it. */
-export async function preferBundle(host: Host, bundle: Bundle, rivals?: readonly Bundle[]): Done {
+/**
+ * Makes an installed bundle the last to be imported, if one of `competitors` (by default any bundle) is imported after
+ * it.
+ */
+export async function preferBundle(host: Host, bundle: Bundle, competitors?: readonly Bundle[]): AsyncResult {
   const directory = await repairOrder(host);
   if (!directory.ok) return directory;
   const { files, links } = directory.value;
   const imports = [...files, ...links.filter((link) => includes(files, link))];
   const position = imports.findLastIndex((each) => isSameBundle(each, bundle));
-  const isOverridden = position !== -1 && imports.slice(position + 1).some((each) => includes(rivals ?? files, each));
+  const isOverridden =
+    position !== -1 && imports.slice(position + 1).some((each) => includes(competitors ?? files, each));
   return isOverridden ? linkLast(host, bundle, directory.value) : ok(undefined);
 }
 
-/** Removes the links of bundles that are gone. No bundle may be on its way into the directory meanwhile. */
-export async function removeDanglingLinks(host: Host): Done {
+/** Removes the links of deleted bundles. It must not run while a bundle is being installed. */
+export async function removeDanglingLinks(host: Host): AsyncResult {
   const directory = await readDirectory(host);
   if (!directory.ok) return directory;
   const { files, links } = directory.value;

@@ -1,4 +1,4 @@
-/** `images` as a file: the list of the bundles that the node must have. */
+/** This file holds the document's `images`: the list of bundles that the node must have. */
 import type { Document } from "../../config/document.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";

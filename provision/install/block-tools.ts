@@ -1,4 +1,4 @@
-/** Programs on block devices. */
+/** Commands that the installer runs on block devices. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -7,10 +7,10 @@ import { ok } from "../../lib/core/result.ts";
 import { minuteMs, tool } from "../../disks/tool.ts";
 import { withMount } from "../../disks/with-mount.ts";
 
-/** FAT knows no x bits; the kernel refuses a chmod that would take them away. */
+/** FAT does not store execute bits, and the kernel refuses a chmod that would clear them. */
 export const vfatMode = 0o755;
 
-/** iflag=fullblock: a pipe gives less than a block at a time. */
+/** `iflag=fullblock` is needed because a read from a pipe may return less than a block. */
 export const ddStdinArgv = (to: string): readonly string[] => [
   "dd",
   `of=${to}`,
@@ -27,26 +27,26 @@ export async function isEqual(host: Host, a: string, b: string, bytes?: number):
   return (await host.exec({ argv: ["cmp", "--silent", ...limit, a, b], timeoutMs: 30 * minuteMs })).exitCode === 0;
 }
 
-/** For checks: what can't be mounted is not done. */
+/** Mounts a filesystem read-only to check whether a step is done. If it cannot be mounted, the step is not done. */
 export async function whenMounted(
   host: Host,
   device: string,
   type: "ext4" | "vfat",
-  look: (root: string) => Promise<boolean>,
+  isComplete: (root: string) => Promise<boolean>,
 ): Promise<Result<StepState, AppError>> {
-  const seen = await withMount(host, device, type, "ro", async (root) => ok(await look(root)));
-  return ok(seen.ok && seen.value ? "done" : "todo");
+  const result = await withMount(host, device, type, "ro", async (root) => ok(await isComplete(root)));
+  return ok(result.ok && result.value ? "done" : "todo");
 }
 
-/** The links by PARTUUID are there only when udev has seen the new table. */
+/** Flushes a device and waits for udev, because the by-partuuid links exist only after udev has seen the new table. */
 export async function settle(host: Host, path: string): Promise<Result<void, AppError>> {
   for (const argv of [
     ["blockdev", "--flushbufs", path],
-    // Longer than the three minutes that udev gives one event: a slow machine is no failed installation.
+    // Wait longer than udev's three-minute limit for one event, so that a slow machine does not fail the installation.
     ["udevadm", "settle", "--timeout=200"],
   ]) {
-    const done = await tool(host, argv, { timeoutMs: 4 * minuteMs });
-    if (!done.ok) return done;
+    const result = await tool(host, argv, { timeoutMs: 4 * minuteMs });
+    if (!result.ok) return result;
   }
   return ok(undefined);
 }

@@ -1,4 +1,6 @@
-/** Image bundles of a seed medium are taken along to the data partition: the medium is gone when the node first boots. */
+/**
+ * Copies image bundles from the seed media to the data partition, because the media is gone when the node first boots.
+ */
 import { withMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type BootFacts, WAITING_IMAGES } from "../../lib/core/paths.ts";
@@ -10,10 +12,10 @@ import { fromSeed, notHad } from "../images/obtain.ts";
 import { checkBundle, copyBundle, sealBundle, sizeOf } from "../images/store.ts";
 import type { ImagesStep } from "./model.ts";
 
-/** `root`: where the partition that will be /var is mounted. */
-const folderBelow = (root: string): string => WAITING_IMAGES.replace("/var", root);
+/** `root` is the mount point of the partition that will become /var. */
+const waitingDirectoryUnder = (root: string): string => WAITING_IMAGES.replace("/var", root);
 
-/** Before a disk is touched: each bundle is on a medium, and is the one that the document means. */
+/** Checks that every bundle is on the seed media and has the document's hash. This runs before any disk is written. */
 export async function checkSeeds(
   host: Host,
   { bundles }: ImagesStep,
@@ -30,14 +32,19 @@ export const imagesExecutor = (boot?: BootFacts): StepExecutor<ImagesStep> => ({
   argv: () => [],
   check: ({ dataPath, bundles }, { host }) =>
     withMount(host, dataPath, "ext4", "ro", async (root) => {
-      const sizes = await Promise.all(bundles.map((bundle) => sizeOf(host, pathIn(folderBelow(root), bundle))));
+      const sizes = await Promise.all(
+        bundles.map((bundle) => sizeOf(host, pathIn(waitingDirectoryUnder(root), bundle))),
+      );
       return ok(sizes.includes(undefined) ? ("todo" as const) : ("done" as const));
     }),
   run: ({ dataPath, bundles }, { host, report }) =>
     withMount(host, dataPath, "ext4", "rw", async (root) => {
       for (const bundle of bundles) {
-        const [path, whole] = [pathIn(folderBelow(root), bundle, "fetch"), pathIn(folderBelow(root), bundle)];
-        if ((await sizeOf(host, whole)) !== undefined) continue;
+        const [path, finalPath] = [
+          pathIn(waitingDirectoryUnder(root), bundle, "fetch"),
+          pathIn(waitingDirectoryUnder(root), bundle),
+        ];
+        if ((await sizeOf(host, finalPath)) !== undefined) continue;
         report(`copying ${bundle.seed}`);
         const copied = await fromSeed(
           host,
@@ -46,7 +53,7 @@ export const imagesExecutor = (boot?: BootFacts): StepExecutor<ImagesStep> => ({
           boot,
         );
         const sealed = copied.ok ? await sealBundle(host, path, bundle) : copied;
-        const moved = sealed.ok ? await host.files.rename(path, whole) : sealed;
+        const moved = sealed.ok ? await host.files.rename(path, finalPath) : sealed;
         if (!moved.ok) return notHad(bundle, moved.error);
       }
       return ok(undefined);

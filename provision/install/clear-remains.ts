@@ -1,4 +1,4 @@
-/** What an installation that was cut short left behind, on disks and in this boot. */
+/** Deals with what an interrupted installation left behind: markers on disks and mounts in the running system. */
 import { mountRoot } from "../../disks/with-mount.ts";
 import type { Inventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -7,21 +7,21 @@ import { ESP_FOLDER } from "../../boot/esp.ts";
 import { minuteMs } from "../../disks/tool.ts";
 import { hasTornTable, readMark } from "./mark.ts";
 
-/** By path: installation ids on disks whose table was being written. */
+/** Reads the installation id from each disk whose partition table was only partly written, keyed by disk path. */
 export async function readMarks(host: Host, inventory: Inventory): Promise<ReadonlyMap<string, string>> {
-  const marks = new Map<string, string>();
+  const markers = new Map<string, string>();
   for (const { path } of inventory.disks.filter(hasTornTable)) {
     const argv = ["dd", `if=${path}`, "bs=512", "count=1", "status=none"];
-    const ran = await host.exec({ argv, timeoutMs: minuteMs });
-    const mark = ran.exitCode === 0 ? readMark(ran.stdout) : undefined;
-    if (mark !== undefined) marks.set(path, mark);
+    const result = await host.exec({ argv, timeoutMs: minuteMs });
+    const marker = result.exitCode === 0 ? readMark(result.stdout) : undefined;
+    if (marker !== undefined) markers.set(path, marker);
   }
-  return marks;
+  return markers;
 }
 
 /**
- * What an earlier try left mounted when its process died: such a disk would be taken for the one under the running
- * system, and the installation could not go on before a restart.
+ * Unmounts what an earlier attempt left mounted when its process died. Otherwise the disk would be mistaken for the
+ * running system's, and the installation could not resume without a reboot.
  */
 export async function releaseMounts(host: Host): Promise<void> {
   for (const { point } of (await findMounts(host)).toReversed()) {

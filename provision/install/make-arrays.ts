@@ -1,4 +1,7 @@
-/** The arrays of a mirrored system. They identify themselves: a cut in between leaves members of a UUID that is known. */
+/**
+ * Creates the RAID arrays of a mirrored system. Their UUIDs are known in advance, so members left by a power loss can
+ * be recognised.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -11,18 +14,19 @@ import { ok } from "../../lib/core/result.ts";
 import { partitionPath, settle } from "./block-tools.ts";
 
 export const arraysExecutor: StepExecutor<ArraysStep> = {
-  argv: ({ arrays }) => arrays.flatMap((array) => createPrograms(array)),
+  argv: ({ arrays }) => arrays.flatMap((array) => createArrayCommands(array)),
   check: async ({ arrays }, { host }) => {
     for (const array of arrays) if (!(await isRunning(host, array))) return ok<StepState>("todo");
     return ok<StepState>("done");
   },
-  run: makeArrays,
+  run: createArrays,
 };
 
 /**
- * Metadata 1.0 lies at the end: firmware, GRUB and our own eyes find the filesystem where a bare partition has it.
- * `--assume-clean`: all that is ever read was written through the array, to both disks alike; a copy of terabytes that
- * nobody wrote would leave the second disk unable to stand in for hours (docs/adr/0203-mirrored-system.md).
+ * Metadata 1.0 is stored at the end of the member, so firmware, GRUB and Corium find the filesystem where a plain
+ * partition has it. `--assume-clean` is safe because everything that is ever read was written through the array to both
+ * disks. Syncing terabytes of unused space would leave the second disk unable to take over for hours
+ * (docs/adr/0203-mirrored-system.md).
  */
 const createArgv = ({ name, uuid, members }: SystemArray): readonly string[] => [
   "mdadm",
@@ -49,7 +53,9 @@ export const assembleArgv = ({ name, uuid, members }: SystemArray): readonly str
   ...members.map(partitionPath),
 ];
 
-/** With both disks: an installation is not begun on one. */
+/**
+ * Returns true only if the array runs with all its members, because an installation never starts on a degraded mirror.
+ */
 async function isRunning(host: Host, { uuid, members }: SystemArray): Promise<boolean> {
   const detail = await host.exec({ argv: ["mdadm", "--detail", "--export", arrayPath(uuid)], timeoutMs: minuteMs });
   if (detail.exitCode !== 0) return false;
@@ -63,16 +69,16 @@ async function isMember(host: Host, partUuid: string, uuid: string): Promise<boo
   return examined.exitCode === 0 && parseExamineUuid(examined.stdout) === uuid;
 }
 
-async function makeArrays({ arrays }: ArraysStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
+async function createArrays({ arrays }: ArraysStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   for (const array of arrays) {
     if (await isRunning(host, array)) continue;
     report(`making array ${array.name}`);
     const members = await Promise.all(array.members.map((member) => isMember(host, member, array.uuid)));
     const path = `/dev/md/${array.name}`;
-    const programs = members.every(Boolean) ? [assembleArgv(array)] : createPrograms(array);
-    for (const argv of programs) {
-      const done = await tool(host, argv, { timeoutMs: 5 * minuteMs });
-      if (!done.ok) return done;
+    const commands = members.every(Boolean) ? [assembleArgv(array)] : createArrayCommands(array);
+    for (const argv of commands) {
+      const result = await tool(host, argv, { timeoutMs: 5 * minuteMs });
+      if (!result.ok) return result;
     }
     const settled = await settle(host, path);
     if (!settled.ok) return settled;
@@ -81,10 +87,10 @@ async function makeArrays({ arrays }: ArraysStep, { host, report }: StepContext)
 }
 
 /**
- * Emptied before they are members: what an earlier attempt left on one of the disks must not pass for content of both,
- * and so no later step finds itself done.
+ * Zeroes the start of each member before creating the array. Otherwise data that an earlier attempt left on one disk
+ * could pass for the contents of both, and a later step would consider itself done.
  */
-const createPrograms = (array: SystemArray): readonly (readonly string[])[] => [
+const createArrayCommands = (array: SystemArray): readonly (readonly string[])[] => [
   ...array.members.map((member) => [
     "dd",
     "if=/dev/zero",

@@ -1,4 +1,4 @@
-/** The filesystems of state and data. */
+/** Creates the filesystems on the state and data partitions. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -8,14 +8,14 @@ import type { StateFilesystem, StateStep } from "./model.ts";
 import { ok } from "../../lib/core/result.ts";
 
 export const stateExecutor: StepExecutor<StateStep> = {
-  argv: ({ filesystems }) => filesystems.map(stateMkfs),
+  argv: ({ filesystems }) => filesystems.map(mkfsArgv),
   check: checkFilesystems,
-  run: makeFilesystems,
+  run: createFilesystems,
 };
 
-const stateMkfs = ({ path, uuid }: StateFilesystem): readonly string[] => ["mkfs.ext4", "-q", "-F", "-U", uuid, path];
+const mkfsArgv = ({ path, uuid }: StateFilesystem): readonly string[] => ["mkfs.ext4", "-q", "-F", "-U", uuid, path];
 
-/** The label is set last: a filesystem that has it was made completely. */
+/** The label is set last, so a filesystem that has it is known to be complete. */
 async function hasFilesystem(host: Host, { path, uuid, label }: StateFilesystem): Promise<boolean> {
   const probe = await host.exec({ argv: ["blkid", "-p", "-o", "export", path], timeoutMs: minuteMs });
   const lines = probe.stdout.split("\n");
@@ -32,13 +32,13 @@ async function checkFilesystems(
   return ok("done");
 }
 
-async function makeFilesystems({ filesystems }: StateStep, { host }: StepContext): Promise<Result<void, AppError>> {
+async function createFilesystems({ filesystems }: StateStep, { host }: StepContext): Promise<Result<void, AppError>> {
   for (const filesystem of filesystems) {
     if (await hasFilesystem(host, filesystem)) continue;
     const { path, label } = filesystem;
-    for (const argv of [stateMkfs(filesystem), ["e2label", path, label], ["blockdev", "--flushbufs", path]]) {
-      const done = await tool(host, argv, { timeoutMs: 30 * minuteMs });
-      if (!done.ok) return done;
+    for (const argv of [mkfsArgv(filesystem), ["e2label", path, label], ["blockdev", "--flushbufs", path]]) {
+      const result = await tool(host, argv, { timeoutMs: 30 * minuteMs });
+      if (!result.ok) return result;
     }
   }
   return ok(undefined);

@@ -3,9 +3,9 @@ import { installingMark, readMark } from "./mark.ts";
 
 const id = "0123456789abcdef0123456789abcdef";
 
-test("a mark is read back from a sector, and from nothing that only looks like one", () => {
+test("reads the install marker from a sector and rejects text that only resembles one", () => {
   expect(readMark(installingMark(id) + "\0".repeat(460))).toBe(id);
-  // In front of the table of an MBR.
+  // The marker must end before the MBR's partition table.
   expect(installingMark(id).length).toBeLessThan(440);
   for (const text of [
     "",

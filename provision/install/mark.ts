@@ -1,31 +1,32 @@
 /**
- * What stands in the first bytes of a disk while its table is written. sfdisk writes a GPT in five parts, each synced:
- * entries and header of the backup, entries and header of the primary, the protective MBR. Power lost in between leaves
- * a table that nobody can read, hence no name in it that could tell whose it is, and a live system that has forgotten
- * whose idea it was. The MBR comes last and takes the mark away in the same sector. Pure.
+ * The install marker occupies the first bytes of a disk while its partition table is written. sfdisk writes a GPT in
+ * five synced parts: the backup entries and header, the primary entries and header, and the protective MBR. A power
+ * loss in between leaves an unreadable table, so no partition name shows who owns the disk, and the live system has
+ * forgotten the installation. The MBR is written last and overwrites the marker, which is in the same sector. These
+ * functions are pure.
  */
 import type { Disk } from "../../lib/core/disk.ts";
 
-const WORDS = "corium is being installed here: ";
+const MARKER_PREFIX = "corium is being installed here: ";
 
-export const installingMark = (installation: string): string => `${WORDS}${installation}\n`;
+export const installingMark = (installation: string): string => `${MARKER_PREFIX}${installation}\n`;
 
-/** The installation id in the first bytes of a disk. */
+/** Returns the installation id from the marker in a disk's first bytes, if there is one. */
 export function readMark(text: string): string | undefined {
-  const id = text.startsWith(WORDS) ? text.slice(WORDS.length, WORDS.length + 33) : "";
+  const id = text.startsWith(MARKER_PREFIX) ? text.slice(MARKER_PREFIX.length, MARKER_PREFIX.length + 33) : "";
   return /^[0-9a-f]{32}\n$/.test(id) ? id.trimEnd() : undefined;
 }
 
 /**
- * Parts of a GPT and nothing else. The kernel may show partitions of it (`gpt` on its command line does without the MBR),
- * but nobody can tell their names: udev reads them from a whole table only. What lies in them was there before the disk
- * was found blank, and nobody could see it.
+ * Returns true if a disk has fragments of a GPT and nothing else. The kernel may show its partitions (with `gpt` on the
+ * command line it needs no MBR), but without names, because udev reads those only from a complete table. Any data in
+ * those partitions was already there, invisible, when the disk was found to be blank.
  */
 export const hasTornTable = (disk: Disk): boolean => {
-  const whole = disk.signatures.filter(({ device }) => device === disk.path);
+  const diskSignatures = disk.signatures.filter(({ device }) => device === disk.path);
   return (
-    whole.length > 0 &&
-    whole.every(({ type }) => type === "gpt" || type === "PMBR") &&
+    diskSignatures.length > 0 &&
+    diskSignatures.every(({ type }) => type === "gpt" || type === "PMBR") &&
     disk.partitions.every(({ label, partUuid }) => label === undefined && partUuid === undefined)
   );
 };

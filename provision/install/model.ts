@@ -1,4 +1,7 @@
-/** Steps that put Corium on a disk. What they make identifies itself, for a live system remembers nothing. */
+/**
+ * The steps that install Corium on a disk. Everything they create identifies itself, because a live system remembers
+ * nothing across reboots.
+ */
 import type { Slot } from "../../boot/bootenv.ts";
 import type { Layout } from "../../boot/layout.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
@@ -6,9 +9,9 @@ import type { StepBase } from "../../lib/core/step.ts";
 import type { DiskWipeStep, StepDevice } from "../../disks/model.ts";
 import type { Bundle } from "../images/model.ts";
 
-/** Where the running live system has what it installs. */
+/** The location and properties of the OS image that the live system installs. */
 export interface ImageSource {
-  /** Holds `root.img` (squashfs with its dm-verity tree), `vmlinuz`, `initrd`. */
+  /** This directory holds `root.img` (squashfs with its dm-verity tree), `vmlinuz` and `initrd`. */
   readonly directory: string;
   readonly rootBytes: number;
   readonly rootHash: string;
@@ -22,12 +25,12 @@ export interface PartitionStep extends StepBase {
   readonly destroys: readonly DiskIdentity[];
 }
 
-/** One array of the mirrored system. */
+/** One RAID 1 array of a mirrored system. */
 export interface SystemArray {
   readonly name: string;
-  /** 8:8:8:8 with colons. */
+  /** The array's UUID in mdadm's notation: four groups of eight hex digits, separated by colons. */
   readonly uuid: string;
-  /** PARTUUIDs, that of the first disk first. */
+  /** The PARTUUIDs of the members, starting with the one on the first disk. */
   readonly members: readonly string[];
 }
 
@@ -40,12 +43,12 @@ export interface SlotStep extends StepBase {
   readonly kind: "install:slot";
   readonly slot: Slot;
   readonly image: ImageSource;
-  /** A partition of the disk, or the array over one of each disk. */
+  /** The path of the root partition, or of its array on a mirrored system. */
   readonly rootPath: string;
   readonly bootPath: string;
-  /** The UUID of the filesystem for kernel and initramfs. */
+  /** The UUID of the filesystem that holds the kernel and initramfs. */
   readonly bootUuid: string;
-  /** Content of `slot.env`, all of it printable. */
+  /** The contents of `slot.env`, which are all printable characters. */
   readonly slotEnv: string;
 }
 
@@ -81,7 +84,7 @@ export interface DocumentStep extends StepBase {
   readonly kind: "install:document";
   readonly statePath: string;
   readonly installation: string;
-  /** The hash of the document that is copied: what is there already is compared with it. */
+  /** The hash of the document to copy, used to check whether the disk already has it. */
   readonly documentSha256: string;
 }
 

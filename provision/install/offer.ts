@@ -1,4 +1,7 @@
-/** Which disks a live system could install itself to, and why not the others: what a person chooses from. Pure. */
+/**
+ * Lists the disks that a live system could install to, with a reason for each one that it cannot use. The operator
+ * chooses from this list. These functions are pure.
+ */
 import type { DeviceRef } from "../../config/document.ts";
 import type { Disk, Inventory } from "../../lib/core/disk.ts";
 import { describeContent, describeDisk, holdsData } from "../../disks/describe.ts";
@@ -13,20 +16,21 @@ export type OfferInput = Pick<
   "inventory" | "image" | "version" | "args" | "intents" | "marks" | "firmware"
 >;
 
-/** The very plan of an installation decides, asked for each disk with every consent given. */
+/** Evaluates each disk by running the real install planner on it, with every consent given. */
 export function offerDisks(input: OfferInput): InstallOffersAnswer {
   const { inventory } = input;
-  const disks = inventory.disks.map((disk) => offerDisk(disk, input));
+  const disks = inventory.disks.map((disk) => evaluateDisk(disk, input));
   const canMirror = disks.filter(({ ref, isAccepted }) => isAccepted && ref !== undefined).length > 1;
   return { disks, canMirror };
 }
 
-function offerDisk(disk: Disk, input: OfferInput): InstallOffer {
+function evaluateDisk(disk: Disk, input: OfferInput): InstallOffer {
   const { model, serial, wwn } = disk.identity;
-  const ref = refTo(disk, input.inventory);
-  const said = ref === undefined ? [whyNameless(disk, input.inventory)] : errorsOf({ disk: ref }, input);
-  // The offer names the disk already.
-  const reasons = said.map((reason) => reason.replace(`${describeDisk(disk)}: `, ""));
+  const ref = findStableReference(disk, input.inventory);
+  const problems =
+    ref === undefined ? [explainMissingReference(disk, input.inventory)] : installErrors({ disk: ref }, input);
+  // Drop the disk's description from each reason, because the offer already names the disk.
+  const reasons = problems.map((reason) => reason.replace(`${describeDisk(disk)}: `, ""));
   return {
     path: disk.path,
     sizeBytes: disk.sizeBytes,
@@ -41,8 +45,8 @@ function offerDisk(disk: Disk, input: OfferInput): InstallOffer {
   };
 }
 
-/** By its serial or wwn, else by where it is plugged in; never by its kernel name. */
-function refTo(disk: Disk, inventory: Inventory): DeviceRef | undefined {
+/** Finds a reference to the disk by serial or WWN, or else by its port. The kernel name is never used. */
+function findStableReference(disk: Disk, inventory: Inventory): DeviceRef | undefined {
   const { serial, wwn } = disk.identity;
   const refs: readonly DeviceRef[] = [
     ...(serial === undefined ? [] : [{ serial }]),
@@ -55,20 +59,20 @@ function refTo(disk: Disk, inventory: Inventory): DeviceRef | undefined {
   });
 }
 
-function whyNameless(disk: Disk, inventory: Inventory): string {
+function explainMissingReference(disk: Disk, inventory: Inventory): string {
   const found = resolveDevice(disk.path, inventory);
   if (found.ok) return "it has no serial, no wwn and no place by which a document could name it";
   const line = found.error.details?.find((each) => each.startsWith(`${disk.path} `)) ?? found.error.message;
   return line.slice(line.lastIndexOf("bytes: ") + (line.includes("bytes: ") ? "bytes: ".length : 1));
 }
 
-function errorsOf(install: { readonly disk: DeviceRef }, input: OfferInput): string[] {
-  return planOf(install, input)
+function installErrors(install: { readonly disk: DeviceRef }, input: OfferInput): string[] {
+  return planWithFullConsent(install, input)
     .findings.filter(({ severity }) => severity === "error")
     .map(({ message }) => message);
 }
 
-const planOf = (install: { readonly disk: DeviceRef }, input: OfferInput) =>
+const planWithFullConsent = (install: { readonly disk: DeviceRef }, input: OfferInput) =>
   planInstall({
     ...input,
     document: { install: { ...install, wipe: true } },
@@ -78,7 +82,7 @@ const planOf = (install: { readonly disk: DeviceRef }, input: OfferInput) =>
   });
 
 export function consentFor(disk: Disk): InstallOffer["consent"] {
-  const standing = standingOf(disk);
-  if (standing === "installed") return "wipe-own";
-  return standing === "other" && (holdsData(disk) || disk.users.length > 0) ? "wipe" : "none";
+  const installState = standingOf(disk);
+  if (installState === "installed") return "wipe-own";
+  return installState === "other" && (holdsData(disk) || disk.users.length > 0) ? "wipe" : "none";
 }

@@ -13,7 +13,7 @@ import { standingOf } from "./standing.ts";
 import { INSTALLING, installingScript, isTable, stateName } from "./table.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const MIB = 1024 ** 2;
@@ -22,7 +22,7 @@ const image = { directory: "/medium", rootBytes: 300 * MIB, rootHash: "a".repeat
 const disk = (serial: string, more: Partial<Disk> = {}): Disk =>
   blankDisk(`/dev/${serial}`, { serial, sizeBytes: 32 * 1024 * MIB }, more);
 const ext4 = { type: "ext4", device: "/dev/a", where: "the whole disk at 0x438" };
-/** As sfdisk leaves it behind. */
+/** Creates a disk as it looks after sfdisk has partitioned it. */
 const partitioned = (serial: string, installation: string, state: string): Disk =>
   disk(serial, {
     partitions: PARTITIONS.map(({ role, number, name }) => ({
@@ -36,11 +36,11 @@ const partitioned = (serial: string, installation: string, state: string): Disk 
   });
 const inventory = (...disks: Disk[]): Inventory => ({ disks, arrays: [], unknown: [] });
 const id = "0123456789abcdef0123456789abcdef";
-const plan = (of: Inventory, more: Partial<InstallInput> & { wipe?: boolean; disk?: string } = {}) =>
+const plan = (machine: Inventory, more: Partial<InstallInput> & { wipe?: boolean; disk?: string } = {}) =>
   planInstall({
     document: { install: { disk: more.disk ?? "/dev/a", wipe: more.wipe ?? false } },
     documentSha256: "0",
-    inventory: of,
+    inventory: machine,
     image,
     version: "0.1.0",
     args: "console=ttyS0",
@@ -49,56 +49,57 @@ const plan = (of: Inventory, more: Partial<InstallInput> & { wipe?: boolean; dis
     ...more,
   });
 const guid = (hex: string): string => hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
-const codes = (...of: Parameters<typeof plan>): string[] => plan(...of).findings.map(({ code }) => code);
+const codes = (...args: Parameters<typeof plan>): string[] => plan(...args).findings.map(({ code }) => code);
 
 describe("planInstall", () => {
-  test("power lost while its table was written: a disk that was blank holds data, and is refused", () => {
+  test("resumes on a partly written partition table only if the disk has the install marker", () => {
     const torn = disk("a", {
       signatures: [{ type: "gpt", device: "/dev/a", where: "the whole disk at 0x7fffffe00" }],
     });
     expect(codes(inventory(torn))).toEqual(["holds-data"]);
     const marks = new Map([["/dev/a", id]]);
-    const goesOn = plan(inventory(torn), { marks });
-    expect(goesOn.findings).toEqual([]);
-    expect(goesOn.steps[0]).toMatchObject({ id: "install:partition", layout: { diskGuid: guid(id) } });
-    // A kernel that does without the MBR shows partitions, but udev no names.
+    const resumed = plan(inventory(torn), { marks });
+    expect(resumed.findings).toEqual([]);
+    expect(resumed.steps[0]).toMatchObject({ id: "install:partition", layout: { diskGuid: guid(id) } });
+    // A kernel that needs no MBR shows the partitions, but udev gives them no names.
     const nameless = partitioned("a", id, "x").partitions.map(({ path, number, sizeBytes }) => ({
       path,
       number,
       sizeBytes,
     }));
     expect(plan(inventory({ ...torn, partitions: nameless }), { marks }).findings).toEqual([]);
-    // The mark alone is nothing: it may have been left under what somebody put on the disk since.
-    const since = { ...torn, signatures: [...torn.signatures, ext4] };
-    expect(codes(inventory(since), { marks })).toEqual(["holds-data"]);
+    // The marker alone proves nothing, because it may have survived under data that was written later.
+    const overwritten = { ...torn, signatures: [...torn.signatures, ext4] };
+    expect(codes(inventory(overwritten), { marks })).toEqual(["holds-data"]);
     const [partition] = partitioned("a", id, "stranger").partitions;
     expect(codes(inventory({ ...torn, partitions: partition ? [partition] : [] }), { marks })).toEqual(["holds-data"]);
   });
 
-  test("the disk of the system was one for data as well: it was wiped and installed, and the first boot found no disk", () => {
+  test("refuses a system disk that the document also uses as a data disk", () => {
     const plain = { filesystem: "ext4", mountPoint: "/srv/x", wipe: true } as const;
     const two = inventory(disk("a", { links: ["/dev/disk/by-id/ata-a"] }), disk("b"));
-    const wants = (device: DeviceRef, install: DeviceRef = { serial: "a" }): string[] =>
+    const findingsForDataDisk = (device: DeviceRef, install: DeviceRef = { serial: "a" }): string[] =>
       plan(two, {
         document: {
           install: { disk: install, mirror: { serial: "b" }, wipe: true },
           disks: [{ name: "x", device, ...plain }],
         },
       }).findings.map(({ code, path, message }) => `${code} ${path}: ${message}`);
-    expect(wants("/dev/disk/by-id/ata-a")).toEqual([
+    expect(findingsForDataDisk("/dev/disk/by-id/ata-a")).toEqual([
       `claimed-twice disks[0].device: disk ${describeDisk(disk("a"))} is claimed already by install.disk`,
     ]);
-    expect(wants({ serial: "b", minSize: "1GB" })).toEqual([
+    expect(findingsForDataDisk({ serial: "b", minSize: "1GB" })).toEqual([
       `claimed-twice disks[0].device: disk ${describeDisk(disk("b"))} is claimed already by install.mirror`,
     ]);
-    // Two match now: once one is the system's, the other is meant. And a kernel name is dealt anew.
-    expect(wants({ minSize: "1GB" })).toEqual([]);
-    expect(wants("/dev/sda")).toEqual([]);
-    expect(wants("/dev/md/data")).toEqual([]);
-    expect(wants({ serial: "c" })).toEqual([]);
+    // Two disks match, so once one is the system disk the selector means the other. Kernel names may change at the next
+    // boot.
+    expect(findingsForDataDisk({ minSize: "1GB" })).toEqual([]);
+    expect(findingsForDataDisk("/dev/sda")).toEqual([]);
+    expect(findingsForDataDisk("/dev/md/data")).toEqual([]);
+    expect(findingsForDataDisk({ serial: "c" })).toEqual([]);
   });
 
-  test("a blank disk is partitioned, filled, and made bootable last", () => {
+  test("partitions a blank disk, writes the system and makes it bootable last", () => {
     const { steps, findings } = plan(inventory(disk("a"), disk("b")));
     expect(findings.filter(({ severity }) => severity === "error")).toEqual([]);
     expect(steps.map((step) => step.id)).toEqual([
@@ -113,14 +114,14 @@ describe("planInstall", () => {
     expect(steps.filter((step) => step.destroys !== undefined)).toHaveLength(1);
   });
 
-  test("a disk that holds data is refused naming it and what was found; with wipe it is wiped first", () => {
+  test("refuses a disk that holds data and names what it found, or wipes it first if wipe is set", () => {
     const used = inventory(disk("a", { signatures: [ext4] }));
     expect(plan(used).findings[0]?.message).toMatch(/\/dev\/a.*ext4/);
     expect(plan(used).steps).toEqual([]);
     expect(plan(used, { wipe: true }).steps[0]).toMatchObject({ id: "install:wipe", kind: "disk:wipe" });
   });
 
-  test("where no disk matches, each disk has a line of its own, with its reason", () => {
+  test("lists every disk on its own line, with a reason, if none matches", () => {
     const [finding] = plan(inventory(disk("b"), disk("c"))).findings;
     const lines = finding === undefined ? [] : formatFinding(finding).split("\n");
     expect(lines).toHaveLength(4);
@@ -130,25 +131,25 @@ describe("planInstall", () => {
     expect(lines[3]).toStartWith("  hint: ");
   });
 
-  test("an installed Corium is never covered by wipe", () => {
+  test("refuses a disk with an installed Corium even if wipe is set", () => {
     for (const wipe of [true, false]) {
       expect(codes(inventory(partitioned("a", id, "corium-state")), { wipe })).toEqual(["installed"]);
     }
   });
 
-  test("--wipe-own covers an installed Corium, together with wipe, and nothing without the other", () => {
-    const of = inventory(partitioned("a", id, "corium-state"));
+  test("overwrites an installed Corium only with both --wipe-own and wipe", () => {
+    const installed = inventory(partitioned("a", id, "corium-state"));
     const agreed = { mayGiveUp: () => true };
-    expect(codes(of, { ...agreed, wipe: false })).toEqual(["holds-data"]);
-    expect(codes(of, { mayGiveUp: ({ path }) => path === "/dev/b", wipe: true })).toEqual(["installed"]);
-    const { findings, steps } = plan(of, { ...agreed, wipe: true });
+    expect(codes(installed, { ...agreed, wipe: false })).toEqual(["holds-data"]);
+    expect(codes(installed, { mayGiveUp: ({ path }) => path === "/dev/b", wipe: true })).toEqual(["installed"]);
+    const { findings, steps } = plan(installed, { ...agreed, wipe: true });
     expect(findings).toEqual([]);
     expect(steps.slice(0, 2).map((step) => step.id)).toEqual(["install:wipe", "install:partition"]);
     const [, table] = steps;
     expect(table?.kind === "install:partition" && table.layout.diskGuid).toBe("11111111-2222-4333-8444-555555555555");
   });
 
-  test("the half-made disk of an installation that lost power is gone on with, under its own UUIDs, without consent", () => {
+  test("resumes an interrupted installation with the same UUIDs and needs no consent", () => {
     const { steps, findings } = plan(inventory(partitioned("a", id, INSTALLING)));
     expect(findings).toEqual([]);
     const [first] = steps;
@@ -156,7 +157,7 @@ describe("planInstall", () => {
     expect(steps.map((step) => step.kind)).not.toContain("disk:wipe");
   });
 
-  test("a name alone makes no disk ours", () => {
+  test("does not treat a disk as its own because of a partition name alone", () => {
     const forged = partitioned("a", id, INSTALLING);
     const partitions = forged.partitions.map((part) =>
       part.number === 8 ? { ...part, partUuid: "99999999-9999-4999-8999-999999999999" } : part,
@@ -165,23 +166,23 @@ describe("planInstall", () => {
     expect(codes(inventory({ ...forged, partitions }))).toEqual(["holds-data"]);
   });
 
-  test("a disk in use is refused whatever wipe says, half-made or not", () => {
+  test("refuses a disk that is in use, even with wipe or a partial installation", () => {
     const users = [{ kind: "mount" as const, name: "/srv", isBusy: true }];
     expect(codes(inventory(disk("a", { users })), { wipe: true })).toEqual(["in-use"]);
     expect(codes(inventory({ ...partitioned("a", id, INSTALLING), users }))).toEqual(["in-use"]);
   });
 
-  test("the medium that the system was started from is no candidate", () => {
+  test("never selects the boot media", () => {
     expect(codes(inventory(disk("a", { isBootMedium: true })), { wipe: true })).toEqual(["disk-not-found"]);
   });
 
-  test("a disk that is too small says needed and found bytes before anything is written", () => {
+  test("refuses a disk that is too small and reports the required and actual size", () => {
     const [finding] = plan(inventory(disk("a", { sizeBytes: 4300 * MIB }))).findings;
     expect(finding?.message).toContain(`${4300 * MIB} bytes`);
     expect(finding?.message).toContain(String(neededBytes(image.rootBytes, 512)));
   });
 
-  test("a retry in the same live system keeps the UUIDs that were decided, even before a table was written", () => {
+  test("keeps the chosen UUIDs on a retry in the same boot, even if no table was written yet", () => {
     const first = plan(inventory(disk("a"))).steps[0];
     if (first?.kind !== "install:partition") throw new Error("no partition step");
     const intent = { stepId: first.id, step: first, disks: [disk("a").identity], openedAtMs: 1 };
@@ -195,7 +196,7 @@ describe("planInstall", () => {
     expect(elsewhere.steps[0]).toMatchObject({ layout: { diskGuid: "99999999-9999-4999-8999-999999999999" } });
   });
 
-  test("UUIDs follow from the installation alone and are all different", () => {
+  test("derives distinct UUIDs from the installation id alone", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[0-9a-f]{32}$/), (installation) => {
         const uuids = Object.values(partUuidsOf(installation));
@@ -210,14 +211,14 @@ describe("planInstall", () => {
 describe("install.mirror", () => {
   const pair = (first: Partial<Disk> = {}, second: Partial<Disk> = {}): Inventory =>
     inventory(disk("a", first), disk("b", second));
-  const mirrored = (of: Inventory, wipe = false, more: Partial<InstallInput> = {}) =>
-    plan(of, { document: { install: { disk: "/dev/a", mirror: "/dev/b", wipe } }, ...more });
-  const refusals = (...of: Parameters<typeof mirrored>): string[] =>
-    mirrored(...of).findings.map(({ code, path }) => `${code} ${path}`);
-  const layouts = (...of: Parameters<typeof mirrored>): readonly Layout[] =>
-    mirrored(...of).steps.flatMap((step) => (step.kind === "install:partition" ? [step.layout] : []));
+  const mirrored = (machine: Inventory, wipe = false, more: Partial<InstallInput> = {}) =>
+    plan(machine, { document: { install: { disk: "/dev/a", mirror: "/dev/b", wipe } }, ...more });
+  const refusals = (...args: Parameters<typeof mirrored>): string[] =>
+    mirrored(...args).findings.map(({ code, path }) => `${code} ${path}`);
+  const layouts = (...args: Parameters<typeof mirrored>): readonly Layout[] =>
+    mirrored(...args).steps.flatMap((step) => (step.kind === "install:partition" ? [step.layout] : []));
 
-  test("both disks are partitioned alike, everything but firmware's partitions is an array, both get a boot loader", () => {
+  test("partitions both disks alike, mirrors all but the firmware partitions, and installs both bootloaders", () => {
     const { steps, findings } = mirrored(pair());
     expect(findings).toEqual([]);
     expect(steps.map((step) => step.id)).toEqual([
@@ -241,18 +242,18 @@ describe("install.mirror", () => {
       "corium-data",
     ]);
     const [first, second] = layouts(pair());
-    const places = (layout?: Layout) => layout?.partitions.map(({ startBytes, sizeBytes }) => [startBytes, sizeBytes]);
-    expect(places(first)).toEqual(places(second) ?? []);
+    const extents = (layout?: Layout) => layout?.partitions.map(({ startBytes, sizeBytes }) => [startBytes, sizeBytes]);
+    expect(extents(first)).toEqual(extents(second) ?? []);
     const uuids = [first, second].flatMap((each) => each?.partitions.map(({ partUuid }) => partUuid) ?? []);
     expect(new Set([...uuids, ...arrays.map(({ uuid }) => uuid)]).size).toBe(22);
     const written = JSON.stringify(
       steps.filter(({ kind }) => kind !== "install:partition" && kind !== "install:arrays"),
     );
-    // Only the loader and the ESPs are written beside the arrays.
+    // Only the bootloader and the ESPs are written outside the arrays.
     expect(written.match(/by-partuuid/g)).toBeNull();
   });
 
-  test("the smaller disk decides the layout, whichever of the two it is, and is named when it is too small", () => {
+  test("sizes the layout for the smaller disk, and names that disk if it is too small", () => {
     const small = 20 * 1024 * MIB;
     const sizes = [{ sizeBytes: small }, {}] as const;
     for (const [first, second] of [sizes, sizes.toReversed()]) {
@@ -267,11 +268,11 @@ describe("install.mirror", () => {
     expect(refusals(pair(tiny, {}))).toEqual(["disk-too-small install.disk"]);
   });
 
-  test("every refusal names the disk that it is about", () => {
-    const holding = { signatures: [{ ...ext4, device: "/dev/b" }] };
-    expect(refusals(pair({}, holding))).toEqual(["holds-data install.mirror"]);
-    expect(mirrored(pair({}, holding), true).steps.map(({ id }) => id)).toContain("install:wipe:mirror");
-    expect(mirrored(pair({}, holding), true).steps.map(({ id }) => id)).not.toContain("install:wipe");
+  test("names the affected disk in every refusal", () => {
+    const withData = { signatures: [{ ...ext4, device: "/dev/b" }] };
+    expect(refusals(pair({}, withData))).toEqual(["holds-data install.mirror"]);
+    expect(mirrored(pair({}, withData), true).steps.map(({ id }) => id)).toContain("install:wipe:mirror");
+    expect(mirrored(pair({}, withData), true).steps.map(({ id }) => id)).not.toContain("install:wipe");
     expect(refusals(inventory(disk("a")))).toEqual(["disk-not-found install.mirror"]);
     expect(refusals(inventory(disk("b")))).toEqual(["disk-not-found install.disk"]);
     expect(refusals(inventory())).toEqual(["disk-not-found install.disk", "disk-not-found install.mirror"]);
@@ -282,14 +283,14 @@ describe("install.mirror", () => {
     ]);
   });
 
-  test("disks with sectors of different sizes are refused, naming both sizes", () => {
+  test("refuses disks with different sector sizes and names both sizes", () => {
     const [finding] = mirrored(pair({}, { logicalSectorBytes: 4096 })).findings;
     expect(finding).toMatchObject({ code: "sector-size", path: "install.mirror" });
     expect(finding?.message).toMatch(/\/dev\/b .*4096 bytes, \/dev\/a .*512 bytes/);
     expect(layouts(pair({ logicalSectorBytes: 4096 }, { logicalSectorBytes: 4096 }))).toHaveLength(2);
   });
 
-  test("installed by a BIOS onto a disk with sectors of 4096 bytes: it never started", () => {
+  test("refuses a disk with 4096-byte sectors on a machine that boots by BIOS", () => {
     const large = inventory(disk("a", { logicalSectorBytes: 4096 }));
     const [finding, ...more] = plan(large, { firmware: "bios" }).findings;
     expect([finding?.code, finding?.path, more]).toEqual(["not-bootable", "install.disk", []]);
@@ -297,13 +298,13 @@ describe("install.mirror", () => {
     expect([codes(large, { firmware: "uefi" }), codes(inventory(disk("a")), { firmware: "bios" })]).toEqual([[], []]);
   });
 
-  test("one disk twice, under whatever name, is no mirror", () => {
+  test("refuses to mirror a disk to itself under another name", () => {
     const twice = inventory(disk("a", { links: ["/dev/disk/by-id/a"] }));
     const install = { disk: "/dev/a", mirror: "/dev/disk/by-id/a", wipe: true };
     expect(codes(twice, { document: { install } })).toEqual(["claimed-twice"]);
   });
 
-  test("the half-made pair is gone on with under its own UUIDs, whichever half power was lost in", () => {
+  test("resumes an interrupted mirrored installation with the same UUIDs, whichever disk was partitioned", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[0-9a-f]{32}$/), (installation) => {
         const name = guidOf(installation);
@@ -318,19 +319,19 @@ describe("install.mirror", () => {
     );
   });
 
-  test("as soon as either disk is complete the system boots, and is not installed again", () => {
-    const done = partitioned("a", id, "corium-state");
-    expect(refusals(inventory(done, partitioned("b", twinOf(id), INSTALLING)), true)).toEqual([
+  test("refuses to install again once either disk is complete", () => {
+    const installed = partitioned("a", id, "corium-state");
+    expect(refusals(inventory(installed, partitioned("b", twinOf(id), INSTALLING)), true)).toEqual([
       "installed install.disk",
     ]);
   });
 
-  test("without install.mirror not one step speaks of a second disk or an array", () => {
+  test("plans no second disk and no array without install.mirror", () => {
     expect(JSON.stringify(plan(pair()).steps)).not.toMatch(/mirror|md-uuid|\/dev\/md/);
   });
 });
 
-describe("the table", () => {
+describe("the partition table", () => {
   const layout = (() => {
     const [first] = plan(inventory(disk("a"))).steps;
     if (first?.kind !== "install:partition") throw new Error("no partition step");
@@ -352,7 +353,7 @@ describe("the table", () => {
       },
     });
 
-  test("is known again, finished or not, and no other is taken for it", () => {
+  test("is recognised whether or not the installation is complete, and other tables are not", () => {
     for (const name of ["corium-state", INSTALLING]) expect(isTable(dump(name), layout)).toBe(true);
     expect(isTable(dump("data"), layout)).toBe(false);
     expect(isTable(dump(INSTALLING, 1), layout)).toBe(false);
@@ -360,14 +361,14 @@ describe("the table", () => {
     expect(stateName(dump(INSTALLING))).toBe(INSTALLING);
   });
 
-  test("is written with the state partition called half-made", () => {
+  test("is written with the state partition named corium-installing", () => {
     const script = installingScript(layout);
     expect(script).toContain(`uuid=${partitionOf(layout, "state").partUuid}, name="${INSTALLING}"`);
     expect(script).not.toContain("corium-state");
   });
 });
 
-test("of the command line only what configures the machine goes along", () => {
+test("carries over only the kernel arguments that configure the machine", () => {
   const cmdline =
     "BOOT_IMAGE=/x boot=corium quiet ip=10.0.0.2::10.0.0.1:255.255.255.0::eth0:off console=tty0 console=ttyS1,115200 corium.config=https://x/ corium.ntp=10.0.0.1 hostname=n1 norandmaps corium.luks-pcr7=acknowledged corium.mode=live";
   expect(carriedArguments(cmdline)).toBe(

@@ -1,12 +1,13 @@
 /**
- * The document's `install` and what was found → the steps of an installation. Pure.
+ * Plans an installation from the document's `install` section and the disk inventory. The planner is pure.
  *
- * A live system forgets everything when power is lost, so the half-made disk identifies itself: its state partition is
- * called `corium-installing` until the last act, and all its UUIDs follow from the installation id, which is the UUID of
- * the first partition and of the table. Such a disk is gone on with; any other one needs the document's consent.
+ * A live system forgets everything on power loss, so a partly installed disk identifies itself. Its state partition is
+ * named `corium-installing` until the last step, and all its UUIDs are derived from the installation id, which is the
+ * UUID of the first partition and of the table. The installation resumes on such a disk; any other disk with data needs
+ * the document's consent.
  *
- * With `install.mirror` there are two disks of one layout, and an array over each pair of partitions that firmware does
- * not read by itself; all that follows is written to the arrays.
+ * With `install.mirror`, two disks get the same layout, and each pair of partitions that the firmware does not read
+ * directly becomes a RAID 1 array. All later steps write to the arrays.
  */
 import type { DeviceRef, Document } from "../../config/document.ts";
 import type { Layout, PartitionRole } from "../../boot/layout.ts";
@@ -39,16 +40,24 @@ export interface InstallInput {
   readonly inventory: Inventory;
   readonly image: ImageSource;
   readonly version: string;
-  /** Kernel arguments that go along to the disk. */
+  /** The kernel arguments to carry over to the installed system. */
   readonly args: string;
   readonly uuid: () => string;
-  /** The open intents of this boot: an installation that failed before the table was written is gone on with under the same id. */
+  /**
+   * The unfinished intents of this boot. With them, an installation that failed before writing the table resumes under
+   * the same id.
+   */
   readonly intents: readonly Intent[];
-  /** `--wipe-own`: an installed Corium on this disk may be lost. The document's `wipe` is needed as well. */
+  /**
+   * Returns true if `--wipe-own` allows destroying the Corium installation on this disk. The document must also set
+   * `wipe`.
+   */
   readonly mayGiveUp?: (disk: Disk) => boolean;
-  /** By path, of disks whose table was being written when power was lost: the id that stands there. */
+  /**
+   * The installation ids in the markers of disks whose table was being written during a power loss, keyed by disk path.
+   */
   readonly marks?: ReadonlyMap<string, string>;
-  /** What has started this machine. Absent: not known. */
+  /** The firmware that booted this machine, if known. */
   readonly firmware?: Firmware;
 }
 
@@ -71,7 +80,7 @@ export function planInstall(input: InstallInput): InstallPlan {
   const [first, second] = resolved.flatMap((each) => ("disk" in each ? [each] : []));
   if (missing.length > 0 || first === undefined) return { steps: [], findings: missing };
   const targets: Targets = second === undefined ? [first] : [first, second];
-  const owned = present(targets).flatMap(({ disk, field, standing }) =>
+  const installedRefusals = listTargets(targets).flatMap(({ disk, field, standing }) =>
     standing === "installed" && input.mayGiveUp?.(disk) !== true
       ? [
           refusal(
@@ -83,34 +92,34 @@ export function planInstall(input: InstallInput): InstallPlan {
         ]
       : [],
   );
-  if (owned.length > 0) return { steps: [], findings: owned };
+  if (installedRefusals.length > 0) return { steps: [], findings: installedRefusals };
   const findings = [
     ...lintTargets(targets, install.wipe, input.inventory),
     ...lintSectors(targets),
     ...lintFirmware(targets, input.firmware),
-    ...lintPurposes(input.document, present(targets), input.inventory),
+    ...lintPurposes(input.document, listTargets(targets), input.inventory),
   ];
-  const installation = bare(namedBy(targets) ?? begunOn(first.disk, input.intents) ?? input.uuid());
-  const layouts = layTargets(targets, installation, input.image.rootBytes);
-  if (!layouts.ok) findings.push(layouts.error);
-  const shown = { findings, disk: first.disk };
-  if (!layouts.ok || hasErrors(findings)) return { steps: [], ...shown };
-  return { steps: [...wipesOf(targets), ...stepsFor(layouts.value, installation, input)], ...shown };
+  const installation = bare(findResumedInstallationId(targets) ?? begunOn(first.disk, input.intents) ?? input.uuid());
+  const planned = planTargetLayouts(targets, installation, input.image.rootBytes);
+  if (!planned.ok) findings.push(planned.error);
+  const summary = { findings, disk: first.disk };
+  if (!planned.ok || hasErrors(findings)) return { steps: [], ...summary };
+  return { steps: [...wipeSteps(targets), ...installSteps(planned.value, installation, input)], ...summary };
 }
 
-/** A disk to install to, and the field that names it. */
+/** A disk to install to, with the document field that selects it. */
 interface Target {
   readonly field: "install.disk" | "install.mirror";
   readonly disk: Disk;
   readonly standing: InstallMark;
-  /** What a half-made disk is called: the installation, or its twin on the second one. */
+  /** The id on a partly installed disk: the installation id on the first disk, or its twin id on the second. */
   readonly name?: string;
 }
 
-/** One disk, or the two of a mirrored system. */
+/** The single target disk, or the two disks of a mirrored system. */
 type Targets = readonly [Target, Target?];
 
-interface LaidTarget {
+interface TargetWithLayout {
   readonly disk: Disk;
   readonly layout: Layout;
 }
@@ -123,18 +132,18 @@ function resolveTarget(
   const found = resolveDevice(ref, inventory);
   if (found.ok) {
     const disk = found.value;
-    const mark = hasTornTable(disk) ? marks?.get(disk.path) : undefined;
-    const standing = mark === undefined ? standingOf(disk) : "half-made";
-    return { field, disk, standing, ...(standing === "half-made" && { name: mark ?? installationOf(disk) }) };
+    const marker = hasTornTable(disk) ? marks?.get(disk.path) : undefined;
+    const standing = marker === undefined ? standingOf(disk) : "half-made";
+    return { field, disk, standing, ...(standing === "half-made" && { name: marker ?? installationOf(disk) }) };
   }
   const { code, message, details, hint } = found.error;
   const finding = refusal(code, field, message, hint);
   return { finding: details === undefined ? finding : { ...finding, details } };
 }
 
-/** `wipe` is consent for both disks: it is said of the installation. */
+/** `wipe` applies to the whole installation, so it gives consent for both disks. */
 function lintTargets(targets: Targets, wipe: boolean, inventory: Inventory): Finding[] {
-  const claims = present(targets).map(({ field, disk, standing }) => ({
+  const claims = listTargets(targets).map(({ field, disk, standing }) => ({
     disk,
     field,
     wipe,
@@ -148,17 +157,28 @@ function lintTargets(targets: Targets, wipe: boolean, inventory: Inventory): Fin
   return [...lintClaims(claims, inventory), ...busy];
 }
 
-/** An array has one size of sector, and what was laid out for one size is not found on a disk of the other. */
+/**
+ * Both disks need the same sector size, because an array has only one, and a layout for one size is unreadable on the
+ * other.
+ */
 function lintSectors([first, second]: Targets): Finding[] {
   if (second === undefined || second.disk.logicalSectorBytes === first.disk.logicalSectorBytes) return [];
-  const say = ({ disk }: Target): string => `${describeDisk(disk)} has sectors of ${disk.logicalSectorBytes} bytes`;
-  return [refusal("sector-size", second.field, `${say(second)}, ${say(first)}`, "mirror onto a disk of the same kind")];
+  const describeSectors = ({ disk }: Target): string =>
+    `${describeDisk(disk)} has sectors of ${disk.logicalSectorBytes} bytes`;
+  return [
+    refusal(
+      "sector-size",
+      second.field,
+      `${describeSectors(second)}, ${describeSectors(first)}`,
+      "mirror onto a disk of the same kind",
+    ),
+  ];
 }
 
-/** INT 13h, and all that GRUB has in front of its core, count in sectors of 512 bytes. */
+/** A BIOS boot needs 512-byte sectors, because INT 13h and GRUB's stages before core.img count in those. */
 function lintFirmware(targets: Targets, firmware: Firmware | undefined): Finding[] {
   if (firmware !== "bios") return [];
-  return present(targets)
+  return listTargets(targets)
     .filter(({ disk }) => disk.logicalSectorBytes !== 512)
     .map(({ field, disk }) =>
       refusal(
@@ -170,17 +190,20 @@ function lintFirmware(targets: Targets, firmware: Firmware | undefined): Finding
     );
 }
 
-/** The smaller disk decides; what the larger one has more is left free, so that each can replace the other. */
-function layTargets(
+/**
+ * Sizes the layout for the smaller disk. The extra space on the larger one stays unused, so that either disk can
+ * replace the other.
+ */
+function planTargetLayouts(
   targets: Targets,
   installation: string,
   rootImageBytes: number,
-): Result<readonly LaidTarget[], Finding> {
-  const disks = present(targets);
+): Result<readonly TargetWithLayout[], Finding> {
+  const disks = listTargets(targets);
   const smallest = disks.reduce((least, each) => (each.disk.sizeBytes < least.disk.sizeBytes ? each : least));
-  const laid: LaidTarget[] = [];
-  for (const [at, { disk }] of disks.entries()) {
-    const name = at === 0 ? installation : twinOf(installation);
+  const layouts: TargetWithLayout[] = [];
+  for (const [index, { disk }] of disks.entries()) {
+    const name = index === 0 ? installation : twinOf(installation);
     const layout = planLayout({
       diskSizeBytes: smallest.disk.sizeBytes,
       sectorBytes: disk.logicalSectorBytes,
@@ -192,45 +215,49 @@ function layTargets(
       const { code, message, hint } = layout.error;
       return err(refusal(code, smallest.field, `${describeDisk(smallest.disk)}: ${message}`, hint));
     }
-    laid.push({ disk, layout: layout.value });
+    layouts.push({ disk, layout: layout.value });
   }
-  return ok(laid);
+  return ok(layouts);
 }
 
-const present = (targets: Targets): readonly Target[] => targets.filter((each) => each !== undefined);
+const listTargets = (targets: Targets): readonly Target[] => targets.filter((each) => each !== undefined);
 
-/** Which installation a half-made disk belongs to: the first one's name, or what the second one says of it. */
-function namedBy([first, second]: Targets): string | undefined {
+/** Returns the installation id of a partly installed target, from the first disk's id or the second disk's twin id. */
+function findResumedInstallationId([first, second]: Targets): string | undefined {
   if (first.name !== undefined) return first.name;
   return second?.name === undefined ? undefined : twinOf(second.name);
 }
 
-const wipesOf = (targets: Targets): readonly InstallStep[] =>
-  present(targets).flatMap(({ disk, field, standing }) =>
+const wipeSteps = (targets: Targets): readonly InstallStep[] =>
+  listTargets(targets).flatMap(({ disk, field, standing }) =>
     standing !== "half-made" && (holdsData(disk) || disk.users.length > 0)
       ? [wipeStep(field === "install.disk" ? "install:wipe" : "install:wipe:mirror", disk)]
       : [],
   );
 
-function stepsFor(laid: readonly LaidTarget[], installation: string, input: InstallInput): readonly InstallStep[] {
+function installSteps(
+  layouts: readonly TargetWithLayout[],
+  installation: string,
+  input: InstallInput,
+): readonly InstallStep[] {
   const { image, version, args } = input;
-  const [first] = laid;
+  const [first] = layouts;
   if (first === undefined) return [];
-  const isMirror = laid.length > 1;
+  const isMirror = layouts.length > 1;
   const uuidOf = (role: PartitionRole): string => partitionOf(first.layout, role).partUuid;
   const pathOf = (role: MirroredRole): string =>
     isMirror ? arrayPath(arrayUuidOf(installation, role)) : `/dev/disk/by-partuuid/${uuidOf(role)}`;
   const slotEnv = encodeSlotEnv({ version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes });
   return [
-    ...laid.map((target, at): PartitionStep => ({
+    ...layouts.map((target, index): PartitionStep => ({
       kind: "install:partition",
-      id: `install:partition${suffixOf(at)}`,
+      id: `install:partition${suffixOf(index)}`,
       title: `partition ${describeDisk(target.disk)}`,
       device: stepDevice(target.disk),
       layout: target.layout,
       destroys: [target.disk.identity],
     })),
-    ...(isMirror ? [arraysStep(laid, installation)] : []),
+    ...(isMirror ? [arraysStep(layouts, installation)] : []),
     {
       kind: "install:slot",
       id: "install:slot",
@@ -242,7 +269,7 @@ function stepsFor(laid: readonly LaidTarget[], installation: string, input: Inst
       bootUuid: uuidOf("bootA"),
       slotEnv: new TextDecoder().decode(slotEnv),
     },
-    ...laid.map((target, at) => loaderStep(target, at, isMirror, installation)),
+    ...layouts.map((target, index) => loaderStep(target, index, isMirror, installation)),
     {
       kind: "install:state",
       id: "install:state",
@@ -265,7 +292,7 @@ function stepsFor(laid: readonly LaidTarget[], installation: string, input: Inst
       kind: "install:boot",
       id: "install:boot",
       title: isMirror ? "make both disks bootable" : "make the disk bootable",
-      disks: laid.map(({ disk, layout }) => ({
+      disks: layouts.map(({ disk, layout }) => ({
         device: stepDevice(disk),
         espPartUuid: partitionOf(layout, "esp").partUuid,
       })),
@@ -282,24 +309,29 @@ function imagesSteps({ document }: InstallInput, dataPath: string): readonly Ins
   return [{ kind: "install:images", id: "install:images", title: "take the image bundles along", dataPath, bundles }];
 }
 
-const suffixOf = (at: number): string => (at === 0 ? "" : ":mirror");
+const suffixOf = (index: number): string => (index === 0 ? "" : ":mirror");
 
-const arraysStep = (laid: readonly LaidTarget[], installation: string): ArraysStep => ({
+const arraysStep = (layouts: readonly TargetWithLayout[], installation: string): ArraysStep => ({
   kind: "install:arrays",
   id: "install:arrays",
   title: "mirror the two disks",
   arrays: MIRRORED_ROLES.map((role) => ({
     name: arrayNameOf(role),
     uuid: arrayUuidOf(installation, role),
-    members: laid.map(({ layout }) => partitionOf(layout, role).partUuid),
+    members: layouts.map(({ layout }) => partitionOf(layout, role).partUuid),
   })),
 });
 
-function loaderStep({ disk, layout }: LaidTarget, at: number, isMirror: boolean, installation: string): LoaderStep {
+function loaderStep(
+  { disk, layout }: TargetWithLayout,
+  index: number,
+  isMirror: boolean,
+  installation: string,
+): LoaderStep {
   const bios = partitionOf(layout, "bios");
   return {
     kind: "install:loader",
-    id: `install:loader${suffixOf(at)}`,
+    id: `install:loader${suffixOf(index)}`,
     title: `write the boot loader for BIOS and UEFI${isMirror ? ` to ${describeDisk(disk)}` : ""}`,
     device: stepDevice(disk),
     biosPartUuid: bios.partUuid,
@@ -311,7 +343,7 @@ function loaderStep({ disk, layout }: LaidTarget, at: number, isMirror: boolean,
   };
 }
 
-/** What of the command line configures the machine rather than this boot, in its order. */
+/** Returns the kernel arguments that configure the machine rather than this one boot, in their original order. */
 export function carriedArguments(cmdline: string): string {
   const carried = /^(ip|nameserver|hostname|console|corium\.ntp|corium\.luks-pcr7|rd\.route|vlan|bond)=/;
   return cmdline

@@ -1,4 +1,4 @@
-/** One disk, one purpose: what the document wants for data once the system stands on the disks that it is installed onto. */
+/** Checks that the document does not use an installation target as a data disk too. */
 import { arrayName, isUnstableDevice } from "../../config/device.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
@@ -9,8 +9,9 @@ import type { Finding } from "../../lib/core/finding.ts";
 export type DataBlocks = Partial<Pick<Document, "disks" | "raid" | "luks" | "zfs">>;
 
 /**
- * Once it is the system's a disk is none for data, and the first boot would find that out: after what was on it is lost.
- * A selector that matches a target and another disk means the other one then, and a kernel name may as well.
+ * Refuses a data device that resolves to an installation target. The first boot would otherwise detect the conflict
+ * only after the disk's contents were destroyed. A selector that also matches another disk is accepted, because it will
+ * mean that disk after the installation; so is a kernel name, which may change.
  */
 export function lintPurposes(
   document: DataBlocks,
@@ -30,16 +31,16 @@ export function lintPurposes(
 function dataDevices(document: DataBlocks): readonly { readonly path: string; readonly device: DeviceRef }[] {
   const { disks = [], raid = [], luks = [], zfs = [] } = document;
   const list = (path: string, devices: readonly DeviceRef[]) =>
-    devices.map((device, at) => ({ path: `${path}[${at}]`, device }));
+    devices.map((device, index) => ({ path: `${path}[${index}]`, device }));
   return [
-    ...disks.map(({ device }, at) => ({ path: `disks[${at}].device`, device })),
-    ...raid.flatMap(({ devices, spares }, at) => [
-      ...list(`raid[${at}].devices`, devices),
-      ...list(`raid[${at}].spares`, spares),
+    ...disks.map(({ device }, index) => ({ path: `disks[${index}].device`, device })),
+    ...raid.flatMap(({ devices, spares }, index) => [
+      ...list(`raid[${index}].devices`, devices),
+      ...list(`raid[${index}].spares`, spares),
     ]),
-    ...luks.map(({ device }, at) => ({ path: `luks[${at}].device`, device })),
-    ...zfs.flatMap(({ vdevs }, at) =>
-      vdevs.flatMap(({ devices }, vdev) => list(`zfs[${at}].vdevs[${vdev}].devices`, devices)),
+    ...luks.map(({ device }, index) => ({ path: `luks[${index}].device`, device })),
+    ...zfs.flatMap(({ vdevs }, index) =>
+      vdevs.flatMap(({ devices }, vdev) => list(`zfs[${index}].vdevs[${vdev}].devices`, devices)),
     ),
   ];
 }

@@ -1,4 +1,7 @@
-/** Writes Corium to a disk. Each check reads the disk, not the page cache: buffers are flushed after each write. */
+/**
+ * Executors for the steps that write Corium to a disk. Buffers are flushed after every write, so each check reads the
+ * disk and not the page cache.
+ */
 import { withMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -16,20 +19,20 @@ import { bootExecutor, partitionExecutor } from "./write-table.ts";
 
 export const imageBootFiles = "/usr/share/corium/boot";
 
-/** What a live system knows and the disk must know after it: written below `root`, the mounted state partition. */
+/** Copies the live system's state that the installed system needs into `root`, the mounted state partition. */
 export interface CarryOver {
-  /** Absent until it was handed over completely. */
+  /** Returns false until the state has been copied completely. */
   isComplete(root: string, step: DocumentStep): Promise<Result<boolean, AppError>>;
   copy(root: string, step: DocumentStep): Promise<Result<void, AppError>>;
 }
 
-type OwnSteps = Exclude<InstallStep, DiskWipeStep>;
+type NonWipeStep = Exclude<InstallStep, DiskWipeStep>;
 
 export function installExecutors(
-  carryOver: CarryOver,
+  stateCopier: CarryOver,
   bootFiles = imageBootFiles,
   boot?: BootFacts,
-): Executors<OwnSteps> {
+): Executors<NonWipeStep> {
   return {
     "install:partition": partitionExecutor,
     "install:arrays": arraysExecutor,
@@ -41,11 +44,11 @@ export function installExecutors(
       argv: () => [],
       check: async (step, { host }) =>
         withMount(host, step.statePath, "ext4", "ro", async (root) => {
-          const complete = await carryOver.isComplete(root, step);
+          const complete = await stateCopier.isComplete(root, step);
           return complete.ok ? ok(complete.value ? ("done" as const) : ("todo" as const)) : complete;
         }),
       run: async (step, { host }) =>
-        withMount(host, step.statePath, "ext4", "rw", (root) => carryOver.copy(root, step)),
+        withMount(host, step.statePath, "ext4", "rw", (root) => stateCopier.copy(root, step)),
     },
     "install:boot": bootExecutor,
   };

@@ -1,4 +1,4 @@
-/** Whose a disk is, by what is written on it. Pure. */
+/** Pure functions that determine from its partitions whether a disk holds a Corium installation. */
 import type { Disk } from "../../lib/core/disk.ts";
 import type { Intent } from "../../state/model.ts";
 import type { PartitionStep } from "./model.ts";
@@ -9,27 +9,31 @@ import { INSTALLING } from "./table.ts";
 
 export type InstallMark = "installed" | "half-made" | "other";
 
-/** Whose is this disk? Only names together with UUIDs that follow from one another make it ours. */
+/**
+ * Classifies a disk as installed, partly installed or other. It counts as partly installed only if both the state
+ * partition's name and all derived UUIDs match.
+ */
 export function standingOf(disk: Disk): InstallMark {
   const labels = new Map(disk.partitions.map((partition) => [partition.number, partition.label]));
   const state = PARTITIONS.find(({ role }) => role === "state");
   const label = labels.get(state?.number ?? 0);
   if (label === state?.name) return "installed";
   if (label !== INSTALLING) return "other";
-  const wanted = partUuidsOf(installationOf(disk));
+  const expected = partUuidsOf(installationOf(disk));
   const isDerived = PARTITIONS.every(({ role, number }) =>
-    disk.partitions.some((found) => found.number === number && found.partUuid?.toLowerCase() === wanted[role]),
+    disk.partitions.some((found) => found.number === number && found.partUuid?.toLowerCase() === expected[role]),
   );
   return isDerived ? "half-made" : "other";
 }
 
-/** Meaningful on a disk that has our table. */
+/** Returns a disk's installation id. The result is meaningful only if the disk has Corium's partition table. */
 export const installationOf = (disk: Disk): string =>
   bare(disk.partitions.find(({ number }) => number === 1)?.partUuid ?? "");
 
-/** An installation of this boot that failed before a table was written. */
+/** Returns the id of an installation that started on this disk in this boot and failed before writing the table. */
 export function begunOn(disk: Disk, intents: readonly Intent[]): string | undefined {
   const intent = intents.find(({ stepId }) => stepId === "install:partition");
-  const isHere = intent?.disks.length === 1 && intent.disks.every((identity) => sameDisk(identity, disk.identity));
-  return isHere ? (intent.step as PartitionStep).layout.diskGuid : undefined;
+  const isForThisDisk =
+    intent?.disks.length === 1 && intent.disks.every((identity) => sameDisk(identity, disk.identity));
+  return isForThisDisk ? (intent.step as PartitionStep).layout.diskGuid : undefined;
 }

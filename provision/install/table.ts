@@ -1,4 +1,4 @@
-/** The partition table as sfdisk writes and reads it. Pure. */
+/** Pure functions that render sfdisk input and parse sfdisk output for the system partition table. */
 import { z } from "zod";
 import type { Layout } from "../../boot/layout.ts";
 import { PARTITIONS, sfdiskScript } from "../../boot/layout.ts";
@@ -13,7 +13,7 @@ export const STATE_NAME = PARTITIONS.find(({ role }) => role === "state")?.name 
 export const installingScript = (layout: Layout): string =>
   sfdiskScript(layout).replace(`name="${STATE_NAME}"`, `name="${INSTALLING}"`);
 
-const dump = z.looseObject({
+const sfdiskDumpSchema = z.looseObject({
   partitiontable: z.looseObject({
     label: z.string(),
     id: z.string(),
@@ -32,28 +32,35 @@ const dump = z.looseObject({
   }),
 });
 
-/** `sfdisk --json DISK`: is it this very table, finished or not? */
+/**
+ * Returns true if the output of `sfdisk --json DISK` shows exactly this layout, whether or not the installation is
+ * complete.
+ */
 export function isTable(json: string, layout: Layout): boolean {
-  const table = parse(json);
+  const table = parseSfdiskDump(json);
   if (table === undefined || table.label !== "gpt" || table.id.toLowerCase() !== layout.diskGuid) return false;
   if (table.partitions.length !== layout.partitions.length) return false;
-  return layout.partitions.every((wanted, at) => {
-    const found = table.partitions[at];
-    const names = wanted.name === STATE_NAME ? [STATE_NAME, INSTALLING] : [wanted.name];
+  return layout.partitions.every((expected, index) => {
+    const found = table.partitions[index];
+    const names = expected.name === STATE_NAME ? [STATE_NAME, INSTALLING] : [expected.name];
     return (
       found !== undefined &&
-      found.start * table.sectorsize === wanted.startBytes &&
-      found.size * table.sectorsize === wanted.sizeBytes &&
-      found.type.toLowerCase() === wanted.typeGuid &&
-      found.uuid.toLowerCase() === wanted.partUuid &&
+      found.start * table.sectorsize === expected.startBytes &&
+      found.size * table.sectorsize === expected.sizeBytes &&
+      found.type.toLowerCase() === expected.typeGuid &&
+      found.uuid.toLowerCase() === expected.partUuid &&
       names.includes(found.name)
     );
   });
 }
 
-/** The name of the state partition, which says whether the installation is complete. */
-export const stateName = (json: string): string | undefined => parse(json)?.partitions[STATE_NUMBER - 1]?.name;
+/**
+ * Returns the name of the state partition from `sfdisk --json` output. The name shows whether the installation is
+ * complete.
+ */
+export const stateName = (json: string): string | undefined =>
+  parseSfdiskDump(json)?.partitions[STATE_NUMBER - 1]?.name;
 
-function parse(json: string): z.infer<typeof dump>["partitiontable"] | undefined {
-  return dump.safeParse(parseJson(json)).data?.partitiontable;
+function parseSfdiskDump(json: string): z.infer<typeof sfdiskDumpSchema>["partitiontable"] | undefined {
+  return sfdiskDumpSchema.safeParse(parseJson(json)).data?.partitiontable;
 }

@@ -1,4 +1,6 @@
-/** The boot loader of one disk: boot code and core image for a BIOS, the ESP for UEFI and for GRUB's own files. */
+/**
+ * Writes the bootloader of one disk: the boot code and core image for BIOS, and the ESP for UEFI and GRUB's own files.
+ */
 import { withMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -12,7 +14,7 @@ import { bootSectors, KERNEL_SECTOR_OFFSET } from "../../boot/loader.ts";
 import { ok } from "../../lib/core/result.ts";
 import { ddStdinArgv, isEqual, partitionPath, settle, vfatMode, whenMounted } from "./block-tools.ts";
 
-/** `bootFiles`: everything that the boot loader needs, put into the image by its build. */
+/** `bootFiles` is the directory in which the image build puts everything that the bootloader needs. */
 export const loaderExecutor = (bootFiles: string): StepExecutor<LoaderStep> => ({
   argv: (step) => [espMkfs(step)],
   check: (step, context) => checkLoader(step, context, bootFiles),
@@ -20,22 +22,24 @@ export const loaderExecutor = (bootFiles: string): StepExecutor<LoaderStep> => (
 });
 
 /**
- * The same on a disk that boots, and must do so at every moment. Only what differs is written, and the boot environment
- * stays. An ESP that does not take that is made anew.
+ * Updates the bootloader on a disk that must stay bootable at every moment. Only files that differ are written, and the
+ * boot environment is kept. If the ESP cannot be updated that way, it is reformatted.
  */
 export const refreshingLoaderExecutor = (bootFiles: string): StepExecutor<LoaderStep> => ({
   ...loaderExecutor(bootFiles),
   run: async (step, { host }) => {
-    const coded = await refreshBootCode(host, step, bootFiles);
-    if (!coded.ok) return coded;
-    const refreshed = await withMount(host, partitionPath(step.espPartUuid), "vfat", "rw", (mounted) =>
-      refreshFiles(host, step, bootFiles, mounted),
+    const bootCodeWritten = await refreshBootCode(host, step, bootFiles);
+    if (!bootCodeWritten.ok) return bootCodeWritten;
+    const refreshed = await withMount(host, partitionPath(step.espPartUuid), "vfat", "rw", (mountPoint) =>
+      refreshFiles(host, step, bootFiles, mountPoint),
     );
     return refreshed.ok ? refreshed : writeEsp(host, step, bootFiles);
   },
 });
 
-/** The volume id has 32 bits; sectors as the disk has them, or firmware finds nothing on a 4Kn disk. */
+/**
+ * The FAT volume id has 32 bits. The sector size must match the disk's, or the firmware finds nothing on a 4Kn disk.
+ */
 export const espMkfs = ({
   espPartUuid,
   sectorBytes,
@@ -53,8 +57,8 @@ export const espMkfs = ({
 ];
 
 /**
- * The removable-media path: it needs no entry in the firmware's memory, which may be full or locked. GRUB comes before shim:
- * a new shim may refuse an old GRUB.
+ * The removable-media path is used because it needs no entry in the firmware's NVRAM, which may be full or locked. GRUB
+ * is written before shim, because a new shim may refuse an old GRUB.
  */
 const espFiles: Readonly<Record<string, string>> = {
   "EFI/BOOT/grubx64.efi": "grubx64.efi",
@@ -66,7 +70,7 @@ const espFiles: Readonly<Record<string, string>> = {
 const ID_PATH = "corium/id.cfg";
 const idConfig = (installation: string): string => `set installation=${installation}\n`;
 
-/** The BIOS boot partition holds two core images: a new one is written beside the one that boots. */
+/** The BIOS boot partition holds two core images, so that a new one can be written beside the active one. */
 const coreOffsets = ({ biosSizeBytes }: LoaderStep): readonly [number, number] => [0, biosSizeBytes / 2];
 
 async function readSectors(
@@ -82,7 +86,7 @@ async function readSectors(
   return bootSectors(boot.value, core.value, step.biosStartBytes + offset, step.biosSizeBytes / 2);
 }
 
-async function holds(host: Host, path: string, offset: number, bytes: Uint8Array): Promise<boolean> {
+async function containsBytesAt(host: Host, path: string, offset: number, bytes: Uint8Array): Promise<boolean> {
   const skip = offset === 0 ? [] : [`--ignore-initial=0:${offset}`];
   const argv = ["cmp", "--silent", ...skip, `--bytes=${bytes.length}`, "-", path];
   return (await host.exec({ argv, stdin: bytes })).exitCode === 0;
@@ -93,8 +97,8 @@ async function hasBootCode(host: Host, step: LoaderStep, bootFiles: string): Pro
     const sectors = await readSectors(host, step, bootFiles, offset);
     if (!sectors.ok) return sectors;
     const { bootCode, core } = sectors.value;
-    if (await holds(host, step.device.path, 0, bootCode))
-      return ok(await holds(host, partitionPath(step.biosPartUuid), offset, core));
+    if (await containsBytesAt(host, step.device.path, 0, bootCode))
+      return ok(await containsBytesAt(host, partitionPath(step.biosPartUuid), offset, core));
   }
   return ok(false);
 }
@@ -104,35 +108,35 @@ async function checkLoader(
   { host }: StepContext,
   bootFiles: string,
 ): Promise<Result<StepState, AppError>> {
-  const isCoded = await hasBootCode(host, step, bootFiles);
-  if (!isCoded.ok) return isCoded;
-  if (!isCoded.value) return ok("todo");
-  return whenMounted(host, partitionPath(step.espPartUuid), "vfat", async (mounted) => {
+  const hasCode = await hasBootCode(host, step, bootFiles);
+  if (!hasCode.ok) return hasCode;
+  if (!hasCode.value) return ok("todo");
+  return whenMounted(host, partitionPath(step.espPartUuid), "vfat", async (mountPoint) => {
     for (const [to, from] of Object.entries(espFiles)) {
-      if (!(await isEqual(host, `${bootFiles}/${from}`, `${mounted}/${to}`))) return false;
+      if (!(await isEqual(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`))) return false;
     }
-    return hasId(host, step, mounted);
+    return hasId(host, step, mountPoint);
   });
 }
 
-async function hasId(host: Host, { installation }: LoaderStep, mounted: string): Promise<boolean> {
-  const id = await host.files.readText(`${mounted}/${ID_PATH}`);
+async function hasId(host: Host, { installation }: LoaderStep, mountPoint: string): Promise<boolean> {
+  const id = await host.files.readText(`${mountPoint}/${ID_PATH}`);
   return id.ok && id.value === idConfig(installation);
 }
 
-const writeId = (host: Host, { installation }: LoaderStep, mounted: string): Promise<Result<void, AppError>> =>
-  host.files.write(`${mounted}/${ID_PATH}`, idConfig(installation), { mode: vfatMode });
+const writeId = (host: Host, { installation }: LoaderStep, mountPoint: string): Promise<Result<void, AppError>> =>
+  host.files.write(`${mountPoint}/${ID_PATH}`, idConfig(installation), { mode: vfatMode });
 
 async function writeLoader(
   step: LoaderStep,
   { host }: StepContext,
   bootFiles: string,
 ): Promise<Result<void, AppError>> {
-  const coded = await writeBootCode(host, step, bootFiles, 0);
-  return coded.ok ? writeEsp(host, step, bootFiles) : coded;
+  const bootCodeWritten = await writeBootCode(host, step, bootFiles, 0);
+  return bootCodeWritten.ok ? writeEsp(host, step, bootFiles) : bootCodeWritten;
 }
 
-/** The core image first: one sector, the boot code, then changes which of two is started. */
+/** Writes the core image first. The single-sector write of the boot code then switches between the two core images. */
 async function writeBootCode(
   host: Host,
   step: LoaderStep,
@@ -153,51 +157,54 @@ async function writeBootCode(
     const flushed = await tool(host, ["blockdev", "--flushbufs", path]);
     if (!flushed.ok) return flushed;
   }
-  // udev reads the table again when a whole disk was written: meanwhile its partitions and their links are gone.
+  // udev rereads the partition table after a write to the whole disk, and the partitions and their links disappear
+  // meanwhile.
   return settle(host, step.device.path);
 }
 
 async function refreshBootCode(host: Host, step: LoaderStep, bootFiles: string): Promise<Result<void, AppError>> {
-  const isCoded = await hasBootCode(host, step, bootFiles);
-  if (!isCoded.ok) return isCoded;
-  if (isCoded.value) return ok(undefined);
+  const hasCode = await hasBootCode(host, step, bootFiles);
+  if (!hasCode.ok) return hasCode;
+  if (hasCode.value) return ok(undefined);
   const [first, second] = coreOffsets(step);
   const sectors = await readSectors(host, step, bootFiles, first);
   if (!sectors.ok) return sectors;
   const pointer = sectors.value.bootCode.subarray(KERNEL_SECTOR_OFFSET, KERNEL_SECTOR_OFFSET + 8);
-  const isFirstInUse = await holds(host, step.device.path, KERNEL_SECTOR_OFFSET, pointer);
+  const isFirstInUse = await containsBytesAt(host, step.device.path, KERNEL_SECTOR_OFFSET, pointer);
   return writeBootCode(host, step, bootFiles, isFirstInUse ? second : first);
 }
 
 async function writeEsp(host: Host, step: LoaderStep, bootFiles: string): Promise<Result<void, AppError>> {
-  const made = await tool(host, espMkfs(step), { timeoutMs: 10 * minuteMs });
-  if (!made.ok) return made;
-  return withMount(host, partitionPath(step.espPartUuid), "vfat", "rw", async (mounted) => {
-    for (const folder of ["EFI/BOOT", "EFI/debian", "corium"]) {
-      const folders = await tool(host, ["mkdir", "-p", `${mounted}/${folder}`]);
-      if (!folders.ok) return folders;
+  const formatted = await tool(host, espMkfs(step), { timeoutMs: 10 * minuteMs });
+  if (!formatted.ok) return formatted;
+  return withMount(host, partitionPath(step.espPartUuid), "vfat", "rw", async (mountPoint) => {
+    for (const directory of ["EFI/BOOT", "EFI/debian", "corium"]) {
+      const created = await tool(host, ["mkdir", "-p", `${mountPoint}/${directory}`]);
+      if (!created.ok) return created;
     }
     for (const [to, from] of Object.entries(espFiles)) {
-      const copied = await tool(host, ["cp", `${bootFiles}/${from}`, `${mounted}/${to}`]);
+      const copied = await tool(host, ["cp", `${bootFiles}/${from}`, `${mountPoint}/${to}`]);
       if (!copied.ok) return copied;
     }
-    return writeId(host, step, mounted);
+    return writeId(host, step, mountPoint);
   });
 }
 
-/** Each file is whole and durable under another name before it takes the place of the old one. */
+/**
+ * Updates the ESP's files atomically: each is written and synced under a temporary name before it replaces the old one.
+ */
 async function refreshFiles(
   host: Host,
   step: LoaderStep,
   bootFiles: string,
-  mounted: string,
+  mountPoint: string,
 ): Promise<Result<void, AppError>> {
-  const named = (await hasId(host, step, mounted)) ? ok(undefined) : await writeId(host, step, mounted);
-  if (!named.ok) return named;
+  const idWritten = (await hasId(host, step, mountPoint)) ? ok(undefined) : await writeId(host, step, mountPoint);
+  if (!idWritten.ok) return idWritten;
   for (const [to, from] of Object.entries(espFiles)) {
-    if (await isEqual(host, `${bootFiles}/${from}`, `${mounted}/${to}`)) continue;
+    if (await isEqual(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`)) continue;
     const bytes = await host.files.read(`${bootFiles}/${from}`);
-    const written = bytes.ok ? await host.files.write(`${mounted}/${to}`, bytes.value, { mode: vfatMode }) : bytes;
+    const written = bytes.ok ? await host.files.write(`${mountPoint}/${to}`, bytes.value, { mode: vfatMode }) : bytes;
     if (!written.ok) return written;
   }
   return ok(undefined);

@@ -1,4 +1,6 @@
-/** A slot: the root image as it is, kernel and initramfs in a filesystem that GRUB reads. */
+/**
+ * Writes an A/B slot: a raw copy of the root image, and the kernel and initramfs in a filesystem that GRUB can read.
+ */
 import { withMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -10,7 +12,7 @@ import { ok } from "../../lib/core/result.ts";
 import { isEqual, whenMounted } from "./block-tools.ts";
 
 export const slotExecutor: StepExecutor<SlotStep> = {
-  argv: (step) => [ddArgv(`${step.image.directory}/root.img`, step.rootPath), bootMkfs(step)],
+  argv: (step) => [ddArgv(`${step.image.directory}/root.img`, step.rootPath), formatBootPartitionArgv(step)],
   check: checkSlot,
   run: writeSlot,
 };
@@ -24,7 +26,7 @@ const ddArgv = (from: string, to: string): readonly string[] => [
   "status=none",
 ];
 
-const bootMkfs = ({ slot, bootUuid, bootPath }: SlotStep): readonly string[] => [
+const formatBootPartitionArgv = ({ slot, bootUuid, bootPath }: SlotStep): readonly string[] => [
   "mkfs.ext4",
   "-q",
   "-F",
@@ -38,13 +40,13 @@ const bootMkfs = ({ slot, bootUuid, bootPath }: SlotStep): readonly string[] => 
 
 async function checkSlot(step: SlotStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   const { image, rootPath, bootPath, slotEnv } = step;
-  const root = await isEqual(host, `${image.directory}/root.img`, rootPath, image.rootBytes);
-  if (!root) return ok("todo");
-  return whenMounted(host, bootPath, "ext4", async (mounted) => {
+  const isRootWritten = await isEqual(host, `${image.directory}/root.img`, rootPath, image.rootBytes);
+  if (!isRootWritten) return ok("todo");
+  return whenMounted(host, bootPath, "ext4", async (mountPoint) => {
     for (const name of ["vmlinuz", "initrd"]) {
-      if (!(await isEqual(host, `${image.directory}/${name}`, `${mounted}/${name}`))) return false;
+      if (!(await isEqual(host, `${image.directory}/${name}`, `${mountPoint}/${name}`))) return false;
     }
-    const env = await host.files.readText(`${mounted}/slot.env`);
+    const env = await host.files.readText(`${mountPoint}/slot.env`);
     return env.ok && env.value === slotEnv;
   });
 }
@@ -57,17 +59,17 @@ async function writeSlot(step: SlotStep, { host, report }: StepContext): Promise
   const flushed = await tool(host, ["blockdev", "--flushbufs", rootPath]);
   if (!flushed.ok) return flushed;
   report("writing kernel and initramfs");
-  const made = await tool(host, bootMkfs(step), { timeoutMs: 10 * minuteMs });
-  if (!made.ok) return made;
-  const filled = await withMount(host, bootPath, "ext4", "rw", async (mounted) => {
+  const formatted = await tool(host, formatBootPartitionArgv(step), { timeoutMs: 10 * minuteMs });
+  if (!formatted.ok) return formatted;
+  const populated = await withMount(host, bootPath, "ext4", "rw", async (mountPoint) => {
     for (const name of ["vmlinuz", "initrd"]) {
-      const copied = await tool(host, ["cp", `${image.directory}/${name}`, `${mounted}/${name}`], {
+      const copied = await tool(host, ["cp", `${image.directory}/${name}`, `${mountPoint}/${name}`], {
         timeoutMs: 10 * minuteMs,
       });
       if (!copied.ok) return copied;
     }
-    return host.files.write(`${mounted}/slot.env`, step.slotEnv, { mode: 0o644 });
+    return host.files.write(`${mountPoint}/slot.env`, step.slotEnv, { mode: 0o644 });
   });
-  if (filled.ok) report(`reading slot ${slot} back`);
-  return filled;
+  if (populated.ok) report(`reading slot ${slot} back`);
+  return populated;
 }

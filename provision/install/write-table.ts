@@ -1,4 +1,4 @@
-/** The partition table, whose last name says whether the installation is complete. */
+/** Writes the partition table, and later renames the state partition to mark the installation as complete. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -51,12 +51,12 @@ async function writeTable(step: PartitionStep, { host }: StepContext): Promise<R
     stdin: installingMark(layout.diskGuid.replaceAll("-", "")),
   });
   if (!marked.ok) return marked;
-  const made = await tool(host, sfdiskArgv(device.path), { stdin: installingScript(layout) });
-  if (!made.ok) return made;
+  const partitioned = await tool(host, sfdiskArgv(device.path), { stdin: installingScript(layout) });
+  if (!partitioned.ok) return partitioned;
   return settle(host, device.path);
 }
 
-// --- the last act ---
+// --- the final step: making the disk bootable ---
 
 const relabelArgv = (path: string): readonly string[] => [
   "sfdisk",
@@ -66,8 +66,11 @@ const relabelArgv = (path: string): readonly string[] => [
   STATE_NAME,
 ];
 
-/** Partitions that a mount or an array holds can't be read in anew; of the name the kernel need not hear. */
-const quietly = ([program = "", ...rest]: readonly string[]): readonly string[] => [
+/**
+ * The kernel cannot reread a table whose partitions are mounted or in an array, and it does not need to know the new
+ * name.
+ */
+const withoutKernelReread = ([program = "", ...rest]: readonly string[]): readonly string[] => [
   program,
   "--no-reread",
   "--no-tell-kernel",
@@ -78,24 +81,27 @@ async function checkBootable(step: BootStep, { host }: StepContext): Promise<Res
   for (const { device, espPartUuid } of step.disks) {
     const dump = await host.exec({ argv: ["sfdisk", "--json", device.path], timeoutMs: minuteMs });
     if (dump.exitCode !== 0 || !isComplete(dump)) return ok("todo");
-    const seen = await whenMounted(host, partitionPath(espPartUuid), "vfat", async (mounted) => {
-      // The file may be there and empty: of a file on FAT the name is durable before its size is.
-      const bytes = await host.files.read(`${mounted}/${BOOT_ENV_PATH}`);
+    const state = await whenMounted(host, partitionPath(espPartUuid), "vfat", async (mountPoint) => {
+      // The file may exist but be empty, because FAT makes a file's name durable before its size.
+      const bytes = await host.files.read(`${mountPoint}/${BOOT_ENV_PATH}`);
       const env = bytes.ok ? decodeBootEnv(bytes.value) : bytes;
       return env.ok && env.value.id === step.installation;
     });
-    if (!seen.ok || seen.value === "todo") return seen;
+    if (!state.ok || state.value === "todo") return state;
   }
   return ok("done");
 }
 
-/** Named, and in both copies of the table: power lost while it was renamed leaves the old primary beside the new backup. */
+/**
+ * Requires the final name in both copies of the GPT, because a power loss during the rename leaves the old primary
+ * table beside the new backup.
+ */
 const isComplete = (dump: ExecResult): boolean =>
   stateName(dump.stdout) === STATE_NAME && !/GPT table is corrupt/.test(dump.stderr);
 
 /**
- * From the environment on the medium's own GRUB prefers this disk; its name says complete only after that. Of two
- * disks neither is complete before both can be booted.
+ * Writes the boot environment, from which point the boot media's GRUB prefers this disk, and then renames the state
+ * partition to mark the installation complete. In a mirror, neither disk is marked complete until both can boot.
  */
 async function makeBootable(step: BootStep, { host }: StepContext): Promise<Result<void, AppError>> {
   for (const { espPartUuid } of step.disks) {
@@ -105,11 +111,11 @@ async function makeBootable(step: BootStep, { host }: StepContext): Promise<Resu
   for (const { device } of step.disks) {
     const confirmed = await confirmDevices(host, [device]);
     if (!confirmed.ok) return confirmed;
-    const named = await tool(
+    const renamed = await tool(
       host,
-      step.disks.length === 1 ? relabelArgv(device.path) : quietly(relabelArgv(device.path)),
+      step.disks.length === 1 ? relabelArgv(device.path) : withoutKernelReread(relabelArgv(device.path)),
     );
-    if (!named.ok) return named;
+    if (!renamed.ok) return renamed;
     const settled = await settle(host, device.path);
     if (!settled.ok) return settled;
   }
@@ -117,22 +123,23 @@ async function makeBootable(step: BootStep, { host }: StepContext): Promise<Resu
 }
 
 /**
- * Power may have been lost between the two halves of the last act; the disk booted all the same. Its name is made
- * right then, so that no installer takes it for half-made. The kernel keeps its own copy of the table meanwhile.
+ * Renames the state partition of a disk that booted although power was lost between writing its boot environment and
+ * the rename. No installer then mistakes it for a partial installation. The kernel keeps its own copy of the table
+ * meanwhile. Returns true if it renamed the partition.
  */
 export async function finishTable(
   host: Host,
   statePartition: string,
-  complete: () => Promise<Result<void, AppError>> = async () => ok(undefined),
+  beforeRename: () => Promise<Result<void, AppError>> = async () => ok(undefined),
 ): Promise<Result<boolean, AppError>> {
   const argv = ["lsblk", "-ndo", "PKNAME", statePartition];
   const parent = (await host.exec({ argv, timeoutMs: minuteMs })).stdout.trim();
   if (!/^[\w!.-]+$/.test(parent)) return ok(false);
   const dump = await host.exec({ argv: ["sfdisk", "--json", `/dev/${parent}`], timeoutMs: minuteMs });
   if (dump.exitCode !== 0 || isComplete(dump)) return ok(false);
-  // What comes before the name: an unusable boot environment would stay one for ever.
-  const completed = await complete();
+  // Finish the earlier work before the rename, or an unusable boot environment would never be repaired.
+  const completed = await beforeRename();
   if (!completed.ok) return completed;
-  const named = await tool(host, quietly(relabelArgv(`/dev/${parent}`)));
-  return named.ok ? ok(true) : named;
+  const renamed = await tool(host, withoutKernelReread(relabelArgv(`/dev/${parent}`)));
+  return renamed.ok ? ok(true) : renamed;
 }

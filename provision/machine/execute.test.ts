@@ -12,21 +12,21 @@ import { ok } from "../../lib/core/result.ts";
 import { execute } from "./execute.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-/** A small machine: disks carry a label, files exist. Power can be cut before or after any call's effect. */
-interface World {
+/** A minimal machine with labelled disks and files. It can lose power before or after the effect of any call. */
+interface FakeMachine {
   readonly disks: Map<string, { identity: DiskIdentity; content: string; isBusy: boolean }>;
   readonly files: Set<string>;
   readonly runs: string[];
 }
 
-class PowerCut extends Error {}
+class PowerLoss extends Error {}
 
 const identity = (serial: string): DiskIdentity => ({ serial, model: "M", sizeBytes: 1000 });
 
-const world = (...serials: string[]): World => ({
+const createMachine = (...serials: string[]): FakeMachine => ({
   disks: new Map(serials.map((serial) => [serial, { identity: identity(serial), content: "blank", isBusy: false }])),
   files: new Set(),
   runs: [],
@@ -62,8 +62,8 @@ const executors: Executors<TestStep> = {
       return ok(seen.stdout === step.uuid ? "done" : "todo");
     },
     run: async (step, { host }) => {
-      const made = await host.exec({ argv: ["mkfs", serialOf(step), step.uuid] });
-      return made.exitCode === 0 ? ok(undefined) : fail("mkfs", made.stderr);
+      const result = await host.exec({ argv: ["mkfs", serialOf(step), step.uuid] });
+      return result.exitCode === 0 ? ok(undefined) : fail("mkfs", result.stderr);
     },
   },
   "file:touch": {
@@ -77,14 +77,17 @@ const executors: Executors<TestStep> = {
   },
 };
 
-/** `cutAt`: the power goes at the n-th call (even: before its effect, odd: in the middle of it). */
-function powered(machine: World, memory: Map<string, Intent>, cutAt = Number.POSITIVE_INFINITY) {
+/**
+ * `failAt` selects when power is lost: an even value 2n fails before call n has an effect, and 2n+1 fails in the middle
+ * of it.
+ */
+function createExecution(machine: FakeMachine, intents: Map<string, Intent>, failAt = Number.POSITIVE_INFINITY) {
   let calls = 0;
   const tick = (effect: (isTorn: boolean) => void): void => {
     const call = calls++;
-    if (call * 2 === cutAt) throw new PowerCut();
-    effect(call * 2 + 1 === cutAt);
-    if (call * 2 + 1 === cutAt) throw new PowerCut();
+    if (call * 2 === failAt) throw new PowerLoss();
+    effect(call * 2 + 1 === failAt);
+    if (call * 2 + 1 === failAt) throw new PowerLoss();
   };
   const exec = async ({ argv }: ExecRequest): Promise<ExecResult> => {
     const [program = "", target = "", uuid = ""] = argv;
@@ -111,12 +114,12 @@ function powered(machine: World, memory: Map<string, Intent>, cutAt = Number.POS
     };
   };
   const journal: Journal = {
-    intents: () => [...memory.values()],
-    open: (intent) => tick((isTorn) => void (isTorn || memory.set(intent.stepId, intent))),
+    intents: () => [...intents.values()],
+    open: (intent) => tick((isTorn) => void (isTorn || intents.set(intent.stepId, intent))),
     close: (stepId, atMs) =>
       tick((isTorn) => {
-        const intent = memory.get(stepId);
-        if (!isTorn && intent !== undefined) memory.set(stepId, { ...intent, closedAtMs: atMs });
+        const intent = intents.get(stepId);
+        if (!isTorn && intent !== undefined) intents.set(stepId, { ...intent, closedAtMs: atMs });
       }),
   };
   const inventory = async (): Promise<Result<Inventory, AppError>> =>
@@ -136,14 +139,14 @@ function powered(machine: World, memory: Map<string, Intent>, cutAt = Number.POS
   return { execution, calls: () => calls };
 }
 
-async function runOrDie(
+async function runUntilPowerLoss(
   steps: readonly TestStep[],
   execution: Execution,
 ): Promise<Result<void, AppError> | "power cut"> {
   try {
     return await execute(steps, executors, execution);
   } catch (error) {
-    if (error instanceof PowerCut) return "power cut";
+    if (error instanceof PowerLoss) return "power cut";
     throw error;
   }
 }
@@ -151,13 +154,13 @@ async function runOrDie(
 const causeCode = (result: Result<void, AppError> | "power cut"): string | undefined =>
   result === "power cut" || result.ok ? undefined : result.error.cause?.code;
 
-describe("execute", () => {
+describe("the step engine", () => {
   const plan = [touch("hostname"), format("1"), format("2"), touch("marker")];
 
-  test("makes what is to do, skips what is done, and says which", async () => {
-    const machine = world("1", "2");
+  test("runs pending steps, skips completed ones and reports the state of each", async () => {
+    const machine = createMachine("1", "2");
     machine.files.add("hostname");
-    const { execution } = powered(machine, new Map());
+    const { execution } = createExecution(machine, new Map());
     const seen: string[] = [];
     const messages: (string | undefined)[] = [];
     const result = await execute(plan, executors, {
@@ -176,97 +179,111 @@ describe("execute", () => {
     expect(messages).toContain("format 1");
   });
 
-  test("a power cut at any call, twice, ends in the same node and formats no disk that was finished", async () => {
+  test("reaches the same state after two power losses at any calls, and never reformats a finished disk", async () => {
     const total = await (async () => {
-      const { execution, calls } = powered(world("1", "2"), new Map());
+      const { execution, calls } = createExecution(createMachine("1", "2"), new Map());
       await execute(plan, executors, execution);
       return calls() * 2;
     })();
     expect(total).toBeGreaterThan(20);
     for (let first = 0; first < total; first++) {
       for (let second = 0; second < total; second += 5) {
-        const machine = world("1", "2", "3");
-        const memory = new Map<string, Intent>();
-        for (const cutAt of [first, second]) await runOrDie(plan, powered(machine, memory, cutAt).execution);
-        const last = await runOrDie(plan, powered(machine, memory).execution);
+        const machine = createMachine("1", "2", "3");
+        const intents = new Map<string, Intent>();
+        for (const failAt of [first, second])
+          await runUntilPowerLoss(plan, createExecution(machine, intents, failAt).execution);
+        const last = await runUntilPowerLoss(plan, createExecution(machine, intents).execution);
         expect(last).toEqual(ok(undefined));
         expect([...machine.disks.values()].map((disk) => disk.content)).toEqual([uuidOf("1"), uuidOf("2"), "blank"]);
         expect(machine.files).toEqual(new Set(["hostname", "marker"]));
-        expect([...memory.values()].every((intent) => intent.closedAtMs !== undefined)).toBe(true);
+        expect([...intents.values()].every((intent) => intent.closedAtMs !== undefined)).toBe(true);
         const runs = machine.runs.length;
-        await runOrDie(plan, powered(machine, memory).execution);
+        await runUntilPowerLoss(plan, createExecution(machine, intents).execution);
         expect(machine.runs.length).toBe(runs);
       }
     }
   });
 
-  test("the intent is durable before the first destructive call", async () => {
-    const machine = world("1");
-    const memory = new Map<string, Intent>();
-    for (let cutAt = 0; machine.runs.length === 0; cutAt++)
-      await runOrDie([format("1")], powered(machine, memory, cutAt).execution);
-    expect(memory.get("disk:1:format")?.disks).toEqual([identity("1")]);
+  test("journals the intent before the first destructive call", async () => {
+    const machine = createMachine("1");
+    const intents = new Map<string, Intent>();
+    for (let failAt = 0; machine.runs.length === 0; failAt++)
+      await runUntilPowerLoss([format("1")], createExecution(machine, intents, failAt).execution);
+    expect(intents.get("disk:1:format")?.disks).toEqual([identity("1")]);
   });
 
-  test("after a cut, another disk in the place of the first is not formatted", async () => {
-    const machine = world("1", "9");
-    const memory = new Map<string, Intent>();
-    memory.set("disk:1:format", {
+  test("does not format a disk that replaced the original after a power loss", async () => {
+    const machine = createMachine("1", "9");
+    const intents = new Map<string, Intent>();
+    intents.set("disk:1:format", {
       stepId: "disk:1:format",
       step: format("1"),
       disks: [identity("1")],
       openedAtMs: 1,
     });
     const swapped: FormatStep = { ...format("9", uuidOf("1")), id: "disk:1:format" };
-    expect(causeCode(await runOrDie([swapped], powered(machine, memory).execution))).toBe("intent-disks");
+    expect(causeCode(await runUntilPowerLoss([swapped], createExecution(machine, intents).execution))).toBe(
+      "intent-disks",
+    );
     expect(machine.runs).toEqual([]);
-    const corrected = { ...powered(machine, memory).execution, isSuperseded: () => true };
-    expect(await runOrDie([swapped], corrected)).toEqual(ok(undefined));
+    const corrected = { ...createExecution(machine, intents).execution, isSuperseded: () => true };
+    expect(await runUntilPowerLoss([swapped], corrected)).toEqual(ok(undefined));
     expect(machine.runs).toEqual(["9"]);
   });
 
-  test("a finished step whose result is gone is not made again", async () => {
-    const machine = world("1");
-    const memory = new Map<string, Intent>();
-    await execute([format("1")], executors, powered(machine, memory).execution);
+  test("does not repeat a finished destructive step whose result has disappeared", async () => {
+    const machine = createMachine("1");
+    const intents = new Map<string, Intent>();
+    await execute([format("1")], executors, createExecution(machine, intents).execution);
     const disk = machine.disks.get("1");
     if (disk !== undefined) disk.content = "somebody's data";
-    expect(causeCode(await runOrDie([format("1")], powered(machine, memory).execution))).toBe("intent-closed");
+    expect(causeCode(await runUntilPowerLoss([format("1")], createExecution(machine, intents).execution))).toBe(
+      "intent-closed",
+    );
     expect(disk?.content).toBe("somebody's data");
   });
 
-  test("a resume that chose new UUIDs is refused", async () => {
-    const machine = world("1");
-    const memory = new Map<string, Intent>();
-    for (let cutAt = 0; machine.runs.length === 0; cutAt++)
-      await runOrDie([format("1")], powered(machine, memory, cutAt).execution);
+  test("refuses to resume a step with different UUIDs", async () => {
+    const machine = createMachine("1");
+    const intents = new Map<string, Intent>();
+    for (let failAt = 0; machine.runs.length === 0; failAt++)
+      await runUntilPowerLoss([format("1")], createExecution(machine, intents, failAt).execution);
     const other = format("1", uuidOf("77"));
-    expect(causeCode(await runOrDie([other], powered(machine, memory).execution))).toBe("intent-uuids");
+    expect(causeCode(await runUntilPowerLoss([other], createExecution(machine, intents).execution))).toBe(
+      "intent-uuids",
+    );
   });
 
-  test("a disk that is gone, doubled or mounted stops the run before anything is written", async () => {
-    const gone = world("2");
-    expect(causeCode(await runOrDie([format("1")], powered(gone, new Map()).execution))).toBe("disk-gone");
-    const doubled = world("1");
+  test("stops before writing if a disk is missing, duplicated or mounted", async () => {
+    const gone = createMachine("2");
+    expect(causeCode(await runUntilPowerLoss([format("1")], createExecution(gone, new Map()).execution))).toBe(
+      "disk-gone",
+    );
+    const doubled = createMachine("1");
     doubled.disks.set("copy", { identity: identity("1"), content: "blank", isBusy: false });
-    expect(causeCode(await runOrDie([format("1")], powered(doubled, new Map()).execution))).toBe("disk-ambiguous");
-    const mounted = world("1");
+    expect(causeCode(await runUntilPowerLoss([format("1")], createExecution(doubled, new Map()).execution))).toBe(
+      "disk-ambiguous",
+    );
+    const mounted = createMachine("1");
     for (const disk of mounted.disks.values()) disk.isBusy = true;
-    expect(causeCode(await runOrDie([format("1")], powered(mounted, new Map()).execution))).toBe("disk-busy");
+    expect(causeCode(await runUntilPowerLoss([format("1")], createExecution(mounted, new Map()).execution))).toBe(
+      "disk-busy",
+    );
     expect([...gone.runs, ...doubled.runs, ...mounted.runs]).toEqual([]);
   });
 
-  test("only consented disks are ever written, whatever the order of disks and cuts", async () => {
+  test("writes only to consented disks, in any order and with any power losses", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 4 }),
         fc.array(fc.integer({ min: 0, max: 60 }), { maxLength: 4 }),
-        async (wanted, cuts) => {
-          const machine = world(...Array.from({ length: 9 }, (_, index) => String(index + 1)));
-          const memory = new Map<string, Intent>();
+        async (wanted, failurePoints) => {
+          const machine = createMachine(...Array.from({ length: 9 }, (_, index) => String(index + 1)));
+          const intents = new Map<string, Intent>();
           const steps = wanted.map((serial) => format(String(serial)));
-          for (const cutAt of cuts) await runOrDie(steps, powered(machine, memory, cutAt).execution);
-          await runOrDie(steps, powered(machine, memory).execution);
+          for (const failAt of failurePoints)
+            await runUntilPowerLoss(steps, createExecution(machine, intents, failAt).execution);
+          await runUntilPowerLoss(steps, createExecution(machine, intents).execution);
           for (const [serial, disk] of machine.disks)
             expect(disk.content).toBe(wanted.includes(Number(serial)) ? uuidOf(serial) : "blank");
         },
@@ -275,26 +292,30 @@ describe("execute", () => {
     );
   });
 
-  test("a failing step ends the run with its cause and leaves the intent open", async () => {
-    const memory = new Map<string, Intent>();
+  test("stops at a failing step, reports its cause and leaves the intent open", async () => {
+    const intents = new Map<string, Intent>();
     const broken: Executors<TestStep> = {
       ...executors,
       "disk:format": { ...executors["disk:format"], run: async () => fail("mkfs", "the device is write-protected") },
     };
-    const { execution } = powered(world("1"), memory);
+    const { execution } = createExecution(createMachine("1"), intents);
     const result = await execute([format("1"), touch("marker")], broken, execution);
     expect(result.ok ? "" : `${result.error.message}: ${result.error.cause?.message}`).toBe(
       "could not format 1 (disk:1:format): the device is write-protected",
     );
-    expect(memory.get("disk:1:format")?.closedAtMs).toBeUndefined();
+    expect(intents.get("disk:1:format")?.closedAtMs).toBeUndefined();
   });
 
-  test("a step that claims success without a result is a failure", async () => {
-    const liar: Executors<TestStep> = {
+  test("fails a step that reports success but has no effect", async () => {
+    const falselySucceeding: Executors<TestStep> = {
       ...executors,
       "file:touch": { ...executors["file:touch"], run: async () => ok(undefined) },
     };
-    const result = await execute([touch("x")], liar, powered(world(), new Map()).execution);
+    const result = await execute(
+      [touch("x")],
+      falselySucceeding,
+      createExecution(createMachine(), new Map()).execution,
+    );
     expect(causeCode(result)).toBe("not-done");
   });
 });

@@ -1,9 +1,10 @@
 /**
- * The step engine: bootstrap, installation and apply run their plans through it.
+ * The step engine, which runs the plans of bootstrap, installation and apply.
  *
- * For each step: check; done → next. A step that destroys is journalled (durably) before it runs and closed
- * after its check says done, so that power may be lost at any instant: an open intent is made again on the very
- * same disks, a closed one never. The machine decides what is done, the journal decides what may be destroyed.
+ * Each step is checked first and skipped if it is already done. A destructive step is durably journalled before it
+ * runs, and its intent is closed once its check passes, so power may be lost at any moment. An open intent is run again
+ * on exactly the same disks, and a closed one is never run again. The machine's state decides what is done; the journal
+ * decides what may be destroyed.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { DiskIdentity, DiskUse } from "../../lib/core/disk.ts";
@@ -17,7 +18,10 @@ import { sameDisk } from "../../lib/core/disk.ts";
 import { describeIdentity, sameDisks } from "./disk-identity.ts";
 import { err, ok } from "../../lib/core/result.ts";
 
-/** Intents, durable once `open` and `close` have returned. Opening an id again replaces its row. */
+/**
+ * Records the intents of destructive steps. A change is durable once `open` or `close` returns. Opening an id again
+ * replaces its row.
+ */
 export interface Journal {
   intents(): readonly Intent[];
   open(intent: Intent): void;
@@ -28,21 +32,25 @@ export interface Execution {
   readonly host: Host;
   readonly secrets: ReadonlyMap<string, Secret>;
   readonly journal: Journal;
-  /** Read anew before each destructive run: a disk is found by its identity or not touched. */
+  /**
+   * Reads the disk inventory. It is called before each destructive step, so a disk is touched only if it is found by
+   * its identity.
+   */
   readonly inventory: () => Promise<Result<DiskUse, AppError>>;
   readonly onStep?: (step: StepBase, state: OperationStep["state"]) => void;
-  /** What is being done or waited for; `undefined` clears it. */
+  /** Receives a description of the current work or wait. `undefined` clears it. */
   readonly onMessage?: (message: string | undefined) => void;
   /**
-   * The document was replaced since this intent was written. Then other disks, or the same ones in another role, are a
-   * new decision that the planner has consent for; otherwise they are a mix-up and refused.
+   * Returns true if the document was replaced after this intent was written. Different disks, or the same disks in
+   * another role, are then a new decision for which the planner has consent. Otherwise they are treated as a mix-up and
+   * refused.
    */
   readonly isSuperseded?: (intent: Intent) => boolean;
-  /** Looked at between steps: what has begun is finished. */
+  /** The signal is checked only between steps, so a step that has started runs to completion. */
   readonly signal?: AbortSignal;
 }
 
-/** The steps in order, until one fails; the error names the step and carries its cause. */
+/** Runs the steps in order until one fails. The error names that step and carries its cause. */
 export async function execute<S extends StepBase>(
   steps: readonly S[],
   executors: Executors<S>,
@@ -61,7 +69,7 @@ export async function execute<S extends StepBase>(
   return ok(undefined);
 }
 
-/** The record has an executor for each kind of the union, so the look-up can't miss. */
+/** Returns a step's executor. The lookup cannot fail, because the record has an executor for every step kind. */
 export function executorOf<S extends StepBase>(executors: Executors<S>, step: S): StepExecutor<S> {
   return executors[step.kind as S["kind"]] as unknown as StepExecutor<S>;
 }
@@ -84,14 +92,14 @@ async function executeStep<S extends StepBase>(
 
   const destroys = step.destroys ?? [];
   if (destroys.length > 0) {
-    const allowed = await mayDestroy(step, destroys, intent, execution);
+    const allowed = await checkSafeToDestroy(step, destroys, intent, execution);
     if (!allowed.ok) return allowed;
     const isResumed = intent !== undefined && intent.closedAtMs === undefined && sameDisks(intent.disks, destroys);
     if (!isResumed) journal.open({ stepId: step.id, step, disks: destroys, openedAtMs: host.clock.nowMs() });
   }
 
-  const ran = await executor.run(step, context);
-  if (!ran.ok) return ran;
+  const result = await executor.run(step, context);
+  if (!result.ok) return result;
   const after = await executor.check(step, context);
   if (!after.ok) return after;
   if (after.value !== "done")
@@ -100,16 +108,19 @@ async function executeStep<S extends StepBase>(
   return ok("done");
 }
 
-/** Last look before data is lost: the same decision as journalled, on disks that are there and not in use. */
-async function mayDestroy(
+/**
+ * The last check before data is destroyed: the step must match its journalled intent, and its disks must be present and
+ * not in use.
+ */
+async function checkSafeToDestroy(
   step: StepBase,
   destroys: readonly DiskIdentity[],
   intent: Intent | undefined,
   execution: Execution,
 ): Promise<Result<void, AppError>> {
   if (intent !== undefined && execution.isSuperseded?.(intent) !== true) {
-    const decided = matchesIntent(step, destroys, intent);
-    if (!decided.ok) return decided;
+    const matched = matchesIntent(step, destroys, intent);
+    if (!matched.ok) return matched;
   }
   const inventory = await execution.inventory();
   if (!inventory.ok) return inventory;
@@ -145,15 +156,15 @@ function matchesIntent(step: StepBase, destroys: readonly DiskIdentity[], intent
     return fail("intent-closed", "it was finished once and its result is gone; it is not made a second time", {
       hint: "the disks hold data of this node: look at them, then reset the node or give a corrected document",
     });
-  const [begun, planned] = [chosenUuids(intent.step), chosenUuids(step)];
-  if (begun !== planned)
+  const [journalled, planned] = [chosenUuids(intent.step), chosenUuids(step)];
+  if (journalled !== planned)
     return fail("intent-uuids", "it is planned with other UUIDs than it was begun with", {
-      details: [`begun with: ${begun}`, `planned with: ${planned}`],
+      details: [`begun with: ${journalled}`, `planned with: ${planned}`],
     });
   return ok(undefined);
 }
 
-/** Filesystem, partition and array UUIDs anywhere in a step, sorted: what a resume must not choose anew. */
+/** Returns the sorted filesystem, partition and array UUIDs found anywhere in a step. A resumed step must keep them. */
 function chosenUuids(step: StepBase): string {
   const text = JSON.stringify({ ...step, destroys: [], title: "" }).toLowerCase();
   const uuid = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{8}(?::[0-9a-f]{8}){3}/g;

@@ -1,4 +1,4 @@
-/** What a machine is before it becomes a node, as far as plan, lint and addresses need it; and the parsers for it. */
+/** The facts about a machine that first-boot planning, linting and address selection need, and their parsers. */
 import { z } from "zod";
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -10,38 +10,40 @@ export interface LinkAddress {
   readonly family: 4 | 6;
   readonly address: string;
   readonly prefix: number;
-  /** `global`, `link`, `host`. */
+  /** The address scope: `global`, `link` or `host`. */
   readonly scope: string;
-  /** Leased or advertised: it may be another one tomorrow. */
+  /** True if the address comes from DHCP or a router advertisement, and so may change. */
   readonly isDynamic: boolean;
-  /** An address for privacy, on its way out, or somebody else's: nothing to be known by. */
+  /**
+   * Set if the address is temporary (privacy), deprecated or a duplicate, so the node should not be identified by it.
+   */
   readonly isPassing?: true;
 }
 
 export interface Link {
   readonly name: string;
   readonly mac: string;
-  /** A card's own, while it answers to another one: in a bond. */
+  /** The interface's hardware MAC address, if it currently uses another one, as it does in a bond. */
   readonly permanentMac?: string;
   readonly mtu: number;
   readonly isUp: boolean;
   readonly hasCarrier: boolean;
   readonly isLoopback: boolean;
-  /** `wireguard`, `bridge`, `veth`, …; absent for a real NIC. */
+  /** The kind of virtual link, such as `wireguard`, `bridge` or `veth`. It is absent for a physical NIC. */
   readonly kind?: string;
   readonly addresses: readonly LinkAddress[];
 }
 
 export interface Route {
   readonly family: 4 | 6;
-  /** `default` or a CIDR. */
+  /** The destination, which is `default` or a CIDR. */
   readonly destination: string;
   readonly device: string;
   readonly gateway?: string;
   readonly metric: number;
 }
 
-/** What may change while a node runs. */
+/** The machine's links and routes, which may change while the node runs. */
 export interface Network {
   readonly links: readonly Link[];
   readonly routes: readonly Route[];
@@ -50,19 +52,25 @@ export interface Network {
 export interface MachineFacts extends Network {
   readonly hostname: string;
   readonly machineId: string;
-  /** The machine's UUID from the firmware; absent where it gives none. */
+  /** The system UUID from the firmware, if it provides one. */
   readonly systemUuid?: string;
   readonly nameservers: readonly string[];
   readonly memoryBytes: number;
   readonly kernel: string;
   readonly hasCgroup2: boolean;
-  /** Remains in /var/lib/k0s: `pki`, `etcd`, `db`, `kubelet.conf`, whatever of it is there. */
+  /**
+   * The entries of an earlier k0s installation that exist in /var/lib/k0s, such as `pki`, `etcd`, `db` or
+   * `kubelet.conf`.
+   */
   readonly oldK0s: readonly string[];
-  /** `v1.36.4+k0s.1`, or with `-sim` for the tests' stand-in; absent when the program does not answer. */
+  /**
+   * The k0s version, such as `v1.36.4+k0s.1`, with `-sim` appended by the simulator. It is absent if `k0s version`
+   * fails.
+   */
   readonly k0sVersion?: string;
 }
 
-const addresses = z.array(
+const ipAddrSchema = z.array(
   z.looseObject({
     ifname: z.string(),
     flags: z.array(z.string()).default([]),
@@ -88,30 +96,34 @@ const addresses = z.array(
   }),
 );
 
-const hop = {
+const nextHopFields = {
   dev: z.string().optional(),
   gateway: z.string().optional(),
-  /** A router of the other family. */
+  /** `ip` uses this field for a gateway of the other IP family. */
   via: z.looseObject({ host: z.string().optional() }).optional(),
 };
 
-const routes = z.array(
+const ipRouteSchema = z.array(
   z.looseObject({
-    ...hop,
+    ...nextHopFields,
     dst: z.string(),
     metric: z.number().default(0),
     type: z.string().optional(),
-    /** The hops of a route over several routers, instead of its own. */
-    nexthops: z.array(z.looseObject(hop)).default([]),
+    /** A multipath route lists its hops here instead of in the fields above. */
+    nexthops: z.array(z.looseObject(nextHopFields)).default([]),
   }),
 );
 
-/** The name that systemd gives to a container's interface. It is a veth device, but takes the place of a physical NIC. */
+/**
+ * The name that systemd gives a container's interface. It is a veth device, but it takes the place of a physical NIC.
+ */
 export const CONTAINER_NIC = "host0";
 
-/** `ip -j -d addr`; entries that `ip` leaves empty (a link that vanished while it listed) are `{}` and are skipped. */
+/**
+ * Parses the output of `ip -j -d addr`. It skips the `{}` that `ip` prints for a link that vanished during the listing.
+ */
 export function parseLinks(json: string): Result<readonly Link[], AppError> {
-  const parsed = parseJson(json, addresses, "ip -j -d addr");
+  const parsed = parseJson(json, ipAddrSchema, "ip -j -d addr");
   if (!parsed.ok) return parsed;
   return ok(
     parsed.value.map((link): Link => {
@@ -145,14 +157,17 @@ export function parseLinks(json: string): Result<readonly Link[], AppError> {
   );
 }
 
-/** `ip -j -4 route` or `ip -j -6 route`; only unicast routes over a device, one for each router. */
+/**
+ * Parses the output of `ip -j -4 route` or `ip -j -6 route`. It returns only unicast routes that have a device, one for
+ * each next hop.
+ */
 export function parseRoutes(json: string, family: 4 | 6): Result<readonly Route[], AppError> {
-  const parsed = parseJson(json, routes, `ip -j -${family} route`);
+  const parsed = parseJson(json, ipRouteSchema, `ip -j -${family} route`);
   if (!parsed.ok) return parsed;
   return ok(
-    parsed.value.flatMap(({ dst, metric, type, nexthops, ...own }): Route[] => {
+    parsed.value.flatMap(({ dst, metric, type, nexthops, ...singleHop }): Route[] => {
       if (type !== undefined && type !== "unicast") return [];
-      return (nexthops.length > 0 ? nexthops : [own]).flatMap(({ dev, gateway: router, via }) => {
+      return (nexthops.length > 0 ? nexthops : [singleHop]).flatMap(({ dev, gateway: router, via }) => {
         const gateway = router ?? via?.host;
         if (dev === undefined) return [];
         return [{ family, destination: dst, device: dev, metric, ...(gateway === undefined ? {} : { gateway }) }];
@@ -161,46 +176,46 @@ export function parseRoutes(json: string, family: 4 | 6): Result<readonly Route[
   );
 }
 
-/** `/etc/resolv.conf`, or systemd-resolved's upstream one. */
+/** Parses the DNS servers from `/etc/resolv.conf` or from systemd-resolved's upstream resolv.conf. */
 export const parseNameservers = (text: string): readonly string[] =>
   [...text.matchAll(/^\s*nameserver\s+(\S+)/gm)].map((match) => match[1] ?? "");
 
-/** `MemTotal` of `/proc/meminfo`, in bytes; 0 when it is not there. */
+/** Returns `MemTotal` from `/proc/meminfo` in bytes, or 0 if it is missing. */
 export const parseMemory = (text: string): number => Number(/^MemTotal:\s+(\d+) kB/m.exec(text)?.[1] ?? 0) * 1024;
 
-/** Real network cards: neither loopback nor anything that software made. */
+/** Returns true for a physical network interface, and false for loopback and virtual links. */
 export const isNic = (link: Link): boolean => !link.isLoopback && link.kind === undefined;
 
-/** What a document's `links` can make. */
+/** Bonds and VLANs are the kinds of link that a document's `links` can create. */
 export const isBondOrVlan = ({ kind }: Link): boolean => kind === "bond" || kind === "vlan";
 
-/** The links that lead to the site: the cards, and the bonds and VLANs of the document. */
+/** Lists the links to the site's network: the physical NICs, and the document's bonds and VLANs. */
 export const siteLinks = (document: Pick<Document, "links">, { links }: Pick<Network, "links">): readonly Link[] =>
   links.filter((link) => isNic(link) || document.links?.some(({ name }) => name === link.name) === true);
 
 export const globalAddresses = (link: Link, family?: 4 | 6): readonly LinkAddress[] =>
   link.addresses.filter((address) => address.scope === "global" && (family === undefined || address.family === family));
 
-/** The route that wins: lowest metric, IPv4 first. */
+/** Returns the preferred default route: IPv4 before IPv6, then the lowest metric. */
 export function defaultRoute(all: readonly Route[]): Route | undefined {
   return [...all]
     .filter((route) => route.destination === "default")
     .sort((a, b) => a.family - b.family || a.metric - b.metric)[0];
 }
 
-function parseJson<T>(json: string, schema: z.ZodType<T>, what: string): Result<T, AppError> {
+function parseJson<T>(json: string, schema: z.ZodType<T>, command: string): Result<T, AppError> {
   let value: unknown;
   try {
     value = JSON.parse(json.trim() === "" ? "[]" : json);
   } catch {
-    return fail("not-json", `${what} printed no JSON`);
+    return fail("not-json", `${command} printed no JSON`);
   }
-  const filled = Array.isArray(value) ? value.filter((each) => JSON.stringify(each) !== "{}") : value;
-  const parsed = schema.safeParse(filled);
+  const nonEmpty = Array.isArray(value) ? value.filter((each) => JSON.stringify(each) !== "{}") : value;
+  const parsed = schema.safeParse(nonEmpty);
   if (!parsed.success)
     return fail(
       "not-understood",
-      `${what} printed what was not expected: ${parsed.error.issues[0]?.path.join(".") ?? ""}`,
+      `${command} printed what was not expected: ${parsed.error.issues[0]?.path.join(".") ?? ""}`,
     );
   return ok(parsed.data);
 }

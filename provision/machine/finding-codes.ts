@@ -1,6 +1,6 @@
 /**
- * Every code of a finding that a node makes when it plans: the document is valid, this machine is the question. A
- * contract like that of config/messages/codes.ts: a code keeps its meaning for ever.
+ * The catalogue of finding codes that a node reports during planning, when the document is valid but may not fit this
+ * machine. As in config/messages/codes.ts, the codes are a contract: a code never changes its meaning.
  */
 export const PLANNING_CODES = {
   "disk-not-found": {

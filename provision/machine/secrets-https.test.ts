@@ -1,4 +1,4 @@
-/** Each outcome of a secret's source, against a real https server on this machine: what is waited out, and what is not. */
+/** Tests secret sources against a real local HTTPS server, to show which failures are retried and which are not. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realHttp } from "../../lib/host/http.ts";
 import { realRandom } from "../../lib/host/random.ts";
@@ -8,22 +8,22 @@ import type { KeyPair } from "../../lib/pki/model.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import { resolveSecrets } from "../first-boot/gather.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const DAY_MS = 86_400_000;
 const SYNCED = "/run/systemd/timesync/synchronized";
 const servers: Bun.Server<undefined>[] = [];
-let own: KeyPair;
+let trusted: KeyPair;
 let untrusted: KeyPair;
 let future: KeyPair;
 let past: KeyPair;
 
-type Answer = (request: Request, count: number) => Response | Promise<Response>;
+type Handler = (request: Request, count: number) => Response | Promise<Response>;
 
-function serve(answer: Answer, tls = own, port = 0): string {
+function serve(handler: Handler, tls = trusted, port = 0): string {
   let count = 0;
-  const fetchOne = (request: Request): Response | Promise<Response> => answer(request, ++count);
+  const fetchOne = (request: Request): Response | Promise<Response> => handler(request, ++count);
   const server = Bun.serve({
     port,
     hostname: "127.0.0.1",
@@ -36,21 +36,21 @@ function serve(answer: Answer, tls = own, port = 0): string {
 
 beforeAll(async () => {
   const mint = (nowMs: number) => mintServer({ hostname: "localhost", nowMs, random: realRandom });
-  own = await mint(Date.now());
+  trusted = await mint(Date.now());
   untrusted = await mint(Date.now());
   future = await mint(Date.now() + 30 * DAY_MS);
   past = await mint(Date.now() - 60 * 365 * DAY_MS);
 });
 afterAll(() => Promise.all(servers.map((server) => server.stop(true))));
 
-/** Waits take no time here; the wire is the real one, with a short patience. */
-function machine(files: Readonly<Record<string, string>> = { [SYNCED]: "" }): FakeHost {
-  const trust = [own, future, past].map(({ certificate }) => certificate).join("\n");
+/** Creates a host with a fake clock, so that waits are instant, and real HTTP with a short timeout. */
+function createHost(files: Readonly<Record<string, string>> = { [SYNCED]: "" }): FakeHost {
+  const trust = [trusted, future, past].map(({ certificate }) => certificate).join("\n");
   return fakeHost({ files, http: (request) => realHttp({ ...request, trust, timeoutMs: 1_500 }) });
 }
 
 async function resolve(url: string, options: { waitFor?: string; host?: FakeHost; authFile?: string } = {}) {
-  const host = options.host ?? machine();
+  const host = options.host ?? createHost();
   const messages: string[] = [];
   const source = {
     url,
@@ -58,51 +58,53 @@ async function resolve(url: string, options: { waitFor?: string; host?: FakeHost
     ...(options.authFile === undefined ? {} : { authFile: options.authFile }),
   };
   const fromMs = host.clock.monotonicMs();
-  const got = await resolveSecrets(host, [{ path: "join.tokenFrom", source }], {
+  const result = await resolveSecrets(host, [{ path: "join.tokenFrom", source }], {
     report: (message) => void messages.push(message),
   });
   return {
-    value: got.ok ? got.value.get("join.tokenFrom")?.reveal() : undefined,
-    error: got.ok ? "" : formatError(got.error),
+    value: result.ok ? result.value.get("join.tokenFrom")?.reveal() : undefined,
+    error: result.ok ? "" : formatError(result.error),
     messages,
     waitedMs: host.clock.monotonicMs() - fromMs,
   };
 }
 
-/** The first two times something else, then the token. */
-const atLast =
-  (first: Answer): Answer =>
+/** Responds with `first` to the first two requests and with the token after that. */
+const succeedOnThirdRequest =
+  (first: Handler): Handler =>
   (request, count) =>
     count > 2 ? new Response("H4sIAAAA\n") : first(request, count);
 
-describe("waited out, and said", () => {
+describe("temporary failures are retried and reported", () => {
   for (const status of [404, 408, 425, 429, 502, 503, 504]) {
-    test(`status ${status}`, async () => {
-      const url = serve(atLast(() => new Response("not yet", { status })));
+    test(`retries on status ${status}`, async () => {
+      const url = serve(succeedOnThirdRequest(() => new Response("not yet", { status })));
       const { value, messages, waitedMs } = await resolve(url, { waitFor: "10m" });
       expect(value).toBe("H4sIAAAA");
       expect(messages[0]).toBe(`waiting up to 10m for join.tokenFrom: ${url} answered with status ${status}`);
-      // 2 s, then 4 s.
+      // The two retries wait 2 s and 4 s.
       expect(waitedMs).toBe(6_000);
     });
   }
 
-  test("blank content: the file is there before somebody fills it", async () => {
-    const { value, messages } = await resolve(serve(atLast(() => new Response(" \n"))), { waitFor: "10m" });
+  test("retries on blank content, because the file may exist before it is filled", async () => {
+    const { value, messages } = await resolve(serve(succeedOnThirdRequest(() => new Response(" \n"))), {
+      waitFor: "10m",
+    });
     expect(value).toBe("H4sIAAAA");
     expect(messages[0]).toContain("is blank");
   });
 
-  test("a connection refused: the first controller is still booting", async () => {
+  test("retries on a refused connection, because the first controller may still be booting", async () => {
     const probe = Bun.serve({ port: 0, hostname: "127.0.0.1", fetch: () => new Response() });
     const port = probe.port ?? 0;
     await probe.stop(true);
-    const host = machine();
+    const host = createHost();
     let tries = 0;
     const counting = {
       ...host,
       http: (request: Parameters<typeof host.http>[0]) => {
-        if (++tries === 3) serve(() => new Response("H4sIAAAA"), own, port);
+        if (++tries === 3) serve(() => new Response("H4sIAAAA"), trusted, port);
         return host.http(request);
       },
     };
@@ -111,17 +113,17 @@ describe("waited out, and said", () => {
     expect(messages[0]).toContain("refused the connection");
   });
 
-  test("a server that accepts and says nothing", async () => {
-    const slow: Answer = async () => {
+  test("retries if the server accepts the connection but does not respond", async () => {
+    const slow: Handler = async () => {
       await Bun.sleep(4_000);
       return new Response("late");
     };
-    const { value, messages } = await resolve(serve(atLast(slow)), { waitFor: "10m" });
+    const { value, messages } = await resolve(serve(succeedOnThirdRequest(slow)), { waitFor: "10m" });
     expect(value).toBe("H4sIAAAA");
     expect(messages[0]).toContain("did not answer in time");
   });
 
-  test("a name that does not resolve, until the time is over", async () => {
+  test("retries a name that does not resolve until waitFor expires", async () => {
     const { value, error, messages, waitedMs } = await resolve("https://no-such-name.invalid/t", { waitFor: "1m" });
     expect(value).toBeUndefined();
     expect(messages[0]).toContain("no-such-name.invalid");
@@ -129,20 +131,20 @@ describe("waited out, and said", () => {
     expect(error).toContain("no value for join.tokenFrom");
   });
 
-  test("a certificate that is not valid yet, while the clock is not synchronised", async () => {
-    const host = machine({});
+  test("retries on a certificate that is not valid yet while the clock is not synchronised", async () => {
+    const host = createHost({});
     const url = serve(() => new Response("H4sIAAAA"), future);
     const waiting = await resolve(url, { waitFor: "1m", host });
     expect(waiting.waitedMs).toBe(60_000);
     expect(waiting.messages[0]).toContain("is not valid yet");
-    // Synchronised, it is what it says.
+    // With a synchronised clock the certificate error is final.
     expect((await resolve(url, { waitFor: "1m" })).waitedMs).toBe(0);
   });
 });
 
-describe("told at once, however long one would wait", () => {
+describe("permanent failures are reported at once, regardless of waitFor", () => {
   for (const status of [400, 401, 403, 405, 410, 418, 500]) {
-    test(`status ${status}`, async () => {
+    test(`fails on status ${status}`, async () => {
       const { value, error, waitedMs } = await resolve(
         serve(() => new Response("no", { status })),
         { waitFor: "1h" },
@@ -152,8 +154,8 @@ describe("told at once, however long one would wait", () => {
     });
   }
 
-  test("a certificate that nobody vouches for, or that has expired", async () => {
-    for (const [pair, why] of [
+  test("fails on an untrusted or expired certificate", async () => {
+    for (const [pair, expectedReason] of [
       [untrusted, "is not trusted"],
       [past, "has expired"],
     ] as const) {
@@ -162,18 +164,18 @@ describe("told at once, however long one would wait", () => {
         { waitFor: "1h" },
       );
       expect({ value, waitedMs }).toEqual({ value: undefined, waitedMs: 0 });
-      expect(error).toContain(why);
+      expect(error).toContain(expectedReason);
     }
   });
 
-  test("a certificate of another name", async () => {
+  test("fails on a certificate for another name", async () => {
     const url = serve(() => new Response("x")).replace("localhost", "127.0.0.1");
     const { value, error, waitedMs } = await resolve(url, { waitFor: "1h" });
     expect({ value, waitedMs }).toEqual({ value: undefined, waitedMs: 0 });
     expect(error).toContain("is not trusted");
   });
 
-  test("a redirect to http", async () => {
+  test("fails on a redirect to http", async () => {
     const { error, waitedMs } = await resolve(
       serve(() => Response.redirect("http://localhost:1/t", 302)),
       {
@@ -185,31 +187,31 @@ describe("told at once, however long one would wait", () => {
   });
 });
 
-test("without waitFor one attempt is made", async () => {
-  const url = serve(atLast(() => new Response("not yet", { status: 503 })));
+test("makes a single attempt without waitFor", async () => {
+  const url = serve(succeedOnThirdRequest(() => new Response("not yet", { status: 503 })));
   const { value, messages } = await resolve(url);
   expect({ value, messages }).toEqual({ value: undefined, messages: [] });
 });
 
-test("the bearer goes to the server that is named, and not to the one that it sends to", async () => {
+test("sends the bearer token to the named server but not to a redirect target", async () => {
   const seen: (string | null)[] = [];
-  const there = serve((request) => {
+  const redirectTarget = serve((request) => {
     seen.push(request.headers.get("authorization"));
     return new Response("H4sIAAAA");
   });
-  const here = serve((request) => {
+  const origin = serve((request) => {
     seen.push(request.headers.get("authorization"));
-    return Response.redirect(there, 307);
+    return Response.redirect(redirectTarget, 307);
   });
-  const host = machine({ [SYNCED]: "", "/etc/corium/auth": "s3cret-bearer\n" });
-  const { value, messages } = await resolve(here, { waitFor: "1m", host, authFile: "/etc/corium/auth" });
+  const host = createHost({ [SYNCED]: "", "/etc/corium/auth": "s3cret-bearer\n" });
+  const { value, messages } = await resolve(origin, { waitFor: "1m", host, authFile: "/etc/corium/auth" });
   expect(value).toBe("H4sIAAAA");
   expect(seen).toEqual(["Bearer s3cret-bearer", null]);
   expect(messages.join("\n")).not.toContain("s3cret");
 });
 
-test("four nodes that ask at once each get it when it comes, and each says that it waits", async () => {
-  // All four have asked once by then; an hour of waiting is over in no time here.
+test("four nodes that poll concurrently each report the wait and then get the secret", async () => {
+  // All four nodes have made a request by then, and the hour of waiting is instant on the fake clock.
   const url = serve((_, count) => (count > 12 ? new Response("H4sIAAAA") : new Response("", { status: 404 })));
   const joining = Array.from({ length: 4 }, () => resolve(url, { waitFor: "1h" }));
   for (const { value, messages } of await Promise.all(joining)) {

@@ -6,8 +6,8 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { resolveSecrets } from "../first-boot/gather.ts";
 import { backoffMs, isBehindOverlay, judgeHttpError, judgeStatus, judgeText } from "./secrets.ts";
 
-describe("judging an attempt", () => {
-  test("what time can mend is waited out, the rest is not", () => {
+describe("classifying an attempt to fetch a secret", () => {
+  test("retries temporary failures and no others", () => {
     for (const status of [404, 408, 425, 429, 502, 503, 504]) expect(judgeStatus(status, "", "u").kind).toBe("later");
     for (const status of [400, 401, 403, 405, 410, 500]) expect(judgeStatus(status, "", "u").kind).toBe("never");
     for (const code of ["dns", "refused", "timeout"])
@@ -18,17 +18,17 @@ describe("judging an attempt", () => {
     expect(judgeText("token\n", "u")).toEqual({ kind: "value", text: "token" });
   });
 
-  test("a certificate that is not valid yet is waited for only while the clock is unsynchronised", () => {
+  test("retries a certificate that is not valid yet only while the clock is unsynchronised", () => {
     const error = appError("tls-not-yet-valid", "x");
     expect(judgeHttpError(error, "u", false).kind).toBe("later");
     expect(judgeHttpError(error, "u", true).kind).toBe("never");
   });
 
-  test("2 s doubling to 32 s", () => {
+  test("backs off from 2 s, doubling up to 32 s", () => {
     expect([0, 1, 2, 3, 4, 5, 50].map(backoffMs)).toEqual([2000, 4000, 8000, 16_000, 32_000, 32_000, 32_000]);
   });
 
-  test("only an address inside a tunnel is behind the overlay", () => {
+  test("treats a URL as behind the overlay only if all its addresses are routed into the tunnel", () => {
     const document = makeDocument({
       wireguard: [
         {
@@ -54,10 +54,10 @@ describe("judging an attempt", () => {
   });
 });
 
-describe("resolving", () => {
+describe("resolving secrets", () => {
   const field = (path: string, source: object) => ({ path, source });
 
-  test("a file that comes late is waited for, and the wait is said", async () => {
+  test("waits for a file that appears late and reports the wait", async () => {
     const host = fakeHost();
     const messages: string[] = [];
     const resolving = resolveSecrets(host, [field("join.tokenFrom", { file: "/etc/corium/token", waitFor: "5m" })], {
@@ -66,33 +66,33 @@ describe("resolving", () => {
         if (messages.length === 3) host.put("/etc/corium/token", "abc\n");
       },
     });
-    const got = await resolving;
-    expect(got.ok ? got.value.get("join.tokenFrom")?.reveal() : "").toBe("abc");
+    const result = await resolving;
+    expect(result.ok ? result.value.get("join.tokenFrom")?.reveal() : "").toBe("abc");
     expect(messages[0]).toContain("waiting up to 5m for join.tokenFrom: /etc/corium/token is not there");
     expect(host.clock.monotonicMs()).toBeGreaterThanOrEqual(14_000);
   });
 
-  test("a node that waited for a secret, or missed one, did not say how to give it", async () => {
+  test("explains how to supply a secret that is awaited or missing", async () => {
     const host = fakeHost();
     const messages: string[] = [];
     const report = (message: string): void => void messages.push(message);
     const file = "/etc/corium/secrets/join-token";
-    const got = await resolveSecrets(host, [field("join.tokenFrom", { file, waitFor: "1s" })], { report });
+    const result = await resolveSecrets(host, [field("join.tokenFrom", { file, waitFor: "1s" })], { report });
     expect(messages[0]).toBe(
       `waiting up to 1s for join.tokenFrom: ${file} is not there; give it with \`cctl apply NODE --secret join-token=FILE\``,
     );
-    expect(got.ok ? "" : formatError(got.error)).toContain(
+    expect(result.ok ? "" : formatError(result.error)).toContain(
       "\n  hint: give it with `cctl apply NODE --secret join-token=",
     );
     const both = [field("a", { file }), field("ha.authPassFrom", { file: "/etc/corium/secrets/vrrp" })];
     const missed = await resolveSecrets(host, both, { report });
     expect(missed.ok ? "" : formatError(missed.error)).toContain("--secret vrrp=FILE");
-    // Nothing brings a file that is elsewhere.
+    // `--secret` cannot supply a file outside the secrets directory.
     const elsewhere = await resolveSecrets(host, [field("a", { file: "/srv/token" })], { report });
     expect(elsewhere.ok ? "" : formatError(elsewhere.error)).not.toContain("--secret");
   });
 
-  test("without waitFor one attempt is made; with it the limit holds", async () => {
+  test("makes one attempt without waitFor, and stops at the limit with it", async () => {
     const once = fakeHost();
     expect((await resolveSecrets(once, [field("a", { file: "/x" })], { report: () => {} })).ok).toBe(false);
     const limited = fakeHost();
@@ -103,7 +103,7 @@ describe("resolving", () => {
     expect(limited.clock.monotonicMs() - beforeMs).toBe(90_000);
   });
 
-  test("a token that was fetched once is kept for the retry, but a new one at the source is preferred", async () => {
+  test("falls back to a token that was fetched earlier, but prefers a new one from the source", async () => {
     const host = fakeHost({ files: { "/etc/k0s/join-token": "stored\n" } });
     const join = {
       path: "join.tokenFrom",
@@ -111,8 +111,8 @@ describe("resolving", () => {
       fallbackFile: "/etc/k0s/join-token",
     };
     const get = async (): Promise<string | undefined> => {
-      const got = await resolveSecrets(host, [join], { report: () => {} });
-      return got.ok ? got.value.get("join.tokenFrom")?.reveal() : undefined;
+      const result = await resolveSecrets(host, [join], { report: () => {} });
+      return result.ok ? result.value.get("join.tokenFrom")?.reveal() : undefined;
     };
     const beforeMs = host.clock.monotonicMs();
     expect(await get()).toBe("stored");
@@ -121,7 +121,7 @@ describe("resolving", () => {
     expect(await get()).toBe("fresh");
   });
 
-  test("401 is not waited out, and every failing field is named, none with its secret", async () => {
+  test("does not retry on 401, and names every failing field without revealing a secret", async () => {
     const host = fakeHost({ files: { "/auth": "bearer-secret\n" } });
     let sentBearer = "";
     host.setHttp(async ({ bearer }) => {
@@ -132,16 +132,16 @@ describe("resolving", () => {
       field("join.tokenFrom", { url: "https://v.example/t?key=s3cret", authFile: "/auth", waitFor: "1h" }),
       field("ha.authPassFrom", { file: "/nope" }),
     ];
-    const got = await resolveSecrets(host, fields, { report: () => {} });
+    const result = await resolveSecrets(host, fields, { report: () => {} });
     expect(sentBearer).toBe("bearer-secret");
-    const text = JSON.stringify(got);
+    const text = JSON.stringify(result);
     expect(text).toContain("join.tokenFrom");
     expect(text).toContain("ha.authPassFrom");
     expect(text).not.toContain("bearer-secret");
     expect(text).not.toContain("s3cret");
   });
 
-  test("the certificates of the site, kept at the installation, are trusted for a secret's server", async () => {
+  test("trusts the site's CA certificates from the installation for a secret's server", async () => {
     const host = fakeHost({ files: { "/etc/corium/site-ca.pem": "PEM of the site" } });
     const trusted: (string | undefined)[] = [];
     host.setHttp(async ({ trust }) => {
@@ -155,7 +155,7 @@ describe("resolving", () => {
     expect(trusted).toEqual(["PEM of the site", undefined]);
   });
 
-  test("connection refused becomes the value once the server is there", async () => {
+  test("retries a refused connection until the server is up", async () => {
     const host = fakeHost();
     let tries = 0;
     host.setHttp(async () =>
@@ -163,7 +163,7 @@ describe("resolving", () => {
         ? err(appError("refused", "connection refused"))
         : ok({ status: 200, body: new TextEncoder().encode("t\n"), url: "" }),
     );
-    const got = await resolveSecrets(host, [field("a", { url: "https://v/", waitFor: "1m" })], { report: () => {} });
-    expect(got.ok ? got.value.get("a")?.reveal() : "").toBe("t");
+    const result = await resolveSecrets(host, [field("a", { url: "https://v/", waitFor: "1m" })], { report: () => {} });
+    expect(result.ok ? result.value.get("a")?.reveal() : "").toBe("t");
   });
 });

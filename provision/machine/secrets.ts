@@ -1,6 +1,6 @@
 /**
- * Secrets that a document names but does not hold: how one attempt to get one is judged (pure). One attempt, or
- * until `waitFor` has passed; only what time can mend is waited out.
+ * Pure functions that classify one attempt to fetch a secret that a document refers to. A secret is tried once, or
+ * until `waitFor` expires, and only temporary failures are retried.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Document } from "../../config/document.ts";
@@ -10,55 +10,56 @@ import { rangesOverlap } from "./addresses.ts";
 
 export type Attempt =
   | { readonly kind: "value"; readonly text: string }
-  /** Time may mend it. */
+  /** The failure may be temporary, so a retry can succeed. */
   | { readonly kind: "later"; readonly error: AppError }
   | { readonly kind: "never"; readonly error: AppError };
 
-/** 2 s doubling to 32 s. */
+/** Returns the delay before the next attempt, which starts at 2 s and doubles up to 32 s. */
 export const backoffMs = (attempt: number): number => Math.min(2_000 * 2 ** Math.min(attempt, 10), 32_000);
 
-/** A trailing newline belongs to the file, not to the secret. */
-export function judgeText(text: string, where: string): Attempt {
+/** Trims the text, because a trailing newline is not part of the secret. Blank text is retried. */
+export function judgeText(text: string, source: string): Attempt {
   const trimmed = text.trim();
-  if (trimmed === "") return { kind: "later", error: appError("secret-blank", `${where} is blank`) };
+  if (trimmed === "") return { kind: "later", error: appError("secret-blank", `${source} is blank`) };
   return { kind: "value", text: trimmed };
 }
 
 export function judgeFileError(error: AppError, path: string): Exclude<Attempt, { kind: "value" }> {
   const kind = error.code === "ENOENT" ? "later" : "never";
-  const how = kind === "later" ? howToGive(path) : undefined;
-  const hint = how === undefined ? {} : { hint: `give it with \`${how}\`` };
+  const command = kind === "later" ? howToGive(path) : undefined;
+  const hint = command === undefined ? {} : { hint: `give it with \`${command}\`` };
   return { kind, error: appError("secret-file", `cannot read ${path}`, { cause: error, ...hint }) };
 }
 
-const passingStatus = new Set([404, 408, 425, 429, 502, 503, 504]);
+const retryableStatuses = new Set([404, 408, 425, 429, 502, 503, 504]);
 
-export function judgeStatus(status: number, body: string, where: string): Attempt {
-  if (status === 200) return judgeText(body, where);
-  const error = appError("secret-status", `${where} answered with status ${status}`);
-  return { kind: passingStatus.has(status) ? "later" : "never", error };
+export function judgeStatus(status: number, body: string, source: string): Attempt {
+  if (status === 200) return judgeText(body, source);
+  const error = appError("secret-status", `${source} answered with status ${status}`);
+  return { kind: retryableStatuses.has(status) ? "later" : "never", error };
 }
 
-const passingCode = new Set(["dns", "refused", "timeout"]);
+const retryableErrorCodes = new Set(["dns", "refused", "timeout"]);
 
-/** A certificate that is not valid *yet* is a matter of time while the clock is not synchronised. */
-export function judgeHttpError(error: AppError, where: string, isClockSynced: boolean): Attempt {
-  const isPassing = passingCode.has(error.code) || (error.code === "tls-not-yet-valid" && !isClockSynced);
+/** A certificate that is not valid *yet* is a temporary failure as long as the clock is not synchronised. */
+export function judgeHttpError(error: AppError, source: string, isClockSynced: boolean): Attempt {
+  const isRetryable = retryableErrorCodes.has(error.code) || (error.code === "tls-not-yet-valid" && !isClockSynced);
   return {
-    kind: isPassing ? "later" : "never",
-    error: appError("secret-fetch", `cannot fetch ${where}`, { cause: error }),
+    kind: isRetryable ? "later" : "never",
+    error: appError("secret-fetch", `cannot fetch ${source}`, { cause: error }),
   };
 }
 
-/** A name, with what it leads to. */
+/** A host name with the addresses it resolves to. */
 export interface ResolvedName {
   readonly name: string;
   readonly addresses: readonly string[];
 }
 
 /**
- * Is this host only to be reached through an overlay of the document? Then it is asked after the overlay is up. A name
- * is where all that it leads to is; one that leads nowhere is taken for one outside.
+ * Returns true if the URL's host is reachable only through one of the document's overlays, so it must be contacted
+ * after the overlay is up. A host name counts only if all its addresses are in the overlay; one that does not resolve
+ * counts as outside.
  */
 export function isBehindOverlay(url: string, document: Document, names: readonly ResolvedName[] = []): boolean {
   const host = (URL.parse(url)?.hostname ?? "").replace(/^\[|\]$/g, "");

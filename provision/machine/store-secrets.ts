@@ -1,6 +1,6 @@
 /**
- * Secrets that were given to this node, written where its document names them. Several are one change: they are put
- * down together first, and a start after a power cut ends what was begun.
+ * Stores secrets that were given to this node in the files that its document refers to. Several secrets change
+ * atomically: they are first written together to one file, and the next start after a power loss completes the change.
  */
 import { MAX_SECRET_BYTES, SECRETS_FOLDER, secretPath } from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -9,13 +9,13 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-/** By name; `null` takes it away. */
+/** New secret values by name. `null` removes the secret. */
 export type SecretChange = Readonly<Record<string, string | null>>;
 
-/** No name of a secret begins with a dot. */
-const BEGUN = `${SECRETS_FOLDER}/.begun`;
-/** What the last seed medium gave, as hashes. */
-const FROM_SEED = `${SECRETS_FOLDER}/.seed`;
+/** This file cannot clash with a secret, because secret names never start with a dot. */
+const PENDING_CHANGE_FILE = `${SECRETS_FOLDER}/.begun`;
+/** This file holds hashes of the secrets from the last seed media. */
+const SEED_HASHES_FILE = `${SECRETS_FOLDER}/.seed`;
 const MODE = { mode: 0o600 } as const;
 
 type Files = Pick<Host, "files">;
@@ -23,15 +23,16 @@ type Files = Pick<Host, "files">;
 export async function storeSecrets(host: Files, change: SecretChange): Promise<Result<void, AppError>> {
   const count = Object.keys(change).length;
   if (count === 0) return ok(undefined);
-  const made = await host.files.mkdir(SECRETS_FOLDER, { mode: 0o700 });
-  if (!made.ok) return made;
+  const created = await host.files.mkdir(SECRETS_FOLDER, { mode: 0o700 });
+  if (!created.ok) return created;
   if (count === 1) return writeEach(host, change);
-  const begun = await host.files.write(BEGUN, JSON.stringify(change), MODE);
-  if (!begun.ok) return begun;
+  const journalled = await host.files.write(PENDING_CHANGE_FILE, JSON.stringify(change), MODE);
+  if (!journalled.ok) return journalled;
   const written = await writeEach(host, change);
-  // Also when it failed: whoever gave them is told so, and no later start may do it after all.
-  const ended = await host.files.remove(BEGUN);
-  return written.ok ? ended : written;
+  // Remove the pending change even after a failure. The caller is told that it failed, so a later start must not apply
+  // it.
+  const cleared = await host.files.remove(PENDING_CHANGE_FILE);
+  return written.ok ? cleared : written;
 }
 
 async function writeEach({ files }: Files, change: SecretChange): Promise<Result<void, AppError>> {
@@ -43,43 +44,50 @@ async function writeEach({ files }: Files, change: SecretChange): Promise<Result
   return ok(undefined);
 }
 
-/** At the start of whoever reads them. */
+/**
+ * Completes a change of secrets that a power loss interrupted. Every process that reads secrets calls this at startup.
+ */
 export async function finishSecrets(host: Files): Promise<Result<void, AppError>> {
-  const text = await host.files.readText(BEGUN);
+  const text = await host.files.readText(PENDING_CHANGE_FILE);
   if (!text.ok) return text.error.code === "ENOENT" || text.error.code === "ENOTDIR" ? ok(undefined) : text;
   let change: SecretChange;
   try {
     change = JSON.parse(text.value) as SecretChange;
   } catch {
-    return fail("secrets", `${BEGUN} is not JSON`, { hint: "give the secrets again" });
+    return fail("secrets", `${PENDING_CHANGE_FILE} is not JSON`, { hint: "give the secrets again" });
   }
   const written = await writeEach(host, change);
-  return written.ok ? host.files.remove(BEGUN) : written;
+  return written.ok ? host.files.remove(PENDING_CHANGE_FILE) : written;
 }
 
 /**
- * Those of a seed medium, each once: what was given since by a person stays, and what was changed on the medium is new.
+ * Imports each secret from the seed media once. A value that an operator has set since is kept, unless the value on the
+ * media has changed.
  */
 export async function takeSeedSecrets(
   host: Files,
   secrets: ReadonlyMap<string, Secret> = new Map(),
 ): Promise<Result<void, AppError>> {
   if (secrets.size === 0) return ok(undefined);
-  const known = await host.files.readText(FROM_SEED);
-  const taken = new Set(known.ok ? known.value.split("\n") : []);
+  const known = await host.files.readText(SEED_HASHES_FILE);
+  const imported = new Set(known.ok ? known.value.split("\n") : []);
   const missing = await missingSecrets(host, [...secrets.keys()]);
   const isNew = ([name, secret]: readonly [string, Secret]): boolean =>
-    missing.includes(name) || !taken.has(markOf(name, secret));
+    missing.includes(name) || !imported.has(fingerprintOf(name, secret));
   const fresh = [...secrets].filter(isNew);
   if (fresh.length === 0) return ok(undefined);
   const stored = await storeSecrets(host, Object.fromEntries(fresh.map(([name, secret]) => [name, secret.reveal()])));
   if (!stored.ok) return stored;
-  return host.files.write(FROM_SEED, [...secrets].map(([name, secret]) => markOf(name, secret)).join("\n"), MODE);
+  return host.files.write(
+    SEED_HASHES_FILE,
+    [...secrets].map(([name, secret]) => fingerprintOf(name, secret)).join("\n"),
+    MODE,
+  );
 }
 
-const markOf = (name: string, secret: Secret): string => `${name} ${sha256Of(secret.reveal())}`;
+const fingerprintOf = (name: string, secret: Secret): string => `${name} ${sha256Of(secret.reveal())}`;
 
-/** The change that takes another one back. */
+/** Reads the current values of these secrets, as a change that would restore them. */
 export async function presentSecrets(
   { files }: Files,
   names: readonly string[],
@@ -93,7 +101,7 @@ export async function presentSecrets(
   return ok(present);
 }
 
-/** Among these names, those that are not there. */
+/** Returns those of the names for which no secret is stored. */
 export async function missingSecrets({ files }: Files, names: readonly string[]): Promise<readonly string[]> {
   const missing: string[] = [];
   for (const name of names) {

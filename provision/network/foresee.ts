@@ -1,4 +1,7 @@
-/** The network as the document's links will make it, for a look ahead that may change nothing. Leases can't be foreseen. */
+/**
+ * Predicts the network that the document's links will produce, for a dry run that must not change anything. New DHCP
+ * leases cannot be predicted.
+ */
 import type { Document } from "../../config/document.ts";
 import { ETHERNET_MTU, ROUTE_METRIC } from "../../config/schema/links.ts";
 import { familyOf } from "../machine/addresses.ts";
@@ -6,9 +9,16 @@ import type { Link, LinkAddress, Network, Route } from "../machine/facts.ts";
 import { findLink, isCalled } from "./parse.ts";
 import { idOf } from "./render.ts";
 
-const MADE = { mac: "", mtu: ETHERNET_MTU, isUp: true, hasCarrier: true, isLoopback: false, addresses: [] } as const;
+const NEW_LINK_DEFAULTS = {
+  mac: "",
+  mtu: ETHERNET_MTU,
+  isUp: true,
+  hasCarrier: true,
+  isLoopback: false,
+  addresses: [],
+} as const;
 
-function fixedAddress(cidr: string): LinkAddress {
+function staticAddress(cidr: string): LinkAddress {
   const [address = "", prefix] = cidr.split("/");
   return { family: familyOf(address), address, prefix: Number(prefix), scope: "global", isDynamic: false };
 }
@@ -17,22 +27,22 @@ export function foreseeNetwork({ links: entries = [] }: Pick<Document, "links">,
   let { links, routes } = network;
   for (const entry of entries) {
     const name = idOf(entry);
-    const made: Link = { ...MADE, name, kind: entry.bond === undefined ? "vlan" : "bond" };
-    const link = findLink({ links }, name) ?? (entry.match === undefined ? made : undefined);
+    const newLink: Link = { ...NEW_LINK_DEFAULTS, name, kind: entry.bond === undefined ? "vlan" : "bond" };
+    const link = findLink({ links }, name) ?? (entry.match === undefined ? newLink : undefined);
     if (link === undefined) continue;
     const isLeased = (family: 4 | 6): boolean => (family === 4 ? entry.dhcp4 : entry.dhcp6);
-    const members = links.filter((card) => entry.bond?.members.some((id) => isCalled(card, id)) === true);
+    const members = links.filter((candidate) => entry.bond?.members.some((id) => isCalled(candidate, id)) === true);
     const leases = link.addresses.filter(({ family, isDynamic }) => isDynamic && isLeased(family));
     links = [
       ...links.filter((other) => other !== link && !members.includes(other)),
       ...members.map((member) => ({ ...member, addresses: [] })),
-      { ...link, mtu: entry.mtu ?? link.mtu, addresses: [...entry.addresses.map(fixedAddress), ...leases] },
+      { ...link, mtu: entry.mtu ?? link.mtu, addresses: [...entry.addresses.map(staticAddress), ...leases] },
     ];
-    const stays = ({ device, family }: Route): boolean =>
+    const isRouteKept = ({ device, family }: Route): boolean =>
       device === link.name ? isLeased(family) : members.every((member) => member.name !== device);
     const route = { destination: "default", device: link.name, metric: ROUTE_METRIC };
     routes = [
-      ...routes.filter(stays),
+      ...routes.filter(isRouteKept),
       ...entry.gateway.map((gateway) => ({ ...route, gateway, family: familyOf(gateway) })),
     ];
   }

@@ -1,4 +1,4 @@
-/** What is wrong with `links` on this very machine. Pure. */
+/** Pure checks of the document's `links` against this machine. */
 import type { Document, LinkSpec } from "../../config/document.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -16,29 +16,33 @@ const error = (code: PlanningCode, path: string, message: string, hint: string):
   hint,
 });
 
-const cardsOf = ({ match, bond }: LinkSpec): readonly string[] => bond?.members ?? (match === undefined ? [] : [match]);
+const interfaceIdsOf = ({ match, bond }: LinkSpec): readonly string[] =>
+  bond?.members ?? (match === undefined ? [] : [match]);
 
-/** Each card is there and is named once, and no bond or VLAN takes the name of something else. */
+/**
+ * Checks that each network interface exists and is named only once, and that no bond or VLAN takes the name of another
+ * link.
+ */
 export function lintCards({ links = [] }: Pick<Document, "links">, network: Network): readonly Finding[] {
-  const cards = network.links.filter(isNic);
-  const present = `present: ${cards.map(({ name, mac, permanentMac }) => `${name} (${permanentMac ?? mac})`).join(", ")}`;
+  const nics = network.links.filter(isNic);
+  const present = `present: ${nics.map(({ name, mac, permanentMac }) => `${name} (${permanentMac ?? mac})`).join(", ")}`;
   const taken = new Map<string, string>();
   const findings: Finding[] = [];
-  for (const [at, link] of links.entries()) {
-    const path = `links[${at}].${link.bond === undefined ? "match" : "bond.members"}`;
-    for (const id of cardsOf(link)) {
-      const card = findLink({ links: cards }, id);
-      if (card === undefined) {
+  for (const [index, link] of links.entries()) {
+    const path = `links[${index}].${link.bond === undefined ? "match" : "bond.members"}`;
+    for (const id of interfaceIdsOf(link)) {
+      const nic = findLink({ links: nics }, id);
+      if (nic === undefined) {
         if (!link.optional) findings.push(error("no-card", path, `this machine has no card '${id}'`, present));
         continue;
       }
-      const first = taken.get(card.name);
-      if (first === undefined) taken.set(card.name, id);
+      const first = taken.get(nic.name);
+      if (first === undefined) taken.set(nic.name, id);
       else findings.push(error("link-taken", path, `'${id}' and '${first}' are the same card`, "name it once"));
     }
     if (network.links.some((other) => other.name === link.name && !isBondOrVlan(other))) {
       const message = `this machine has a link '${link.name}' already`;
-      findings.push(error("link-taken", `links[${at}].name`, message, "choose another name"));
+      findings.push(error("link-taken", `links[${index}].name`, message, "choose another name"));
     }
   }
   return findings;
@@ -51,14 +55,14 @@ interface LinksChange {
   readonly network: Network;
 }
 
-const hasFixed = ({ addresses }: LinkSpec, address: string): boolean =>
+const hasStaticAddress = ({ addresses }: LinkSpec, address: string): boolean =>
   addresses.some((cidr) => isSameAddress(cidr.split("/")[0] ?? "", address));
 
-/** The entry that configures a link, or whose bond has it as a member. */
+/** Returns the `links` entry that configures a link or has it as a bond member. */
 const entryOf = ({ links = [] }: Document, link: Link): LinkSpec | undefined =>
-  links.find((entry) => [idOf(entry), ...cardsOf(entry)].some((id) => isCalled(link, id)));
+  links.find((entry) => [idOf(entry), ...interfaceIdsOf(entry)].some((id) => isCalled(link, id)));
 
-/** The address of a node that has recorded none. */
+/** Returns the address that k0s chooses for a node with no recorded address: the one on the default route's link. */
 export function chosenByK0s(network: Network): string | undefined {
   const route = defaultRoute(network.routes);
   const routed = route && findLink(network, route.device);
@@ -66,8 +70,8 @@ export function chosenByK0s(network: Network): string | undefined {
 }
 
 /**
- * The node's address is in certificates, in etcd and in its Node. Where none was recorded k0s has chosen that of the default
- * route, and would choose anew at its next start.
+ * Refuses a change of links that would remove or change the node's address, which is in certificates, in etcd and in
+ * its Node. If no address was recorded, k0s chose the default route's and would choose again at its next start.
  */
 export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
   const { running, proposal, recorded, network } = change;
@@ -75,26 +79,31 @@ export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
   return [...new Set<string | undefined>([...Object.values(recorded), chosen])].flatMap((address) => {
     if (address === undefined) return [];
     const link = network.links.find(({ addresses }) => addresses.some((own) => isSameAddress(own.address, address)));
-    const fixed = proposal.links?.find((entry) => hasFixed(entry, address));
-    const refuse = (what: string, hint: string): Finding[] => [
-      error("known-address", "links", `the cluster knows this node by ${address}, ${what}`, hint),
+    const staticEntry = proposal.links?.find((entry) => hasStaticAddress(entry, address));
+    const refuse = (reason: string, hint: string): Finding[] => [
+      error("known-address", "links", `the cluster knows this node by ${address}, ${reason}`, hint),
     ];
-    const wasFixed = running.links?.some((entry) => hasFixed(entry, address)) === true;
-    if (fixed === undefined && (wasFixed || (link !== undefined && !staysWithoutEntry(change, link, address)))) {
+    const wasStatic = running.links?.some((entry) => hasStaticAddress(entry, address)) === true;
+    if (
+      staticEntry === undefined &&
+      (wasStatic || (link !== undefined && !keepsUndeclaredAddress(change, link, address)))
+    ) {
       return refuse(
         "which these links would take from it",
         "keep it among the addresses of its link, or move the node: cctl cluster move ADDR --file FILE",
       );
     }
     if (link === undefined) return [];
-    if (proposal.ha.enabled && fixed !== undefined && !isCalled(link, idOf(fixed))) {
+    if (proposal.ha.enabled && staticEntry !== undefined && !isCalled(link, idOf(staticEntry))) {
       return refuse(`and the virtual address lives beside it on ${link.name}`, `keep it on ${link.name}`);
     }
-    const router = proposal.links?.find(({ gateway }) => gateway.some((via) => familyOf(via) === familyOf(address)));
-    if (address === chosen && router !== undefined && router !== (fixed ?? entryOf(proposal, link))) {
-      const what = `which k0s chose by the default route, and would not choose with a gateway on ${idOf(router)}`;
+    const gatewayEntry = proposal.links?.find(({ gateway }) =>
+      gateway.some((via) => familyOf(via) === familyOf(address)),
+    );
+    if (address === chosen && gatewayEntry !== undefined && gatewayEntry !== (staticEntry ?? entryOf(proposal, link))) {
+      const reason = `which k0s chose by the default route, and would not choose with a gateway on ${idOf(gatewayEntry)}`;
       return refuse(
-        what,
+        reason,
         "give that link routes instead of a gateway, or move the node: cctl cluster move ADDR --file FILE",
       );
     }
@@ -102,8 +111,11 @@ export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
   });
 }
 
-/** An address that no entry names stays on a link that is left alone, and as a lease where the link goes on asking for it. */
-function staysWithoutEntry({ running, proposal }: LinksChange, link: Link, address: string): boolean {
+/**
+ * An address that no entry lists survives if its link is not reconfigured, or if it is a lease and the link keeps using
+ * DHCP.
+ */
+function keepsUndeclaredAddress({ running, proposal }: LinksChange, link: Link, address: string): boolean {
   const [before, after] = [entryOf(running, link), entryOf(proposal, link)];
   if (before === undefined && after === undefined) return true;
   if (!link.addresses.some((own) => own.isDynamic && isSameAddress(own.address, address))) return false;

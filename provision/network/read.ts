@@ -23,7 +23,8 @@ async function readJson<T>(
   argv: readonly string[],
   parse: (json: string) => Result<T, AppError>,
 ): Promise<Result<T, AppError>> {
-  const ran = await host.exec({ argv, timeoutMs: 10_000 });
-  if (ran.exitCode !== 0) return fail("facts", `${argv.join(" ")} failed: ${ran.failure ?? ran.stderr.trim()}`);
-  return parse(ran.stdout);
+  const result = await host.exec({ argv, timeoutMs: 10_000 });
+  if (result.exitCode !== 0)
+    return fail("facts", `${argv.join(" ")} failed: ${result.failure ?? result.stderr.trim()}`);
+  return parse(result.stdout);
 }

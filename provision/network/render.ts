@@ -1,4 +1,7 @@
-/** `links`, `dns` and `time` as the files of systemd-networkd, -resolved and -timesyncd. */
+/**
+ * Renders `links`, `dns` and `time` as configuration files for systemd-networkd, systemd-resolved and
+ * systemd-timesyncd.
+ */
 import type { Document, LinkSpec } from "../../config/document.ts";
 import { isMac } from "../../config/names.ts";
 import { ROUTE_METRIC } from "../../config/schema/links.ts";
@@ -8,18 +11,24 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { CONTAINER_NIC } from "../machine/facts.ts";
 
 export const NETWORK_FOLDER = "/etc/systemd/network";
-/** networkd takes the first file that matches a link: these come before those of `ip=` (70-) and of DHCP (80-). */
+/**
+ * networkd uses the first file that matches a link, so this prefix sorts before the files for `ip=` (70-) and DHCP
+ * (80-).
+ */
 export const LINK_PREFIX = "40-corium-";
 export const DNS_FILE = "/etc/systemd/resolved.conf.d/90-corium.conf";
 export const TIME_FILE = "/etc/systemd/timesyncd.conf.d/90-corium.conf";
 export const timeWaitPath = (unit: string): string => `${UNIT_FOLDER}/${unit}.service.d/60-corium-time.conf`;
 
-/** What the document calls a link: a card's name or MAC address, or the name of a bond or a VLAN. */
+/**
+ * Returns the id by which the document refers to a link: an interface's name or MAC address, or the name of a bond or
+ * VLAN.
+ */
 export const idOf = ({ match, name }: LinkSpec): string => match ?? name ?? "";
 
 type Section = readonly [name: string, ...lines: string[]];
 
-function file(path: string, sections: readonly Section[]): RenderedFile {
+function configFile(path: string, sections: readonly Section[]): RenderedFile {
   const blocks = sections.map(([name, ...lines]) => [`[${name}]`, ...lines].join("\n"));
   const content = `${["# Written by corium from the node's document.", ...blocks].join("\n\n")}\n`;
   return { path, mode: 0o644, content };
@@ -27,16 +36,17 @@ function file(path: string, sections: readonly Section[]): RenderedFile {
 
 const pathOf = (id: string, suffix: string): string => `${NETWORK_FOLDER}/${LINK_PREFIX}${id}.${suffix}`;
 
-/** A member of a bond, and a VLAN, answer to another link's MAC address: only a card's own one tells it from them. */
-const matchCard = (id: string): Section => [
+/** Matches on the permanent MAC address, because bond members and VLANs take on another link's MAC address. */
+const matchNicSection = (id: string): Section => [
   "Match",
   isMac(id) ? `PermanentMACAddress=${id}` : `Name=${id}`,
   ...(id === CONTAINER_NIC ? [] : ["Kind=!*"]),
 ];
 
 /**
- * A reload configures only links whose file has changed. So each `Description` repeats what is set elsewhere and needs this
- * link to be configured again: a member is put into a bond that was made anew, and a VLAN is made by the link below it.
+ * Renders the networkd files for the document's links. A reload reconfigures only links whose own file changed. Each
+ * `Description` therefore repeats the settings from other files that require this link to be reconfigured: a member
+ * must rejoin a recreated bond, and a VLAN is created by its parent link.
  */
 export function renderLinks({ links = [] }: Pick<Document, "links">): readonly RenderedFile[] {
   return links.flatMap((link) => [...renderDevice(link), renderNetwork(link, links)]);
@@ -47,18 +57,18 @@ function renderDevice(link: LinkSpec): readonly RenderedFile[] {
   const name = idOf(link);
   if (vlan !== undefined) {
     const device: Section = ["NetDev", `Name=${name}`, "Kind=vlan", `Description=on ${vlan.link}`];
-    return [file(pathOf(name, "netdev"), [device, ["VLAN", `Id=${vlan.id}`]])];
+    return [configFile(pathOf(name, "netdev"), [device, ["VLAN", `Id=${vlan.id}`]])];
   }
   if (bond === undefined) return [];
   return [
-    file(pathOf(name, "netdev"), [
+    configFile(pathOf(name, "netdev"), [
       ["NetDev", `Name=${name}`, "Kind=bond"],
-      // Without the monitor a bond goes on sending through a card whose cable is out.
+      // Without MII monitoring, a bond keeps sending through an interface whose cable is unplugged.
       ["Bond", `Mode=${bond.mode}`, "MIIMonitorSec=100ms"],
     ]),
     ...bond.members.map((member) =>
-      file(pathOf(member, "network"), [
-        matchCard(member),
+      configFile(pathOf(member, "network"), [
+        matchNicSection(member),
         ["Link", "RequiredForOnline=no"],
         ["Network", `Description=in ${name} (${bond.mode})`, `Bond=${name}`],
       ]),
@@ -78,8 +88,8 @@ function renderNetwork(link: LinkSpec, all: readonly LinkSpec[]): RenderedFile {
     via,
     metric: ROUTE_METRIC,
   }));
-  return file(pathOf(id, "network"), [
-    link.match === undefined ? ["Match", `Name=${id}`] : matchCard(id),
+  return configFile(pathOf(id, "network"), [
+    link.match === undefined ? ["Match", `Name=${id}`] : matchNicSection(id),
     ["Link", `RequiredForOnline=${isRequired ? "yes" : "no"}`, ...(mtu === undefined ? [] : [`MTUBytes=${mtu}`])],
     [
       "Network",
@@ -90,10 +100,10 @@ function renderNetwork(link: LinkSpec, all: readonly LinkSpec[]): RenderedFile {
       `IPv6AcceptRA=${dhcp6 ? "yes" : "no"}`,
       `LinkLocalAddressing=${dhcp6 || addresses.some((address) => address.includes(":")) ? "ipv6" : "no"}`,
       "LLMNR=no",
-      // What networkd has not set itself stays when the link is configured again: the virtual address.
+      // This keeps addresses that networkd did not set, such as the virtual IP, when the link is reconfigured.
       "KeepConfiguration=static",
     ],
-    // As on a card that no document names, so that it keeps its lease.
+    // These settings match those of an unconfigured interface, so that the link keeps its lease.
     ...(dhcp4 ? [["DHCPv4", "ClientIdentifier=mac", "UseHostname=no", "UseDomains=yes"] as const] : []),
     ...(dhcp6
       ? ([
@@ -112,20 +122,20 @@ function renderNetwork(link: LinkSpec, all: readonly LinkSpec[]): RenderedFile {
 
 export function renderDns({ dns }: Pick<Document, "dns">): readonly RenderedFile[] {
   const { servers = [], search = [] } = dns ?? {};
-  // `~.` sends every name to these servers, and not to those of the links too (resolved.conf(5)).
+  // `~.` sends all queries to these servers only, and not also to the links' servers (resolved.conf(5)).
   const domains = servers.length === 0 ? search : [...search, "~."];
   if (domains.length === 0) return [];
   const lines = [...servers.map((server) => `DNS=${server}`), `Domains=${domains.join(" ")}`];
-  return [file(DNS_FILE, [["Resolve", ...lines]])];
+  return [configFile(DNS_FILE, [["Resolve", ...lines]])];
 }
 
 export function renderTime(document: Document): readonly RenderedFile[] {
   const { servers = [], wait = false } = document.time ?? {};
-  const waiting: Section = ["Unit", "Wants=corium-time.service", "After=corium-time.service"];
+  const waitSection: Section = ["Unit", "Wants=corium-time.service", "After=corium-time.service"];
   return [
-    // The empty line forgets those of corium.ntp=.
-    ...(servers.length === 0 ? [] : [file(TIME_FILE, [["Time", "NTP=", `NTP=${servers.join(" ")}`]])]),
-    ...(wait && document.role !== undefined ? [file(timeWaitPath(unitOf(document)), [waiting])] : []),
+    // The empty `NTP=` clears the servers from corium.ntp=.
+    ...(servers.length === 0 ? [] : [configFile(TIME_FILE, [["Time", "NTP=", `NTP=${servers.join(" ")}`]])]),
+    ...(wait && document.role !== undefined ? [configFile(timeWaitPath(unitOf(document)), [waitSection])] : []),
   ];
 }
 

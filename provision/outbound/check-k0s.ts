@@ -1,4 +1,4 @@
-/** k0s before 1.36 has containerd 1, which is told of registries in words that 1.36 refuses to start with. */
+/** k0s before 1.36 ships containerd 1, whose registry configuration format makes k0s 1.36 refuse to start. */
 import { readVersion } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ChangedFile, Notice } from "../../lib/core/notice.ts";
@@ -14,7 +14,9 @@ async function check(files: readonly ChangedFile[], host: Host): Promise<Result<
   });
 }
 
-/** containerd itself is told nothing: it reads the files at each pull. */
+/**
+ * These hooks only check the k0s version. containerd needs no notification, because it reads the files at every pull.
+ */
 export const registriesNotice: Notice = {
   check,
   before: async (files, { host, reason }) =>

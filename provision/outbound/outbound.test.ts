@@ -1,4 +1,4 @@
-/** `trust`, `proxy` and `registries` through a node's life, on a machine in memory. */
+/** Tests `trust`, `proxy` and `registries` over a node's lifecycle, on an in-memory machine. */
 import { afterEach, expect, test } from "bun:test";
 import { withSecretFingerprints } from "../../apply/fingerprint.ts";
 import { planApply } from "../../apply/plan.ts";
@@ -46,19 +46,25 @@ const proxy = { https: "http://proxy:3128" };
 const trust = { certificates: [AUTHORITY] };
 const withRegistry = (more: object) => ({ registries: [{ host: "r.net", ...more }] });
 
-/** What containerd sends. */
+/** Returns the credentials that containerd would send to a registry. */
 const loginOf = (fake: FakeHost, host = "r.net"): string =>
   Buffer.from(/Basic (.*)"/.exec(fake.text(hostsFile(host)) ?? "")?.[1] ?? "", "base64").toString();
 
-function inService() {
-  const one = gateService(textOf({}), undefined, { isInMemory: true });
-  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => {}) };
+function createRunningNode() {
+  const service = gateService(textOf({}), undefined, { isInMemory: true });
+  const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
   const apply = async (blocks: object, more: object = {}) => {
     const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, ...more } as const;
-    const made = await serveApply(dependencies, { ...request, text: textOf(blocks) });
-    return made.kind === "answer" ? made.answer : made.body;
+    const response = await serveApply(dependencies, { ...request, text: textOf(blocks) });
+    return response.kind === "answer" ? response.answer : response.body;
   };
-  return { ...one, state: () => one.state(), reopen: (bootId: string) => one.reopen(bootId), apply, dependencies };
+  return {
+    ...service,
+    state: () => service.state(),
+    reopen: (bootId: string) => service.reopen(bootId),
+    apply,
+    dependencies,
+  };
 }
 
 test.each([
@@ -82,18 +88,18 @@ test.each([
       ],
     },
   ],
-])("spellings that mean the same: %#", (one, other) => {
+])("treats equivalent spellings as unchanged: %#", (one, other) => {
   expect(planOf(one, other).diff.result).toBe("unchanged");
 });
 
-test("a password among a chart's values is hashed as ever, those of the schema as fingerprints", () => {
+test("fingerprints passwords in schema fields but not those among a chart's values", () => {
   const value = { password: "sesame" };
   expect(withSecretFingerprints({ values: value }, "addons", "k")).toEqual({ values: value });
   expect(JSON.stringify(withSecretFingerprints(value, "registries", "k"))).not.toContain("sesame");
   expect(withSecretFingerprints("sesame", "password", "k")).not.toContain("sesame");
 });
 
-test("the cluster's own ranges are excepted, but not an overlay's way to everywhere", () => {
+test("exempts the cluster's own ranges from the proxy, but not an overlay's default route", () => {
   const peers = [{ publicKey: KEY, endpoint: "203.0.113.1:51820", allowedIPs: ["10.8.0.0/24", "::/0"] }];
   const [file] = renderOutbound(
     documentOf({
@@ -111,36 +117,37 @@ test("the cluster's own ranges are excepted, but not an overlay's way to everywh
 
 test("a registry's password is not sent to its mirrors", () => {
   const files = renderRegistries(documentOf(withRegistry({ ...FROM_FILE, mirrors: ["https://m.net"] })));
-  const [own, mirrors] = files.find(({ path }) => path === hostsFile("r.net"))?.content.split("[host]") ?? [];
-  expect([own?.includes("Authorization"), mirrors?.includes("Authorization")]).toEqual([true, false]);
+  const [registrySection, mirrors] =
+    files.find(({ path }) => path === hostsFile("r.net"))?.content.split("[host]") ?? [];
+  expect([registrySection?.includes("Authorization"), mirrors?.includes("Authorization")]).toEqual([true, false]);
 });
 
-test("proxy and trust restart the k0s that the node has; registries do not", () => {
+test("restarts the node's k0s unit for proxy and trust changes, but not for registries", () => {
   const worker = { role: "worker", join: { token: WORKER_TOKEN } };
   const plans = [planOf({}, { trust }), planOf(worker, { ...worker, proxy }), planOf({}, withRegistry({}))];
   expect(plans.map(({ restarts }) => restarts)).toEqual([["k0scontroller"], ["k0sworker"], []]);
   for (const { diff, restarts } of plans) expect(diff.restarts).toEqual(restarts);
 });
 
-test("the first fetch of a first boot goes through the proxy and trusts the CAs", async () => {
+test("uses the proxy and the CAs for the very first fetch of a first boot", async () => {
   const passwordFrom = { url: "https://seed.net/registry" };
   const blocks = { trust, proxy: { ...proxy, ...FROM_FILE }, ...withRegistry({ user: "you", passwordFrom }) };
-  const of = world(textOf(blocks), { [SOURCE]: "a@b\n", [SITE_AUTHORITY]: "of the medium" });
-  const asked: HttpRequest[] = [];
-  of.host.setHttp(async (request) => {
-    asked.push(request);
+  const node = world(textOf(blocks), { [SOURCE]: "a@b\n", [SITE_AUTHORITY]: "of the medium" });
+  const requests: HttpRequest[] = [];
+  node.host.setHttp(async (request) => {
+    requests.push(request);
     return ok({ status: 200, body: Buffer.from("sesame\n"), url: request.url });
   });
-  expect(await bootstrap(services(of))).toBe(0);
-  expect(loginOf(of.host)).toBe("you:sesame");
-  for (const outbound of [asked[0], await readOutbound(of.host)]) {
+  expect(await bootstrap(services(node))).toBe(0);
+  expect(loginOf(node.host)).toBe("you:sesame");
+  for (const outbound of [requests[0], await readOutbound(node.host)]) {
     expect(outbound?.proxy?.https?.reveal()).toBe("http://me:a%40b@proxy:3128");
-    expect(outbound?.trust).toBe(`of the medium\n${of.host.text(TRUST_FILE)}`);
+    expect(outbound?.trust).toBe(`of the medium\n${node.host.text(TRUST_FILE)}`);
   }
 });
 
-test("a password in the document rotates by an apply, whose answer shows neither", async () => {
-  const { fake, apply } = inService();
+test("rotates an inline password on apply without showing either value in the response", async () => {
+  const { fake, apply } = createRunningNode();
   await apply(withRegistry({ user: "me", password: "the old one" }));
   const answer = await apply(withRegistry({ user: "me", password: "the new one" }));
   expect(answer).toMatchObject({ restarted: [], fields: [{ path: "registries[r.net].password" }] });
@@ -148,8 +155,8 @@ test("a password in the document rotates by an apply, whose answer shows neither
   expect(loginOf(fake)).toBe("me:the new one");
 });
 
-test("a changed file is a difference, also for those whose mirror the registry is; one that is gone is none", async () => {
-  const { fake, apply } = inService();
+test("applies a changed password file, also where the registry is a mirror, and keeps the password if the file is gone", async () => {
+  const { fake, apply } = createRunningNode();
   const registries = [
     { host: "r.net", ...FROM_FILE },
     { host: "docker.io", mirrors: ["https://r.net"] },
@@ -170,8 +177,8 @@ test("a changed file is a difference, also for those whose mirror the registry i
   expect([loginOf(fake), loginOf(fake, "docker.io")]).toEqual(['you:n:e"w$&', 'you:n:e"w$&']);
 });
 
-test("the proxy's changed file restarts k0s", async () => {
-  const { fake, apply } = inService();
+test("restarts k0s when the proxy's password file changes", async () => {
+  const { fake, apply } = createRunningNode();
   fake.put(SOURCE, "old");
   await apply({ proxy: { ...proxy, ...FROM_FILE } });
   fake.put(SOURCE, 'a+b "@ö%');
@@ -179,16 +186,16 @@ test("the proxy's changed file restarts k0s", async () => {
   expect((await readStoredPassword(fake, "proxy.passwordFrom"))?.reveal()).toBe('a+b "@ö%');
 });
 
-test("a password that is not there changes nothing", async () => {
-  const { fake, apply } = inService();
+test("changes nothing if a password is missing", async () => {
+  const { fake, apply } = createRunningNode();
   expect(await apply({ trust, ...withRegistry(FROM_FILE) })).toMatchObject({
     error: expect.stringMatching(/^nothing was changed.*registries\[r\.net\]\.passwordFrom/s),
   });
   expect(fake.text(TRUST_FILE)).toBeUndefined();
 });
 
-test("k0s 1.35, which would not read them, takes no registries", async () => {
-  const { fake, apply } = inService();
+test("refuses registries on k0s 1.35, which would ignore them", async () => {
+  const { fake, apply } = createRunningNode();
   fake.programs.set("k0s", () => "v1.35.8+k0s.1\n");
   const refusal = { error: expect.stringContaining("1.36 or later") };
   expect(await apply(withRegistry({}), { isDryRun: true })).toMatchObject(refusal);
@@ -196,13 +203,13 @@ test("k0s 1.35, which would not read them, takes no registries", async () => {
   expect(fake.text(hostsFile("r.net"))).toBeUndefined();
 });
 
-test("undone, kept over a reboot, rendered anew without the source, and gone when removed", async () => {
-  const { fake, apply, dependencies, state } = inService();
+test("restores the files on undo, keeps them across a reboot and a re-render without the source, and removes them when dropped", async () => {
+  const { fake, apply, dependencies, state } = createRunningNode();
   const blocks = { trust, proxy: { ...proxy, ...FROM_FILE }, ...withRegistry({ ...FROM_FILE, ca: AUTHORITY }) };
-  const ours = () => fake.paths().filter((path) => /(outbound|registries).*\.(pem|env|conf|toml)$/.test(path));
+  const outboundFiles = () => fake.paths().filter((path) => /(outbound|registries).*\.(pem|env|conf|toml)$/.test(path));
   fake.put(SOURCE, "old");
   await apply(blocks);
-  const contents = () => Object.fromEntries(ours().map((path) => [path, fake.text(path)]));
+  const contents = () => Object.fromEntries(outboundFiles().map((path) => [path, fake.text(path)]));
   const before = contents();
   fake.put(SOURCE, "new");
   const { operation = "" } = await apply({ ...blocks, trust: {} }, { confirmWithinMs: 60_000 });
@@ -218,14 +225,14 @@ test("undone, kept over a reboot, rendered anew without the source, and gone whe
   expect(contents()).toEqual(before);
   expect([loginOf(fake), fake.text(PROXY_FILE)]).toEqual(["me:old", expect.stringContaining("me:old@")]);
   await apply({});
-  expect(ours()).toEqual([]);
+  expect(outboundFiles()).toEqual([]);
 });
 
-test("power is lost at any call of a rotation: proxy and registry have the password that is recorded", async () => {
+test("after a power loss at any call of a rotation, proxy and registry use the recorded password", async () => {
   const blocks = { proxy: { ...proxy, ...FROM_FILE }, ...withRegistry(FROM_FILE) };
   const seen = new Set<string>();
   for (let call = 1, isOver = false; !isOver; call += 1) {
-    const { fake, apply, reopen, state } = inService();
+    const { fake, apply, reopen, state } = createRunningNode();
     fake.put(SOURCE, "first");
     await apply(blocks);
     const before = state().baseline.get()?.inputHash;
@@ -240,8 +247,8 @@ test("power is lost at any call of a rotation: proxy and registry have the passw
     fake.boot();
     expect((await recoverApplies(reopen("another boot"))).ok).toBe(true);
     const recorded = state().baseline.get()?.inputHash === before ? "first" : "second";
-    const ofProxy = await readStoredPassword(fake, "proxy.passwordFrom");
-    expect([call, loginOf(fake), ofProxy?.reveal()]).toEqual([call, `me:${recorded}`, recorded]);
+    const proxyPassword = await readStoredPassword(fake, "proxy.passwordFrom");
+    expect([call, loginOf(fake), proxyPassword?.reveal()]).toEqual([call, `me:${recorded}`, recorded]);
     seen.add(recorded);
   }
   expect(seen.size).toBe(2);

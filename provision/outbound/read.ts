@@ -1,4 +1,7 @@
-/** What Corium's own fetches go by. A call to another node asks for none of it, and so never meets the proxy. */
+/**
+ * Reads the proxy and CA settings for Corium's own outbound requests. Requests to other nodes do not use them and so
+ * never go through the proxy.
+ */
 import type { Document } from "../../config/document.ts";
 import { SITE_AUTHORITY } from "../../lib/core/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -13,16 +16,19 @@ type Files = Pick<Host, "files">;
 
 const MAX_BYTES = 2 * 1_048_576;
 
-async function textOf({ files }: Files, path: string): Promise<string | undefined> {
+async function readTextIfPresent({ files }: Files, path: string): Promise<string | undefined> {
   const text = await files.readText(path, { maxBytes: MAX_BYTES });
   return text.ok ? text.value : undefined;
 }
 
-/** As the node runs. */
+/** Reads the proxy and CA settings that the node currently runs with. */
 export const readOutbound = async (host: Files): Promise<Outbound> =>
-  withSiteAuthority(host, await textOf(host, TRUST_FILE), await textOf(host, PROXY_FILE));
+  withSiteAuthority(host, await readTextIfPresent(host, TRUST_FILE), await readTextIfPresent(host, PROXY_FILE));
 
-/** As a document says it whose files may not be written yet: at a first boot, on the live system, within an apply. */
+/**
+ * Derives the proxy and CA settings from a document whose files may not be written yet: at first boot, on the live
+ * system or during an apply.
+ */
 export async function outboundOf(host: Files, document: Document): Promise<Result<Outbound, AppError>> {
   const trust = document.trust?.certificates?.join("");
   const file = renderOutbound(document).find(({ path }) => path === PROXY_FILE);
@@ -32,9 +38,15 @@ export async function outboundOf(host: Files, document: Document): Promise<Resul
   return filled.ok ? ok(await withSiteAuthority(host, trust, filled.value.content)) : filled;
 }
 
-/** The CAs of the boot medium's `corium.config.ca=` stay trusted beside the document's. */
-async function withSiteAuthority(host: Files, own: string | undefined, proxy: string | undefined): Promise<Outbound> {
-  const trust = [await textOf(host, SITE_AUTHORITY), own].filter((pem) => pem !== undefined).join("\n");
+/** The CAs from the boot media's `corium.config.ca=` stay trusted alongside the document's. */
+async function withSiteAuthority(
+  host: Files,
+  documentCas: string | undefined,
+  proxy: string | undefined,
+): Promise<Outbound> {
+  const trust = [await readTextIfPresent(host, SITE_AUTHORITY), documentCas]
+    .filter((pem) => pem !== undefined)
+    .join("\n");
   return { ...(trust === "" ? {} : { trust }), ...(proxy === undefined ? {} : { proxy: parseProxy(proxy) }) };
 }
 
@@ -49,9 +61,12 @@ async function proxyPassword(host: Files, document: Document): Promise<Result<Re
   return stored === undefined ? err(judgeFileError(text.error, file).error) : ok(new Map([[path, stored]]));
 }
 
-/** The password that the node works with: its source may be gone, or hold another one by now. */
+/**
+ * Reads the password that the node currently uses from its rendered file. The original source may be gone or may have
+ * changed.
+ */
 export async function readStoredPassword(host: Files, field: string): Promise<Secret | undefined> {
   const path = homeOf(field);
-  const password = storedPassword(path, (await textOf(host, path)) ?? "");
+  const password = storedPassword(path, (await readTextIfPresent(host, path)) ?? "");
   return password === undefined ? undefined : new Secret(field, password);
 }

@@ -1,14 +1,17 @@
-/** `registries` as containerd reads it: once where the folder is, and at each pull the `hosts.toml` of the image's host. */
+/**
+ * Renders `registries` for containerd, which reads the directory's location once and the `hosts.toml` of an image's
+ * host at every pull.
+ */
 import type { Document, Registry } from "../../config/document.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { basicLogin, hostsFile, REGISTRIES_FOLDER } from "./passwords.ts";
 import { WRITTEN_BY } from "./render.ts";
 
-/** k0s watches this folder, and starts containerd anew when a file comes or goes there; pods go on. */
+/** k0s watches this directory and restarts containerd when a file is added or removed. Pods keep running. */
 export const CONTAINERD_DROP_IN = "/etc/k0s/containerd.d/corium-registries.toml";
 
-/** k0s's pre-flight check takes only drop-ins of version 3. */
-const CONFIG_PATH = `${WRITTEN_BY}
+/** k0s's pre-flight check accepts only drop-ins of version 3. */
+const DROP_IN_CONTENT = `${WRITTEN_BY}
 version = 3
 
 [plugins."io.containerd.cri.v1.images".registry]
@@ -23,33 +26,35 @@ export function renderRegistries({ registries = [] }: Document): readonly Render
   if (registries.length === 0) return [];
   const byHost = new Map(registries.map((registry) => [registry.host, registry]));
   return [
-    { path: CONTAINERD_DROP_IN, mode: 0o644, content: CONFIG_PATH },
+    { path: CONTAINERD_DROP_IN, mode: 0o644, content: DROP_IN_CONTENT },
     ...registries.flatMap((registry) => [
       ...(registry.ca === undefined ? [] : [{ path: caFile(registry.host), mode: 0o644, content: registry.ca }]),
-      { path: hostsFile(registry.host), mode: 0o600, content: hostsOf(registry, byHost) },
+      { path: hostsFile(registry.host), mode: 0o600, content: renderHostsToml(registry, byHost) },
     ]),
   ];
 }
 
-function hostsOf(registry: Registry, byHost: ReadonlyMap<string, Registry>): string {
+function renderHostsToml(registry: Registry, byHost: ReadonlyMap<string, Registry>): string {
   const { host, mirrors = [] } = registry;
   const tables = mirrors.flatMap((mirror) => {
     const url = new URL(mirror);
-    const own = byHost.get(url.host) ?? byHost.get(`${url.host}:443`);
+    const mirrorRegistry = byHost.get(url.host) ?? byHost.get(`${url.host}:443`);
     return [
       "",
       `[host."${mirror}"]`,
       'capabilities = ["pull", "resolve"]',
       ...(url.pathname.startsWith("/v2/") ? ["override_path = true"] : []),
-      ...(url.protocol === "https:" && own !== undefined ? accessTo(own) : []),
+      ...(url.protocol === "https:" && mirrorRegistry !== undefined ? renderAccessLines(mirrorRegistry) : []),
     ];
   });
-  // containerd 1 ignores a file without the table `host`.
-  return [WRITTEN_BY, `server = "${serverOf(host)}"`, ...accessTo(registry), "", "[host]", ...tables, ""].join("\n");
+  // containerd 1 ignores a file that has no `host` table.
+  return [WRITTEN_BY, `server = "${serverOf(host)}"`, ...renderAccessLines(registry), "", "[host]", ...tables, ""].join(
+    "\n",
+  );
 }
 
-/** A header is the one way to give containerd a password that it reads at each pull. */
-const accessTo = (registry: Registry): readonly string[] => [
+/** A header is the only way to give containerd a password that it rereads at every pull. */
+const renderAccessLines = (registry: Registry): readonly string[] => [
   ...(registry.ca === undefined ? [] : [`ca = "${caFile(registry.host)}"`]),
   ...(registry.user === undefined
     ? []

@@ -1,4 +1,7 @@
-/** `trust` and `proxy` as files: the environment of k0s, which helm and containerd share, and what Corium's own fetches read. */
+/**
+ * Renders `trust` and `proxy` as files. They set the environment of k0s, which helm and containerd inherit, and Corium
+ * reads them for its own requests.
+ */
 import type { Document } from "../../config/document.ts";
 import { maskCidr, parseCidr } from "../../config/ip.ts";
 import { readJoinToken } from "../../config/token.ts";
@@ -10,17 +13,17 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { loginInUrl, OUTBOUND_FOLDER, PROXY_FILE } from "./passwords.ts";
 
-/** Alone in its folder: Go takes every file there for certificates. */
-const TRUST_FOLDER = `${OUTBOUND_FOLDER}/trust`;
-export const TRUST_FILE = `${TRUST_FOLDER}/certificates.pem`;
+/** The bundle needs a directory to itself, because Go treats every file there as certificates. */
+const TRUST_DIRECTORY = `${OUTBOUND_FOLDER}/trust`;
+export const TRUST_FILE = `${TRUST_DIRECTORY}/certificates.pem`;
 export const DROP_IN = "60-corium-outbound.conf";
 const NO_PROXY_FILE = "/run/corium/no-proxy.env";
 
 export const WRITTEN_BY = "# Written by corium from the node's document.";
 
 /**
- * No document knows the networks that a node is on, so they are looked up at each start of k0s; systemd reads the files of
- * the environment anew for each command. It makes one dollar sign of two.
+ * The document does not say which networks the node is on, so they are looked up at every start of k0s. systemd rereads
+ * the environment files for each command, and it turns `$$` into `$`.
  */
 const PROXY_LINES = [
   `EnvironmentFile=${PROXY_FILE}`,
@@ -34,16 +37,16 @@ export function renderOutbound(document: Document): readonly RenderedFile[] {
   const lines: string[] = [];
   if (certificates !== undefined) {
     files.push({ path: TRUST_FILE, mode: 0o644, content: certificates.join("") });
-    lines.push(`Environment=SSL_CERT_DIR=/etc/ssl/certs:${TRUST_FOLDER}`);
+    lines.push(`Environment=SSL_CERT_DIR=/etc/ssl/certs:${TRUST_DIRECTORY}`);
   }
   if (proxy !== undefined) {
-    // Not `Environment=`, which systemd shows to everybody.
+    // These variables go in a file because systemd shows `Environment=` to every user.
     const variable = (name: string, url?: string): readonly string[] =>
       url === undefined ? [] : [`${name}="${url.replace("://", () => `://${loginInUrl("proxy", proxy)}`)}"`];
     const variables = [
       ...variable("HTTP_PROXY", proxy.http),
       ...variable("HTTPS_PROXY", proxy.https),
-      `PROXY_EXCEPTIONS="${exceptionsOf(document).join(",")}"`,
+      `PROXY_EXCEPTIONS="${listProxyExceptions(document).join(",")}"`,
     ];
     files.push({ path: PROXY_FILE, mode: 0o600, content: [WRITTEN_BY, ...variables, ""].join("\n") });
     lines.push(...PROXY_LINES);
@@ -53,11 +56,14 @@ export function renderOutbound(document: Document): readonly RenderedFile[] {
   return [...files, { path, mode: 0o644, content: [WRITTEN_BY, "[Service]", ...lines, ""].join("\n") }];
 }
 
-/** The document's own, and all that is the cluster's. An overlay that carries everything excepts nothing by that. */
-function exceptionsOf({ proxy, cluster, network, join, ha, wireguard, k0s }: Document): readonly string[] {
+/**
+ * Lists the document's proxy exceptions plus all of the cluster's own addresses. An overlay's default route (prefix 0)
+ * is not added.
+ */
+function listProxyExceptions({ proxy, cluster, network, join, ha, wireguard, k0s }: Document): readonly string[] {
   const patched = (...path: readonly string[]): unknown => valueAt(k0s.patch, ["spec", ...path]);
   const server = join?.token === undefined ? undefined : readJoinToken(join.token)?.server;
-  const own = [
+  const clusterExceptions = [
     "localhost",
     "127.0.0.0/8",
     "::1",
@@ -74,14 +80,14 @@ function exceptionsOf({ proxy, cluster, network, join, ha, wireguard, k0s }: Doc
     ...(ha.unicastPeers ?? []),
     ...wireguard.flatMap(({ address, peers }) => [...address, ...peers.flatMap(({ allowedIPs }) => allowedIPs)]),
   ]
-    // A patch and a token may hold any text.
-    .filter((one): one is string => typeof one === "string" && /^[\w.:/-]+$/.test(one))
-    .filter((one) => parseCidr(one)?.prefix !== 0)
-    .map((one) => maskCidr(one.toLowerCase()));
-  return [...new Set([...own, ...(proxy?.exceptions ?? [])])].toSorted();
+    // Drop values that are not addresses, because a patch or a token may contain any text.
+    .filter((entry): entry is string => typeof entry === "string" && /^[\w.:/-]+$/.test(entry))
+    .filter((entry) => parseCidr(entry)?.prefix !== 0)
+    .map((entry) => maskCidr(entry.toLowerCase()));
+  return [...new Set([...clusterExceptions, ...(proxy?.exceptions ?? [])])].toSorted();
 }
 
-/** From the text of `PROXY_FILE`, its password filled in. */
+/** Parses the proxy environment file, in which the password is already filled in. */
 export function parseProxy(text: string): Proxy {
   const valueOf = (name: string): string | undefined => new RegExp(`^${name}="(.*)"$`, "m").exec(text)?.[1];
   const [http, https] = [valueOf("HTTP_PROXY"), valueOf("HTTPS_PROXY")];

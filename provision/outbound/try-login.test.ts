@@ -1,4 +1,7 @@
-/** The real HTTP client, and servers of the test's own that stand in for a registry and its token service. */
+/**
+ * Tests registry logins with the real HTTP client, against local servers that simulate a registry and its token
+ * service.
+ */
 import { afterAll, expect, test } from "bun:test";
 import { realHttp } from "../../lib/host/http.ts";
 import { realRandom } from "../../lib/host/random.ts";
@@ -8,15 +11,15 @@ import { hostsFile } from "./passwords.ts";
 import { tryLogin } from "./try-login.ts";
 
 const basic = (password: string): string => `Basic ${Buffer.from(`me:${password}`).toString("base64")}`;
-const RIGHT = "r1ght: wörd";
+const CORRECT_PASSWORD = "r1ght: wörd";
 const pair = await mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
 const servers: Bun.Server<undefined>[] = [];
 afterAll(() => Promise.all(servers.map((server) => server.stop(true))));
 
-/** Who was sent a password, and with which path. */
-let given: string[] = [];
-type Answer = (isRight: boolean, hasLogin: boolean) => Response;
-let answers: { registry: Answer; tokens?: Answer };
+/** Records each server and path that received a password. */
+let credentialsSentTo: string[] = [];
+type Handler = (isRight: boolean, hasLogin: boolean) => Response;
+let handlers: { registry: Handler; tokens?: Handler };
 
 function serve(name: "registry" | "tokens", isPlain = false): string {
   const server = Bun.serve({
@@ -25,8 +28,8 @@ function serve(name: "registry" | "tokens", isPlain = false): string {
     ...(isPlain ? {} : { tls: { cert: pair.certificate, key: pair.privateKey } }),
     fetch(request) {
       const [{ pathname, search }, login] = [new URL(request.url), request.headers.get("authorization")];
-      if (login !== null) given.push(`${name} ${pathname}${search}`);
-      return answers[name]?.(login === basic(RIGHT), login !== null) ?? status(500);
+      if (login !== null) credentialsSentTo.push(`${name} ${pathname}${search}`);
+      return handlers[name]?.(login === basic(CORRECT_PASSWORD), login !== null) ?? status(500);
     },
   });
   servers.push(server);
@@ -37,39 +40,41 @@ const [host, tokens, plain] = [serve("registry"), serve("tokens"), serve("tokens
 const status = (code: number): Response => new Response("{}", { status: code });
 const challenge = (text: string): Response =>
   new Response("{}", { status: 401, headers: { "www-authenticate": text } });
-const wantsBasic: Answer = (isRight) => (isRight ? status(200) : challenge('Basic realm="site"'));
+const wantsBasic: Handler = (isRight) => (isRight ? status(200) : challenge('Basic realm="site"'));
 const wantsToken = (realm: string) => () => challenge(`Bearer realm="${realm}",service="shop"`);
-const away = (): Response => Response.redirect(`https://${tokens}/away`, 307);
+const redirectElsewhere = (): Response => Response.redirect(`https://${tokens}/away`, 307);
 
-async function login(password: string, served: typeof answers, hasCa = true) {
-  [given, answers] = [[], served];
+async function login(password: string, served: typeof handlers, hasCa = true) {
+  [credentialsSentTo, handlers] = [[], served];
   const { files } = fakeHost({ files: { [hostsFile(host)]: `header.Authorization = "${basic(password)}"\n` } });
   const registry = { host, user: "me", ...(hasCa ? { ca: pair.certificate } : {}) };
-  return [(await tryLogin({ files, http: realHttp }, registry)).verdict, ...given];
+  return [(await tryLogin({ files, http: realHttp }, registry)).verdict, ...credentialsSentTo];
 }
 
-test("a registry that wants the password itself", async () => {
-  expect(await login(RIGHT, { registry: wantsBasic })).toEqual(["accepted", "registry /v2/"]);
+test("reports accepted or refused for a registry with Basic authentication", async () => {
+  expect(await login(CORRECT_PASSWORD, { registry: wantsBasic })).toEqual(["accepted", "registry /v2/"]);
   expect(await login("wrong", { registry: wantsBasic })).toEqual(["refused", "registry /v2/"]);
 });
 
-test("a registry with a token service", async () => {
+test("logs in at the token service of a registry with Bearer authentication", async () => {
   const registry = wantsToken(`https://${tokens}/token`);
-  const asked = "tokens /token?service=shop&account=me";
-  expect(await login(RIGHT, { registry, tokens: wantsBasic })).toEqual(["accepted", asked]);
-  expect(await login("wrong", { registry, tokens: wantsBasic })).toEqual(["refused", asked]);
-  expect(await login("wrong", { registry, tokens: () => status(403) })).toEqual(["refused", asked]);
-  expect(await login(RIGHT, { registry, tokens: () => status(429) })).toEqual(["unknown", asked]);
+  const tokenRequest = "tokens /token?service=shop&account=me";
+  expect(await login(CORRECT_PASSWORD, { registry, tokens: wantsBasic })).toEqual(["accepted", tokenRequest]);
+  expect(await login("wrong", { registry, tokens: wantsBasic })).toEqual(["refused", tokenRequest]);
+  expect(await login("wrong", { registry, tokens: () => status(403) })).toEqual(["refused", tokenRequest]);
+  expect(await login(CORRECT_PASSWORD, { registry, tokens: () => status(429) })).toEqual(["unknown", tokenRequest]);
 });
 
-test("nothing is proven, and no password sent, where none is asked for or the way is not safe", async () => {
+test("sends no password and reports unknown if none is requested or the connection is not safe", async () => {
   expect(await login("wrong", { registry: () => status(200) })).toEqual(["unknown"]);
-  expect(await login(RIGHT, { registry: wantsBasic }, false)).toEqual(["unknown"]);
-  expect(await login(RIGHT, { registry: wantsToken(`http://${plain}/token`) })).toEqual(["unknown"]);
-  expect(await login(RIGHT, { registry: away, tokens: wantsToken(`https://${tokens}/token`) })).toEqual(["unknown"]);
+  expect(await login(CORRECT_PASSWORD, { registry: wantsBasic }, false)).toEqual(["unknown"]);
+  expect(await login(CORRECT_PASSWORD, { registry: wantsToken(`http://${plain}/token`) })).toEqual(["unknown"]);
+  expect(
+    await login(CORRECT_PASSWORD, { registry: redirectElsewhere, tokens: wantsToken(`https://${tokens}/token`) }),
+  ).toEqual(["unknown"]);
 });
 
-test("the password does not follow a redirect, and the 401 there is no refusal", async () => {
-  const registry: Answer = (_, hasLogin) => (hasLogin ? away() : challenge("Basic"));
-  expect(await login(RIGHT, { registry, tokens: wantsBasic })).toEqual(["unknown", "registry /v2/"]);
+test("does not send the password after a redirect, and does not count the 401 there as a refusal", async () => {
+  const registry: Handler = (_, hasLogin) => (hasLogin ? redirectElsewhere() : challenge("Basic"));
+  expect(await login(CORRECT_PASSWORD, { registry, tokens: wantsBasic })).toEqual(["unknown", "registry /v2/"]);
 });

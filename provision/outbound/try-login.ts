@@ -1,4 +1,4 @@
-/** Logs in to a registry with the password that containerd has now, through the node's proxy and with its CAs. */
+/** Tests a registry login with the password that containerd currently has, using the node's proxy and CAs. */
 import type { Registry } from "../../config/document.ts";
 import type { LoginAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -19,36 +19,43 @@ export async function tryLogin(host: Pick<Host, "files" | "http">, registry: Reg
   const outbound = await readOutbound(host);
   const trust = [outbound.trust, registry.ca].filter((pem) => pem !== undefined).join("\n");
 
-  /** Another host than the one that was asked is sent no password, and has no say in where it goes. */
-  async function ask(url: URL, login: { readonly basic?: Secret } = {}): Promise<Result<HttpAnswer, AppError>> {
-    const answer = await host.http({
+  /**
+   * A redirect to another origin is an error: that host gets no password and may not decide where the password is sent.
+   */
+  async function send(url: URL, login: { readonly basic?: Secret } = {}): Promise<Result<HttpAnswer, AppError>> {
+    const response = await host.http({
       ...outbound,
       ...(trust === "" ? {} : { trust }),
       ...LIMITS,
       ...login,
       url: url.href,
     });
-    if (!answer.ok || new URL(answer.value.url).origin === url.origin) return answer;
-    return fail("redirect", `${url.host} redirects to ${new URL(answer.value.url).host}`);
+    if (!response.ok || new URL(response.value.url).origin === url.origin) return response;
+    return fail("redirect", `${url.host} redirects to ${new URL(response.value.url).host}`);
   }
 
   const base = new URL(`${serverOf(registry.host)}/v2/`);
-  const first = await ask(base);
+  const first = await send(base);
   if (!first.ok) return unknown(first.error.message);
   if (first.value.status !== 401)
     return unknown(`${base.host} answers ${first.value.status}, and asks for no password`);
-  const door = doorOf(base, first.value.challenge ?? "", user);
-  if (!door.ok) return unknown(door.error.message);
-  const tried = await ask(door.value, { basic: new Secret(password.field, `${user}:${password.reveal()}`) });
-  if (!tried.ok) return unknown(tried.error.message);
-  const { status } = tried.value;
+  const loginUrl = findLoginUrl(base, first.value.challenge ?? "", user);
+  if (!loginUrl.ok) return unknown(loginUrl.error.message);
+  const loginResponse = await send(loginUrl.value, {
+    basic: new Secret(password.field, `${user}:${password.reveal()}`),
+  });
+  if (!loginResponse.ok) return unknown(loginResponse.error.message);
+  const { status } = loginResponse.value;
   if (status === 200) return { verdict: "accepted" };
-  const why = `${door.value.host} answers ${status} to the login of '${user}'`;
+  const why = `${loginUrl.value.host} answers ${status} to the login of '${user}'`;
   return { verdict: status === 401 || status === 403 ? "refused" : "unknown", why };
 }
 
-/** Where the password is wanted: at the registry itself, or at the token service that its challenge names (RFC 9110, 11.6.1). */
-function doorOf(base: URL, challenge: string, user: string): Result<URL, AppError> {
+/**
+ * Returns the URL to send the password to: the registry itself, or the token service that its challenge names (RFC
+ * 9110, 11.6.1).
+ */
+function findLoginUrl(base: URL, challenge: string, user: string): Result<URL, AppError> {
   if (/^basic\b/i.test(challenge)) return ok(base);
   if (!/^bearer\b/i.test(challenge)) return fail("protocol", `${base.host} asks for neither a password nor a token`);
   const valueOf = (name: string): string | undefined =>

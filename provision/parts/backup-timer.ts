@@ -5,7 +5,10 @@ import { renderUnit } from "../../lib/core/unit-file.ts";
 
 export const BACKUP_TIMER = "/etc/systemd/system/corium-backup.timer";
 
-/** Its service is the image's. Without a key to encrypt to there is nothing to start. */
+/**
+ * Renders only the timer, because the service is part of the image. There is no timer without a recipient key to
+ * encrypt to.
+ */
 export function renderBackupTimer({ backup }: Document): readonly RenderedFile[] {
   if (backup === undefined || usableRecipients(backup.recipients).length === 0) return [];
   const content = renderUnit("Written by corium from the node's document.", [

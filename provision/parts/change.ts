@@ -1,4 +1,7 @@
-/** The one way in which parts change, whatever the reason: notices before, the files, systemd, notices after. */
+/**
+ * The single code path that changes a node's configuration parts, for any reason. It runs the `before` hooks, writes
+ * the files, reloads systemd and runs the `after` hooks.
+ */
 import { checkFiles, findUnwritten, type WantedFile, writeFiles } from "../../lib/files/write.ts";
 import { K0S_CONFIG, UNIT_FOLDER } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -25,7 +28,7 @@ import { fillKey } from "../../wireguard/render.ts";
 import { registriesNotice } from "../outbound/check-k0s.ts";
 import { fillPasswords } from "../outbound/passwords.ts";
 
-const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
+const HOOKS: Readonly<Record<Part["notice"], Notice | undefined>> = {
   nobody: undefined,
   links: linksNotice,
   dns: dnsNotice,
@@ -38,19 +41,22 @@ const NOTICES: Readonly<Record<Part["notice"], Notice | undefined>> = {
   ssh: sshNotice,
   peers: peersNotice,
   registries: registriesNotice,
-  // A step of its own in the plan of an apply and in its undo record: controllers take turns at it.
+  // The restart is a separate step in an apply's plan and undo record, because controllers restart one at a time.
   "restart-k0s": undefined,
   sysctls: sysctlsNotice,
   timers: timersNotice,
 };
 
-type Filled = Result<readonly RenderedFile[], AppError>;
+type FilledFiles = Result<readonly RenderedFile[], AppError>;
 
-/** Rendered files as they may be written: their secrets filled in, the kubelet's limits within the machine's, and k0s.yaml accepted by k0s itself. */
+/**
+ * Makes rendered files ready to write: fills in their secrets, checks the kubelet's limits against the machine, and has
+ * k0s validate k0s.yaml.
+ */
 export async function prepareFiles(
   { host, secrets }: Pick<StepContext, "host" | "secrets">,
   files: readonly RenderedFile[],
-): Promise<Filled> {
+): Promise<FilledFiles> {
   const fits = await checkKubelet(host, files);
   if (!fits.ok) return fits;
   const filled = fillFiles(files, secrets);
@@ -59,12 +65,12 @@ export async function prepareFiles(
   return valid?.ok === false ? valid : filled;
 }
 
-export function fillFiles(files: readonly RenderedFile[], secrets: StepContext["secrets"]): Filled {
+export function fillFiles(files: readonly RenderedFile[], secrets: StepContext["secrets"]): FilledFiles {
   const all: RenderedFile[] = [];
   for (const file of files) {
-    const keyed = fillKey(file, secrets);
-    const known = keyed.ok ? fillPasswords(keyed.value, secrets) : keyed;
-    const filled = known.ok ? fillSecrets(known.value, secrets) : known;
+    const withKeys = fillKey(file, secrets);
+    const withPasswords = withKeys.ok ? fillPasswords(withKeys.value, secrets) : withKeys;
+    const filled = withPasswords.ok ? fillSecrets(withPasswords.value, secrets) : withPasswords;
     if (!filled.ok) return filled;
     all.push(filled.value);
   }
@@ -81,36 +87,41 @@ async function readChanges(host: Host, files: readonly WantedFile[]): Promise<re
   return changed;
 }
 
-/** Finds what this machine would refuse of rendered files, as far as that is known without changing anything. */
+/**
+ * Checks whether this machine would refuse the rendered files, as far as that can be known without changing anything.
+ */
 export async function checkParts(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
   const parts = partsOf(files);
-  // A kernel parameter may come with a module of the same change.
+  // Skip the sysctl check, because a kernel parameter may come from a module that the same change loads.
   const checkable = parts.some(({ name }) => name === "modules")
     ? parts.filter(({ name }) => name !== "sysctls")
     : parts;
   for (const part of checkable) {
-    const own = files.filter(({ path }) => partOf(path) === part);
-    const checked = await NOTICES[part.notice]?.check?.(await readChanges(host, own), host);
+    const partFiles = files.filter(({ path }) => partOf(path) === part);
+    const checked = await HOOKS[part.notice]?.check?.(await readChanges(host, partFiles), host);
     if (checked?.ok === false) return checked;
   }
   return checkKubelet(host, files);
 }
 
-/** `files`: with their secrets filled in. May be run again after it was cut off at any point. */
+/**
+ * Writes files and runs the hooks of their parts. Secrets must already be filled in. It is safe to run again after an
+ * interruption at any point.
+ */
 export async function changeParts(
   context: NoticeContext,
   files: readonly WantedFile[],
 ): Promise<Result<void, AppError>> {
   const { host } = context;
   const byPart = Map.groupBy(files, ({ path }) => partOf(path));
-  const told: (readonly [Notice, readonly ChangedFile[]])[] = [];
+  const pendingHooks: (readonly [Notice, readonly ChangedFile[]])[] = [];
   for (const part of partsOf(files)) {
-    const notice = NOTICES[part.notice];
-    if (notice === undefined) continue;
+    const hooks = HOOKS[part.notice];
+    if (hooks === undefined) continue;
     const changed = await readChanges(host, byPart.get(part) ?? []);
-    const ready = await notice.before?.(changed, context);
+    const ready = await hooks.before?.(changed, context);
     if (ready?.ok === false) return ready;
-    told.push([notice, changed]);
+    pendingHooks.push([hooks, changed]);
   }
   const inOrder = [...PARTS, undefined].flatMap((part) => byPart.get(part) ?? []);
   const written = await writeFiles(host, inOrder);
@@ -119,33 +130,34 @@ export async function changeParts(
     const reloaded = await host.systemd.daemonReload();
     if (!reloaded.ok) return reloaded;
   }
-  for (const [notice, changed] of told) {
-    const done = await notice.after(changed, context);
-    if (!done.ok) return done;
+  for (const [hooks, changed] of pendingHooks) {
+    const result = await hooks.after(changed, context);
+    if (!result.ok) return result;
   }
   return ok(undefined);
 }
 
-/** A part as a step of the first boot. */
+/** Creates the executor that applies one configuration part as a first-boot step. */
 export function partExecutor(warn: NoticeContext["warn"]): StepExecutor<PartStep> {
   const changed = new WeakSet<PartStep>();
-  const noticeOf = ({ files }: PartStep): Notice | undefined => NOTICES[partsOf(files)[0]?.notice ?? "nobody"];
+  const hooksOf = ({ files }: PartStep): Notice | undefined => HOOKS[partsOf(files)[0]?.notice ?? "nobody"];
   return {
     argv: (step) => step.argv ?? [],
     check: async (step, { host, secrets }) => {
       const filled = fillFiles(step.files, secrets);
       const written = filled.ok ? await checkFiles(host, filled.value) : filled;
       if (!written.ok || written.value === "todo" || changed.has(step)) return written;
-      const notice = noticeOf(step);
-      return ok(notice === undefined || (await notice.isInEffect?.(step.files, host)) === true ? "done" : "todo");
+      const hooks = hooksOf(step);
+      return ok(hooks === undefined || (await hooks.isInEffect?.(step.files, host)) === true ? "done" : "todo");
     },
     run: async (step, { host, secrets }) => {
       const all = await prepareFiles({ host, secrets }, step.files);
-      // A notice sees every file. Otherwise what is right stays untouched: k0s applies a stack again when a file of it is written.
-      const files = all.ok && noticeOf(step) === undefined ? await findUnwritten(host, all.value) : all;
-      const done = files.ok ? await changeParts({ host, reason: "first-boot", warn }, files.value) : files;
-      if (done.ok) changed.add(step);
-      return done;
+      // Hooks need to see every file. Without hooks, correct files are not rewritten, because k0s reapplies a stack
+      // whenever one of its files is written.
+      const files = all.ok && hooksOf(step) === undefined ? await findUnwritten(host, all.value) : all;
+      const result = files.ok ? await changeParts({ host, reason: "first-boot", warn }, files.value) : files;
+      if (result.ok) changed.add(step);
+      return result;
     },
   };
 }

@@ -1,4 +1,4 @@
-/** `node.kubelet` against the machine that it is for. */
+/** Checks that the limits in `node.kubelet` fit this machine's CPUs and memory. */
 import { checkRoomForPods, KUBELET_DROP_IN } from "../../k0s/kubelet.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";

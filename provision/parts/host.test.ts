@@ -1,4 +1,7 @@
-/** Modules, the kubelet's limits, logs, SSH keys and the API's reach through a node's life. Kernel, systemd and k0s are stand-ins. */
+/**
+ * Tests modules, kubelet limits, logs, SSH keys and API access limits over a node's lifecycle. The kernel, systemd and
+ * k0s are fakes.
+ */
 import { afterEach, expect, test } from "bun:test";
 import { diffDocuments } from "../../apply/classify.ts";
 import { planApply } from "../../apply/plan.ts";
@@ -37,8 +40,10 @@ function documentOf(text: string): Document {
   return document;
 }
 
-/** Two processors and 2 GiB. The kernel has nbd, which brings a sysctl, and refuses kvm_intel. */
-function equip(fake: FakeHost): void {
+/**
+ * Gives the fake machine two CPUs and 2 GiB. Its kernel loads nbd, which adds a sysctl, and fails to load kvm_intel.
+ */
+function setUpMachine(fake: FakeHost): void {
   fake.put("/proc/meminfo", "MemTotal:        2097152 kB\n");
   fake.put("/proc/stat", "cpu  1 2\ncpu0 1 1\ncpu1 0 1\n");
   const add = (name: string, onStart: NonNullable<FakeUnit["onStart"]> = () => ok(undefined)): void => {
@@ -58,18 +63,18 @@ function equip(fake: FakeHost): void {
   });
 }
 
-function inService(blocks = "") {
-  const one = gateService(single(blocks), undefined, { isInMemory: true });
-  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => {}) };
-  equip(one.fake);
+function createRunningNode(blocks = "") {
+  const service = gateService(single(blocks), undefined, { isInMemory: true });
+  const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
+  setUpMachine(service.fake);
   const apply = async (next: string, word: "confirm" | "take-back" = "confirm", isInReach = true) => {
     const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
-    const made = await serveApply(dependencies, { ...request, confirmWithinMs: 60_000, text: single(next) });
-    if (made.kind === "refused") return made;
+    const response = await serveApply(dependencies, { ...request, confirmWithinMs: 60_000, text: single(next) });
+    if (response.kind === "refused") return response;
     const teller = { connection: 1, isOfNewCa: false, isInReach };
-    return resumeApply(dependencies, made.answer.operation ?? "", { word, teller });
+    return resumeApply(dependencies, response.answer.operation ?? "", { word, teller });
   };
-  return { ...one, apply, pidOf: (unit: string) => one.fake.unitTable.get(unit)?.mainPid ?? 0 };
+  return { ...service, apply, pidOf: (unit: string) => service.fake.unitTable.get(unit)?.mainPid ?? 0 };
 }
 
 const filesOn = (fake: FakeHost): readonly string[] => FILES.filter((path) => fake.text(path) !== undefined);
@@ -86,12 +91,12 @@ test.each([
   [`access: {ssh: ["${BOB}", "${ANN}  ann\\n"]}`, `access: {ssh: ["${ANN} ann", "${BOB}"]}`],
   ["api: {allowFrom: ['2001:DB8:0::7', 192.0.2.7]}", "api: {allowFrom: [192.0.2.7/32, '2001:db8::7/128']}"],
   ["node: {modules: [], kubelet: {reserved: {}}}\nlogs: {}\naccess: {ssh: []}", ""],
-])("%j says the same as %j", (one, other) => {
+])("%j is equivalent to %j", (one, other) => {
   const diff = diffDocuments(documentOf(single(one)), documentOf(single(other)), { fingerprintKey: "k" });
   expect(diff).toMatchObject({ result: "unchanged", restarts: [] });
 });
 
-test("a worker's kubelet gets its limits beside its address, and k0sworker restarts for them", () => {
+test("passes a worker's kubelet limits along with its address, and restarts k0sworker for them", () => {
   const overlay = "wireguard: [{name: wg0, address: 10.9.0.7/24, nodeAddress: true, generateKey: true}]\n";
   const limits = "node: {kubelet: {maxPods: 50, reserved: {memory: 1Gi, cpu: 2}, eviction: {disk: 7%}}}";
   const proposal = documentOf(`${WORKER}${overlay}${limits}`);
@@ -108,16 +113,16 @@ test("a worker's kubelet gets its limits beside its address, and k0sworker resta
   expect([plan.restarts, plan.diff.restarts]).toEqual([["k0sworker"], ["k0sworker"]]);
 });
 
-test("the first boot sets them all", async () => {
-  const of = world(single(ALL.replace(/\napi.*/, "").replace("[nbd]", "[nbd, kvm_intel]")));
-  equip(of.host);
-  await bootstrap(services(of));
-  expect(of.state.baseline.get()).toBeDefined();
-  expect([filesOn(of.host), running(of.host)]).toEqual([FILES.slice(0, -1), [SSH_UNIT, UPLOAD_UNIT]]);
+test("applies all the settings at first boot", async () => {
+  const firstBoot = world(single(ALL.replace(/\napi.*/, "").replace("[nbd]", "[nbd, kvm_intel]")));
+  setUpMachine(firstBoot.host);
+  await bootstrap(services(firstBoot));
+  expect(firstBoot.state.baseline.get()).toBeDefined();
+  expect([filesOn(firstBoot.host), running(firstBoot.host)]).toEqual([FILES.slice(0, -1), [SSH_UNIT, UPLOAD_UNIT]]);
 });
 
-test("added, undone, added again, kept over a reboot, and removed", async () => {
-  const { fake, apply, pidOf } = inService();
+test("the settings can be added, undone, added again, kept across a reboot and removed", async () => {
+  const { fake, apply, pidOf } = createRunningNode();
   await apply(ALL, "take-back");
   expect([filesOn(fake), running(fake)]).toEqual([[], []]);
   const k0s = pidOf("k0scontroller.service");
@@ -126,7 +131,7 @@ test("added, undone, added again, kept over a reboot, and removed", async () => 
   expect(linesOf(fake.text(UPLOAD_FILE))).toEqual(["URL=https://logs.example.net:443/in"]);
   expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, UPLOAD_UNIT]]);
   fake.boot();
-  equip(fake);
+  setUpMachine(fake);
   expect(filesOn(fake)).toEqual(FILES);
   await apply("", "take-back");
   expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, UPLOAD_UNIT]]);
@@ -134,8 +139,8 @@ test("added, undone, added again, kept over a reboot, and removed", async () => 
   expect([filesOn(fake), running(fake)]).toEqual([[], []]);
 });
 
-test("a module and its sysctl come in one apply", async () => {
-  const { fake, apply } = inService();
+test("loads a module and sets its sysctl in one apply", async () => {
+  const { fake, apply } = createRunningNode();
   expect(await apply("node: {modules: [nbd], sysctls: {dev.nbd.knob: 2}}")).toMatchObject({ kind: "answer" });
   expect(fake.text("/proc/sys/dev/nbd/knob")?.trim()).toBe("2");
 });
@@ -146,9 +151,9 @@ test.each([
   ["node: {modules: [nbd], sysctls: {dev.nbd.knob: 10 20}}", "takes only '10'"],
   ["node: {kubelet: {reserved: {cpu: 2}}}", "this machine has 2"],
   ["node: {kubelet: {reserved: {memory: 1Gi}, eviction: {memory: 900Mi}}}", "keeps 1924Mi of this machine's 2048Mi"],
-])("%s is not for this machine, and leaves no file", async (blocks, words) => {
-  const { fake, apply } = inService();
-  expect(await apply(blocks)).toMatchObject({ body: { error: expect.stringContaining(words) } });
+])("refuses %s on this machine and leaves no file", async (blocks, message) => {
+  const { fake, apply } = createRunningNode();
+  expect(await apply(blocks)).toMatchObject({ body: { error: expect.stringContaining(message) } });
   expect(filesOn(fake)).toEqual([]);
 });
 
@@ -158,14 +163,14 @@ test.each([
   ["node: {kubelet: {reserved: {cpu: 2}}}", { body: { error: expect.stringContaining("this machine has 2") } }],
   ["node: {modules: [nbd], sysctls: {dev.nbd.knob: 2}}", { answer: { status: "planned" } }],
 ])("the dry run of %s checks it against this machine and loads no module", async (blocks, outcome) => {
-  const { fake, dependencies } = inService();
+  const { fake, dependencies } = createRunningNode();
   const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: true, text: single(blocks) } as const;
   expect(await serveApply(dependencies, request)).toMatchObject(outcome);
   expect([filesOn(fake), fake.text("/proc/sys/dev/nbd/knob")]).toEqual([[], undefined]);
 });
 
-test("sessions end when a key goes, and not when one comes", async () => {
-  const { apply, pidOf } = inService();
+test("ends SSH sessions when a key is removed, but not when one is added", async () => {
+  const { apply, pidOf } = createRunningNode();
   await apply(`access: {ssh: ["${ANN}"]}`);
   const first = pidOf(SSH_UNIT);
   await apply(`access: {ssh: ["${ANN} ann", "${BOB}"]}`);
@@ -174,23 +179,23 @@ test("sessions end when a key goes, and not when one comes", async () => {
   expect(pidOf(SSH_UNIT)).toBeGreaterThan(first);
 });
 
-test("an sshd that does not start takes the change back", async () => {
-  const { fake, apply } = inService();
+test("rolls back the change if sshd does not start", async () => {
+  const { fake, apply } = createRunningNode();
   Object.assign(fake.unitTable.get(SSH_UNIT) ?? {}, { onStart: () => fail("systemd", "port 22 is in use") });
   expect(await apply(`access: {ssh: ["${ANN}"]}`)).toMatchObject({ body: { reason: "rolled-back" } });
   expect(filesOn(fake)).toEqual([]);
 });
 
-test("new limits of the API are confirmed only from within them, and their end from anywhere", async () => {
+test("new API access limits must be confirmed from an allowed address, but their removal from anywhere", async () => {
   const limits = "api: {allowFrom: [192.0.2.0/24]}";
-  expect(await inService().apply(limits, "confirm", false)).toMatchObject({ body: { reason: "not-in-reach" } });
-  expect(await inService(limits).apply("", "confirm", false)).toMatchObject({ kind: "answer" });
+  expect(await createRunningNode().apply(limits, "confirm", false)).toMatchObject({ body: { reason: "not-in-reach" } });
+  expect(await createRunningNode(limits).apply("", "confirm", false)).toMatchObject({ kind: "answer" });
 });
 
-test("power is lost at any call: the node has all of them or none, as the recorded document says", async () => {
+test("after a power loss at any call, the node has all settings or none, matching the recorded document", async () => {
   const seen = new Set<boolean>();
   for (let call = 1, isOver = false; !isOver; call += 1) {
-    const node = inService();
+    const node = createRunningNode();
     const { fake, apply } = node;
     fake.dieAt(call, "after");
     try {
@@ -200,7 +205,7 @@ test("power is lost at any call: the node has all of them or none, as the record
       if (!(error instanceof MachineDied)) throw error;
     }
     fake.boot();
-    equip(fake);
+    setUpMachine(fake);
     expect((await recoverApplies(node.reopen("another boot"))).ok).toBe(true);
     const isNew = node.state().baseline.get()?.document.text.includes("nbd") === true;
     expect([call, filesOn(fake)]).toEqual([call, isNew ? FILES : []]);

@@ -4,19 +4,19 @@ import { chooseHostname, renderHosts } from "./hostname.ts";
 
 const machineId = "0123456789abcdef0123456789abcdef";
 
-test("the document's name wins, then a name that names somebody, else one of the machine's own", () => {
+test("prefers the document's hostname, then a non-generic current one", () => {
   const unnamed = makeDocument();
   expect(chooseHostname(makeDocument({ node: { name: "n1" } }), "debian", machineId)).toBe("n1");
   expect(chooseHostname(unnamed, "rack4-07\n", machineId)).toBe("rack4-07");
 });
 
-test("two machines with default names do not get one name", () => {
+test("replaces a generic hostname with one derived from the machine id", () => {
   for (const generic of ["localhost", "localhost.localdomain", "Debian", "corium", "", "(none)"]) {
     expect(chooseHostname(makeDocument(), generic, machineId)).toBe("corium-01234567");
   }
 });
 
-test("the name resolves without DNS, with its short form", () => {
+test("puts the hostname and its short form in /etc/hosts", () => {
   expect(renderHosts("n1.example.org")).toContain("127.0.1.1 n1.example.org n1\n");
   expect(renderHosts("n1")).toContain("127.0.1.1 n1\n");
 });

@@ -1,18 +1,21 @@
 import type { Document } from "../../config/document.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 
-/** Names that an image or an installer gives to every machine: they name nobody. */
-const generic = new Set(["", "localhost", "localhost.localdomain", "debian", "corium", "(none)"]);
+/** These hostnames are defaults that an image or installer gives every machine, so they identify none. */
+const genericHostnames = new Set(["", "localhost", "localhost.localdomain", "debian", "corium", "(none)"]);
 
-/** Two nodes of one name replace each other in a cluster, so a generic name never becomes one. */
-export function chooseHostname(document: Document, present: string, machineId: string): string {
+/**
+ * Chooses the node's hostname. A generic one is never kept, because two nodes with the same name replace each other in
+ * a cluster.
+ */
+export function chooseHostname(document: Document, current: string, machineId: string): string {
   if (document.node.name !== undefined) return document.node.name;
-  const name = present.trim().toLowerCase();
-  if (!generic.has(name)) return name;
+  const name = current.trim().toLowerCase();
+  if (!genericHostnames.has(name)) return name;
   return `corium-${machineId.slice(0, 8)}`;
 }
 
-/** 127.0.1.1 as Debian does it: the name resolves while there is neither DNS nor an address. */
+/** Maps the hostname to 127.0.1.1, as Debian does, so that it resolves without DNS or an address. */
 export const renderHosts = (hostname: string): string =>
   [
     "127.0.0.1 localhost",

@@ -1,11 +1,11 @@
-/** The first-boot step that applies one part of the node's configuration. */
+/** Defines the first-boot step that applies one part of the node's configuration. */
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 
-/** Writes the files of one part and gives its notice. */
+/** A step that writes the files of one configuration part and runs its hooks. */
 export interface PartStep extends StepBase {
   readonly kind: "node:part";
   readonly files: readonly RenderedFile[];
-  /** The programs that a dry run shows. */
+  /** The commands that a dry run shows for this step. */
   readonly argv?: readonly (readonly string[])[];
 }

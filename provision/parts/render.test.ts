@@ -5,13 +5,13 @@ import { renderNode } from "./render.ts";
 const render = (changes: Parameters<typeof makeDocument>[0]) =>
   renderNode({ document: makeDocument(changes), hostname: "debian", machineId: "0123456789abcdef", addresses: {} });
 
-test("a generic hostname is replaced by one that is this machine's", () => {
+test("replaces a generic hostname with one that is unique to the machine", () => {
   const { hostname, files } = render({});
   expect(hostname).toBe("corium-01234567");
   expect(files.find((file) => file.path === "/etc/hostname")?.content).toBe("corium-01234567\n");
 });
 
-test("no upgrade timer without automatic upgrades", () => {
+test("renders no upgrade timer without automatic upgrades", () => {
   expect(render({}).units).toEqual(["k0scontroller.service"]);
   expect(render({}).files.filter((file) => file.path.includes("upgrade"))).toEqual([]);
 });
@@ -28,7 +28,7 @@ test.each([
   expect(rendered.units).toContain("corium-upgrade.timer");
 });
 
-test("storage is shown with its UUIDs left open, and k0s waits for mounts in its way", () => {
+test("renders storage with placeholder UUIDs, and makes k0s wait for mounts under its data directory", () => {
   const rendered = render({
     raid: [
       {
@@ -48,7 +48,7 @@ test("storage is shown with its UUIDs left open, and k0s waits for mounts in its
   expect(rendered.units).toContain("var-lib-k0s.mount");
 });
 
-test("an overlay comes with its key as a placeholder, its interface, and k0s waiting for it", () => {
+test("renders an overlay with a placeholder for its key, and makes k0s wait for it", () => {
   const overlay = {
     name: "wg0",
     address: ["10.9.0.1/24"],
@@ -63,7 +63,7 @@ test("an overlay comes with its key as a placeholder, its interface, and k0s wai
   expect(files.some((file) => /k0scontroller\.service\.d\/.*wg0/.test(file.path))).toBe(true);
 });
 
-test("files come in one order, whatever the document's", () => {
+test("sorts the files by path", () => {
   const paths = render({ upgrades: { automatic: "apply", schedule: "daily" } }).files.map((file) => file.path);
   expect(paths).toEqual(paths.toSorted());
 });

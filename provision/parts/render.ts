@@ -1,4 +1,7 @@
-/** Every file that a node gets from its document: one code path for `corium render`, first boot and each apply. */
+/**
+ * Renders every file that a node gets from its document. `corium render`, the first boot and every apply share this
+ * code.
+ */
 import type { Document } from "../../config/document.ts";
 import { unitOf } from "../../k0s/argv.ts";
 import { shownK0s } from "../../k0s/paths.ts";
@@ -12,23 +15,27 @@ import type { NodeUuids } from "../storage/render.ts";
 
 export interface RenderInput {
   readonly document: Document;
-  /** The present one; node.name goes before it, a generic one is replaced. */
+  /** The machine's current hostname. node.name overrides it, and a generic one is replaced. */
   readonly hostname: string;
   readonly machineId: string;
   readonly addresses: RecordedAddresses;
-  /** Stack that GitOps owns now: the document may still have it, the node does not. */
+  /** The manifest stack that GitOps now owns. It is not rendered, even if the document still has it. */
   readonly handedOver?: string;
-  /** The UUIDs of what this node has made, for rendering what it has; absent: a placeholder `<uuid:NAME>`. */
+  /**
+   * The UUIDs of the storage that this node has created. If they are absent, the placeholder `<uuid:NAME>` is rendered.
+   */
   readonly uuids?: NodeUuids;
 }
 
 export interface RenderedNode {
   readonly hostname: string;
-  /** Sorted by path. Secrets stand as `<secret:FIELD>`, UUIDs that are chosen on the node as `<uuid:NAME>`. */
+  /**
+   * The files, sorted by path. Secrets appear as `<secret:FIELD>`, and UUIDs that the node chooses as `<uuid:NAME>`.
+   */
   readonly files: readonly RenderedFile[];
-  /** Programs that make the node what the files say, with all arguments. */
+  /** The commands, with all arguments, that put the files into effect. */
   readonly argv: readonly (readonly string[])[];
-  /** Units that are enabled. */
+  /** The systemd units to enable. */
   readonly units: readonly string[];
   readonly findings: readonly Finding[];
 }
@@ -39,12 +46,12 @@ export function renderNode(input: RenderInput): RenderedNode {
   const manifests = document.manifests.filter(({ name }) => name !== input.handedOver);
   const k0s = renderK0s({ document: { ...document, manifests }, addresses });
   const files = PARTS.flatMap((part) => {
-    const own = part.render({ ...input, hostname, k0s });
-    // Such a file would be lost at the next boot, and nobody would be told of its change.
-    const stray = own.find(({ path }) => !isPlaceOf(part, path));
+    const partFiles = part.render({ ...input, hostname, k0s });
+    // A file outside the part's declared paths would be lost at the next boot, and no hook would run when it changes.
+    const stray = partFiles.find(({ path }) => !isPlaceOf(part, path));
     if (stray !== undefined)
       throw new Error(`the part ${part.name} renders ${stray.path}, which is none of its places`);
-    return own;
+    return partFiles;
   });
   return {
     hostname,

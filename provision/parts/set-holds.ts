@@ -1,4 +1,7 @@
-/** The waits for the node's addresses follow its record. One for an address that is no longer recorded would never end. */
+/**
+ * Starts and stops the units that wait for the node's recorded addresses. A wait for an address that is no longer
+ * recorded would never end.
+ */
 import { waitsIn } from "../../k0s/hold.ts";
 import type { Notice } from "../../lib/core/notice.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -7,7 +10,7 @@ export const holdsNotice: Notice = {
   async after(files, { host: { systemd }, warn }) {
     const old = files.flatMap((file) => waitsIn(file.old));
     const next = files.flatMap((file) => waitsIn(file.next));
-    // A start of k0s that waits already does not pull them in by itself.
+    // Start new waits explicitly, because a k0s start job that is already queued does not pull them in.
     for (const unit of next.filter((each) => !old.includes(each))) {
       const started = await systemd.start(unit, { noBlock: true });
       if (!started.ok) warn(started.error.message);

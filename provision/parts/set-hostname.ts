@@ -1,4 +1,4 @@
-/** The kernel's name for the node, which systemd takes from /etc/hostname only at boot. */
+/** Sets the kernel's hostname, because systemd reads /etc/hostname only at boot. */
 import { fail } from "../../lib/core/app-error.ts";
 import type { Notice } from "../../lib/core/notice.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -7,10 +7,10 @@ export const hostnameNotice: Notice = {
   async after(files, { host }) {
     const name = files.find(({ path }) => path === "/etc/hostname")?.next?.trim();
     if (name === undefined) return ok(undefined);
-    const ran = await host.exec({ argv: ["hostname", name] });
-    return ran.exitCode === 0
+    const result = await host.exec({ argv: ["hostname", name] });
+    return result.exitCode === 0
       ? ok(undefined)
-      : fail("hostname", `hostname failed: ${ran.failure ?? ran.stderr.trim()}`);
+      : fail("hostname", `hostname failed: ${result.failure ?? result.stderr.trim()}`);
   },
   async isInEffect(files, host) {
     const name = await host.files.readText("/proc/sys/kernel/hostname");

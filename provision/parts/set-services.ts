@@ -1,4 +1,7 @@
-/** Services of the image that read a rendered file. At boot those that need theirs start by themselves where it is there. */
+/**
+ * Hooks for the image's services that read a rendered file. At boot, a service that needs its file starts by itself if
+ * the file exists.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ChangedFile, Notice, NoticeContext } from "../../lib/core/notice.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -10,11 +13,11 @@ export const UPLOAD_UNIT = "corium-log-upload.service";
 export const logsNotice: Notice = {
   async after(files, context) {
     for (const file of files) {
-      const told =
+      const result =
         file.path === JOURNAL_FILE
-          ? tolerate(await context.host.systemd.restart("systemd-journald.service"), context)
-          : await follow(UPLOAD_UNIT, file, true, context);
-      if (!told.ok) return told;
+          ? warnUnlessApply(await context.host.systemd.restart("systemd-journald.service"), context)
+          : await syncUnitWithFile(UPLOAD_UNIT, file, true, context);
+      if (!result.ok) return result;
     }
     return ok(undefined);
   },
@@ -23,18 +26,18 @@ export const logsNotice: Notice = {
 export const sshNotice: Notice = {
   async after([file], context) {
     if (file === undefined) return ok(undefined);
-    // sshd reads the keys at each login. Stopping it ends all sessions, and so those of a key that is gone.
-    const isKeyGone = keysOf(file.old).some((key) => !keysOf(file.next).includes(key));
-    return follow(SSH_UNIT, file, isKeyGone || context.reason === "recovery", context);
+    // sshd rereads the keys at every login. Stopping it ends all sessions, including those of a removed key.
+    const isKeyRemoved = keysOf(file.old).some((key) => !keysOf(file.next).includes(key));
+    return syncUnitWithFile(SSH_UNIT, file, isKeyRemoved || context.reason === "recovery", context);
   },
 };
 
-/** Without their comments. */
+/** Returns the SSH keys without their comments. */
 const keysOf = (content: string | undefined): readonly string[] =>
   linesOf(content).map((line) => line.split(" ", 2).join(" "));
 
-/** Afterwards the unit runs if its file is there. */
-async function follow(
+/** Starts the unit if its file exists and stops it otherwise. */
+async function syncUnitWithFile(
   unit: string,
   { next }: ChangedFile,
   mustStop: boolean,
@@ -42,14 +45,17 @@ async function follow(
 ): Promise<Result<void, AppError>> {
   const { systemd } = context.host;
   const stopped = mustStop || next === undefined ? await systemd.stop(unit) : ok(undefined);
-  if (!stopped.ok || next === undefined) return tolerate(stopped, context);
-  // At boot these units come after this program.
+  if (!stopped.ok || next === undefined) return warnUnlessApply(stopped, context);
+  // Do not block at boot, because these units are ordered after this process.
   const noBlock = context.reason === "recovery" || context.reason === "re-render";
-  return tolerate(await systemd.start(unit, { noBlock }), context);
+  return warnUnlessApply(await systemd.start(unit, { noBlock }), context);
 }
 
-/** Only an apply fails: none of these is a condition for being a node, nor for an undo. */
-function tolerate(result: Result<void, AppError>, { reason, warn }: NoticeContext): Result<void, AppError> {
+/**
+ * Turns a failure into a warning except during an apply, because neither a first boot nor an undo depends on these
+ * services.
+ */
+function warnUnlessApply(result: Result<void, AppError>, { reason, warn }: NoticeContext): Result<void, AppError> {
   if (result.ok || reason === "apply") return result;
   warn(result.error.message);
   return ok(undefined);

@@ -1,4 +1,7 @@
-/** Kernel parameters on a running node. The kernel knows no defaults, so what each one was is noted before it is first set. */
+/**
+ * Sets kernel parameters on a running node. The kernel does not remember defaults, so each original value is saved
+ * before the parameter is first set.
+ */
 import { withTwin } from "../../config/schema/sysctls.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Notice, NoticeContext } from "../../lib/core/notice.ts";
@@ -7,10 +10,15 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { parseSysctls, sysctlPath } from "./sysctls.ts";
 import { writeKernelValue } from "../../lib/files/write.ts";
 
-/** Kept: after a reboot the document's values are set before anybody could look. */
-const ORIGINALS = "/etc/corium/sysctls-before";
+/**
+ * This file survives reboots, because at boot the document's values are set before the originals could be read again.
+ */
+const ORIGINAL_VALUES_FILE = "/etc/corium/sysctls-before";
 
-/** Only a new document is refused. An undo, or a release with another kernel, goes on with the other parameters. */
+/**
+ * Only a new document is refused on an error. An undo, or a release with another kernel, continues with the remaining
+ * parameters.
+ */
 const isStrict = ({ reason }: NoticeContext): boolean => reason === "apply" || reason === "first-boot";
 
 const unknownParameter = (name: string, cause: AppError): Result<never, AppError> =>
@@ -23,8 +31,8 @@ export const sysctlsNotice: Notice = {
   async check([file], host) {
     const known = parseSysctls(file?.old);
     for (const name of [...parseSysctls(file?.next).keys()].filter((each) => !known.has(each))) {
-      const now = await host.files.readText(sysctlPath(name));
-      if (!now.ok) return unknownParameter(name, now.error);
+      const current = await host.files.readText(sysctlPath(name));
+      if (!current.ok) return unknownParameter(name, current.error);
     }
     return ok(undefined);
   },
@@ -34,9 +42,9 @@ export const sysctlsNotice: Notice = {
     if (!originals.ok) return originals;
     for (const name of [...parseSysctls(file?.next).keys()].flatMap(withTwin)) {
       if (originals.value.has(name)) continue;
-      const now = await host.files.readText(sysctlPath(name));
-      if (now.ok) originals.value.set(name, now.value.trim());
-      else if (isStrict(context)) return unknownParameter(name, now.error);
+      const current = await host.files.readText(sysctlPath(name));
+      if (current.ok) originals.value.set(name, current.value.trim());
+      else if (isStrict(context)) return unknownParameter(name, current.error);
     }
     return writeOriginals(host, [...originals.value]);
   },
@@ -48,20 +56,20 @@ export const sysctlsNotice: Notice = {
     const isWanted = ([name]: readonly [string, string]): boolean => withTwin(name).some((one) => wanted.has(one));
     for (const [name, value] of [...originals.value].filter((entry) => !isWanted(entry))) {
       if (value === "0" && withTwin(name).length > 1) continue;
-      const back = await set(host, name, value);
-      if (!back.ok) warn(`${back.error.message}; it stays as it is until the next boot`);
+      const restored = await setSysctl(host, name, value);
+      if (!restored.ok) warn(`${restored.error.message}; it stays as it is until the next boot`);
     }
     for (const [name, value] of wanted) {
-      const done = await set(host, name, value);
-      if (!done.ok && isStrict(context)) return done;
-      if (!done.ok) warn(done.error.message);
+      const result = await setSysctl(host, name, value);
+      if (!result.ok && isStrict(context)) return result;
+      if (!result.ok) warn(result.error.message);
     }
     return writeOriginals(host, [...originals.value].filter(isWanted));
   },
 };
 
 async function readOriginals({ files }: Host): Promise<Result<Map<string, string>, AppError>> {
-  const text = await files.readText(ORIGINALS);
+  const text = await files.readText(ORIGINAL_VALUES_FILE);
   if (text.ok) return ok(new Map(parseSysctls(text.value)));
   return text.error.code === "ENOENT" ? ok(new Map()) : text;
 }
@@ -71,12 +79,12 @@ function writeOriginals(
   values: readonly (readonly [string, string])[],
 ): Promise<Result<void, AppError>> {
   const text = values.map(([name, value]) => `${name} = ${value}\n`).join("");
-  return text === "" ? files.remove(ORIGINALS) : files.write(ORIGINALS, text, { mode: 0o600 });
+  return text === "" ? files.remove(ORIGINAL_VALUES_FILE) : files.write(ORIGINAL_VALUES_FILE, text, { mode: 0o600 });
 }
 
-async function set(host: Host, name: string, value: string): Promise<Result<void, AppError>> {
-  const now = await host.files.readText(sysctlPath(name));
-  if (now.ok && now.value.trim() === value) return ok(undefined);
+async function setSysctl(host: Host, name: string, value: string): Promise<Result<void, AppError>> {
+  const current = await host.files.readText(sysctlPath(name));
+  if (current.ok && current.value.trim() === value) return ok(undefined);
   const written = await writeKernelValue(host, sysctlPath(name), `${value}\n`);
   if (!written.ok) {
     return fail("sysctl", `node.sysctls: the kernel does not take '${value}' for ${name}`, {
@@ -84,11 +92,11 @@ async function set(host: Host, name: string, value: string): Promise<Result<void
       hint: "its range is in the kernel's admin guide; some parameters are read-only",
     });
   }
-  // The kernel reads as many numbers as the parameter has, and says nothing of the rest.
-  const taken = await host.files.readText(sysctlPath(name));
-  if (!taken.ok || wordsOf(taken.value).length >= wordsOf(value).length) return ok(undefined);
-  const part = wordsOf(taken.value).join(" ");
-  return fail("sysctl", `node.sysctls: of '${value}' for ${name} the kernel takes only '${part}'`, {
+  // The kernel reads only as many numbers as the parameter has, and silently ignores the rest.
+  const accepted = await host.files.readText(sysctlPath(name));
+  if (!accepted.ok || wordsOf(accepted.value).length >= wordsOf(value).length) return ok(undefined);
+  const acceptedPart = wordsOf(accepted.value).join(" ");
+  return fail("sysctl", `node.sysctls: of '${value}' for ${name} the kernel takes only '${acceptedPart}'`, {
     hint: "leave the rest out",
   });
 }

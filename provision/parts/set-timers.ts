@@ -1,11 +1,11 @@
-/** Timers that come, change and go. */
+/** Starts, restarts and stops systemd timers when their unit files change. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Notice, NoticeContext } from "../../lib/core/notice.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { timersIn } from "./timers.ts";
 
 export const timersNotice: Notice = {
-  // systemd can't disable a unit whose file is gone.
+  // Timers are disabled before their files are removed, because systemd cannot disable a unit without its file.
   async before(files, { host: { systemd } }) {
     for (const unit of timersIn(files.filter(({ next }) => next === undefined))) {
       const stopped = await systemd.stop(unit);
@@ -17,9 +17,9 @@ export const timersNotice: Notice = {
   },
   async after(files, context) {
     for (const unit of timersIn(files.filter(({ next }) => next !== undefined))) {
-      const started = await restart(unit, context);
+      const started = await restartTimer(unit, context);
       if (started.ok) continue;
-      // Only what can be taken back fails: a timer is no condition for being a node, nor for an undo.
+      // Fail only if the change can be rolled back. Neither a first boot nor an undo depends on a timer.
       if (context.reason === "apply" || context.reason === "re-render") return started;
       context.warn(
         `${unit} does not start, and the node does without it: ${started.error.message}; look at its schedule`,
@@ -37,11 +37,14 @@ export const timersNotice: Notice = {
 };
 
 /** A running timer keeps its old schedule until it is restarted. */
-async function restart(unit: string, { host: { systemd }, reason }: NoticeContext): Promise<Result<void, AppError>> {
+async function restartTimer(
+  unit: string,
+  { host: { systemd }, reason }: NoticeContext,
+): Promise<Result<void, AppError>> {
   const enabled = await systemd.enable(unit);
   if (!enabled.ok) return enabled;
   if (reason !== "re-render" && reason !== "recovery") return systemd.restart(unit);
-  // Not waited for: at boot a timer comes after much that comes after this program.
+  // Do not block at boot, because timers are ordered after units that are ordered after this process.
   const stopped = await systemd.stop(unit);
   return stopped.ok ? systemd.start(unit, { noBlock: true }) : stopped;
 }

@@ -1,4 +1,4 @@
-/** `node.sysctls` through a node's life. The kernel and systemd-sysctl are stand-ins. */
+/** Tests `node.sysctls` over a node's lifecycle. The kernel and systemd-sysctl are fakes. */
 import { afterEach, expect, test } from "bun:test";
 import { inputHash } from "../../apply/input-hash.ts";
 import { recoverApplies } from "../../apply/recover.ts";
@@ -18,7 +18,7 @@ const FILE = "/etc/sysctl.d/90-corium.conf";
 const DEFAULTS = { "vm.swappiness": "60", "vm.dirty_ratio": "20", "vm.dirty_bytes": "0" };
 const documentWith = (sysctls: string): string => `role: single\nnode: {name: n1, sysctls: {${sysctls}}}\n`;
 const parse = (text: string) => parseDocument(text, { nowMs: ANY_TIME });
-const values = (fake: FakeHost): string =>
+const kernelValues = (fake: FakeHost): string =>
   Object.keys(DEFAULTS)
     .map((name) => fake.text(sysctlPath(name))?.trim())
     .join(" ");
@@ -35,10 +35,10 @@ function startKernel(fake: FakeHost): void {
   fake.programs.set("tee", ({ argv, stdin }) => write(argv[1] ?? "", typeof stdin === "string" ? stdin : ""));
 }
 
-function inService() {
-  const one = gateService(documentWith(""), undefined, { isInMemory: true });
-  const dependencies = { ...one.dependencies, holdFor: () => new Promise<void>(() => {}) };
-  startKernel(one.fake);
+function createRunningNode() {
+  const service = gateService(documentWith(""), undefined, { isInMemory: true });
+  const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
+  startKernel(service.fake);
   const apply = async (sysctls: string, word: "confirm" | "take-back" = "confirm") => {
     const request = {
       requester: { kind: "local" },
@@ -46,18 +46,24 @@ function inService() {
       isDryRun: false,
       confirmWithinMs: 60_000,
     } as const;
-    const made = await serveApply(dependencies, { ...request, text: documentWith(sysctls) });
-    if (made.kind === "refused") return made;
-    return resumeApply(dependencies, made.answer.operation ?? "", {
+    const response = await serveApply(dependencies, { ...request, text: documentWith(sysctls) });
+    if (response.kind === "refused") return response;
+    return resumeApply(dependencies, response.answer.operation ?? "", {
       word,
       teller: { connection: 1, isOfNewCa: false },
     });
   };
   const reboot = (): void => {
-    one.fake.boot();
-    startKernel(one.fake);
+    service.fake.boot();
+    startKernel(service.fake);
   };
-  return { ...one, state: () => one.state(), reopen: (bootId: string) => one.reopen(bootId), apply, reboot };
+  return {
+    ...service,
+    state: () => service.state(),
+    reopen: (bootId: string) => service.reopen(bootId),
+    apply,
+    reboot,
+  };
 }
 
 test.each([
@@ -70,7 +76,7 @@ test.each([
   "vm.a: 1.5",
   "net.ipv4.ip_forward: 0",
   "kernel.modules_disabled: 1",
-])("%s is refused at its key", (entry) => {
+])("refuses %s and points at its key", (entry) => {
   expect(parse(documentWith(entry)).findings).toMatchObject([
     { severity: "error", path: expect.stringMatching(/^node\.sysctls./) },
   ]);
@@ -79,17 +85,17 @@ test.each([
 test.each([
   [documentWith("vm: {swappiness: 1}"), "text or a whole number"],
   ["role: single\nwireguard: [{name: wg0, generateKey: true, address: {ip: 10.9.0.1/24}}]", "text or a list"],
-])("a map was refused with 'wanted text or a map': %j", (text, wanted) => {
+])("names the expected types when it refuses a map: %j", (text, wanted) => {
   expect(parse(text).findings.map(({ message }) => message)).toContain(`wanted ${wanted}, got a map`);
 });
 
-test("a parameter without a value was dropped in silence", () => {
+test("warns about a parameter without a value", () => {
   expect(parseDocument(documentWith("vm.swappiness: "), { nowMs: 0 }).findings).toMatchObject([
     { severity: "warning", code: "no-value", path: 'node.sysctls["vm.swappiness"]' },
   ]);
 });
 
-test("of two parameters that clear each other one was lost in silence", () => {
+test("refuses two parameters that clear each other", () => {
   expect(parse(documentWith("vm.dirty_ratio: 5, vm.dirty_bytes: 9000")).findings).toMatchObject([{ code: "conflict" }]);
 });
 
@@ -99,12 +105,12 @@ test.each([
   ["kernel.unprivileged_bpf_disabled", 1],
   ["kernel.unprivileged_bpf_disabled", '"01"'],
   ["kernel.unprivileged_bpf_disabled", '"1 0"'],
-])("%s: %p was accepted although no undo takes it back", (name, value) => {
+])("refuses %s: %p, which cannot be undone", (name, value) => {
   expect(parse(documentWith(`${name}: ${value}`)).document).toBeUndefined();
   expect(parse(documentWith(`${name}: 2`)).findings).toEqual([]);
 });
 
-test("no sysctls hash as an absent field, and a number as its text", () => {
+test("hashes empty sysctls like an absent field, and a number like its string", () => {
   const hashOf = (text: string): string => {
     const { document } = parse(text);
     if (document === undefined) throw new Error(`not valid: ${text}`);
@@ -118,48 +124,48 @@ test("no sysctls hash as an absent field, and a number as its text", () => {
       renderVersion: 2,
     });
   };
-  // Taken from the release before the field.
+  // This hash comes from the last release without the sysctls field.
   const released = "7587c4cffdd354f591b4abe37611d5c6ba66afaf92a67f350e834a3d9d3d4f7e";
   expect([hashOf("role: single\nnode: {name: n1}\n"), hashOf(documentWith(""))]).toEqual([released, released]);
   expect(hashOf(documentWith("vm.a: 1"))).toBe(hashOf(documentWith("vm.a: '1'")));
   expect(hashOf(documentWith("vm.a: 1"))).not.toBe(released);
 });
 
-test("the first boot sets them", async () => {
-  const of = world(documentWith("vm.swappiness: 10"));
-  startKernel(of.host);
-  await bootstrap(services(of));
-  expect(values(of.host)).toBe("10 20 0");
-  expect(Object.keys(of.state.baseline.get()?.rendered ?? {})).toContain(FILE);
+test("sets the parameters at first boot", async () => {
+  const firstBoot = world(documentWith("vm.swappiness: 10"));
+  startKernel(firstBoot.host);
+  await bootstrap(services(firstBoot));
+  expect(kernelValues(firstBoot.host)).toBe("10 20 0");
+  expect(Object.keys(firstBoot.state.baseline.get()?.rendered ?? {})).toContain(FILE);
 });
 
-test("changed, undone, kept over a reboot, and as at first once they are removed", async () => {
-  const { fake, apply, reboot } = inService();
+test("parameters can be changed and undone, survive a reboot, and return to their original values when removed", async () => {
+  const { fake, apply, reboot } = createRunningNode();
   await apply("vm.swappiness: 10");
   await apply("vm.swappiness: 5, vm.dirty_bytes: 9000", "take-back");
-  expect(values(fake)).toBe("10 20 0");
+  expect(kernelValues(fake)).toBe("10 20 0");
   await apply("vm.swappiness: 5, vm.dirty_bytes: 9000");
   reboot();
   await apply("", "take-back");
-  expect(values(fake)).toBe("5 0 9000");
+  expect(kernelValues(fake)).toBe("5 0 9000");
   await apply("");
-  expect(values(fake)).toBe("60 20 0");
+  expect(kernelValues(fake)).toBe("60 20 0");
   expect(fake.paths().filter((path) => path.includes("sysctl"))).toEqual([]);
 });
 
 test.each([
   ["vm.swapiness: 1", "has no parameter 'vm.swapiness'"],
   ["vm.swappiness: much", "does not take 'much' for vm.swappiness"],
-])("%s takes the whole change back", async (entry, words) => {
-  const { fake, apply } = inService();
+])("%s rolls back the whole change", async (entry, message) => {
+  const { fake, apply } = createRunningNode();
   expect(await apply(`vm.dirty_ratio: 5, ${entry}`)).toMatchObject({
-    body: { reason: "rolled-back", error: expect.stringContaining(words) },
+    body: { reason: "rolled-back", error: expect.stringContaining(message) },
   });
-  expect([values(fake), fake.text(FILE)]).toEqual(["60 20 0", undefined]);
+  expect([kernelValues(fake), fake.text(FILE)]).toEqual(["60 20 0", undefined]);
 });
 
-test("a re-render puts back what another release did not render", async () => {
-  const { fake, apply, reboot, state, dependencies } = inService();
+test("a re-render restores the file if another release did not render it", async () => {
+  const { fake, apply, reboot, state, dependencies } = createRunningNode();
   await apply("vm.swappiness: 10");
   const baseline = state().baseline.get();
   if (baseline === undefined) throw new Error("no baseline");
@@ -168,15 +174,15 @@ test("a re-render puts back what another release did not render", async () => {
   await fake.files.remove(FILE);
   reboot();
   await fake.systemd.stop("k0scontroller.service");
-  expect(values(fake)).toBe("60 20 0");
+  expect(kernelValues(fake)).toBe("60 20 0");
   expect(await rerender(dependencies)).toBe("succeeded");
-  expect(values(fake)).toBe("10 20 0");
+  expect(kernelValues(fake)).toBe("10 20 0");
 });
 
-test("power is lost at any call: the kernel has what the recorded document says", async () => {
+test("after a power loss at any call, the kernel's values match the recorded document", async () => {
   const seen = new Set<boolean>();
   for (let call = 1, isOver = false; !isOver; call += 1) {
-    const { fake, apply, reboot, reopen, state } = inService();
+    const { fake, apply, reboot, reopen, state } = createRunningNode();
     await apply("vm.swappiness: 10");
     fake.dieAt(call, "after");
     try {
@@ -188,7 +194,7 @@ test("power is lost at any call: the kernel has what the recorded document says"
     reboot();
     expect((await recoverApplies(reopen("another boot"))).ok).toBe(true);
     const isNew = state().baseline.get()?.document.text.includes("dirty") === true;
-    expect([call, values(fake)]).toEqual([call, isNew ? "60 5 0" : "10 20 0"]);
+    expect([call, kernelValues(fake)]).toEqual([call, isNew ? "60 5 0" : "10 20 0"]);
     seen.add(isNew);
   }
   expect(seen.size).toBe(2);

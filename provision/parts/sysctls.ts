@@ -1,4 +1,4 @@
-/** `node.sysctls` as the file that systemd-sysctl reads at each boot, after the image's own. */
+/** Renders `node.sysctls` as a file that systemd-sysctl reads at every boot, after the image's own files. */
 import type { Document } from "../../config/document.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 
@@ -11,6 +11,6 @@ export function renderSysctls({ node: { sysctls = {} } }: Document): readonly Re
 export const parseSysctls = (text = ""): ReadonlyMap<string, string> =>
   new Map([...text.matchAll(/^(\w+(?:[./][\w-]+)+) *= *(.*)$/gm)].map(([, name = "", value = ""]) => [name, value]));
 
-/** Dots and slashes change places: sysctl.d(5). */
+/** Returns a parameter's path under /proc/sys. Dots and slashes are swapped, as described in sysctl.d(5). */
 export const sysctlPath = (name: string): string =>
-  `/proc/sys/${name.replace(/[./]/g, (mark) => (mark === "." ? "/" : "."))}`;
+  `/proc/sys/${name.replace(/[./]/g, (separator) => (separator === "." ? "/" : "."))}`;

@@ -17,7 +17,7 @@ const examples = await Array.fromAsync(new Bun.Glob("examples/*.yaml").scan(docs
   return document;
 });
 
-test("each file of the examples is found again as its part's, and survives a reboot", () => {
+test("every file rendered from the examples maps back to its part and survives a reboot", () => {
   const seen = new Set<string>();
   for (const document of examples) {
     const k0s = renderK0s({ document, addresses });
@@ -32,14 +32,14 @@ test("each file of the examples is found again as its part's, and survives a reb
   expect(PARTS.map(({ name }) => name).filter((name) => !seen.has(name))).toEqual([]);
 });
 
-/** A copy without the field at this pattern, in every entry of the lists on its way. */
+/** Returns a copy without the field at this path, removing it from every entry of any list along the way. */
 function without(value: unknown, [key, ...below]: readonly string[]): unknown {
   if (key === undefined) return undefined;
   if (Array.isArray(value)) return value.map((entry) => without(entry, [key, ...below]));
   return isMap(value) && key in value ? { ...value, [key]: without(value[key], below) } : value;
 }
 
-test("a field that may change in service was rendered by no part, and no test said so", () => {
+test("every field that may change in service is rendered by some part", () => {
   const rendered = (document: unknown): unknown => {
     try {
       return renderNode({ document: document as Document, hostname: "n1", machineId: "0".repeat(32), addresses });
@@ -47,29 +47,31 @@ test("a field that may change in service was rendered by no part, and no test sa
       return "can't be rendered without it";
     }
   };
-  const changing = patternsWhere(({ class: its, notYet }) => (its === "safe" || its === "guarded") && !notYet);
-  const unrendered = changing
-    .filter((pattern) => !changing.some((whole) => /^[.[]/.test(pattern.replace(whole, ""))))
-    // The daemon reads these from the document itself.
+  const changeableFields = patternsWhere(
+    ({ class: changeClass, notYet }) => (changeClass === "safe" || changeClass === "guarded") && !notYet,
+  );
+  const unrendered = changeableFields
+    .filter((pattern) => !changeableFields.some((parent) => /^[.[]/.test(pattern.replace(parent, ""))))
+    // The daemon reads these fields directly from the document.
     .filter((pattern) => !pattern.startsWith("api."))
-    // A secret is rendered as a placeholder, whatever it is and wherever it is from.
+    // A secret is always rendered as a placeholder, whatever its value or source.
     .filter((pattern) => !/\.(?:authPass|password|privateKey)/.test(pattern))
     .filter((pattern) => {
       const path = pattern.replaceAll("[]", "").split(".");
       return examples.every((document) => Bun.deepEquals(rendered(document), rendered(without(document, path))));
     });
-  expect(changing).toContain("node.sysctls");
+  expect(changeableFields).toContain("node.sysctls");
   expect(unrendered).toEqual([]);
 });
 
-test("all that the first release kept is still kept, and not the whole of /etc", () => {
+test("keeps every /etc path that the first release kept, but not all of /etc", () => {
   const released =
     "machine-id hostname hosts corium/ crypttab k0s/ systemd/network/ systemd/system/ mdadm/mdadm.conf.d/ ssh/";
   for (const path of released.split(" ")) expect(KEPT_ETC).toContain(`/etc/${path}`);
   expect(isKept(KEPT_ETC, "/etc/passwd")).toBe(false);
 });
 
-test("docs/architecture.md has the parts in their order", async () => {
+test("docs/architecture.md lists the parts in order", async () => {
   const [, section = ""] = /## Parts\n(.*?)\n## /s.exec(await Bun.file(join(docs, "architecture.md")).text()) ?? [];
   expect([...(section.match(/(?<=^\| `)[^`]+/gm) ?? [])]).toEqual(PARTS.map(({ name }) => name));
 });

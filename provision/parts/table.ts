@@ -1,4 +1,7 @@
-/** What a node is: its parts, in the order in which first boot, apply, undo, recovery and re-render make them true. */
+/**
+ * The table of the parts that make up a node's configuration, in the order in which first boot, apply, undo, recovery
+ * and re-render apply them.
+ */
 import type { Document } from "../../config/document.ts";
 import { KUBELET_DROP_IN, renderKubelet } from "../../k0s/kubelet.ts";
 import { K0S_CONFIG, K0S_MANIFESTS, shownK0s, UNIT_FOLDER, VALIDATE_ARGS } from "../../k0s/paths.ts";
@@ -35,18 +38,24 @@ export interface PartInput {
   readonly hostname: string;
   readonly addresses: RecordedAddresses;
   readonly uuids?: NodeUuids;
-  /** Rendered once, and shared out among three parts. */
+  /** The k0s files, which are rendered once and divided among three parts. */
   readonly k0s: RenderedK0s;
 }
 
 export interface Part {
   readonly name: string;
-  /** How its step at first boot is shown, where not by the part's name. */
+  /** Overrides the id, title or commands of the part's first-boot step, which default to the part's name. */
   readonly shown?: (fileCount: number, hostname: string) => Partial<Pick<PartStep, "id" | "title" | "argv">>;
   readonly render: (input: PartInput) => readonly RenderedFile[];
-  /** Where its files lie; `*` is any text. Of two parts that match a path the later one has it. */
+  /**
+   * Path patterns for the part's files, in which `*` matches any text. If two parts match a path, it belongs to the
+   * later one.
+   */
   readonly places: readonly string[];
-  /** Who is told of a change (change.ts). systemd is always told of unit files. */
+  /**
+   * Selects the hooks that run when the part's files change (change.ts). systemd is always reloaded after a unit file
+   * changes.
+   */
   readonly notice:
     | "nobody"
     | "links"
@@ -63,19 +72,19 @@ export interface Part {
     | "restart-k0s"
     | "sysctls"
     | "timers";
-  /** A change in service waits to be confirmed. */
+  /** True if a change could cut the node off, so that on a running node it must be confirmed. */
   readonly mayCutOff: boolean;
-  /** Its places below /etc survive a reboot. */
+  /** True if the part's files under /etc survive a reboot. */
   readonly isKept: boolean;
-  /** A release that renders it otherwise writes it anew; else the difference stays pending. */
+  /** True if a release that renders the part differently rewrites it. Otherwise the difference stays pending. */
   readonly isRerendered: boolean;
 }
 
-const USUAL = { notice: "nobody", mayCutOff: false, isKept: true, isRerendered: true } as const;
+const PART_DEFAULTS = { notice: "nobody", mayCutOff: false, isKept: true, isRerendered: true } as const;
 
 export const PARTS: readonly Part[] = [
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "links",
     render: ({ document }) => renderLinks(document),
     places: [`${NETWORK_FOLDER}/${LINK_PREFIX}*`],
@@ -84,21 +93,21 @@ export const PARTS: readonly Part[] = [
     isRerendered: false,
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "dns",
     render: ({ document }) => renderDns(document),
     places: ["/etc/systemd/resolved.conf.d/*-corium.conf"],
     notice: "dns",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "time",
     render: ({ document }) => renderTime(document),
     places: ["/etc/systemd/timesyncd.conf.d/*-corium.conf", timeWaitPath("k0s*")],
     notice: "time",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "hostname",
     shown: (_, hostname) => ({ title: `name the node ${hostname}`, argv: [["hostname", hostname]] }),
     render: ({ hostname }) => renderHostname(hostname),
@@ -107,14 +116,14 @@ export const PARTS: readonly Part[] = [
     isRerendered: false,
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "storage",
     render: ({ document, uuids }) => renderStorage(document, uuids),
     places: [CRYPTTAB, "/etc/mdadm/mdadm.conf.d/*", `${UNIT_FOLDER}/*.mount`, `${UNIT_FOLDER}/*.d/50-corium-*`],
     isRerendered: false,
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "overlay",
     render: ({ document }) => renderWireguard(document),
     places: [
@@ -127,14 +136,14 @@ export const PARTS: readonly Part[] = [
     isRerendered: false,
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "modules",
     render: ({ document }) => renderModules(document),
     places: [MODULES_FILE],
     notice: "modules",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "sysctls",
     render: ({ document }) => renderSysctls(document),
     places: ["/etc/sysctl.d/*-corium.conf"],
@@ -142,7 +151,7 @@ export const PARTS: readonly Part[] = [
     mayCutOff: true,
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "outbound",
     shown: () => ({ title: "give k0s the site's CAs and proxy" }),
     render: ({ document }) => renderOutbound(document),
@@ -150,14 +159,14 @@ export const PARTS: readonly Part[] = [
     notice: "restart-k0s",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "registries",
     render: ({ document }) => renderRegistries(document),
     places: [`${REGISTRIES_FOLDER}/*`, CONTAINERD_DROP_IN],
     notice: "registries",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "images",
     shown: () => ({ title: "fetch the image bundles" }),
     render: ({ document }) => renderImages(document),
@@ -165,14 +174,14 @@ export const PARTS: readonly Part[] = [
     notice: "images",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "logs",
     render: ({ document }) => renderLogs(document),
     places: [JOURNAL_FILE, UPLOAD_FILE],
     notice: "logs",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "ssh",
     shown: () => ({ title: "let the SSH keys in" }),
     render: ({ document }) => renderSshKeys(document),
@@ -180,7 +189,7 @@ export const PARTS: readonly Part[] = [
     notice: "ssh",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "api",
     shown: () => ({ title: "limit who reaches the API" }),
     render: ({ document }) => renderReach(document),
@@ -188,7 +197,7 @@ export const PARTS: readonly Part[] = [
     mayCutOff: true,
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "kubelet",
     shown: () => ({ title: "set the limits of the kubelet" }),
     render: ({ document, addresses }) => renderKubelet(document, addresses),
@@ -196,14 +205,14 @@ export const PARTS: readonly Part[] = [
     notice: "restart-k0s",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "manifests",
     shown: (count) => ({ id: "k0s:manifests", title: `write ${count} manifest ${count === 1 ? "file" : "files"}` }),
     render: ({ k0s }) => k0s.files.filter(isManifest),
     places: [`${K0S_MANIFESTS}/*`],
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "k0s-config",
     shown: () => ({ id: "k0s:config", title: "write and check k0s.yaml", argv: [shownK0s(...VALIDATE_ARGS)] }),
     render: ({ k0s }) => k0s.files.filter(({ path }) => path === K0S_CONFIG),
@@ -211,7 +220,7 @@ export const PARTS: readonly Part[] = [
     notice: "restart-k0s",
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "k0s-service",
     render: ({ k0s }) => k0s.files.filter((file) => file.path !== K0S_CONFIG && !isManifest(file)),
     places: ["/etc/k0s/*-token", `${UNIT_FOLDER}/k0s*.service`, `${UNIT_FOLDER}/k0s*.d/50-corium-address.conf`],
@@ -219,7 +228,7 @@ export const PARTS: readonly Part[] = [
     isRerendered: false,
   },
   {
-    ...USUAL,
+    ...PART_DEFAULTS,
     name: "timers",
     render: ({ document }) => [...renderTimers(document), ...renderBackupTimer(document)],
     places: [`${UNIT_FOLDER}/corium-*.timer`, `${UNIT_FOLDER}/corium-*.service`],
@@ -230,36 +239,40 @@ export const PARTS: readonly Part[] = [
 const isManifest = ({ path }: RenderedFile): boolean => path.startsWith(`${K0S_MANIFESTS}/`);
 
 export const isPlaceOf = ({ places }: Part, path: string): boolean =>
-  places.some((place) => new RegExp(`^${place.replaceAll(".", "\\.").replaceAll("*", ".*")}$`, "s").test(path));
+  places.some((pattern) => new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`, "s").test(path));
 
-/** Undefined for a file that only another release renders. */
+/** Returns the part that a file belongs to, or undefined for a file that only another release renders. */
 export const partOf = (path: string): Part | undefined => PARTS.findLast((part) => isPlaceOf(part, path));
 
-/** The parts that these files belong to, in the table's order. */
+/** Returns the parts that these files belong to, in table order. */
 export function partsOf(files: readonly { readonly path: string }[]): readonly Part[] {
   const found = new Set(files.map(({ path }) => partOf(path)));
   return PARTS.filter((part) => found.has(part));
 }
 
-/** The step of a first boot that makes a part true, with the part's share of the node's files. */
+/** Builds the first-boot step that applies one part, with that part's share of the rendered files. */
 export function partStep(part: Part, rendered: readonly RenderedFile[], hostname: string): PartStep {
   const files = rendered.filter(({ path }) => partOf(path) === part);
   const shown = part.shown?.(files.length, hostname);
   return { kind: "node:part", id: part.name, title: `set the ${part.name}`, files, ...shown };
 }
 
-/** Who the machine is and what it was given: kept, and rendered from no document. */
-const IDENTITY = ["/etc/machine-id", "/etc/corium/", "/etc/ssh/"];
+/**
+ * These paths hold the machine's identity and the data it was given. They are persistent, but not rendered from a
+ * document.
+ */
+const IDENTITY_PATHS = ["/etc/machine-id", "/etc/corium/", "/etc/ssh/"];
 
 /**
- * What of /etc is kept over boots; everything else there is volatile. A place with `*` keeps its whole folder, which ends in
- * a slash. lib/host/files.ts copies these to the state partition, and the initramfs copies them back.
+ * The paths under /etc that survive a reboot; the rest of /etc is volatile. A pattern with `*` keeps its whole
+ * directory, written with a trailing slash. lib/host/files.ts copies these paths to the state partition, and the
+ * initramfs copies them back.
  */
 export const KEPT_ETC: readonly string[] = [
   ...new Set([
-    ...IDENTITY,
+    ...IDENTITY_PATHS,
     ...PARTS.flatMap(({ isKept, places }) => (isKept ? places : []))
-      .filter((place) => place.startsWith("/etc/"))
-      .map((place) => place.replace(/[^/]*\*.*/, "")),
+      .filter((pattern) => pattern.startsWith("/etc/"))
+      .map((pattern) => pattern.replace(/[^/]*\*.*/, "")),
   ]),
 ];

@@ -4,16 +4,22 @@ import { upgradeDutyOf } from "../../config/upgrade-duty.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { renderUnit } from "../../lib/core/unit-file.ts";
 
-const FOLDER = "/etc/systemd/system";
+const UNIT_DIRECTORY = "/etc/systemd/system";
 const COMMENT = "Written by corium from the node's document.";
 
-/** Without a schedule each machine has a time of its own in these hours, so that a fleet does not ask at once. */
+/**
+ * Without an explicit schedule, each machine gets its own fixed delay within these hours, so that a fleet does not
+ * check for upgrades all at once.
+ */
 const JITTER = [
   ["RandomizedDelaySec", "4h"],
   ["FixedRandomDelay", "yes"],
 ] as const;
 
-/** Not `Persistent=`: a node that was off at its time does not restart in the middle of the day (docs/adr/0020-upgrade-timer.md). */
+/**
+ * Renders the upgrade timer and its service. `Persistent=` is not set, so a node that was off at the scheduled time
+ * does not reboot in the middle of the day (docs/adr/0020-upgrade-timer.md).
+ */
 export function renderTimers({ upgrades }: Document): readonly RenderedFile[] {
   const { schedule } = upgrades;
   if (upgradeDutyOf(upgrades) === undefined) return [];
@@ -48,13 +54,13 @@ export function renderTimers({ upgrades }: Document): readonly RenderedFile[] {
     ["Install", [["WantedBy", "timers.target"]]],
   ]);
   return [
-    { path: `${FOLDER}/corium-upgrade.service`, mode: 0o644, content: service },
-    { path: `${FOLDER}/corium-upgrade.timer`, mode: 0o644, content: timer },
+    { path: `${UNIT_DIRECTORY}/corium-upgrade.service`, mode: 0o644, content: service },
+    { path: `${UNIT_DIRECTORY}/corium-upgrade.timer`, mode: 0o644, content: timer },
   ];
 }
 
-/** The timer units among these files. */
+/** Returns the names of the timer units among these files. */
 export const timersIn = (files: readonly { readonly path: string }[]): readonly string[] =>
   files.flatMap(({ path }) =>
-    path.startsWith(FOLDER) && path.endsWith(".timer") ? path.slice(FOLDER.length + 1) : [],
+    path.startsWith(UNIT_DIRECTORY) && path.endsWith(".timer") ? path.slice(UNIT_DIRECTORY.length + 1) : [],
   );

@@ -1,4 +1,4 @@
-/** Whether the release of a medium may follow what a node ran. */
+/** Checks whether the release on the boot media may replace the one that a node ran. */
 import { judgeK0s, judgeOrder } from "../../lib/bundle/judge.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
@@ -9,20 +9,23 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { Medium, NodeRecord } from "./model.ts";
 
-/** `ran`: the node's release, where that is known. */
+/**
+ * Checks the boot media's release version, k0s version and document support against the node. `installedVersion` is the
+ * node's release, if known.
+ */
 export function judgeMedium(
   medium: Medium,
-  ran: string | undefined,
+  installedVersion: string | undefined,
   { name, runs }: NodeRecord,
 ): Result<void, AppError> {
   const { version, k0sVersion } = medium;
-  const isLater = judgeOrder(version, ran, `take a medium of ${ran} or later`);
-  if (!isLater.ok || runs === undefined) return isLater;
+  const versionOrder = judgeOrder(version, installedVersion, `take a medium of ${installedVersion} or later`);
+  if (!versionOrder.ok || runs === undefined) return versionOrder;
   if (k0sMinorOf(k0sVersion) === undefined) {
     return fail("k0s-missing", `this medium has no k0s that answers, and ${name} ran ${runs.k0sVersion}`);
   }
-  const fits = judgeK0s(medium, runs, { what: `the data of ${name}`, by: runs.k0sVersion });
-  if (!fits.ok) return fits;
+  const k0sCompatibility = judgeK0s(medium, runs, { what: `the data of ${name}`, by: runs.k0sVersion });
+  if (!k0sCompatibility.ok) return k0sCompatibility;
   const { document, findings } = parseDocument(runs.document, { nowMs: ANY_TIME });
   if (document !== undefined) return ok(undefined);
   return fail("document", `release ${version} can't open the document that ${name} runs`, {

@@ -1,4 +1,6 @@
-/** Looks at an installation. No array is started and nothing is mounted for writing: every byte stays as it is. */
+/**
+ * Inspects an installed system without changing a single byte: no array is started and nothing is mounted read-write.
+ */
 import type { Slot, SlotEnv } from "../../boot/bootenv.ts";
 import { decodeSlotEnv } from "../../boot/bootenv.ts";
 import { readEnv } from "../../boot/esp.ts";
@@ -21,19 +23,19 @@ import { currentDisks, describeDisks, idOf, partitionOn } from "./select.ts";
 export interface Looking {
   readonly host: Host;
   readonly image: ImageSource;
-  /** Reads the state partition at this path. */
+  /** Reads the node's record from the state partition at this device path. */
   readonly readNode: (device: string) => Promise<Result<NodeRecord, AppError>>;
 }
 
-export async function lookAt(looking: Looking, installation: Installation): Promise<Result<Seen, AppError>> {
-  const { host, image } = looking;
+export async function lookAt(options: Looking, installation: Installation): Promise<Result<Seen, AppError>> {
+  const { host, image } = options;
   const isMirrored = installation.stateArray !== undefined;
   const halves: Half[] = [];
   for (const disk of installation.disks)
     halves.push({ disk, members: isMirrored ? await readMembers(host, disk) : {} });
   const current = currentDisks(halves);
   if (!current.ok) return current;
-  const node = await looking.readNode(partitionOn(current.value[0] ?? installation.disks[0], "state").path);
+  const node = await options.readNode(partitionOn(current.value[0] ?? installation.disks[0], "state").path);
   if (!node.ok) return node;
   const id = idOf(installation, node.value.installation);
   if (id === undefined)
@@ -70,7 +72,7 @@ async function readMembers(host: Host, disk: Disk): Promise<Half["members"]> {
   return members;
 }
 
-/** By debugfs: the kernel is not given a filesystem that may be rubble. */
+/** Reads `slot.env` with debugfs, so that the kernel does not have to mount a filesystem that may be corrupt. */
 async function readSlotEnv(host: Host, disks: readonly Disk[], slot: Slot): Promise<SlotEnv | undefined> {
   for (const disk of disks) {
     const argv = ["debugfs", "-R", "cat /slot.env", partitionOn(disk, SLOT_ROLES[slot].boot).path];

@@ -1,85 +1,93 @@
-/** Renewal: a live system replaces the system of an installed node, and leaves its state and data alone. */
+/**
+ * Types for a renewal, in which a live system replaces the OS of an installed node and leaves its state and data
+ * untouched.
+ */
 import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { ImageSource, LoaderStep, SlotStep, SystemArray } from "../install/model.ts";
 
-/** The release that the live system runs. */
+/** The release on the boot media, which the live system runs. */
 export interface Medium {
   readonly version: string;
-  /** As `k0s version` prints it. */
+  /** The k0s version as `k0s version` prints it. */
   readonly k0sVersion: string;
   readonly image: ImageSource;
-  /** What of its own kernel arguments an installation would take along. */
+  /** The live system's kernel arguments that an installation would carry over. */
   readonly args: string;
 }
 
-/** The disks of one installed system that are in the machine. */
+/** One installed Corium system, as those of its disks that are present in the machine. */
 export interface Installation {
   readonly disks: readonly [Disk, ...Disk[]];
-  /** The UUID of the array of its state; absent without a mirror. */
+  /** The UUID of the state array. It is absent if the system is not mirrored. */
   readonly stateArray?: string;
 }
 
-/** What the superblock of one half of an array says. */
+/** The contents of the superblock of one RAID member. */
 export interface Member {
   readonly events: number;
   readonly arrayBytes: number;
-  /** A copy onto it was not finished. */
+  /** True if a rebuild onto this member did not finish. */
   readonly isJoining: boolean;
   readonly ranAlone: boolean;
 }
 
-/** One disk, and the members on it. */
+/** One system disk, with the superblocks of the RAID members on it. */
 export interface Half {
   readonly disk: Disk;
   readonly members: Readonly<Partial<Record<MirroredRole, Member>>>;
 }
 
-/** What the state partition says. A node that is not in service yet has no `runs`. */
+/** The node's details as read from its state partition. `runs` is absent if the node is not in service yet. */
 export interface NodeRecord {
   readonly name: string;
   readonly installation?: string;
-  /** The release that began its last operation, or the later one that it was upgraded to. */
+  /** The release that started the node's last operation, or the later release that it was upgraded to. */
   readonly version?: string;
   readonly runs?: { readonly k0sVersion: string; readonly document: string };
 }
 
 export interface SeenDisk extends Half {
-  /** The disk has the newest of everything. The others are stale halves of a mirror, and are not written. */
+  /**
+   * True if the disk has the newest copy of every array. Other disks are stale halves of a mirror and are not written.
+   */
   readonly isCurrent: boolean;
-  /** Absent: it can't be read, or is another installation's. */
+  /** The disk's boot environment. It is absent if it is unreadable or belongs to another installation. */
   readonly env?: BootEnv;
 }
 
-/** All that a renewal is decided upon. Finding it out writes nothing. */
+/** Everything that a renewal is planned from. Collecting it writes nothing. */
 export interface Seen {
   readonly id: string;
   readonly isMirrored: boolean;
   readonly disks: readonly SeenDisk[];
-  /** What each slot says of itself, where that can be read. */
+  /** The `slot.env` of each slot for which it could be read. */
   readonly slots: Readonly<Partial<Record<Slot, SlotEnv>>>;
-  /** The slots that hold the medium's image, whole and on every current disk. */
+  /** The slots that already hold a complete copy of the boot media's image on every current disk. */
   readonly fresh: readonly Slot[];
   readonly node: NodeRecord;
 }
 
-/** One boot environment onto each ESP, one after the other. */
+/** A step that writes the same boot environment to each ESP in turn. */
 export interface EnvStep extends StepBase {
   readonly kind: "renew:environment";
   readonly esps: readonly Pick<LoaderStep, "espPartUuid" | "sectorBytes">[];
   readonly env: BootEnv;
-  /** The highest of a stale disk. One above it that says the same is as good as `env`. */
+  /**
+   * The highest generation on any stale disk. An existing environment that is newer than this and has the same contents
+   * is as good as `env`.
+   */
   readonly staleGeneration: number;
 }
 
 export interface RenewSlotStep extends StepBase {
   readonly kind: "renew:slot";
-  /** Run for as long as the slot is written. None without a mirror. */
+  /** The arrays that run while the slot is written. The list is empty without a mirror. */
   readonly arrays: readonly SystemArray[];
   readonly write: SlotStep;
-  /** The same slot on each disk by itself, as GRUB reads it. */
+  /** The same slot on each individual disk, which is how GRUB reads it. */
   readonly copies: readonly SlotStep[];
 }
 
@@ -88,7 +96,7 @@ export type RenewStep = EnvStep | RenewSlotStep | LoaderStep;
 export interface RenewalPlan {
   readonly installation: string;
   readonly node: string;
-  /** For whoever agrees to it: node, disks, and release from and to. */
+  /** The lines shown to the operator for confirmation: the node, its disks, and the old and new release. */
   readonly summary: readonly string[];
   readonly steps: readonly RenewStep[];
 }

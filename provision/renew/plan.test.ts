@@ -1,4 +1,7 @@
-/** What no loop device shows: mirrors, and boot environments of every kind. The rest is test/loop/renew.test.ts. */
+/**
+ * Tests what loop devices cannot show: mirrors and all kinds of boot environments. test/loop/renew.test.ts covers the
+ * rest.
+ */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -38,14 +41,14 @@ const mirrorOf = (...disks: readonly Disk[]): Inventory => ({
   unknown: [],
 });
 
-const whole: Member = { events: 10, arrayBytes: 1000, isJoining: false, ranAlone: false };
-const half = (of: Disk, more: Half["members"] = {}): Half => ({
-  disk: of,
-  members: { ...Object.fromEntries(MIRRORED_ROLES.map((role) => [role, whole])), ...more },
+const inSyncMember: Member = { events: 10, arrayBytes: 1000, isJoining: false, ranAlone: false };
+const diskWithMembers = (systemDisk: Disk, overrides: Half["members"] = {}): Half => ({
+  disk: systemDisk,
+  members: { ...Object.fromEntries(MIRRORED_ROLES.map((role) => [role, inSyncMember])), ...overrides },
 });
 
-describe("the disks of a mirror", () => {
-  test("are one installation, which either of them names; of two replacements the state does", () => {
+describe("the disks of a mirrored system", () => {
+  test("form one installation, identified by either disk, or by the state if both were replaced", () => {
     const idsOf = (recorded: string | undefined, ...disks: readonly Disk[]) =>
       findInstallations(mirrorOf(...disks)).map((each) => idOf(each, recorded));
     for (const disks of [[first, second], [second], [replacement, second]])
@@ -55,15 +58,15 @@ describe("the disks of a mirror", () => {
     for (const name of ["a", "b", ID]) expect(selectInstallation(all, name).ok).toBe(true);
   });
 
-  test("are not taken for a plain disk when the superblock of the state is gone", () => {
+  test("are not mistaken for a plain disk if the state array's superblock is gone", () => {
     const inventory = { ...mirrorOf(first), arrays: [{ uuid: arrayUuidOf(ID, "data"), memberPaths: ["/dev/a8"] }] };
     expect(checkDisks({ disks: [first] }, inventory)).toMatchObject({ error: { code: "no-array" } });
   });
 
-  test("have superblocks, as mdadm shows them", () => {
+  test("have superblocks that are parsed from mdadm's output", () => {
     const examined = (name: string) => parseMember(readFileSync(join(import.meta.dir, "../..", name), "utf8"));
     expect(examined("disks/testdata/mdadm-examine-md10a.txt")).toEqual({
-      ...whole,
+      ...inSyncMember,
       events: 1,
       arrayBytes: 98_240 * 1024,
     });
@@ -72,14 +75,17 @@ describe("the disks of a mirror", () => {
   });
 
   test.each<[string, Partial<Member>, Partial<Member>, string]>([
-    ["equal", {}, {}, "a b"],
-    ["cut between two superblocks", { events: 11 }, {}, "a b"],
-    ["one is older", {}, { events: 12 }, "b"],
-    ["one ran alone", { events: 11, ranAlone: true }, {}, "a"],
-    ["one is being copied to", { isJoining: true, events: 30 }, { ranAlone: true }, "b"],
-    ["each ran alone", { events: 40, ranAlone: true }, { ranAlone: true }, "mirror-parted"],
+    ["are both current if their superblocks are equal", {}, {}, "a b"],
+    ["are both current after a power loss between two superblock updates", { events: 11 }, {}, "a b"],
+    ["exclude a disk with an older event count", {}, { events: 12 }, "b"],
+    ["exclude a disk whose peer ran without it", { events: 11, ranAlone: true }, {}, "a"],
+    ["exclude a disk that is being rebuilt", { isJoining: true, events: 30 }, { ranAlone: true }, "b"],
+    ["are refused if each ran without the other", { events: 40, ranAlone: true }, { ranAlone: true }, "mirror-parted"],
   ])("%s", (_, a, b, current) => {
-    const found = currentDisks([half(first, { data: { ...whole, ...a } }), half(second, { data: { ...whole, ...b } })]);
+    const found = currentDisks([
+      diskWithMembers(first, { data: { ...inSyncMember, ...a } }),
+      diskWithMembers(second, { data: { ...inSyncMember, ...b } }),
+    ]);
     expect(found.ok ? found.value.map(({ identity }) => identity.serial).join(" ") : found.error.code).toBe(current);
   });
 });
@@ -91,16 +97,16 @@ const medium: Medium = {
   image: { directory: "/medium", rootBytes: 1000, rootHash: "c".repeat(64), hashOffsetBytes: 0 },
 };
 const slot = (version: string): SlotEnv => ({ version, rootHash: "a".repeat(64), hashOffsetBytes: 0, args: version });
-const seenDisk = (of: Disk, isCurrent: boolean, env?: Partial<BootEnv>): SeenDisk => ({
-  ...half(of),
+const inspectedDisk = (systemDisk: Disk, isCurrent: boolean, env?: Partial<BootEnv>): SeenDisk => ({
+  ...diskWithMembers(systemDisk),
   isCurrent,
   ...(env && { env: { ...newBootEnv(ID), ...env } }),
 });
 
-function plan(disks: readonly SeenDisk[], more: Partial<Seen> = {}, from = medium) {
+function plan(disks: readonly SeenDisk[], overrides: Partial<Seen> = {}, from = medium) {
   const slots = { A: slot("0.1.0"), B: slot("0.2.0") };
   const planned = planRenewal(
-    { id: ID, isMirrored: true, disks, slots, fresh: [], node: { name: "n" }, ...more },
+    { id: ID, isMirrored: true, disks, slots, fresh: [], node: { name: "n" }, ...overrides },
     from,
     NOW_MS,
   );
@@ -114,18 +120,18 @@ function plan(disks: readonly SeenDisk[], more: Partial<Seen> = {}, from = mediu
   };
 }
 
-describe("the plan of a renewal", () => {
-  test("calls a trial of the other slot off before it writes there, and switches last", () => {
+describe("planning a renewal", () => {
+  test("cancels a trial boot of the other slot before writing it, and switches slots last", () => {
     const { ids, envs } = plan([
-      seenDisk(first, true, { try: "B", state: { A: "good", B: "good" } }),
-      seenDisk(second, true, {}),
+      inspectedDisk(first, true, { try: "B", state: { A: "good", B: "good" } }),
+      inspectedDisk(second, true, {}),
     ]);
     expect(ids).toEqual(["renew:withdraw", "renew:slot", "renew:loader", "renew:loader:mirror", "renew:switch"]);
     expect(envs.map((env) => [env.good, env.try, env.state.B === "good"])).toEqual([
       ["A", undefined, false],
       ["B", undefined, true],
     ]);
-    const armed = plan([seenDisk(first, true, { try: "B", state: { A: "good", B: "good" } })]);
+    const armed = plan([inspectedDisk(first, true, { try: "B", state: { A: "good", B: "good" } })]);
     expect(armed.envs[0]).toEqual({
       ...newBootEnv(ID),
       generation: FIRST_GENERATION + 1,
@@ -133,9 +139,9 @@ describe("the plan of a renewal", () => {
     });
   });
 
-  test("neither writes a stale disk nor believes it, and outbids it", () => {
-    const stale = seenDisk(first, false, { generation: FIRST_GENERATION + 50, good: "B" });
-    const { envs, slot: written, text } = plan([stale, seenDisk(second, true, {})]);
+  test("neither writes nor trusts a stale disk, and uses a higher generation than it has", () => {
+    const stale = inspectedDisk(first, false, { generation: FIRST_GENERATION + 50, good: "B" });
+    const { envs, slot: written, text } = plan([stale, inspectedDisk(second, true, {})]);
     expect(written?.write.slot).toBe("B");
     for (const { path, partUuid = "" } of first.partitions) {
       expect(text).not.toContain(`"${path}"`);
@@ -145,23 +151,23 @@ describe("the plan of a renewal", () => {
     for (const env of envs) expect(newestEnv([stale.env ?? env, env])).toBe(env);
   });
 
-  test("without an environment keeps the later release with its arguments, and outbids a disk that is away", () => {
-    const { envs, slot: written } = plan([seenDisk(first, true)]);
+  test("without a boot environment, keeps the later release and its arguments and exceeds any absent disk's generation", () => {
+    const { envs, slot: written } = plan([inspectedDisk(first, true)]);
     expect([written?.write.slot, envs.map(({ good }) => good)]).toEqual(["A", ["B", "A"]]);
     expect(written?.write.slotEnv).toContain("args=0.2.0\n");
     expect(envs[0]?.generation).toBeGreaterThan(FIRST_GENERATION + 1_000_000);
   });
 
-  test("goes by the release of the good slot, and by the last operation where that slot is gone", () => {
-    const disks = [seenDisk(first, true, {})];
+  test("compares with the good slot's release, or with the last operation's if that slot is gone", () => {
+    const disks = [inspectedDisk(first, true, {})];
     const older = { ...medium, version: "0.1.5" };
     const node = { name: "n", version: "0.2.0" };
     expect(plan(disks, { node }, older).refusal).toBeUndefined();
     expect(plan(disks, { node, slots: {} }, older).refusal).toBe("older");
   });
 
-  test("measures a mirrored slot by its array, which is smaller than its partition", () => {
+  test("checks a mirrored slot's size by its array, which is smaller than its partition", () => {
     const larger = { ...medium, image: { ...medium.image, rootBytes: 1001 } };
-    expect(plan([seenDisk(first, true, {})], {}, larger).refusal).toBe("slot-too-small");
+    expect(plan([inspectedDisk(first, true, {})], {}, larger).refusal).toBe("slot-too-small");
   });
 });

@@ -1,9 +1,9 @@
 /**
- * What was seen of an installation → the steps of its renewal. Pure.
+ * Plans the renewal of an inspected installation. The planner is pure.
  *
- * The slot that boots is never written. The other one is called bad, written and read back; then the boot loader is
- * refreshed, and one write of the boot environment makes the new slot the good one. Nothing has to be remembered: after
- * a power cut the same look gives the steps that are left.
+ * The slot that boots is never written. The other slot is marked bad, written and read back. Then the bootloader is
+ * updated, and a single write of the boot environment makes the new slot the good one. No progress has to be stored,
+ * because after a power loss a new inspection yields the remaining steps.
  */
 import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
 import { encodeSlotEnv, FIRST_GENERATION, newestEnv, otherSlot } from "../../boot/bootenv.ts";
@@ -25,22 +25,22 @@ import { judgeMedium } from "./judge.ts";
 import type { EnvStep, Medium, RenewalPlan, RenewSlotStep, RenewStep, Seen } from "./model.ts";
 import { describeDisks, partitionOn } from "./select.ts";
 
-export function planRenewal(seen: Seen, medium: Medium, nowMs: number): Result<RenewalPlan, AppError> {
-  const { id, slots, node } = seen;
-  const disks = currentOf(seen);
-  const before = envBefore(seen, nowMs);
+export function planRenewal(inspection: Seen, medium: Medium, nowMs: number): Result<RenewalPlan, AppError> {
+  const { id, slots, node } = inspection;
+  const disks = currentDisksOf(inspection);
+  const before = currentBootEnv(inspection, nowMs);
   const [kept, other] = [before.good, otherSlot(before.good)];
-  const ran = slots[kept]?.version ?? node.version;
-  const judged = judgeMedium(medium, ran, node);
-  if (!judged.ok) return judged;
-  const isFresh = seen.fresh.includes(kept);
-  const room = isFresh ? ok(undefined) : checkRoom(seen, other, medium.image);
-  if (!room.ok) return room;
+  const installedVersion = slots[kept]?.version ?? node.version;
+  const releaseCheck = judgeMedium(medium, installedVersion, node);
+  if (!releaseCheck.ok) return releaseCheck;
+  const isFresh = inspection.fresh.includes(kept);
+  const slotSizeCheck = isFresh ? ok(undefined) : checkSlotSize(inspection, other, medium.image);
+  if (!slotSizeCheck.ok) return slotSizeCheck;
 
   const carried = (slots[kept] ?? slots[other])?.args;
   const args = carried ?? medium.args;
-  const stale = seen.disks.filter(({ isCurrent }) => !isCurrent);
-  const loaders = disks.map((disk, at) => loaderStep(disk, at, id));
+  const stale = inspection.disks.filter(({ isCurrent }) => !isCurrent);
+  const loaders = disks.map((disk, index) => loaderStep(disk, index, id));
   const envStep = (name: string, title: string, env: BootEnv): EnvStep => ({
     kind: "renew:environment",
     id: `renew:${name}`,
@@ -50,7 +50,7 @@ export function planRenewal(seen: Seen, medium: Medium, nowMs: number): Result<R
     staleGeneration: Math.max(0, ...stale.map((each) => each.env?.generation ?? 0)),
   });
   const { generation } = before;
-  // GRUB goes on offering the old release, unless it is gone or its k0s must not see the datastore again.
+  // GRUB keeps offering the old release, unless it is gone or its k0s must not open the datastore again.
   const isOffered = slots[kept] !== undefined && k0sStep(node.runs ?? medium, medium) === 0;
   const after: BootEnv = {
     id,
@@ -66,17 +66,17 @@ export function planRenewal(seen: Seen, medium: Medium, nowMs: number): Result<R
           generation: generation + 1,
           state: { ...before.state, [other]: before.state[other] === "void" ? "void" : "fail" },
         }),
-        slotStep(seen, other, medium, args),
+        slotStep(inspection, other, medium, args),
         ...loaders,
         envStep("switch", `boot slot ${other} from now on`, after),
       ];
   const summary = [
     `node: ${node.name}, installation ${id}`,
-    `disk: ${describeDisks(disks)}${seen.isMirrored && disks.length === 1 ? ", one half of a mirror" : ""}`,
+    `disk: ${describeDisks(disks)}${inspection.isMirrored && disks.length === 1 ? ", one half of a mirror" : ""}`,
     ...(stale.length === 0
       ? []
       : [`stale, and left for the node to take back: ${describeDisks(stale.map(({ disk }) => disk))}`]),
-    `from: ${describeRelease(ran ?? "an unknown release", node.runs?.k0sVersion)} in slot ${kept}`,
+    `from: ${describeRelease(installedVersion ?? "an unknown release", node.runs?.k0sVersion)} in slot ${kept}`,
     isFresh
       ? "to: the same, which is whole; only boot loader and boot environment are mended"
       : `to: ${describeRelease(medium.version, medium.k0sVersion)} in slot ${other}`,
@@ -85,19 +85,19 @@ export function planRenewal(seen: Seen, medium: Medium, nowMs: number): Result<R
   return ok({ installation: id, node: node.name, summary, steps });
 }
 
-const currentOf = ({ disks }: Seen): readonly Disk[] =>
+const currentDisksOf = ({ disks }: Seen): readonly Disk[] =>
   disks.flatMap(({ disk, isCurrent }) => (isCurrent ? [disk] : []));
 
 const describeRelease = (version: string, k0sVersion: string | undefined): string =>
   k0sVersion === undefined ? version : `${version} with k0s ${k0sVersion}`;
 
 /**
- * What boots now, without any trial, under the highest generation that a disk may hold.
+ * Returns the current boot environment without any trial, with the highest generation that any disk may hold.
  *
- * Where the environment is lost the slot with the later release is taken for the good one. Then a disk that is away may
- * hold any generation; the minutes since 1970 are more than were ever written.
+ * If the environment is lost, the slot with the later release counts as the good one. An absent disk may then hold any
+ * generation, so the minutes since 1970 are used, which exceed the number of writes ever made.
  */
-function envBefore({ id, disks, slots }: Seen, nowMs: number): BootEnv {
+function currentBootEnv({ id, disks, slots }: Seen, nowMs: number): BootEnv {
   const found = newestEnv(disks.flatMap(({ isCurrent, env }) => (isCurrent && env !== undefined ? [env] : [])));
   const floor = found?.generation ?? FIRST_GENERATION + Math.floor(nowMs / 60_000);
   const generation = Math.max(floor, ...disks.map(({ env }) => env?.generation ?? 0));
@@ -106,24 +106,29 @@ function envBefore({ id, disks, slots }: Seen, nowMs: number): BootEnv {
   return { id, generation, good: isB ? "B" : "A", state: isB ? { A: "fail", B: "good" } : { A: "good", B: "fail" } };
 }
 
-function checkRoom({ isMirrored, disks }: Seen, slot: Slot, { rootBytes }: ImageSource): Result<void, AppError> {
+function checkSlotSize({ isMirrored, disks }: Seen, slot: Slot, { rootBytes }: ImageSource): Result<void, AppError> {
   const { boot, root } = SLOT_ROLES[slot];
   for (const { disk, members } of disks.filter(({ isCurrent }) => isCurrent)) {
     if (isMirrored && (members[boot] === undefined || members[root] === undefined)) {
-      return fail("no-array", `slot ${slot} of ${describeDisk(disk)} is no half of an array any more`, { hint: ANEW });
+      return fail("no-array", `slot ${slot} of ${describeDisk(disk)} is no half of an array any more`, {
+        hint: REINSTALL_HINT,
+      });
     }
-    const roomBytes = members[root]?.arrayBytes ?? partitionOn(disk, root).sizeBytes;
-    if (roomBytes < rootBytes) {
-      const message = `slot ${slot} of ${describeDisk(disk)} has ${roomBytes} bytes, ${rootBytes} are needed`;
-      return fail("slot-too-small", message, { hint: ANEW });
+    const slotBytes = members[root]?.arrayBytes ?? partitionOn(disk, root).sizeBytes;
+    if (slotBytes < rootBytes) {
+      const message = `slot ${slot} of ${describeDisk(disk)} has ${slotBytes} bytes, ${rootBytes} are needed`;
+      return fail("slot-too-small", message, { hint: REINSTALL_HINT });
     }
   }
   return ok(undefined);
 }
 
-const ANEW = "this system has to be installed anew; its data disks can be kept";
+const REINSTALL_HINT = "this system has to be installed anew; its data disks can be kept";
 
-/** A slot as it lies on one disk, also where that is half of an array: the superblock of those is at the end. */
+/**
+ * Builds the step for a slot on one disk. It also works for RAID members, because their superblock is at the end of the
+ * partition.
+ */
 export const slotOn = (disk: Disk, id: string, slot: Slot, image: ImageSource, env: SlotEnv): SlotStep => ({
   kind: "install:slot",
   id: "renew:slot",
@@ -136,9 +141,9 @@ export const slotOn = (disk: Disk, id: string, slot: Slot, image: ImageSource, e
   slotEnv: new TextDecoder().decode(encodeSlotEnv(env)),
 });
 
-function slotStep(seen: Seen, slot: Slot, { version, image }: Medium, args: string): RenewSlotStep {
-  const { id, isMirrored } = seen;
-  const disks = currentOf(seen);
+function slotStep(inspection: Seen, slot: Slot, { version, image }: Medium, args: string): RenewSlotStep {
+  const { id, isMirrored } = inspection;
+  const disks = currentDisksOf(inspection);
   const env = { version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes };
   const copies = disks.map((disk) => slotOn(disk, id, slot, image, env));
   const [first] = copies;
@@ -161,13 +166,13 @@ function slotStep(seen: Seen, slot: Slot, { version, image }: Medium, args: stri
   };
 }
 
-const loaderStep = (disk: Disk, at: number, installation: string): LoaderStep => ({
+const loaderStep = (disk: Disk, index: number, installation: string): LoaderStep => ({
   kind: "install:loader",
-  id: at === 0 ? "renew:loader" : "renew:loader:mirror",
+  id: index === 0 ? "renew:loader" : "renew:loader:mirror",
   title: `refresh the boot loader of ${describeDisk(disk)}`,
   device: stepDevice(disk),
   biosPartUuid: partitionOn(disk, "bios").partUuid,
-  // The first partition of the layout.
+  // The BIOS boot partition is the first partition of the layout.
   biosStartBytes: ALIGNMENT_BYTES,
   biosSizeBytes: partitionOn(disk, "bios").sizeBytes,
   espPartUuid: partitionOn(disk, "esp").partUuid,

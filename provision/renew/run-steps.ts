@@ -1,4 +1,4 @@
-/** Carries a renewal out. Slot and boot loader are the installer's work. */
+/** Executors for the steps of a renewal. The installer's executors write the slot and the bootloader. */
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { BOOT_ENV_PATH } from "../../boot/bootenv.ts";
 import { readEnv, withEsp, writeEnv } from "../../boot/esp.ts";
@@ -18,12 +18,12 @@ import { slotExecutor } from "../install/write-slot.ts";
 import type { EnvStep, RenewSlotStep, RenewStep } from "./model.ts";
 
 export const renewExecutors = (bootFiles = imageBootFiles): Executors<RenewStep> => ({
-  "renew:environment": { argv: () => [], check: checkEnv, run: putEnv },
+  "renew:environment": { argv: () => [], check: checkEnv, run: writeEnvToEsps },
   "renew:slot": { argv: ({ write }) => slotExecutor.argv(write), check: checkCopies, run: writeSlot },
   "install:loader": refreshingLoaderExecutor(bootFiles),
 });
 
-const saysTheSame = (a: BootEnv, b: BootEnv): boolean =>
+const hasSameBootState = (a: BootEnv, b: BootEnv): boolean =>
   a.id === b.id && a.good === b.good && a.try === b.try && a.state.A === b.state.A && a.state.B === b.state.B;
 
 async function checkEnv(
@@ -32,32 +32,36 @@ async function checkEnv(
 ): Promise<Result<StepState, AppError>> {
   for (const { espPartUuid } of esps) {
     const found = await readEnv(host, partitionPath(espPartUuid));
-    if (!found.ok || !saysTheSame(found.value, env) || found.value.generation <= staleGeneration) return ok("todo");
+    if (!found.ok || !hasSameBootState(found.value, env) || found.value.generation <= staleGeneration)
+      return ok("todo");
   }
   return ok("done");
 }
 
-async function putEnv({ esps, env }: EnvStep, { host }: StepContext): Promise<Result<void, AppError>> {
+async function writeEnvToEsps({ esps, env }: EnvStep, { host }: StepContext): Promise<Result<void, AppError>> {
   for (const esp of esps) {
     const device = partitionPath(esp.espPartUuid);
-    const ready = (await readEnv(host, device)).ok ? ok(undefined) : await makeRoomForEnv(host, esp);
+    const ready = (await readEnv(host, device)).ok ? ok(undefined) : await prepareEspForEnv(host, esp);
     const written = ready.ok ? await writeEnv(host, device, env) : ready;
     if (!written.ok) return written;
   }
   return ok(undefined);
 }
 
-/** What is in the place of an environment goes. An ESP that does not allow that is made anew, and filled by the loader's step. */
-async function makeRoomForEnv(host: Host, esp: EnvStep["esps"][number]): Promise<Result<void, AppError>> {
+/**
+ * Removes an unreadable boot environment. If that fails, the ESP is reformatted, and the bootloader step fills it
+ * again.
+ */
+async function prepareEspForEnv(host: Host, esp: EnvStep["esps"][number]): Promise<Result<void, AppError>> {
   const clear = (): Promise<Result<void, AppError>> =>
-    withEsp(host, partitionPath(esp.espPartUuid), "rw", async (folder) => {
-      const path = `${folder}/${BOOT_ENV_PATH}`;
-      const made = await tool(host, ["mkdir", "-p", path.slice(0, path.lastIndexOf("/"))]);
-      return made.ok ? host.files.remove(path) : made;
+    withEsp(host, partitionPath(esp.espPartUuid), "rw", async (mountPoint) => {
+      const path = `${mountPoint}/${BOOT_ENV_PATH}`;
+      const result = await tool(host, ["mkdir", "-p", path.slice(0, path.lastIndexOf("/"))]);
+      return result.ok ? host.files.remove(path) : result;
     });
   if ((await clear()).ok) return ok(undefined);
-  const made = await tool(host, espMkfs(esp), { timeoutMs: 10 * minuteMs });
-  return made.ok ? clear() : made;
+  const result = await tool(host, espMkfs(esp), { timeoutMs: 10 * minuteMs });
+  return result.ok ? clear() : result;
 }
 
 export async function checkCopies(
@@ -71,7 +75,7 @@ export async function checkCopies(
   return ok("done");
 }
 
-/** Through md, so that a disk that is away is known to lack it. */
+/** Writes the slot through md, so that an absent disk is later known to be out of date. */
 async function writeSlot({ arrays, write }: RenewSlotStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
   const started = await startArrays(host, arrays);
@@ -94,7 +98,7 @@ async function startArrays(host: Host, arrays: readonly SystemArray[]): Promise<
 
 export async function stopArrays(host: Host, paths: readonly string[]): Promise<Result<void, AppError>> {
   for (const path of paths) {
-    // udev probes what was just written, and has it open for that.
+    // Wait for udev, which holds the device open while it probes what was just written.
     const settled = await settle(host, path);
     const stopped = settled.ok ? await tool(host, ["mdadm", "--stop", path]) : settled;
     if (!stopped.ok) return stopped;

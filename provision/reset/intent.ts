@@ -6,7 +6,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { ResetIntent } from "./model.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-/** Keys of a later program are no reason to leave a node half erased. */
+/** Unknown keys from a later release are accepted, so that they cannot leave a node half erased. */
 const schema = z.looseObject({
   version: z.literal(1),
   isWipingDisks: z.boolean(),

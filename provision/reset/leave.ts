@@ -1,4 +1,7 @@
-/** How a node leaves its cluster: what it is to it, and the steps before the point of no return. */
+/**
+ * Determines a node's membership in its cluster and executes the steps that leave it. They run before a reset's point
+ * of no return.
+ */
 import type { Role } from "../../config/document.ts";
 import { callK0s } from "../../k0s/call.ts";
 import { shownK0s, unitFile } from "../../k0s/paths.ts";
@@ -16,11 +19,12 @@ import type { LeaveStep, ResetDrainStep, ResetLeaveStep, ResetPorts, ClusterPlac
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;
 const TOOL_TIMEOUT_MS = 120_000;
-const DRAIN_LIMIT_MS = 120_000;
+const DRAIN_TIMEOUT_MS = 120_000;
 const PEER_TIMEOUT_MS = 5_000;
 
 export function leaveExecutors(ports: ResetPorts): Executors<LeaveStep> {
-  // Tried once by each process: nothing on the machine tells a drain that did what it could from none.
+  // Each process tries the drain once, because nothing on the machine shows whether a best-effort drain has already
+  // run.
   let isDrained = false;
   return {
     "reset:drain": {
@@ -33,17 +37,17 @@ export function leaveExecutors(ports: ResetPorts): Executors<LeaveStep> {
       },
     },
     "reset:leave": {
-      argv: (step) => [...forgettingOf(step), LEAVE].map((args) => shownK0s(...args)),
+      argv: (step) => [...deleteObjectCommands(step), ETCD_LEAVE_ARGS].map((args) => shownK0s(...args)),
       check: async (step, context) => hasLeft(step, context, ports),
       run: (step, context) => leave(step, context, ports),
     },
   };
 }
 
-const LEAVE = ["etcd", "leave"] as const;
+const ETCD_LEAVE_ARGS = ["etcd", "leave"] as const;
 
-/** What the cluster keeps of a controller: its Node, where it has a kubelet, and the object that k0s made of its member. */
-const forgettingOf = ({ node, member }: ResetLeaveStep): readonly (readonly string[])[] =>
+/** Builds the commands that delete a controller's objects: its Node, if it has a kubelet, and its k0s EtcdMember. */
+const deleteObjectCommands = ({ node, member }: ResetLeaveStep): readonly (readonly string[])[] =>
   [...(node === undefined ? [] : [["node", node]]), ["etcdmembers.etcd.k0sproject.io", member]].map((object) => [
     "kubectl",
     "delete",
@@ -52,7 +56,7 @@ const forgettingOf = ({ node, member }: ResetLeaveStep): readonly (readonly stri
     "--wait=false",
   ]);
 
-/** What came of it is said, and that is all: a reset does not stand still for a pod that will not go. */
+/** Drains the node and only warns on failure, because a reset must not be blocked by a pod that cannot be evicted. */
 async function drain({ node }: ResetDrainStep, context: StepContext, ports: ResetPorts): Promise<void> {
   const drained = await tryDrain(node, context, ports);
   if (!drained.ok) ports.warn(`${drained.error.message}; what still runs on it ends with it`);
@@ -70,10 +74,13 @@ async function tryDrain(name: string, context: StepContext, ports: ResetPorts): 
     const cordoned = await setCordon(host, name, "a reset");
     if (!cordoned.ok) return cordoned;
   }
-  return drainNode(context, name, DRAIN_LIMIT_MS);
+  return drainNode(context, name, DRAIN_TIMEOUT_MS);
 }
 
-/** Whether the member has left. Of a member that was told to go and does not answer any more it is believed. */
+/**
+ * Checks whether the member has left etcd. If it was told to leave and etcd no longer responds, it is assumed to have
+ * left.
+ */
 async function hasLeft(
   { member }: ResetLeaveStep,
   { host }: StepContext,
@@ -89,21 +96,21 @@ async function leave(
   { host, report }: StepContext,
   ports: ResetPorts,
 ): Promise<Result<void, AppError>> {
-  // Before it leaves: the API server of a member that has left has no etcd any more.
-  for (const args of forgettingOf(step)) {
-    const ran = await callK0s(host, args, { timeoutMs: TOOL_TIMEOUT_MS });
-    if (ran.exitCode !== 0)
-      ports.warn(`${args.slice(1, 4).join(" ")}: ${failureOf(ran)}; delete it on another controller`);
+  // Delete the objects first, because this node's API server has no etcd once the member has left.
+  for (const args of deleteObjectCommands(step)) {
+    const result = await callK0s(host, args, { timeoutMs: TOOL_TIMEOUT_MS });
+    if (result.exitCode !== 0)
+      ports.warn(`${args.slice(1, 4).join(" ")}: ${failureOf(result)}; delete it on another controller`);
   }
   const noted = await ports.noteLeaving();
   if (!noted.ok) return noted;
   report(`waiting for etcd to let ${step.member} go`);
-  const ran = await callK0s(host, LEAVE, { timeoutMs: TOOL_TIMEOUT_MS });
-  if (ran.exitCode === 0) return ok(undefined);
-  return fail("leave", `k0s etcd leave: ${failureOf(ran)}`);
+  const result = await callK0s(host, ETCD_LEAVE_ARGS, { timeoutMs: TOOL_TIMEOUT_MS });
+  if (result.exitCode === 0) return ok(undefined);
+  return fail("leave", `k0s etcd leave: ${failureOf(result)}`);
 }
 
-/** What this node is to its cluster, asked of k0s and of the other members. */
+/** Determines this node's membership in its cluster by querying k0s and the other etcd members. */
 export async function readStanding(
   host: Host,
   node: {
@@ -111,7 +118,7 @@ export async function readStanding(
     readonly storage?: "etcd" | "sqlite";
     readonly hostname: string;
     readonly peerAddress?: string;
-    /** Recorded: then k0s was installed, whatever became of its unit. */
+    /** True if the node is recorded as in service, which means k0s was installed even if its unit is now gone. */
     readonly isInService: boolean;
   },
 ): Promise<Result<ClusterPlace, AppError>> {
@@ -127,18 +134,18 @@ export async function readStanding(
   if (role === "single" || storage === "sqlite") return ok({ kind: "last" });
   const members = await readMembers(host);
   if (!members.ok) return ok({ kind: "silent", reason: members.error.message });
-  const own = ownMember(members.value, node);
-  if (own === undefined) return ok({ kind: "gone" });
-  const others = members.value.filter((member) => member !== own);
+  const self = ownMember(members.value, node);
+  if (self === undefined) return ok({ kind: "gone" });
+  const others = members.value.filter((member) => member !== self);
   if (others.length === 0) return ok({ kind: "last" });
-  const seen = await Promise.all(
+  const peers = await Promise.all(
     others.map(async ({ name, url }) => ({ name, isReachable: await isAlive(host, url) })),
   );
-  return ok({ kind: "member", member: own.name, others: seen });
+  return ok({ kind: "member", member: self.name, others: peers });
 }
 
-/** Whoever refuses our certificate is there; nothing else is asked of it. */
+/** Returns true if the peer responds at all. Rejecting this node's certificate counts as a response. */
 async function isAlive(host: Host, url: string): Promise<boolean> {
-  const asked = await host.http({ url: `${url}/version`, timeoutMs: PEER_TIMEOUT_MS, maxBytes: 65_536 });
-  return asked.ok || !["dns", "refused", "timeout"].includes(asked.error.code);
+  const response = await host.http({ url: `${url}/version`, timeoutMs: PEER_TIMEOUT_MS, maxBytes: 65_536 });
+  return response.ok || !["dns", "refused", "timeout"].includes(response.error.code);
 }

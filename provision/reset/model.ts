@@ -1,33 +1,41 @@
-/** What a reset is made of: the request as it is kept over restarts, and the steps that no other room has. */
+/** Types for a reset: the request as it is stored across reboots, and the steps that belong to no other module. */
 import type { DiskWipeStep } from "../../disks/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 
-/** `/var/lib/corium/reset.json`: written before anything is done, removed when all of it is. */
+/**
+ * The contents of `/var/lib/corium/reset.json`, which is written before a reset does anything and removed when it has
+ * finished.
+ */
 export interface ResetIntent {
   readonly version: 1;
-  /** Data disks that are ours are wiped; else they are kept. */
+  /** If true, the node's own data disks are wiped. Otherwise they are kept. */
   readonly isWipingDisks: boolean;
-  /** The cluster may end with this node, or lose its quorum. */
+  /** If true, the reset may destroy the cluster or break its quorum. */
   readonly mayDestroyCluster: boolean;
-  /** The disk is a copy of another machine's: the cluster is left alone, and the machine-id goes too. */
+  /**
+   * Set if the disk is a clone of another machine's. The cluster is then left untouched, and the machine-id is erased
+   * too.
+   */
   readonly isClone?: true;
   readonly requestedAtMs: number;
-  /** In words, for the event that is left. */
+  /** A description of who requested the reset, for the event that remains afterwards. */
   readonly requestedBy: string;
-  /** In the database, for as long as there is one. */
+  /** The id of the reset's operation in the database, for as long as the database exists. */
   readonly operation?: string;
-  /** The node was in use until it was cordoned for this: undone where the reset comes to nothing. */
+  /** Set if the reset cordoned the node. The node is uncordoned again if the reset is abandoned. */
   readonly isCordoning?: true;
-  /** etcd was told that this member goes: whether it heard can't be asked of it afterwards. */
+  /**
+   * Set once etcd has been told that this member is leaving. Afterwards etcd cannot be asked whether it received that.
+   */
   readonly isLeaving?: true;
-  /** Restarts because something was still in use. */
+  /** The number of reboots so far because something was still in use. */
   readonly restarts: number;
 }
 
-/** Before the point of no return: the node is told to be going, and its cluster lives on without it. */
+/** A step that drains the node before the point of no return, so that its cluster keeps running without it. */
 export interface ResetDrainStep extends StepBase {
   readonly kind: "reset:drain";
   readonly node: string;
@@ -35,17 +43,17 @@ export interface ResetDrainStep extends StepBase {
 
 export interface ResetLeaveStep extends StepBase {
   readonly kind: "reset:leave";
-  /** Its Node object; absent without a kubelet. */
+  /** The name of the Node object. It is absent if the controller has no kubelet. */
   readonly node?: string;
   readonly member: string;
 }
 
-/** k0s and every pod. */
+/** A step that stops k0s and every pod. */
 export interface ResetStopStep extends StepBase {
   readonly kind: "reset:stop";
 }
 
-/** Whatever is mounted where k0s or this node's document put it. */
+/** A step that unmounts everything that k0s or this node's document mounted. */
 export interface ResetUnmountStep extends StepBase {
   readonly kind: "reset:unmount";
 }
@@ -54,21 +62,27 @@ export interface ResetK0sStep extends StepBase {
   readonly kind: "reset:k0s";
 }
 
-/** What stands in an array or volume of ours, which the wipe of its disks would leave behind: key slots above all. */
+/**
+ * A step that erases what wiping the disks would leave inside one of the node's arrays or volumes, above all LUKS key
+ * slots.
+ */
 export interface ResetScrubStep extends StepBase {
   readonly kind: "reset:scrub";
   readonly path: string;
-  /** Name and UUID of an encrypted volume. */
+  /** The name and UUID of the encrypted volume, if the target is one. */
   readonly volume?: { readonly name: string; readonly uuid: string };
   readonly destroys: readonly DiskIdentity[];
 }
 
-/** Overlay, units, timers, keys, the kept part of /etc with source 1, the API's own key. */
+/**
+ * A step that removes the overlay, units, timers, keys, the API's own key and the persistent part of /etc, including
+ * document source 1.
+ */
 export interface ResetFilesStep extends StepBase {
   readonly kind: "reset:files";
 }
 
-/** The database, then the marker. */
+/** A step that erases the database and then the bootstrap marker. */
 export interface ResetStateStep extends StepBase {
   readonly kind: "reset:state";
 }
@@ -77,17 +91,17 @@ export type LeaveStep = ResetDrainStep | ResetLeaveStep;
 export type EraseStep =
   ResetStopStep | ResetUnmountStep | ResetK0sStep | ResetScrubStep | DiskWipeStep | ResetFilesStep | ResetStateStep;
 
-/** What this node is to its cluster, as far as it can be known from here. */
+/** This node's membership in its cluster, as far as the node itself can determine it. */
 export type ClusterPlace =
-  /** k0s was never installed, or erasing has begun already. */
+  /** k0s was never installed, or erasing has already started. */
   | { readonly kind: "none" }
-  /** Its place in the cluster is the original's. */
+  /** This node is a clone, so the cluster membership belongs to the original machine. */
   | { readonly kind: "clone" }
   | { readonly kind: "worker" }
   | { readonly kind: "last" }
-  /** etcd lists this node no more. */
+  /** etcd no longer lists this node. */
   | { readonly kind: "gone" }
-  /** etcd does not answer, and why. */
+  /** etcd does not respond; `reason` says why. */
   | { readonly kind: "silent"; readonly reason: string }
   | {
       readonly kind: "member";
@@ -95,17 +109,20 @@ export type ClusterPlace =
       readonly others: readonly { readonly name: string; readonly isReachable: boolean }[];
     };
 
-/** What is not on the machine but in the records. */
+/** Gives the reset steps access to the node's stored records, as opposed to the machine itself. */
 export interface ResetPorts {
   readonly isClone: boolean;
-  /** For whoever reads the journal and the operation. */
+  /** Reports a warning to the journal and the operation. */
   readonly warn: (message: string) => void;
-  /** Durable: this reset is what cordons the node. */
+  /** Durably records that this reset is cordoning the node. */
   readonly noteCordoning: () => Promise<Result<void, AppError>>;
-  /** Durable: from now on etcd may have heard that this member goes. */
+  /** Durably records that etcd may have been told that this member is leaving. */
   readonly noteLeaving: () => Promise<Result<void, AppError>>;
   readonly hasBegunLeaving: () => boolean;
-  /** Nothing writes to the records any more: the daemons are stopped. */
+  /**
+   * Returns true once the records are erased. The daemons are stopped by then, so nothing writes to the records any
+   * more.
+   */
   readonly isErased: () => boolean;
   readonly erase: () => Result<void, AppError>;
 }

@@ -1,16 +1,19 @@
-/** What has to be unmounted before anything is deleted: `k0s reset` deletes through mounts. */
+/** Determines what to unmount before anything is deleted, because `k0s reset` deletes across mount points. */
 import { K0S_DATA } from "../../k0s/paths.ts";
 
-/** Where k0s, its kubelet and its containers mount, and where `k0s reset` deletes. */
+/** The directories in which k0s, its kubelet and its containers mount filesystems, and which `k0s reset` deletes. */
 export const K0S_FOLDERS = ["/run/k0s", K0S_DATA, "/var/lib/kubelet"] as const;
 
-/** A mount unit that this node's document made. */
+/** A mount unit that this node's document created. */
 export interface MountUnit {
   readonly unit: string;
   readonly point: string;
 }
 
-/** Mount points of `/proc/self/mounts`, in the order in which they were made; proc_pid_mounts(5) escapes four characters. */
+/**
+ * Parses the mount points from `/proc/self/mounts`, in mount order. It decodes the four characters that
+ * proc_pid_mounts(5) escapes.
+ */
 export const mountPoints = (mounts: string): readonly string[] =>
   mounts
     .split("\n")
@@ -21,17 +24,21 @@ export const mountPoints = (mounts: string): readonly string[] =>
       ),
     );
 
-const isWithin = (point: string, folder: string): boolean => point === folder || point.startsWith(`${folder}/`);
+const isWithin = (point: string, directory: string): boolean =>
+  point === directory || point.startsWith(`${directory}/`);
 
-/** Those at or below k0s's folders and the document's mount points, the latest first: what was mounted over goes last. */
+/**
+ * Lists the mounts at or below k0s's directories and the document's mount points, newest first, so that a covered mount
+ * is unmounted last.
+ */
 export function pointsToFree(mounts: string, units: readonly MountUnit[]): readonly string[] {
-  const folders = [...K0S_FOLDERS, ...units.map(({ point }) => point)];
+  const directories = [...K0S_FOLDERS, ...units.map(({ point }) => point)];
   return mountPoints(mounts)
-    .filter((point) => folders.some((folder) => isWithin(point, folder)))
+    .filter((point) => directories.some((directory) => isWithin(point, directory)))
     .toReversed();
 }
 
-/** `Where=` of a unit of ours; undefined for any other. */
+/** Parses `Where=` from a mount unit. Returns undefined for any other unit. */
 export function readMountUnit(unit: string, text: string): MountUnit | undefined {
   if (!unit.endsWith(".mount")) return undefined;
   const point = /^Where=(\/.*)$/m.exec(text)?.[1]?.trim();

@@ -31,32 +31,32 @@ const ids = (more: Partial<ResetInput>): readonly string[] => planReset(input(mo
 const member = (...reachable: readonly boolean[]): ClusterPlace => ({
   kind: "member",
   member: "node1",
-  others: reachable.map((isReachable, at) => ({ name: `node${at + 2}`, isReachable })),
+  others: reachable.map((isReachable, index) => ({ name: `node${index + 2}`, isReachable })),
 });
 
-describe("the plan of a reset", () => {
-  test("a data disk with an unreadable sector counted as erased: refused by name, unless it is kept", () => {
+describe("planning a reset", () => {
+  test("refuses to wipe a data disk with an unreadable sector and names it, but can keep it", () => {
     const unknown = ["/dev/vdb: its first MiB can't be read: Input/output error"];
-    const asked = (isWipingDisks: boolean) =>
+    const wipeCheck = (isWipingDisks: boolean) =>
       planReset(input({ isWipingDisks, inventory: { ...inventory, unknown } })).mayWipe;
-    expect(asked(true)).toMatchObject({
+    expect(wipeCheck(true)).toMatchObject({
       ok: false,
       error: {
         code: "unreadable",
         message: expect.stringMatching(/^disk \/dev\/vdb \(.* can't be judged: .*first MiB/),
       },
     });
-    expect(asked(false).ok).toBe(true);
+    expect(wipeCheck(false).ok).toBe(true);
     expect(planReset(input({ isWipingDisks: true })).mayWipe.ok).toBe(true);
   });
 
-  test("k0s is stopped and everything is unmounted before k0s reset; the records go last", () => {
+  test("stops k0s and unmounts everything before k0s reset, and erases the records last", () => {
     expect(ids({})).toEqual(["reset:stop", "reset:unmount", "reset:k0s", "reset:files", "reset:state"]);
     expect(ids({ isWipingDisks: true, owned: [data, vault] })).toEqual([
       "reset:stop",
       "reset:unmount",
       "reset:k0s",
-      // A volume on an array before the array.
+      // A volume on an array is scrubbed before the array.
       "reset:scrub:luks:vault",
       "reset:scrub:raid:data",
       "reset:wipe:A",
@@ -66,28 +66,30 @@ describe("the plan of a reset", () => {
     ]);
   });
 
-  test("kept disks are in no step, and the system's own disk is in none whatever a record says", () => {
+  test("never touches kept disks, nor the system disk even if a record lists it", () => {
     const kept = planReset(input());
     expect(kept.erase.flatMap((step) => step.destroys ?? [])).toEqual([]);
     expect(kept.kept.join("\n")).toContain("array data on ");
-    const mad: OwnedStorage = { kind: "disk", name: "mad", uuid: "m", disks: [identityOf("SYSTEM")] };
-    expect(ids({ isWipingDisks: true, owned: [mad] }).filter((id) => id.startsWith("reset:wipe"))).toEqual([]);
+    const systemDiskRecord: OwnedStorage = { kind: "disk", name: "mad", uuid: "m", disks: [identityOf("SYSTEM")] };
+    expect(ids({ isWipingDisks: true, owned: [systemDiskRecord] }).filter((id) => id.startsWith("reset:wipe"))).toEqual(
+      [],
+    );
   });
 
-  test("a disk that was pulled is said, not searched for", () => {
+  test("reports a disk that was removed instead of trying to wipe it", () => {
     const gone: OwnedStorage = { kind: "disk", name: "old", uuid: "o", disks: [{ serial: "GONE", sizeBytes: 5 }] };
     const { left, erase } = planReset(input({ isWipingDisks: true, owned: [gone] }));
     expect(left.join("\n")).toMatch(/serial GONE.*which is not here: disk old/);
     expect(erase.flatMap((step) => step.destroys ?? [])).toEqual([]);
   });
 
-  test("k0s's own data on a kept disk are said, for the next node would start with them", () => {
+  test("reports k0s data on a kept disk, because the next node would start with it", () => {
     const mounts = [{ unit: "var-lib-k0s.mount", point: "/var/lib/k0s" }];
     expect(planReset(input({ mounts })).kept.join("\n")).toContain("the data of k0s itself");
     expect(planReset(input({ mounts, isWipingDisks: true })).kept.join("\n")).not.toContain("the data of k0s itself");
   });
 
-  test("what is skipped is named with the reason", () => {
+  test("reports each skipped step with its reason", () => {
     const skipped = (standing: ClusterPlace) => planReset(input({ standing, role: "controller" })).skipped.join("\n");
     expect(skipped({ kind: "last" })).toContain("no other node");
     expect(skipped({ kind: "worker" })).toContain("kubectl drain node1");
@@ -95,7 +97,7 @@ describe("the plan of a reset", () => {
     expect(planReset(input({ standing: { kind: "worker" } })).left.join("\n")).toContain("kubectl delete node node1");
   });
 
-  test("a member drains and leaves; without a kubelet there is no Node to drain or delete", () => {
+  test("drains an etcd member and then leaves, and skips the Node if there is no kubelet", () => {
     const both = planReset(input({ role: "controller+worker", standing: member(true, true) })).leave;
     expect(both.map(({ id }) => id)).toEqual(["reset:drain", "reset:leave"]);
     expect(both[1]).toMatchObject({ member: "node1", node: "node1" });
@@ -105,8 +107,8 @@ describe("the plan of a reset", () => {
   });
 });
 
-describe("who may leave", () => {
-  test("never the last controller, nor one that takes the quorum with it, unless the cluster may end", () => {
+describe("deciding whether a node may leave its cluster", () => {
+  test("refuses the last controller and one that would break quorum, unless the cluster may be destroyed", () => {
     const verdicts: readonly (readonly [ClusterPlace, string | undefined])[] = [
       [{ kind: "none" }, undefined],
       [{ kind: "worker" }, undefined],
@@ -116,7 +118,7 @@ describe("who may leave", () => {
       [member(true), undefined],
       [member(false), "quorum"],
       [member(true, true), undefined],
-      // Two that stay need each other.
+      // The two remaining members both have to be reachable for quorum.
       [member(true, false), "quorum"],
       [member(true, true, false, true), undefined],
       [member(true, true, false, false), "quorum"],
@@ -129,7 +131,7 @@ describe("who may leave", () => {
     expect([1, 2, 3, 4, 5].map(quorumOf)).toEqual([1, 2, 2, 3, 3]);
   });
 
-  test("the own member is found by its peer address, for its name need not be the node's", () => {
+  test("finds the node's own etcd member by peer address, because its name may differ from the node's", () => {
     const members =
       parseMembers('{"members":{"a":"https://192.0.2.1:2380","node1":"https://[2001:db8::1]:2380"}}') ?? [];
     expect(ownMember(members, { hostname: "node1", peerAddress: "192.0.2.1" })?.name).toBe("a");
@@ -141,7 +143,7 @@ describe("who may leave", () => {
   });
 });
 
-describe("what is unmounted", () => {
+describe("choosing what to unmount", () => {
   const mounts = [
     "/dev/vda8 /var ext4 rw 0 0",
     "/dev/md127 /srv/data ext4 rw 0 0",
@@ -153,7 +155,7 @@ describe("what is unmounted", () => {
     "",
   ].join("\n");
 
-  test("the latest first: all below k0s's folders and the document's points, and nothing beside them", () => {
+  test("lists only mounts below k0s's directories and the document's mount points, newest first", () => {
     expect(pointsToFree(mounts, [{ unit: "srv-data.mount", point: "/srv/data" }])).toEqual([
       "/srv/data/more",
       "/var/lib/k0s/kubelet/pods/p/volumes/with blank",
@@ -164,7 +166,7 @@ describe("what is unmounted", () => {
     expect(mountPoints(mounts)).toHaveLength(7);
   });
 
-  test("units are read for where they mount; a masked one mounts nowhere", () => {
+  test("reads the mount point from a mount unit, and none from a masked one", () => {
     expect(readMountUnit("srv-data.mount", "[Mount]\nWhat=/dev/x\nWhere=/srv/data\n")?.point).toBe("/srv/data");
     expect(readMountUnit("srv-data.mount", "")).toBeUndefined();
     expect(readMountUnit("k0s.service", "Where=/srv/data\n")).toBeUndefined();

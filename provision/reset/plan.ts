@@ -1,4 +1,7 @@
-/** What a reset will do, in words and in steps. Pure: what was read of machine and records → what is erased, kept, left. */
+/**
+ * Plans a reset from the machine's state and the node's records. The pure planner returns the steps, and descriptions
+ * of what is erased, kept and left behind.
+ */
 import type { Role } from "../../config/document.ts";
 import { describeDisk, describeIdentity } from "../../disks/describe.ts";
 import { wipeStep } from "../../disks/plan.ts";
@@ -24,7 +27,7 @@ export interface ResetInput {
   readonly inventory: Inventory;
   readonly mounts: readonly MountUnit[];
   readonly hasLinks?: boolean;
-  /** Volumes whose passphrase is kept in a file. */
+  /** The names of the volumes whose passphrase is stored in a file. */
   readonly passphraseVolumes: readonly string[];
 }
 
@@ -33,19 +36,19 @@ export interface ResetPlan {
   readonly erase: readonly EraseStep[];
   readonly erased: readonly string[];
   readonly kept: readonly string[];
-  /** On this machine or elsewhere, by nobody. */
+  /** Descriptions of what the reset does not clean up, on this machine or in the cluster. */
   readonly left: readonly string[];
-  /** Not done, and why. */
+  /** Descriptions of the steps that are skipped, each with its reason. */
   readonly skipped: readonly string[];
-  /** Whether its disks can be wiped as asked for. */
+  /** An error if the data disks cannot be wiped as requested. */
   readonly mayWipe: Result<void, AppError>;
 }
 
 export function planReset(input: ResetInput): ResetPlan {
   const { hostname, isWipingDisks } = input;
   const isClone = input.standing.kind === "clone";
-  const { here, absent } = ownDisks(input);
-  const wipes = isWipingDisks ? here.map((disk) => wipeStep(`reset:wipe:${idOf(disk.identity)}`, disk)) : [];
+  const { here, absent } = findOwnedDisks(input);
+  const wipes = isWipingDisks ? here.map((disk) => wipeStep(`reset:wipe:${diskId(disk.identity)}`, disk)) : [];
   return {
     leave: leaveSteps(input),
     erase: [
@@ -66,25 +69,27 @@ export function planReset(input: ResetInput): ResetPlan {
         ? []
         : [`the passphrase files of encrypted volumes: ${input.passphraseVolumes.join(", ")}`]),
       ...(isWipingDisks
-        ? here.map((disk) => `data disk ${describeDisk(disk)}, with ${usesOf(disk.identity, input)}`)
+        ? here.map((disk) => `data disk ${describeDisk(disk)}, with ${describeDiskUses(disk.identity, input)}`)
         : []),
     ],
     kept: [
       `the installed system, both slots, the boot environment${isClone ? "" : ", the machine-id"}`,
       ...(input.hasLinks === true && !isClone ? ["its links and their addresses, until it is given a document"] : []),
-      ...(isWipingDisks ? [] : keptOnes(input)),
+      ...(isWipingDisks ? [] : describeKeptStorage(input)),
     ],
     left: [
       "files that people or pods put below /srv, /mnt, /opt and /var on the system's own disk",
-      ...absent.map((disk) => `data disk ${describeIdentity(disk)}, which is not here: ${usesOf(disk, input)}`),
-      ...leftInCluster(input),
+      ...absent.map(
+        (disk) => `data disk ${describeIdentity(disk)}, which is not here: ${describeDiskUses(disk, input)}`,
+      ),
+      ...describeLeftInCluster(input),
     ],
-    skipped: skippedOf(input),
+    skipped: describeSkipped(input),
     mayWipe: mayWipe(isWipingDisks ? here : [], input.inventory),
   };
 }
 
-/** Volumes before the arrays that they may lie on. */
+/** Volumes are scrubbed before arrays, because a volume may be on an array. */
 function scrubSteps({ owned, inventory }: ResetInput): readonly ResetScrubStep[] {
   return (["luks", "raid"] as const).flatMap((kind) =>
     owned
@@ -92,12 +97,12 @@ function scrubSteps({ owned, inventory }: ResetInput): readonly ResetScrubStep[]
       .flatMap(({ name, uuid, disks }): ResetScrubStep[] => {
         const destroys = disks.filter((disk) => inventory.disks.some((each) => sameDisk(each.identity, disk)));
         if (destroys.length === 0) return [];
-        const [what, path] = kind === "luks" ? ["volume", headerPath(uuid)] : ["array", arrayPath(uuid)];
+        const [noun, path] = kind === "luks" ? ["volume", headerPath(uuid)] : ["array", arrayPath(uuid)];
         return [
           {
             kind: "reset:scrub",
             id: `reset:scrub:${kind}:${name}`,
-            title: `destroy what is in ${what} ${name}`,
+            title: `destroy what is in ${noun} ${name}`,
             path,
             destroys,
             ...(kind === "luks" ? { volume: { name, uuid } } : {}),
@@ -110,7 +115,7 @@ function scrubSteps({ owned, inventory }: ResetInput): readonly ResetScrubStep[]
 function leaveSteps({ hostname, role, standing }: ResetInput): readonly LeaveStep[] {
   if (standing.kind !== "member") return [];
   const hasKubelet = role === "controller+worker";
-  // As Kubernetes calls it.
+  // Kubernetes uses the hostname in lower case.
   const node = hostname.toLowerCase();
   return [
     ...(hasKubelet
@@ -133,7 +138,7 @@ function leaveSteps({ hostname, role, standing }: ResetInput): readonly LeaveSte
   ];
 }
 
-function skippedOf({ hostname, role, standing }: ResetInput): readonly string[] {
+function describeSkipped({ hostname, role, standing }: ResetInput): readonly string[] {
   const drain = `draining: this node can't move pods by itself; on a controller: kubectl drain ${hostname}`;
   switch (standing.kind) {
     case "none":
@@ -155,7 +160,7 @@ function skippedOf({ hostname, role, standing }: ResetInput): readonly string[] 
   }
 }
 
-function leftInCluster({ hostname, standing }: ResetInput): readonly string[] {
+function describeLeftInCluster({ hostname, standing }: ResetInput): readonly string[] {
   switch (standing.kind) {
     case "worker":
       return [`the Node object ${hostname} in the cluster: kubectl delete node ${hostname}`];
@@ -174,41 +179,41 @@ function leftInCluster({ hostname, standing }: ResetInput): readonly string[] {
   }
 }
 
-function keptOnes({ owned, mounts, standing }: ResetInput): readonly string[] {
-  const risky = mounts.filter(({ point }) => K0S_FOLDERS.some((folder) => point === folder));
+function describeKeptStorage({ owned, mounts, standing }: ResetInput): readonly string[] {
+  const k0sMounts = mounts.filter(({ point }) => K0S_FOLDERS.some((directory) => point === directory));
   return [
     ...owned.map(({ kind, name, disks }) => {
-      const what = { disk: "data disk", raid: "array", luks: "encrypted volume" }[kind];
-      return `${what} ${name} on ${disks.map(describeIdentity).join(", ")}: a document that names it takes it over`;
+      const noun = { disk: "data disk", raid: "array", luks: "encrypted volume" }[kind];
+      return `${noun} ${name} on ${disks.map(describeIdentity).join(", ")}: a document that names it takes it over`;
     }),
-    ...risky.map(
+    ...k0sMounts.map(
       ({ point }) =>
         `the data of k0s itself on what is mounted at ${point}: a node that gets the same disk starts with them${standing.kind === "clone" ? ", and so with the original's keys" : ""}; --wipe-disks erases them`,
     ),
   ];
 }
 
-const usesOf = (disk: DiskIdentity, { owned }: ResetInput): string =>
+const describeDiskUses = (disk: DiskIdentity, { owned }: ResetInput): string =>
   owned
     .filter(({ disks }) => disks.some((each) => sameDisk(each, disk)))
     .map(({ kind, name }) => `${{ disk: "disk", raid: "array", luks: "volume" }[kind]} ${name}`)
     .join(", ");
 
-function ownDisks({ owned, inventory }: ResetInput): {
+function findOwnedDisks({ owned, inventory }: ResetInput): {
   readonly here: readonly Disk[];
   readonly absent: readonly DiskIdentity[];
 } {
-  const wanted = owned
+  const recorded = owned
     .flatMap(({ disks }) => disks)
-    .filter((disk, at, all) => all.findIndex((other) => sameDisk(other, disk)) === at);
-  const isHere = (disk: DiskIdentity): boolean => inventory.disks.some((each) => sameDisk(each.identity, disk));
+    .filter((disk, index, all) => all.findIndex((other) => sameDisk(other, disk)) === index);
+  const isPresent = (disk: DiskIdentity): boolean => inventory.disks.some((each) => sameDisk(each.identity, disk));
   return {
-    // Whatever a record says: never what this system stands on, or came from.
+    // Never include the system disk or the boot media, whatever a record says.
     here: inventory.disks.filter(
-      (disk) => !disk.isSystemDisk && !disk.isBootMedium && wanted.some((each) => sameDisk(each, disk.identity)),
+      (disk) => !disk.isSystemDisk && !disk.isBootMedium && recorded.some((each) => sameDisk(each, disk.identity)),
     ),
-    absent: wanted.filter((disk) => !isHere(disk)),
+    absent: recorded.filter((disk) => !isPresent(disk)),
   };
 }
 
-const idOf = ({ serial, wwn, byPath }: DiskIdentity): string => serial ?? wwn ?? byPath ?? "disk";
+const diskId = ({ serial, wwn, byPath }: DiskIdentity): string => serial ?? wwn ?? byPath ?? "disk";

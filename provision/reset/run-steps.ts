@@ -1,4 +1,4 @@
-/** Carries out the steps of a reset. Every check looks at the machine, so that each may be begun again at any instant. */
+/** Executes the steps of a reset. Every check inspects the machine, so any step can be restarted at any moment. */
 import { syncArgv, wipeArgv } from "../../disks/argv.ts";
 import { probeSignatures } from "../../disks/probe.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
@@ -22,21 +22,30 @@ import { K0S_FOLDERS, mountPoints, pointsToFree, readMountUnit } from "./mounts.
 import { overlayOf } from "../../wireguard/render.ts";
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;
-const UNIT_FOLDER = "/etc/systemd/system";
+const UNIT_DIRECTORY = "/etc/systemd/system";
 const PODS_UNIT = "corium-pods.service";
-/** Stopped on a node that is not in service yet: it would begin in the middle. */
+/**
+ * This unit is stopped on a node that is not in service yet, because it could otherwise start bootstrapping in the
+ * middle of the reset.
+ */
 const BOOTSTRAP_UNIT = "corium-bootstrap.service";
-/** A trim keeps its filesystem busy, and results would be written into the erased state. */
-const CARE_UNIT = "corium-disk-care.service";
-/** They may be waiting for hours, and would write into the erased state too. */
+/**
+ * This unit is stopped because a trim keeps its filesystem busy, and its results would be written into the erased
+ * state.
+ */
+const DISK_HEALTH_UNIT = "corium-disk-care.service";
+/** These units may wait for hours, and would then write into the erased state. */
 const WAITING_UNITS = [
   "corium-backup.service",
   "corium-upgrade.service",
   "corium-upgrade-finish.service",
   "corium-upgrade-grant.service",
 ];
-const STOPPED_FIRST = [BOOTSTRAP_UNIT, CARE_UNIT, ...WAITING_UNITS, ...UNITS.map(service)];
-/** Emptied by us beside what `k0s reset` takes: it leaves them, and another CNI would be started with them. */
+const STOPPED_FIRST = [BOOTSTRAP_UNIT, DISK_HEALTH_UNIT, ...WAITING_UNITS, ...UNITS.map(service)];
+/**
+ * `k0s reset` leaves these directories, so Corium empties them. Otherwise a different CNI would start with the old
+ * files.
+ */
 const LEFT_BY_K0S = [
   "/opt/cni/bin",
   "/etc/cni/net.d",
@@ -45,30 +54,31 @@ const LEFT_BY_K0S = [
   "/var/log/pods",
   "/var/log/containers",
 ];
-/** Among these the one that is a mount of the image's own (iso/initramfs); what is mounted below it is not. */
-const OWN_MOUNT = "/usr/libexec/k0s";
+/** The image itself mounts this directory (iso/initramfs), so it does not block a reset. Mounts below it do. */
+const IMAGE_MOUNT_POINT = "/usr/libexec/k0s";
 const TOOL_TIMEOUT_MS = 120_000;
 
 export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<EraseStep> {
-  // Once in each process, also where nothing is mounted: at a boot a mount may still be waiting for its disk.
-  let hasFreed = false;
+  // The unmount runs once in every process, even if nothing is mounted, because at boot a mount may still be waiting
+  // for its disk.
+  let hasUnmounted = false;
   return {
     "disk:wipe": diskExecutors["disk:wipe"],
     "reset:stop": {
       argv: () => [...STOPPED_FIRST, PODS_UNIT].map((unit) => ["systemctl", "stop", unit]),
       check: async (_, { host }) => isStopped(host),
-      run: async (_, { host }) => stop(host),
+      run: async (_, { host }) => stopUnits(host),
     },
     "reset:unmount": {
       argv: () => [],
       check: async (_, { host }) => {
-        const found = await toFree(host);
-        return found.ok ? ok(hasFreed && found.value.points.length === 0 ? "done" : "todo") : found;
+        const found = await findMountsToUnmount(host);
+        return found.ok ? ok(hasUnmounted && found.value.points.length === 0 ? "done" : "todo") : found;
       },
       run: async (_, context) => {
-        const freed = await unmountAll(context);
-        hasFreed = freed.ok;
-        return freed;
+        const unmounted = await unmountAll(context);
+        hasUnmounted = unmounted.ok;
+        return unmounted;
       },
     },
     "reset:k0s": {
@@ -96,11 +106,12 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
         return marker.ok ? ok(ports.isErased() && marker.value === null ? "done" : "todo") : marker;
       },
       run: async (_, { host }) => {
-        // What k0s reset deleted must not come back in a node that is nobody's: that was on another partition.
+        // Sync /var first, because it is another partition and files that k0s reset deleted must not reappear on an
+        // unclaimed node.
         const synced = await host.exec({ argv: ["sync", "--file-system", "/var"], timeoutMs: TOOL_TIMEOUT_MS });
         if (synced.exitCode !== 0) return fail("sync", `what was deleted can't be made durable: ${failureOf(synced)}`);
         const erased = ports.isErased() ? ok(undefined) : ports.erase();
-        // Last: a marker without its database, or with an erased one, lets nobody in.
+        // The marker is removed last. While it exists with a missing or erased database, nobody can access the node.
         return erased.ok ? host.files.remove(paths.marker) : erased;
       },
     },
@@ -116,8 +127,11 @@ async function isStopped(host: Host): Promise<Result<StepState, AppError>> {
   return ok("done");
 }
 
-/** k0s leaves pods and their shims running when it stops (KillMode=process); they hold what is to be unmounted. */
-async function stop(host: Host): Promise<Result<void, AppError>> {
+/**
+ * Kills what is left of each unit, because k0s leaves pods and their shims running when it stops (KillMode=process),
+ * and they keep mounts busy.
+ */
+async function stopUnits(host: Host): Promise<Result<void, AppError>> {
   for (const unit of STOPPED_FIRST) {
     const status = await host.systemd.status(unit);
     if (!status.ok) return status;
@@ -131,13 +145,13 @@ async function stop(host: Host): Promise<Result<void, AppError>> {
   return isUp(pods.value) ? host.systemd.stop(PODS_UNIT) : ok(undefined);
 }
 
-/** Units of mounts that the document made. */
+/** Reads the mount units that the document created. */
 export async function readMountUnits(host: Host): Promise<Result<readonly MountUnit[], AppError>> {
-  const names = await host.files.list(UNIT_FOLDER);
+  const names = await host.files.list(UNIT_DIRECTORY);
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
   const units: MountUnit[] = [];
   for (const name of names.value.filter((each) => each.endsWith(".mount"))) {
-    const text = await host.files.readText(`${UNIT_FOLDER}/${name}`);
+    const text = await host.files.readText(`${UNIT_DIRECTORY}/${name}`);
     if (!text.ok) return text;
     const unit = readMountUnit(name, text.value);
     if (unit !== undefined) units.push(unit);
@@ -145,7 +159,7 @@ export async function readMountUnits(host: Host): Promise<Result<readonly MountU
   return ok(units);
 }
 
-async function toFree(
+async function findMountsToUnmount(
   host: Host,
 ): Promise<Result<{ readonly points: readonly string[]; readonly units: readonly MountUnit[] }, AppError>> {
   const units = await readMountUnits(host);
@@ -156,40 +170,40 @@ async function toFree(
 }
 
 async function unmountAll({ host, report }: StepContext): Promise<Result<void, AppError>> {
-  const before = await toFree(host);
+  const before = await findMountsToUnmount(host);
   if (!before.ok) return before;
-  const ours = before.value.units.map(({ point }) => point);
-  // What containers left goes first, and lazily: out of the tree nothing can be deleted through it any more.
+  const documentMountPoints = before.value.units.map(({ point }) => point);
+  // Container mounts are unmounted first, and lazily. Once they are detached, nothing can be deleted through them.
   for (const point of before.value.points) {
     report(`unmounting ${point}`);
-    const isOurs = ours.includes(point);
-    const ran = isOurs
+    const isOurs = documentMountPoints.includes(point);
+    const result = isOurs
       ? await unmount(host, point, TOOL_TIMEOUT_MS)
       : await host.exec({ argv: ["umount", "--lazy", point], timeoutMs: TOOL_TIMEOUT_MS });
-    if (ran.exitCode !== 0 && isOurs)
-      return fail("mounted", `${point} can't be unmounted: ${failureOf(ran)}`, {
+    if (result.exitCode !== 0 && isOurs)
+      return fail("mounted", `${point} can't be unmounted: ${failureOf(result)}`, {
         hint: "something still uses it; it is free after a restart",
       });
   }
-  // Also of those that are only about to be mounted: at a boot a disk may be late.
+  // Also stop mount units that are still pending, because a disk may appear late at boot.
   for (const { unit } of before.value.units) {
     const stopped = await host.systemd.stop(unit);
     if (!stopped.ok && stopped.error.code !== "unit-not-found") return stopped;
   }
-  const after = await toFree(host);
+  const after = await findMountsToUnmount(host);
   if (!after.ok) return after;
-  const [still] = after.value.points;
-  return still === undefined ? ok(undefined) : fail("mounted", `${still} is mounted still`);
+  const [remaining] = after.value.points;
+  return remaining === undefined ? ok(undefined) : fail("mounted", `${remaining} is mounted still`);
 }
 
 async function isK0sGone(host: Host, paths: Paths): Promise<Result<StepState, AppError>> {
-  for (const folder of [...K0S_FOLDERS, ...LEFT_BY_K0S]) {
-    const names = await namesIn(host, folder);
+  for (const directory of [...K0S_FOLDERS, ...LEFT_BY_K0S]) {
+    const names = await listDirectory(host, directory);
     if (!names.ok) return names;
     if (names.value.length > 0) return ok("todo");
   }
   for (const unit of UNITS)
-    for (const path of [unitFile(unit), keptPath(unitFile(unit), paths)]) {
+    for (const path of [unitFile(unit), persistentCopyPath(unitFile(unit), paths)]) {
       const found = await host.files.stat(path, { noFollow: true });
       if (!found.ok) return found;
       if (found.value !== null) return ok("todo");
@@ -197,32 +211,39 @@ async function isK0sGone(host: Host, paths: Paths): Promise<Result<StepState, Ap
   return ok("done");
 }
 
-const keptPath = (path: string, paths: Paths): string => `${paths.keptEtc}${path.slice("/etc".length)}`;
+const persistentCopyPath = (path: string, paths: Paths): string => `${paths.keptEtc}${path.slice("/etc".length)}`;
 
-async function namesIn(host: Host, folder: string): Promise<Result<readonly string[], AppError>> {
-  const names = await host.files.list(folder);
+async function listDirectory(host: Host, directory: string): Promise<Result<readonly string[], AppError>> {
+  const names = await host.files.list(directory);
   return names.ok || names.error.code !== "ENOENT" ? names : ok([]);
 }
 
-/** Never through a mount: what is on a data disk, or a server, is not k0s's to delete, nor ours. */
-async function refuseMounted(host: Host, { stateDir }: Paths): Promise<Result<void, AppError>> {
-  const ours = await toFree(host);
-  if (!ours.ok) return ours;
-  const others = await mountsInTheWay(host, stateDir);
+/**
+ * Refuses to delete through a mount, because neither k0s nor Corium may delete what is on a data disk or a file server.
+ */
+async function checkNothingMounted(host: Host, { stateDir }: Paths): Promise<Result<void, AppError>> {
+  const known = await findMountsToUnmount(host);
+  if (!known.ok) return known;
+  const others = await findBlockingMounts(host, stateDir);
   if (!others.ok) return others;
-  const [found] = [...ours.value.points, ...others.value];
+  const [found] = [...known.value.points, ...others.value];
   if (found === undefined) return ok(undefined);
   return fail("mounted", `${found} is mounted, and what is on it would be deleted with k0s`, {
     hint: "nothing was deleted; unmount it, or restart the machine",
   });
 }
 
-/** Where neither k0s nor the document mounts anything, and we delete; backups go below the state, for one. */
-async function mountsInTheWay(host: Host, stateDir: string): Promise<Result<readonly string[], AppError>> {
+/**
+ * Finds mounts inside the directories to delete that neither k0s nor the document created, such as a backup destination
+ * below the state directory.
+ */
+async function findBlockingMounts(host: Host, stateDir: string): Promise<Result<readonly string[], AppError>> {
   const mounts = await host.files.readText("/proc/self/mounts");
   if (!mounts.ok) return mounts;
   const isEmptied = (point: string): boolean =>
-    LEFT_BY_K0S.some((folder) => point.startsWith(`${folder}/`) || (point === folder && point !== OWN_MOUNT));
+    LEFT_BY_K0S.some(
+      (directory) => point.startsWith(`${directory}/`) || (point === directory && point !== IMAGE_MOUNT_POINT),
+    );
   return ok(mountPoints(mounts.value).filter((point) => isEmptied(point) || point.startsWith(`${stateDir}/`)));
 }
 
@@ -231,29 +252,31 @@ async function removeK0s(
   paths: Paths,
   ports: ResetPorts,
 ): Promise<Result<void, AppError>> {
-  const free = await refuseMounted(host, paths);
-  if (!free.ok) return free;
+  const mountCheck = await checkNothingMounted(host, paths);
+  if (!mountCheck.ok) return mountCheck;
   if (!ports.isClone) report("waiting for k0s reset");
-  // `k0s reset` takes pods down through their network plug-in, which may free the original's addresses in the cluster.
-  const ran = ports.isClone ? undefined : await callK0s(host, ["reset"], { timeoutMs: 10 * 60_000 });
-  if (ran !== undefined && ran.exitCode !== 0) {
-    const why = failureOf(ran);
-    if (/still running/.test(why)) return fail("k0s-running", `k0s reset: ${why}`);
-    // A run that failed has deleted what the next one needs; what it would have deleted is known.
-    ports.warn(`k0s reset failed, and its folders are removed without it: ${why}`);
-    const still = await refuseMounted(host, paths);
-    if (!still.ok) return still;
+  // A clone skips `k0s reset`, which tears pods down through their CNI plugin and could release the original's
+  // addresses in the cluster.
+  const result = ports.isClone ? undefined : await callK0s(host, ["reset"], { timeoutMs: 10 * 60_000 });
+  if (result !== undefined && result.exitCode !== 0) {
+    const reason = failureOf(result);
+    if (/still running/.test(reason)) return fail("k0s-running", `k0s reset: ${reason}`);
+    // A failed run has deleted what a retry would need, so the directories that it would have deleted are removed
+    // directly.
+    ports.warn(`k0s reset failed, and its folders are removed without it: ${reason}`);
+    const recheck = await checkNothingMounted(host, paths);
+    if (!recheck.ok) return recheck;
   }
-  for (const folder of [...K0S_FOLDERS, ...LEFT_BY_K0S]) {
-    const emptied = await empty(host, folder);
+  for (const directory of [...K0S_FOLDERS, ...LEFT_BY_K0S]) {
+    const emptied = await emptyDirectory(host, directory);
     if (!emptied.ok) return emptied;
   }
   for (const unit of UNITS) {
     const removed = await host.files.remove(unitFile(unit));
     if (!removed.ok) return removed;
-    // `k0s reset` takes the live one only; this one would be back at the next boot.
-    const forgotten = await host.files.remove(keptPath(unitFile(unit), paths));
-    if (!forgotten.ok) return forgotten;
+    // `k0s reset` removes only the live unit file. The persistent copy would bring it back at the next boot.
+    const copyRemoved = await host.files.remove(persistentCopyPath(unitFile(unit), paths));
+    if (!copyRemoved.ok) return copyRemoved;
   }
   return ok(undefined);
 }
@@ -264,11 +287,11 @@ const scrubArgv = (path: string, isVolume: boolean): readonly (readonly string[]
   syncArgv(path),
 ];
 
-/** An array that does not run, or a volume that is not here, holds nothing that could be seen. */
+/** An array that is not running, or a volume that is not present, exposes no data and counts as scrubbed. */
 async function isScrubbed(host: Host, { path }: ResetScrubStep): Promise<Result<StepState, AppError>> {
-  const there = await host.files.stat(path);
-  if (!there.ok) return there;
-  if (there.value === null) return ok("done");
+  const device = await host.files.stat(path);
+  if (!device.ok) return device;
+  if (device.value === null) return ok("done");
   const found = await probeSignatures(host, path);
   return found.ok ? ok(found.value.length === 0 ? "done" : "todo") : found;
 }
@@ -282,72 +305,79 @@ async function scrub(host: Host, { path, volume }: ResetScrubStep): Promise<Resu
       });
   }
   for (const argv of scrubArgv(path, volume !== undefined)) {
-    const ran = await host.exec({ argv, timeoutMs: TOOL_TIMEOUT_MS });
-    if (ran.exitCode !== 0) return fail("scrub", `${argv[0]} on ${path} failed: ${failureOf(ran)}`);
+    const result = await host.exec({ argv, timeoutMs: TOOL_TIMEOUT_MS });
+    if (result.exitCode !== 0) return fail("scrub", `${argv[0]} on ${path} failed: ${failureOf(result)}`);
   }
   return ok(undefined);
 }
 
-/** What is in it, not itself: some of these are mounts of the image's own. */
-async function empty(host: Host, folder: string): Promise<Result<void, AppError>> {
-  const names = await namesIn(host, folder);
+/** Removes a directory's contents but not the directory, because the image mounts some of these directories. */
+async function emptyDirectory(host: Host, directory: string): Promise<Result<void, AppError>> {
+  const names = await listDirectory(host, directory);
   if (!names.ok) return names;
   for (const name of names.value) {
-    const removed = await host.files.remove(`${folder}/${name}`, { recursive: true });
+    const removed = await host.files.remove(`${directory}/${name}`, { recursive: true });
     if (!removed.ok) return removed;
   }
   return ok(undefined);
 }
 
-/** What stays on the state partition: the records, which go next, this reset's own files, and who the machine is. */
+/**
+ * Lists the files to remove. The state partition keeps the records (erased by the next step), this reset's own files
+ * and the machine's identity.
+ */
 async function filesToRemove(
   host: Host,
   paths: Paths,
   { isClone }: ResetPorts,
 ): Promise<Result<readonly string[], AppError>> {
-  const staying = [
+  const keptPaths = [
     ...["", "-wal", "-shm", "-journal"].map((suffix) => `${paths.database}${suffix}`),
     paths.marker,
     paths.resetIntent,
     paths.resetErasing,
     paths.keptEtc,
-    // Where this very program was unpacked to; emptied at each boot.
+    // This running program was unpacked there. The directory is emptied at every boot.
     paths.tmpDir,
     `${paths.stateDir}/lost+found`,
   ];
-  const state = await namesIn(host, paths.stateDir);
+  const state = await listDirectory(host, paths.stateDir);
   if (!state.ok) return state;
-  const links = await namesIn(host, keptPath(NETWORK_FOLDER, paths));
+  const links = await listDirectory(host, persistentCopyPath(NETWORK_FOLDER, paths));
   if (!links.ok) return links;
-  // By its links the machine is reached, to be claimed again. Those of a clone are its original's.
-  const own = links.value.filter((name) => name.startsWith(LINK_PREFIX)).map((name) => `${NETWORK_FOLDER}/${name}`);
-  const kept = isClone ? [] : ["/etc/machine-id", ...own].map((path) => keptPath(path, paths));
-  const etc = await allBut(host, paths.keptEtc, kept);
+  // The link files are kept so that the machine stays reachable and can be claimed again. A clone drops them, because
+  // they are the original's.
+  const linkFiles = links.value
+    .filter((name) => name.startsWith(LINK_PREFIX))
+    .map((name) => `${NETWORK_FOLDER}/${name}`);
+  const kept = isClone ? [] : ["/etc/machine-id", ...linkFiles].map((path) => persistentCopyPath(path, paths));
+  const etc = await listAllExcept(host, paths.keptEtc, kept);
   if (!etc.ok) return etc;
-  const bundles = await namesIn(host, UPGRADE_FOLDER);
+  const bundles = await listDirectory(host, UPGRADE_FOLDER);
   if (!bundles.ok) return bundles;
-  const images = await namesIn(host, WAITING_IMAGES);
+  const images = await listDirectory(host, WAITING_IMAGES);
   if (!images.ok) return images;
-  // In this order: machine-id and overlay are gone before the record of the board, which holds a clone back.
+  // The order matters: the machine-id and overlay must be gone before the hardware record, which keeps a clone from
+  // starting.
   return ok([
     ...bundles.value.map((name) => `${UPGRADE_FOLDER}/${name}`),
     ...images.value.map((name) => `${WAITING_IMAGES}/${name}`),
     ...etc.value,
-    ...state.value.map((name) => `${paths.stateDir}/${name}`).filter((path) => !staying.includes(path)),
+    ...state.value.map((name) => `${paths.stateDir}/${name}`).filter((path) => !keptPaths.includes(path)),
   ]);
 }
 
-/** What has to be removed so that of a folder only these paths are left. */
-async function allBut(
+/** Lists the paths to remove so that only `kept` remains in a directory. */
+async function listAllExcept(
   host: Host,
-  folder: string,
+  directory: string,
   kept: readonly string[],
 ): Promise<Result<readonly string[], AppError>> {
-  const names = await namesIn(host, folder);
+  const names = await listDirectory(host, directory);
   if (!names.ok) return names;
   const found: string[] = [];
-  for (const path of names.value.map((name) => `${folder}/${name}`).filter((each) => !kept.includes(each))) {
-    const below = kept.some((each) => each.startsWith(`${path}/`)) ? await allBut(host, path, kept) : ok([path]);
+  for (const path of names.value.map((name) => `${directory}/${name}`).filter((each) => !kept.includes(each))) {
+    const below = kept.some((each) => each.startsWith(`${path}/`)) ? await listAllExcept(host, path, kept) : ok([path]);
     if (!below.ok) return below;
     found.push(...below.value);
   }
@@ -355,19 +385,19 @@ async function allBut(
 }
 
 const API_UNIT = "corium-apid.service";
-/** For those who follow the operation: they learn that it is about to end for them. */
-const LAST_WORD_MS = 2_000;
+/** This delay lets clients that follow the operation receive its last message before the API stops. */
+const FINAL_MESSAGE_DELAY_MS = 2_000;
 
 /**
- * Only the kept part of /etc: what lies in the live one is gone with the restart, and the image's own files are below it.
- * The API goes first; it would write some of it again.
+ * Removes the node's files. Only the persistent copy of /etc is cleaned, because the live one is discarded at reboot
+ * and also shows the image's own files. The API is stopped first, because it would write some of the files again.
  */
 async function removeFiles(
   { host, report }: StepContext,
   paths: Paths,
   ports: ResetPorts,
 ): Promise<Result<void, AppError>> {
-  const mounted = await mountsInTheWay(host, paths.stateDir);
+  const mounted = await findBlockingMounts(host, paths.stateDir);
   if (!mounted.ok) return mounted;
   const [found] = mounted.value;
   if (found !== undefined) {
@@ -376,13 +406,13 @@ async function removeFiles(
     });
   }
   report("the API ends now; the node restarts, unclaimed, and shows a new code");
-  await host.clock.sleep(LAST_WORD_MS);
+  await host.clock.sleep(FINAL_MESSAGE_DELAY_MS);
   const stopped = await host.systemd.stop(API_UNIT);
   if (!stopped.ok && stopped.error.code !== "unit-not-found") return stopped;
-  const networks = await namesIn(host, `${paths.keptEtc}/systemd/network`);
+  const networks = await listDirectory(host, `${paths.keptEtc}/systemd/network`);
   for (const name of networks.ok ? networks.value : []) {
     const overlay = overlayOf(name);
-    // The interface with its keys; without it networkctl says no.
+    // Deleting the interface also drops its keys. networkctl fails if the interface does not exist, which is ignored.
     if (overlay !== undefined) await host.exec({ argv: ["networkctl", "delete", overlay], timeoutMs: 20_000 });
   }
   const files = await filesToRemove(host, paths, ports);

@@ -1,4 +1,7 @@
-/** Secrets in a folder beside a seed's document, read by programs like all of a medium. */
+/**
+ * Reads secrets from the directory beside a seed's document. As with everything on seed media, external programs do the
+ * reading.
+ */
 import {
   BESIDE_DOCUMENT,
   isSecretName,
@@ -12,35 +15,42 @@ import { type ListedFile, LISTING_FORMAT, parseListing } from "./select.ts";
 
 export interface MediumSecrets {
   readonly secrets: ReadonlyMap<string, Secret>;
-  /** Files that are none, by name, with the reason. */
+  /** One message for each file that was not accepted as a secret, with the reason. */
   readonly notes: readonly string[];
-  /** The program that failed. */
+  /** The result of the command that failed, if any. */
   readonly failed?: ExecResult;
 }
 
-type Run = (argv: readonly string[]) => Promise<ExecResult>;
+type RunCommand = (argv: readonly string[]) => Promise<ExecResult>;
 
-const NONE: MediumSecrets = { secrets: new Map(), notes: [] };
+const NO_SECRETS: MediumSecrets = { secrets: new Map(), notes: [] };
 
-/** `top`: what lies beside the document. FAT and ISO 9660 may have written the folder's name in capitals. */
-export async function readMediumSecrets(run: Run, folder: string, top: readonly ListedFile[]): Promise<MediumSecrets> {
-  const own = top.find(({ type, name }) => type === "d" && name.toLowerCase() === BESIDE_DOCUMENT);
-  if (own === undefined) return NONE;
-  const inside = `${folder}/${own.name}`;
-  const listed = await run(["find", inside, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
-  if (listed.exitCode !== 0) return { ...NONE, failed: listed };
+/**
+ * `rootEntries` lists the files beside the document. FAT and ISO 9660 may have stored the directory's name in upper
+ * case.
+ */
+export async function readMediumSecrets(
+  run: RunCommand,
+  directory: string,
+  rootEntries: readonly ListedFile[],
+): Promise<MediumSecrets> {
+  const secretsEntry = rootEntries.find(({ type, name }) => type === "d" && name.toLowerCase() === BESIDE_DOCUMENT);
+  if (secretsEntry === undefined) return NO_SECRETS;
+  const secretsDirectory = `${directory}/${secretsEntry.name}`;
+  const listed = await run(["find", secretsDirectory, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
+  if (listed.exitCode !== 0) return { ...NO_SECRETS, failed: listed };
   const secrets = new Map<string, Secret>();
   const notes: string[] = [];
   for (const file of parseListing(listed.stdout)) {
-    // What systems leave on every stick: .DS_Store, ._vrrp.
+    // Skip hidden files that operating systems leave on USB drives, such as .DS_Store and ._vrrp.
     if (file.name.startsWith(".")) continue;
-    const why = secrets.size >= MAX_SECRETS ? `there are more than ${MAX_SECRETS}` : notTaken(file);
-    if (why !== undefined) {
-      notes.push(`${BESIDE_DOCUMENT}/${file.name} is not taken: ${why}`);
+    const reason = secrets.size >= MAX_SECRETS ? `there are more than ${MAX_SECRETS}` : findSkipReason(file);
+    if (reason !== undefined) {
+      notes.push(`${BESIDE_DOCUMENT}/${file.name} is not taken: ${reason}`);
       continue;
     }
-    const read = await run(["base64", "--wrap=0", `${inside}/${file.name}`]);
-    if (read.exitCode !== 0) return { ...NONE, failed: read };
+    const read = await run(["base64", "--wrap=0", `${secretsDirectory}/${file.name}`]);
+    if (read.exitCode !== 0) return { ...NO_SECRETS, failed: read };
     const text = Buffer.from(read.stdout, "base64").toString();
     const problem = secretProblem(file.name, text);
     if (problem === undefined) secrets.set(file.name, new Secret(file.name, text));
@@ -49,7 +59,7 @@ export async function readMediumSecrets(run: Run, folder: string, top: readonly 
   return { secrets, notes };
 }
 
-function notTaken({ type, name, sizeBytes }: ListedFile): string | undefined {
+function findSkipReason({ type, name, sizeBytes }: ListedFile): string | undefined {
   if (type !== "f") return "it is not a plain file";
   if (!isSecretName(name)) return "a document can't name it so";
   return sizeBytes > MAX_SECRET_BYTES ? `it is larger than ${MAX_SECRET_BYTES / 1024} KiB` : undefined;

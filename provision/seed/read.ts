@@ -1,7 +1,7 @@
 /**
- * Source 2 without cloud-init: seeds on removable media (config.yaml on CORIUM, user-data on CIDATA). Each is mounted
- * read-only at a place of ours and unmounted again. Whatever touches a medium is a program with a timeout: a medium
- * that hangs holds up that program, never this one.
+ * Reads document source 2 without cloud-init: seeds on removable media (config.yaml on CORIUM, user-data on CIDATA).
+ * Each is mounted read-only at a private mount point and unmounted again. All access goes through external programs
+ * with a timeout, so hung media block that program and never this process.
  */
 import type { SeedFile, SeedReading } from "../../config/source.ts";
 import { misnamed, type PassedMedium, unlabelled } from "../../config/looked.ts";
@@ -19,7 +19,7 @@ import { chooseFile, LISTING_FORMAT, parseListing, SEED_FILES, seedDevices, seed
 
 export interface SeedOptions {
   readonly boot?: BootFacts;
-  /** The mount point: one for each program, since two may look at once. */
+  /** The mount point. Each process needs its own, because two may read seeds at the same time. */
   readonly folder: string;
 }
 
@@ -29,22 +29,25 @@ const USB_WAIT_MS = 10_000;
 const USB_POLL_MS = 500;
 const MEDIUM_TIMEOUT_MS = 30_000;
 
-/** noload: reading must not write, and replaying the journal would. */
+/** `noload` stops ext4 from replaying its journal, which would write to the media. */
 const MOUNT_OPTIONS: Readonly<Record<string, string>> = {
   iso9660: "ro,nosuid,nodev,noexec",
   vfat: "ro,nosuid,nodev,noexec",
   ext4: "ro,nosuid,nodev,noexec,noload",
 };
 
-/** Reads again only when a medium was changed: a disc would spin up, and a hung stick hang one more program, each time. */
+/**
+ * Creates a reader that caches its result until the media change. Otherwise every call would spin up a disc, or leave
+ * one more process stuck on a hung USB drive.
+ */
 export function seedReader(host: Host, options: SeedOptions): () => Promise<Result<SeedReading, AppError>> {
   let last: { readonly fingerprint: string; readonly reading: SeedReading } | undefined;
-  let turn: Promise<unknown> = Promise.resolve();
+  let queue: Promise<unknown> = Promise.resolve();
   const read = async (): Promise<Result<SeedReading, AppError>> => {
     await waitForDevices(host);
     const tree = await readTree(host);
     if (!tree.ok) return tree;
-    const devices = seedDevices(tree.value, await mediumPaths(host, options.boot));
+    const devices = seedDevices(tree.value, await bootMediaPaths(host, options.boot));
     if (last?.fingerprint === devices.fingerprint) return ok(last.reading);
     const reading = await readAll(host, options.folder, devices.candidates);
     const notes = devices.fixed.map(
@@ -54,46 +57,53 @@ export function seedReader(host: Host, options: SeedOptions): () => Promise<Resu
     return ok(last.reading);
   };
   return () => {
-    const mine = turn.then(read);
-    turn = mine.catch(() => undefined);
-    return mine;
+    const thisRead = queue.then(read);
+    queue = thisRead.catch(() => undefined);
+    return thisRead;
   };
 }
 
-/** Gives `use` the path of a file at the top of a seed medium, the first that has it, while that is mounted. False: none has. */
+/**
+ * Finds a file in the root of the first seed media that has it, and calls `use` with its path while the media is
+ * mounted. Returns false if none has it.
+ */
 export async function withSeedFile(
   host: Host,
-  { boot, folder }: SeedOptions,
+  { boot, folder: mountPoint }: SeedOptions,
   name: string,
   use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
 ): Promise<Result<boolean, AppError>> {
-  const useBelow = async (top: string): Promise<Result<boolean, AppError>> => {
-    const listed = await run(host, ["find", top, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
-    if (listed.exitCode !== 0) return broken(top, "listed", listed);
+  const useFileIn = async (directory: string): Promise<Result<boolean, AppError>> => {
+    const listed = await run(host, ["find", directory, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
+    if (listed.exitCode !== 0) return mediaError(directory, "listed", listed);
     const file = parseListing(listed.stdout).find(
       (each) => each.type === "f" && each.name.toLowerCase() === name.toLowerCase(),
     );
     if (file === undefined) return ok(false);
-    const used = await use(`${top}/${file.name}`, file.sizeBytes);
+    const used = await use(`${directory}/${file.name}`, file.sizeBytes);
     return used.ok ? ok(true) : used;
   };
-  for (const top of boot?.medium === undefined ? [] : [boot.medium.mountPoint, `${boot.medium.mountPoint}/corium`]) {
-    const used = await useBelow(top);
+  for (const directory of boot?.medium === undefined
+    ? []
+    : [boot.medium.mountPoint, `${boot.medium.mountPoint}/corium`]) {
+    const used = await useFileIn(directory);
     if (!used.ok || used.value) return used;
   }
   await waitForDevices(host);
   const tree = await readTree(host);
   if (!tree.ok) return tree;
-  for (const device of seedDevices(tree.value, await mediumPaths(host, boot)).candidates) {
+  for (const device of seedDevices(tree.value, await bootMediaPaths(host, boot)).candidates) {
     const probed = await probe(host, device, []);
     if (seedLabel(probed.label) === undefined) continue;
-    const used = await withSeed(host, folder, { ...device, ...probed }, () => useBelow(folder));
+    const used = await withMountedSeed(host, mountPoint, { ...device, ...probed }, () => useFileIn(mountPoint));
     if (!used.ok || used.value) return used;
   }
   return ok(false);
 }
 
-/** Without udev there is nothing to wait for. A stick is a USB device some seconds before it is a disk. */
+/**
+ * Waits for udev, if it runs, and for USB drives, which appear as USB devices some seconds before they appear as disks.
+ */
 async function waitForDevices(host: Host): Promise<void> {
   await host.exec({ argv: ["udevadm", "settle", `--timeout=${SETTLE_MS / 1000}`], timeoutMs: SETTLE_MS + 5_000 });
   const endMs = host.clock.monotonicMs() + USB_WAIT_MS;
@@ -112,13 +122,13 @@ async function hasUsbWithoutDisk(host: Host): Promise<boolean> {
   return interfaces.some((each) => !links.some((link) => link.ok && link.value.includes(`/${each}/`)));
 }
 
-async function mediumPaths(host: Host, boot: BootFacts | undefined): Promise<readonly string[]> {
+async function bootMediaPaths(host: Host, boot: BootFacts | undefined): Promise<readonly string[]> {
   if (boot?.medium === undefined) return [];
   const real = await host.files.realpath(boot.medium.device);
   return [boot.medium.device, ...(real.ok ? [real.value] : [])];
 }
 
-async function readAll(host: Host, folder: string, devices: readonly SeedDevice[]): Promise<SeedReading> {
+async function readAll(host: Host, mountPoint: string, devices: readonly SeedDevice[]): Promise<SeedReading> {
   const files: SeedFile[] = [];
   const notes: string[] = [];
   const passed: string[] = [];
@@ -126,17 +136,17 @@ async function readAll(host: Host, folder: string, devices: readonly SeedDevice[
     const probed = await probe(host, device, notes);
     const label = seedLabel(probed.label);
     if (label === undefined) {
-      // The live system's own partitions have none either.
+      // The live system's own partitions have no seed label either, and are not worth reporting.
       const isOther = !device.isOnBootMedium || probed.bootSectorLabel !== undefined;
-      const why = isOther ? unlabelled({ ...probed, path: device.path }) : undefined;
-      if (why !== undefined) passed.push(why);
+      const reason = isOther ? unlabelled({ ...probed, path: device.path }) : undefined;
+      if (reason !== undefined) passed.push(reason);
       continue;
     }
-    // A partition of the live system's own stick, which shows the same once more.
+    // This partition of the live system's own USB drive only shows the same ISO image again.
     if (device.isOnBootMedium && probed.filesystem === "iso9660") continue;
     const origin = `${SEED_FILES[label]} on ${device.path} (${label})`;
-    const read = await withSeed(host, folder, { ...device, ...probed }, () =>
-      readFile(host, folder, device.path, label),
+    const read = await withMountedSeed(host, mountPoint, { ...device, ...probed }, () =>
+      readSeedFile(host, mountPoint, device.path, label),
     );
     const names = read.ok ? read.value.names : [];
     const unused = UNUSED_FILES.filter((name) => names.includes(name));
@@ -147,19 +157,25 @@ async function readAll(host: Host, folder: string, devices: readonly SeedDevice[
         `${device.path} is labelled ${label}, but has no ${SEED_FILES[label]}${misnamed(names, SEED_FILES[label])}`,
       );
     else if (!content.ok || content.value !== null) {
-      const { secrets, notes: more } = (read.ok ? read.value.beside : undefined) ?? { secrets: new Map(), notes: [] };
-      notes.push(...more.map((note) => `${device.path} (${label}): ${note}`));
-      const along = secrets.size === 0 ? {} : { secrets };
-      files.push({ origin, isOurs: label === "CORIUM", content: content as SeedFile["content"], ...along });
+      const { secrets, notes: secretNotes } = (read.ok ? read.value.beside : undefined) ?? {
+        secrets: new Map(),
+        notes: [],
+      };
+      notes.push(...secretNotes.map((note) => `${device.path} (${label}): ${note}`));
+      const secretsField = secrets.size === 0 ? {} : { secrets };
+      files.push({ origin, isOurs: label === "CORIUM", content: content as SeedFile["content"], ...secretsField });
     }
   }
   return { files, notes, passed };
 }
 
-type Probed = Pick<SeedDevice, "label" | "filesystem"> & Pick<PassedMedium, "bootSectorLabel">;
+type ProbeResult = Pick<SeedDevice, "label" | "filesystem"> & Pick<PassedMedium, "bootSectorLabel">;
 
-/** By the device itself. One that can't be read is what udev took it for: a seed then fails at the mount. */
-async function probe(host: Host, { path, label, filesystem }: SeedDevice, notes: string[]): Promise<Probed> {
+/**
+ * Probes the device itself for its label and filesystem. If it cannot be read, udev's values are used, so that a seed
+ * fails at the mount.
+ */
+async function probe(host: Host, { path, label, filesystem }: SeedDevice, notes: string[]): Promise<ProbeResult> {
   const result = await host.exec({ argv: ["blkid", "-p", "-o", "export", path], timeoutMs: MEDIUM_TIMEOUT_MS });
   const [found] = result.exitCode === 0 ? parseBlkid(result.stdout) : [];
   if (result.exitCode === 0 && found !== undefined) {
@@ -170,7 +186,8 @@ async function probe(host: Host, { path, label, filesystem }: SeedDevice, notes:
       ...(bootSectorLabel === undefined ? {} : { bootSectorLabel }),
     };
   }
-  // 2: nothing on it, no disc in the drive, or an error of reading: then udev may have read it before.
+  // Exit status 2 means an empty device, no disc in the drive, or a read error. After a read error udev may still know
+  // the label.
   if (result.exitCode === 2 && seedLabel(label) === undefined) return {};
   if (result.exitCode !== 0 && result.exitCode !== 2)
     notes.push(`${path} can't be searched for a seed: ${howItEnded(result)}`);
@@ -178,16 +195,16 @@ async function probe(host: Host, { path, label, filesystem }: SeedDevice, notes:
 }
 
 interface SeedContent {
-  /** `null`: the file is not there. */
+  /** The seed file's contents, or `null` if it does not exist. */
   readonly bytes: Uint8Array | null;
-  /** The names of all that is at the top. */
+  /** The names of all entries in the root directory. */
   readonly names: readonly string[];
   readonly beside?: MediumSecrets;
 }
 
-async function withSeed<T>(
+async function withMountedSeed<T>(
   host: Host,
-  folder: string,
+  mountPoint: string,
   device: SeedDevice,
   work: () => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
@@ -196,59 +213,64 @@ async function withSeed<T>(
   if (options === undefined) {
     return fail("seed", `${path} holds ${filesystem}, which is not read`, { hint: "make it FAT, ISO 9660 or ext4" });
   }
-  const left = await unmountLeft(host, folder);
-  if (!left.ok) return left;
-  const made = await host.files.mkdir(folder, { mode: 0o700 });
-  if (!made.ok) return made;
-  // The live system's mount claims its whole stick; a loop device reads a partition of it without a claim.
-  const how = device.isOnBootMedium ? `${options},loop` : options;
-  const mounted = await run(host, ["mount", "-t", filesystem, "-o", how, path, folder]);
-  const content = mounted.exitCode === 0 ? await work() : broken(path, "mounted", mounted);
-  // Also after a mount that failed: it may have been killed when all was done but its exit.
-  const unmounted = await unmountLeft(host, folder);
+  const cleared = await unmountIfMounted(host, mountPoint);
+  if (!cleared.ok) return cleared;
+  const created = await host.files.mkdir(mountPoint, { mode: 0o700 });
+  if (!created.ok) return created;
+  // The live system's mount holds its whole USB drive exclusively. A loop device can read a partition of it without
+  // exclusive access.
+  const mountOptions = device.isOnBootMedium ? `${options},loop` : options;
+  const mounted = await run(host, ["mount", "-t", filesystem, "-o", mountOptions, path, mountPoint]);
+  const content = mounted.exitCode === 0 ? await work() : mediaError(path, "mounted", mounted);
+  // Unmount even after a failed mount, which may have been killed after it mounted but before it exited.
+  const unmounted = await unmountIfMounted(host, mountPoint);
   return content.ok && !unmounted.ok ? unmounted : content;
 }
 
-async function readFile(
+async function readSeedFile(
   host: Host,
-  folder: string,
+  mountPoint: string,
   path: string,
   label: SeedLabel,
 ): Promise<Result<SeedContent, AppError>> {
-  const listed = await run(host, ["find", folder, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
-  if (listed.exitCode !== 0) return broken(path, "listed", listed);
+  const listed = await run(host, ["find", mountPoint, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
+  if (listed.exitCode !== 0) return mediaError(path, "listed", listed);
   const files = parseListing(listed.stdout);
   const names = files.map(({ name }) => name);
   const file = chooseFile(label, files);
   if (file === undefined) return ok({ bytes: null, names });
   if (file.type !== "f") return fail("seed", `${file.name} on ${path} is not a plain file`);
   if (file.sizeBytes > MAX_BYTES) return fail("seed", `${file.name} on ${path} is larger than 1 MiB`);
-  // As text, for what a program prints is text.
-  const read = await run(host, ["base64", "--wrap=0", `${folder}/${file.name}`]);
-  if (read.exitCode !== 0) return broken(path, "read", read);
-  const beside = await readMediumSecrets((argv) => run(host, argv), folder, files);
-  if (beside.failed !== undefined) return broken(path, "read", beside.failed);
+  // The file is read as base64, because a program's output is captured as text.
+  const read = await run(host, ["base64", "--wrap=0", `${mountPoint}/${file.name}`]);
+  if (read.exitCode !== 0) return mediaError(path, "read", read);
+  const beside = await readMediumSecrets((argv) => run(host, argv), mountPoint, files);
+  if (beside.failed !== undefined) return mediaError(path, "read", beside.failed);
   return ok({ bytes: new Uint8Array(Buffer.from(read.stdout, "base64")), names, beside });
 }
 
-/** A hung filesystem is detached at least: nothing new reaches it. */
-async function unmountLeft(host: Host, folder: string): Promise<Result<void, AppError>> {
+/** Falls back to a lazy unmount, so that a hung filesystem is at least detached and gets no new requests. */
+async function unmountIfMounted(host: Host, mountPoint: string): Promise<Result<void, AppError>> {
   const mounts = await host.files.readText("/proc/self/mounts");
   if (!mounts.ok) return mounts;
-  const isMounted = mounts.value.split("\n").some((line) => line.split(" ")[1] === folder);
+  const isMounted = mounts.value.split("\n").some((line) => line.split(" ")[1] === mountPoint);
   if (!isMounted) return ok(undefined);
-  const plain = await run(host, ["umount", folder]);
+  const plain = await run(host, ["umount", mountPoint]);
   if (plain.exitCode === 0) return ok(undefined);
-  const lazy = await run(host, ["umount", "--lazy", folder]);
-  return lazy.exitCode === 0 ? ok(undefined) : fail("seed", `${folder} can't be unmounted: ${howItEnded(lazy)}`);
+  const lazy = await run(host, ["umount", "--lazy", mountPoint]);
+  return lazy.exitCode === 0 ? ok(undefined) : fail("seed", `${mountPoint} can't be unmounted: ${howItEnded(lazy)}`);
 }
 
 const run = (host: Host, argv: readonly string[]): Promise<ExecResult> =>
   host.exec({ argv, timeoutMs: MEDIUM_TIMEOUT_MS });
 
-const broken = (path: string, what: string, result: ExecResult): { readonly ok: false; readonly error: AppError } => ({
+const mediaError = (
+  path: string,
+  failedAction: string,
+  result: ExecResult,
+): { readonly ok: false; readonly error: AppError } => ({
   ok: false,
-  error: appError("seed", `${path} can't be ${what}: ${howItEnded(result)}`, {
+  error: appError("seed", `${path} can't be ${failedAction}: ${howItEnded(result)}`, {
     hint: "the medium may be damaged: write it again, or take it away",
   }),
 });

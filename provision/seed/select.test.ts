@@ -6,12 +6,12 @@ import type { BlockNode } from "../../disks/model.ts";
 import { parseLsblk } from "../../disks/parse.ts";
 import { chooseFile, parseListing, seedDevices, seedLabel } from "./select.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 /**
- * A live system from a CD, with a disc and a stick for it, and two disks of the machine; one has a seed's label. Of
- * optical discs udev on the image knows no label: whoever wants to know has to ask the disc.
+ * This sample shows a live system booted from CD, a seed disc, a seed USB drive and two fixed disks, one of which has a
+ * seed label. udev in the image knows no labels for optical discs, so the disc itself has to be probed.
  */
 const captured = readFileSync(join(import.meta.dir, "testdata/lsblk-json-b-O-stick-disc-virtio.txt"), "utf8");
 const tree = ((): readonly BlockNode[] => {
@@ -20,10 +20,10 @@ const tree = ((): readonly BlockNode[] => {
   return parsed.value;
 })();
 
-describe("the devices that may carry a seed", () => {
+describe("finding seed devices", () => {
   const medium = ["/dev/sr0"];
 
-  test("are removable ones: the second drive and the stick, not the medium of the live system itself", () => {
+  test("lists removable devices but not the live system's boot media", () => {
     const { candidates } = seedDevices(tree, medium);
     expect(candidates.map(({ path, label }) => [path, label])).toEqual([
       ["/dev/sdb", undefined],
@@ -33,11 +33,11 @@ describe("the devices that may carry a seed", () => {
     expect(candidates.every(({ isOnBootMedium }) => !isOnBootMedium)).toBe(true);
   });
 
-  test("a disk of the machine that is labelled as a seed is named, not read", () => {
+  test("reports a fixed disk with a seed label instead of reading it", () => {
     expect(seedDevices(tree, medium).fixed).toEqual([{ path: "/dev/vda", label: "CIDATA" }]);
   });
 
-  test("partitions of the stick that the live system runs from are among them, whatever the kernel calls it", () => {
+  test("includes partitions of the boot USB drive, even if the kernel does not call it removable", () => {
     const fixed = tree.map((node) =>
       node.path === "/dev/sdb" ? { ...node, isRemovable: false, isHotplug: false, transport: "sata" } : node,
     );
@@ -46,22 +46,22 @@ describe("the devices that may carry a seed", () => {
     ]);
   });
 
-  test("the fingerprint tells a medium that was changed, and nothing else", () => {
-    const of = (nodes: readonly BlockNode[]): string => seedDevices(nodes, medium).fingerprint;
+  test("changes the fingerprint only when removable media change", () => {
+    const fingerprintOf = (nodes: readonly BlockNode[]): string => seedDevices(nodes, medium).fingerprint;
     const change = (path: string, more: Partial<BlockNode>): readonly BlockNode[] =>
       tree.map((node) => (node.path === path ? { ...node, ...more } : node));
-    expect(of(change("/dev/sr1", { sequence: "99" }))).not.toBe(of(tree));
-    expect(of(tree.filter(({ path }) => path !== "/dev/sdb"))).not.toBe(of(tree));
-    expect(of(change("/dev/vda", { sequence: "99" }))).toBe(of(tree));
+    expect(fingerprintOf(change("/dev/sr1", { sequence: "99" }))).not.toBe(fingerprintOf(tree));
+    expect(fingerprintOf(tree.filter(({ path }) => path !== "/dev/sdb"))).not.toBe(fingerprintOf(tree));
+    expect(fingerprintOf(change("/dev/vda", { sequence: "99" }))).toBe(fingerprintOf(tree));
   });
 });
 
-test("labels are read in either case, and nothing like them", () => {
+test("accepts seed labels in either case and rejects similar ones", () => {
   expect(["CIDATA", "cidata", "CORIUM", "corium"].map(seedLabel)).toEqual(["CIDATA", "CIDATA", "CORIUM", "CORIUM"]);
   expect(["CORIUM-ESP", "corium-state", "", undefined].map(seedLabel)).toEqual(Array(4).fill(undefined));
 });
 
-describe("the file on a seed", () => {
+describe("choosing the seed file", () => {
   const file = (name: string) => ({ type: "f", sizeBytes: 1, name });
 
   test.each([
@@ -72,11 +72,11 @@ describe("the file on a seed", () => {
     ["CIDATA", "user_data", ["user_data"]],
     ["CORIUM", undefined, ["user-data", "config.yml", "xconfig.yaml", "config.yaml~"]],
     ["CIDATA", undefined, ["config.yaml", "user-data.txt", "vendor-data"]],
-  ] as const)("%s: %p of %p", (label, wanted, names) => {
-    expect(chooseFile(label, names.map(file))?.name).toBe(wanted as string);
+  ] as const)("on %s chooses %p from %p", (label, expected, names) => {
+    expect(chooseFile(label, names.map(file))?.name).toBe(expected as string);
   });
 
-  test("a listing is read whatever people call their files", () => {
+  test("parses a directory listing with arbitrary file names", () => {
     const name = fc.string({ minLength: 1 }).filter((text) => !/[\0/]/.test(text));
     const entry = fc.record({ type: fc.constantFrom("f", "d", "l"), sizeBytes: fc.nat(), name });
     fc.assert(

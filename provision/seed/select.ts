@@ -1,4 +1,4 @@
-/** Pure: which devices may carry a seed, and which file of one is it. */
+/** Pure functions that determine which devices may carry a seed and which file on them is the seed. */
 import { contentNodes } from "../../disks/inventory.ts";
 import type { BlockNode } from "../../disks/model.ts";
 
@@ -6,60 +6,63 @@ export type SeedLabel = "CORIUM" | "CIDATA";
 
 export interface SeedDevice {
   readonly path: string;
-  /** As udev saw them; the probe of the device itself is preferred. */
+  /** The label and filesystem as udev saw them. A direct probe of the device takes precedence. */
   readonly label?: string;
   readonly filesystem?: string;
-  /** Beside the live system, on a disk that the kernel lets nobody else claim. */
+  /** True if the device is on the same disk as the live system, which the kernel holds exclusively. */
   readonly isOnBootMedium: boolean;
 }
 
 export interface SeedDevices {
   readonly candidates: readonly SeedDevice[];
-  /** Labelled as seeds, but on disks that stay in the machine: never read. */
+  /** Devices that have a seed label but are on fixed disks. They are never read. */
   readonly fixed: readonly { readonly path: string; readonly label: SeedLabel }[];
-  /** Differs as soon as a medium was changed. */
+  /** This value changes whenever removable media change. */
   readonly fingerprint: string;
 }
 
-/** Labels on FAT are upper case; cloud-init takes both, and so do we. */
+/** Accepts a seed label in either case, as cloud-init does, because FAT labels are upper case. */
 export function seedLabel(label: string | undefined): SeedLabel | undefined {
   const upper = label?.toUpperCase();
   return upper === "CORIUM" || upper === "CIDATA" ? upper : undefined;
 }
 
-/** `medium`: the paths of the device that the live system runs from; what is at its top is read where it is mounted. */
-export function seedDevices(tree: readonly BlockNode[], medium: readonly string[]): SeedDevices {
+/**
+ * Finds the devices that may carry a seed. `bootMediaPaths` are the paths of the device that the live system runs from,
+ * which is skipped because it is read at its existing mount point.
+ */
+export function seedDevices(tree: readonly BlockNode[], bootMediaPaths: readonly string[]): SeedDevices {
   const candidates: SeedDevice[] = [];
   const fixed: { path: string; label: SeedLabel }[] = [];
-  const seen: unknown[] = [];
-  for (const top of tree.filter(({ type }) => type === "disk" || type === "rom")) {
-    const nodes = contentNodes(top);
-    const isOnBootMedium = nodes.some(({ path }) => medium.includes(path));
+  const fingerprintParts: unknown[] = [];
+  for (const diskNode of tree.filter(({ type }) => type === "disk" || type === "rom")) {
+    const nodes = contentNodes(diskNode);
+    const isOnBootMedium = nodes.some(({ path }) => bootMediaPaths.includes(path));
     for (const node of nodes) {
       const label = seedLabel(node.label);
-      if (!isOnBootMedium && !isRemovable(top)) {
+      if (!isOnBootMedium && !isRemovable(diskNode)) {
         if (label !== undefined) fixed.push({ path: node.path, label });
         continue;
       }
-      if (medium.includes(node.path) || node.sizeBytes === 0) continue;
+      if (bootMediaPaths.includes(node.path) || node.sizeBytes === 0) continue;
       candidates.push({
         path: node.path,
         isOnBootMedium,
         ...(node.label === undefined ? {} : { label: node.label }),
         ...(node.filesystem === undefined ? {} : { filesystem: node.filesystem }),
       });
-      seen.push([node.path, node.sizeBytes, node.label, top.sequence]);
+      fingerprintParts.push([node.path, node.sizeBytes, node.label, diskNode.sequence]);
     }
   }
-  return { candidates, fixed, fingerprint: JSON.stringify(seen) };
+  return { candidates, fixed, fingerprint: JSON.stringify(fingerprintParts) };
 }
 
-/** Optical drives, sticks, cards. A virtual disk of a hypervisor (virtio, SCSI) is none of these. */
-const isRemovable = (top: BlockNode): boolean =>
-  top.type === "rom" || top.isRemovable || top.isHotplug || top.transport === "usb";
+/** Optical drives, USB drives and memory cards are removable. A hypervisor's virtual disk (virtio, SCSI) is not. */
+const isRemovable = (diskNode: BlockNode): boolean =>
+  diskNode.type === "rom" || diskNode.isRemovable || diskNode.isHotplug || diskNode.transport === "usb";
 
 export interface ListedFile {
-  /** As `find -printf %y` says it: `f` is a plain file. */
+  /** The file type as `find -printf %y` prints it; `f` is a regular file. */
   readonly type: string;
   readonly sizeBytes: number;
   readonly name: string;
@@ -67,17 +70,24 @@ export interface ListedFile {
 
 export const LISTING_FORMAT = "%y %s %f\\0";
 
-/** What `find -printf` with LISTING_FORMAT printed. */
+/** Parses the output of `find -printf` with FIND_LISTING_FORMAT. */
 export const parseListing = (stdout: string): readonly ListedFile[] =>
   stdout.split("\0").flatMap((entry) => {
     const [, type = "", size, name = ""] = /^(\S) (\d+) (.+)$/s.exec(entry) ?? [];
     return name === "" ? [] : [{ type, sizeBytes: Number(size), name }];
   });
 
-/** ISO 9660 without Rock Ridge or Joliet knows neither lower case nor the hyphen, FAT keeps what case it was given. */
-const NAMES: Readonly<Record<SeedLabel, RegExp>> = { CORIUM: /^config\.yaml$/i, CIDATA: /^user[-_]data$/i };
+/**
+ * The patterns are lenient because ISO 9660 without Rock Ridge or Joliet has neither lower case nor hyphens, and FAT
+ * keeps whatever case it was given.
+ */
+const FILE_NAME_PATTERNS: Readonly<Record<SeedLabel, RegExp>> = {
+  CORIUM: /^config\.yaml$/i,
+  CIDATA: /^user[-_]data$/i,
+};
 
 export const SEED_FILES: Readonly<Record<SeedLabel, string>> = { CORIUM: "config.yaml", CIDATA: "user-data" };
 
 export const chooseFile = (label: SeedLabel, files: readonly ListedFile[]): ListedFile | undefined =>
-  files.find(({ name }) => name === SEED_FILES[label]) ?? files.find(({ name }) => NAMES[label].test(name));
+  files.find(({ name }) => name === SEED_FILES[label]) ??
+  files.find(({ name }) => FILE_NAME_PATTERNS[label].test(name));

@@ -1,4 +1,4 @@
-/** A node that runs from a disk, and a document that says which disk it should have been installed onto. */
+/** Compares the disks that an installed node runs from with the document's `install` section. */
 import { describeDevice, isUnstableDevice } from "../../config/device.ts";
 import type { Document } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
@@ -8,27 +8,33 @@ import { arrayNameOf, MIRRORED_ROLES } from "../../boot/uuids.ts";
 import type { Disk, Inventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 
-/** The disks get warnings only: they are chosen by the live system, and here it is too late to choose others. */
+/**
+ * A different system disk only causes a warning, because the live system chooses the disks and it is too late to change
+ * them.
+ */
 export function lintInstalled(
   { install, raid }: Pick<Document, "install" | "raid">,
   inventory: Inventory,
 ): readonly Finding[] {
   const onDisks = install === undefined ? [] : [...lintDisk(install, inventory), ...lintMirror(install, inventory)];
-  return [...onDisks, ...lintNames(raid, inventory)];
+  return [...onDisks, ...lintReservedArrayNames(raid, inventory)];
 }
 
 const SYSTEM_NAMES: readonly string[] = [SYSTEM_ARRAY, ...MIRRORED_ROLES.map(arrayNameOf)];
 
-/** The document's own rules know of a mirrored system only where it says `install.mirror`, and it need not say so. */
-function lintNames(raid: Document["raid"], inventory: Inventory): readonly Finding[] {
+/**
+ * Refuses the names of the system's own arrays. Document validation does this only if `install.mirror` is set, which a
+ * mirrored node's document may omit.
+ */
+function lintReservedArrayNames(raid: Document["raid"], inventory: Inventory): readonly Finding[] {
   if (!isMirrored(systemDisks(inventory))) return [];
-  return raid.flatMap(({ name }, at): Finding[] =>
+  return raid.flatMap(({ name }, index): Finding[] =>
     SYSTEM_NAMES.includes(name)
       ? [
           {
             severity: "error",
             code: "system-array",
-            path: `raid[${at}].name`,
+            path: `raid[${index}].name`,
             message: `this node's system is mirrored, and ${name} is what its own array is called`,
             hint: "choose another name",
           },
@@ -39,7 +45,10 @@ function lintNames(raid: Document["raid"], inventory: Inventory): readonly Findi
 
 const systemDisks = ({ disks }: Inventory): readonly Disk[] => disks.filter((disk) => disk.isSystemDisk);
 
-/** The other half may be away today; a system on one disk alone has no members at all. */
+/**
+ * Looks for any RAID member, because the other disk of a mirror may be absent, while a single-disk system has no
+ * members at all.
+ */
 const isMirrored = (running: readonly Disk[]): boolean =>
   running.some(({ signatures }) => signatures.some(({ type }) => type === "linux_raid_member"));
 
@@ -59,17 +68,17 @@ function lintMirror({ mirror }: Install, inventory: Inventory): readonly Finding
   ];
 }
 
-function lintDisk({ disk: wanted }: Install, inventory: Inventory): readonly Finding[] {
-  // A kernel name was right when it was written, and names another disk since.
-  if (typeof wanted === "string" && isUnstableDevice(wanted)) return [];
+function lintDisk({ disk: declared }: Install, inventory: Inventory): readonly Finding[] {
+  // Skip kernel names, because one that was right at installation may now name another disk.
+  if (typeof declared === "string" && isUnstableDevice(declared)) return [];
   const running = systemDisks(inventory);
-  if (running.length === 0 || running.some((disk) => fitsDevice(wanted, disk, inventory))) return [];
+  if (running.length === 0 || running.some((disk) => fitsDevice(declared, disk, inventory))) return [];
   return [
     {
       severity: "warning",
       code: "installed-elsewhere",
       path: "install.disk",
-      message: `install.disk is ${describeDevice(wanted)}, but this node runs from ${running.map(describeDisk).join(", ")}`,
+      message: `install.disk is ${describeDevice(declared)}, but this node runs from ${running.map(describeDisk).join(", ")}`,
       hint: "nothing is moved: boot the live system to install onto the other disk, or correct install.disk",
     },
   ];

@@ -9,10 +9,10 @@ import { mountStep } from "./mount-plan.ts";
 import { planStorage } from "./plan.ts";
 import { readHidden } from "./run-steps.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const order = {
+const mountSpec = {
   id: "mount:data",
   name: "data",
   uuid: "0e9554b0-c265-4354-9dd2-04caa654d74e",
@@ -22,48 +22,45 @@ const order = {
 const verify = Bun.which("systemd-analyze");
 if (verify === null) process.stderr.write("skipped provision/mount-plan: needs systemd-analyze\n");
 
-const required = (point: string): string =>
-  mountStep({ ...order, point })
+const requiresMountsLine = (point: string): string =>
+  mountStep({ ...mountSpec, point })
     .files.map(({ content }) => /^RequiresMountsFor=.*$/m.exec(content)?.[0])
     .find((line) => line !== undefined) ?? "";
 
-test("a blank in a mount point: k0s did not wait for the mount, for a path without what follows the blank", () => {
-  expect(required("/var/lib/k0s")).toBe("RequiresMountsFor=/var/lib/k0s");
-  expect(required("/var/lib/k0s/my data")).toBe('RequiresMountsFor="/var/lib/k0s/my data"');
-  expect(required(`/var/lib/k0s/"o'`)).toBe(`RequiresMountsFor="/var/lib/k0s/\\"o'"`);
+test("quotes a mount point with spaces or quotes in RequiresMountsFor", () => {
+  expect(requiresMountsLine("/var/lib/k0s")).toBe("RequiresMountsFor=/var/lib/k0s");
+  expect(requiresMountsLine("/var/lib/k0s/my data")).toBe('RequiresMountsFor="/var/lib/k0s/my data"');
+  expect(requiresMountsLine(`/var/lib/k0s/"o'`)).toBe(`RequiresMountsFor="/var/lib/k0s/\\"o'"`);
 });
 
-test.skipIf(verify === null)(
-  "systemd reads each mount point as one path, and finds that it fits the unit's name",
-  () => {
-    const folder = mkdtempSync(join(tmpdir(), "corium-units-"));
-    const verified = (files: readonly string[]): readonly string[] =>
-      spawnSync("systemd-analyze", ["verify", "--man=no", ...files], { encoding: "utf8" })
-        .stderr.split("\n")
-        .filter((line) => /not absolute|Where=|bad unit/.test(line));
-    const write = (name: string, content: string): string => {
-      writeFileSync(join(folder, name), content);
-      return join(folder, name);
-    };
-    const service = "[Service]\nExecStart=/bin/true\n";
-    try {
-      const points = ["/var/lib/k0s/my data", `/var/lib/k0s/"o'`, "/var/lib/k0s/50%n", "/var/lib/k0s/ä  b"];
-      const files = points.flatMap((point, at) => {
-        const step = mountStep({ ...order, point });
-        const [unit, dropIn] = step.files.map(({ content }) => content);
-        return [write(step.unit, unit ?? ""), write(`k0s-${at}.service`, `${dropIn ?? ""}${service}`)];
-      });
-      expect(verified(files)).toEqual([]);
-      // As it was before: systemd does say so.
-      const bare = write("bare.service", `[Unit]\nRequiresMountsFor=/var/lib/k0s/my data\n${service}`);
-      expect(verified([bare])).toHaveLength(1);
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
-  },
-);
+test.skipIf(verify === null)("systemd parses each mount point as one path that matches the unit's name", () => {
+  const directory = mkdtempSync(join(tmpdir(), "corium-units-"));
+  const verifyUnits = (files: readonly string[]): readonly string[] =>
+    spawnSync("systemd-analyze", ["verify", "--man=no", ...files], { encoding: "utf8" })
+      .stderr.split("\n")
+      .filter((line) => /not absolute|Where=|bad unit/.test(line));
+  const write = (name: string, content: string): string => {
+    writeFileSync(join(directory, name), content);
+    return join(directory, name);
+  };
+  const service = "[Service]\nExecStart=/bin/true\n";
+  try {
+    const points = ["/var/lib/k0s/my data", `/var/lib/k0s/"o'`, "/var/lib/k0s/50%n", "/var/lib/k0s/ä  b"];
+    const files = points.flatMap((point, index) => {
+      const step = mountStep({ ...mountSpec, point });
+      const [unit, dropIn] = step.files.map(({ content }) => content);
+      return [write(step.unit, unit ?? ""), write(`k0s-${index}.service`, `${dropIn ?? ""}${service}`)];
+    });
+    expect(verifyUnits(files)).toEqual([]);
+    // As a control, systemd does complain about an unquoted path.
+    const unquoted = write("bare.service", `[Unit]\nRequiresMountsFor=/var/lib/k0s/my data\n${service}`);
+    expect(verifyUnits([unquoted])).toHaveLength(1);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
 
-test("a mount point with something in it was refused after the disk for it had been wiped", async () => {
+test("refuses a mount point that is not empty before any disk is wiped", async () => {
   const document = storageDocument({
     raid: [mirror({ mountPoint: "/srv/mounted" })],
     disks: [plainDisk({ device: { serial: "C" }, mountPoint: "/var/lib/systemd" })],
@@ -82,7 +79,7 @@ test("a mount point with something in it was refused after the disk for it had b
     },
   });
   const hidden = await readHidden(host, document);
-  // What is in the mounted filesystem is hidden by nothing.
+  // The contents of a filesystem that is already mounted would not be hidden.
   expect([...hidden]).toEqual([["/var/lib/systemd", ["random-seed", "timers"]]]);
   const input = { document, inventory, owned: [], intents: [], uuid: countedUuids() };
   expect(planStorage(input).steps.length).toBeGreaterThan(0);

@@ -15,37 +15,41 @@ export interface MountOrder {
   readonly uuid: string;
   readonly filesystem: "ext4" | "xfs";
   readonly role: Role | undefined;
-  /** The unit that opens the encrypted volume below. */
+  /** The systemd unit that opens the LUKS volume under this filesystem. */
   readonly volumeUnit?: string;
 }
 
 export const unitFolder = "/etc/systemd/system";
-const WRITTEN = "Written by corium from the node's document.";
-/** Whose start waits for mounts. */
-const services = ["k0scontroller.service", "k0sworker.service", "corium-pods.service"] as const;
+const GENERATED_HEADER = "Written by corium from the node's document.";
+/** The services that may get a drop-in that orders them after a mount. */
+const dependentServices = ["k0scontroller.service", "k0sworker.service", "corium-pods.service"] as const;
 
-/** The unit by UUID, `nofail`: the node boots and answers without its data disk; only k0s waits, where it must. */
-export function mountStep(order: MountOrder): DiskMountStep {
-  const { name, point, uuid, filesystem } = order;
+/**
+ * Plans a mount unit that finds its filesystem by UUID. With `nofail` the node boots and serves its API without the
+ * data disk; only k0s waits for it, where necessary.
+ */
+export function mountStep(spec: MountOrder): DiskMountStep {
+  const { name, point, uuid, filesystem } = spec;
   const unit = `${escapePath(point)}.mount`;
   const device = `/dev/disk/by-uuid/${uuid}`;
   const fsck = `systemd-fsck@${escapePath(device)}.service`;
-  // Native mount units get no check of the filesystem by themselves, as fstab's would. XFS has none to run.
-  const below: UnitEntry[] =
+  // Unlike fstab entries, native mount units get no automatic filesystem check. XFS has none to run.
+  const dependencies: UnitEntry[] =
     filesystem === "ext4"
       ? [
           ["Requires", fsck],
           ["After", fsck],
         ]
       : [];
-  // Locked, it is not waited for; and the volume is closed after it is unmounted.
-  if (order.volumeUnit !== undefined) below.push(["Requires", order.volumeUnit], ["After", order.volumeUnit]);
+  // With these dependencies the mount does not wait for a locked volume, and the volume is closed only after the
+  // unmount.
+  if (spec.volumeUnit !== undefined) dependencies.push(["Requires", spec.volumeUnit], ["After", spec.volumeUnit]);
   const files: RenderedFile[] = [
     {
       path: `${unitFolder}/${unit}`,
       mode: 0o644,
-      content: renderUnit(WRITTEN, [
-        ["Unit", [["Description", `Storage ${name}`], ...below]],
+      content: renderUnit(GENERATED_HEADER, [
+        ["Unit", [["Description", `Storage ${name}`], ...dependencies]],
         [
           "Mount",
           [
@@ -59,9 +63,9 @@ export function mountStep(order: MountOrder): DiskMountStep {
       ]),
     },
   ];
-  const isNeeded = isK0sMount(point);
-  if (isNeeded) {
-    const service = order.role === "worker" ? "k0sworker.service" : "k0scontroller.service";
+  const isNeededByK0s = isK0sMount(point);
+  if (isNeededByK0s) {
+    const service = spec.role === "worker" ? "k0sworker.service" : "k0scontroller.service";
     files.push({
       path: `${unitFolder}/${service}.d/50-corium-${escapePath(point)}.conf`,
       mode: 0o644,
@@ -70,7 +74,7 @@ export function mountStep(order: MountOrder): DiskMountStep {
       ]),
     });
   }
-  if (order.volumeUnit !== undefined) {
+  if (spec.volumeUnit !== undefined) {
     files.push({
       path: `${unitFolder}/corium-pods.service.d/50-corium-${escapePath(point)}.conf`,
       mode: 0o644,
@@ -81,7 +85,7 @@ export function mountStep(order: MountOrder): DiskMountStep {
   }
   return {
     kind: "disk:mount",
-    id: order.id,
+    id: spec.id,
     title: `mount ${name} at ${point}`,
     point,
     uuid,
@@ -89,13 +93,13 @@ export function mountStep(order: MountOrder): DiskMountStep {
     unit,
     files,
     wantsLink: wantsLink(unit),
-    isPointImmutable: !isNeeded,
+    isPointImmutable: !isNeededByK0s,
   };
 }
 
 const wantsLink = (unit: string): string => `${unitFolder}/local-fs.target.wants/${unit}`;
 
-/** A mount unit that a document of this node made. */
+/** A mount unit that one of this node's documents created. */
 export interface WrittenMount {
   readonly unit: string;
   readonly point: string;
@@ -103,22 +107,24 @@ export interface WrittenMount {
   readonly uuid: string;
 }
 
-/** Undefined for a unit that is none of ours. */
+/** Parses a mount unit that Corium wrote. Returns undefined for any other unit. */
 export function readWrittenMount(unit: string, text: string): WrittenMount | undefined {
   const point = /^Where=(\/.*)$/m.exec(text)?.[1]?.replace(/%%/g, "%");
   const uuid = /^What=\/dev\/disk\/by-uuid\/(.+)$/m.exec(text)?.[1];
-  if (!text.startsWith(`# ${WRITTEN}\n`) || point === undefined || uuid === undefined) return undefined;
+  if (!text.startsWith(`# ${GENERATED_HEADER}\n`) || point === undefined || uuid === undefined) return undefined;
   return { unit, point, uuid };
 }
 
-/** Written for a document that was corrected since: nothing of this one's, or another filesystem at its place. */
+/**
+ * Finds mount units from an earlier document that the current one does not have, or has with a different filesystem.
+ */
 export const staleMounts = (
   written: readonly WrittenMount[],
   mounts: readonly Pick<DiskMountStep, "unit" | "uuid">[],
 ): readonly WrittenMount[] =>
   written.filter(({ unit, uuid }) => !mounts.some((each) => each.unit === unit && each.uuid === uuid));
 
-/** The innermost first. */
+/** Plans the steps that remove these mounts, innermost first. */
 export const unmountSteps = (stale: readonly WrittenMount[]): readonly DiskUnmountStep[] =>
   stale
     .toSorted((a, b) => byDepth(b.point, a.point))
@@ -130,12 +136,15 @@ export const unmountSteps = (stale: readonly WrittenMount[]): readonly DiskUnmou
       unit,
       files: [
         wantsLink(unit),
-        ...services.map((service) => `${unitFolder}/${service}.d/50-corium-${escapePath(point)}.conf`),
+        ...dependentServices.map((service) => `${unitFolder}/${service}.d/50-corium-${escapePath(point)}.conf`),
       ],
       unitPath: `${unitFolder}/${unit}`,
     }));
 
-/** k0s has data there by now, and would found another cluster on what is mounted, or lies beneath, instead. */
+/**
+ * Refuses to drop a mount that k0s already has data on, because k0s would create a new cluster on whatever is at that
+ * path instead.
+ */
 export const lintStale = (stale: readonly WrittenMount[], hasK0sRecord: boolean): readonly Finding[] =>
   stale
     .filter(({ point }) => hasK0sRecord && isK0sMount(point))
@@ -147,21 +156,27 @@ export const lintStale = (stale: readonly WrittenMount[], hasK0sRecord: boolean)
       hint: "give the document that mount back; or reset this node",
     }));
 
-/** The machine as it is once these are unmounted: what only they kept busy is free. */
+/**
+ * Returns the inventory as it will be once these mounts are gone, with the disks that only they kept busy marked as
+ * free.
+ */
 export function withoutMounts(inventory: Inventory, stale: readonly WrittenMount[]): Inventory {
   const points = new Set(stale.map(({ point }) => point));
   if (points.size === 0) return inventory;
-  const free = (disk: Disk): Disk => {
+  const releaseDisk = (disk: Disk): Disk => {
     const users = disk.users.filter(({ kind, name }) => kind !== "mount" || !points.has(name));
     if (users.length === disk.users.length) return disk;
     const isHolder = (kind: string): boolean => kind === "md" || kind === "dm";
     if (users.some(({ kind, isBusy }) => isBusy && !isHolder(kind))) return { ...disk, users };
     return { ...disk, users: users.map((user) => (isHolder(user.kind) ? { ...user, isBusy: false } : user)) };
   };
-  return { ...inventory, disks: inventory.disks.map(free) };
+  return { ...inventory, disks: inventory.disks.map(releaseDisk) };
 }
 
-/** For a setting that takes a list: `/srv/my data` would be two paths there (systemd.syntax(7), quoting). */
+/**
+ * Quotes a path for a unit setting that takes a list, where `/srv/my data` would be two paths (systemd.syntax(7),
+ * quoting).
+ */
 const quoteWord = (text: string): string => (/[\s"']/.test(text) ? `"${text.replace(/["\\]/g, "\\$&")}"` : text);
 
 /** `%` starts a specifier in every unit setting. */

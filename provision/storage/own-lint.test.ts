@@ -1,4 +1,6 @@
-/** A document that was changed between two runs of one bootstrap, and a consent to lose what the first run made. */
+/**
+ * Tests a document that changes between two runs of one bootstrap, and consent to destroy what the first run created.
+ */
 import { describe, expect, test } from "bun:test";
 import type { LuksSpec } from "../../config/document.ts";
 import type { Inventory } from "../../lib/core/disk.ts";
@@ -25,8 +27,8 @@ const bareMirror = (more: Parameters<typeof mirror>[0] = {}) => {
   return bare;
 };
 
-/** What steps that ran left on the disks and in the journal. */
-class Node {
+/** Tracks what executed steps have left on the disks and in the journal. */
+class FakeNode {
   inventory: Inventory = machine("blank-pair");
   readonly intents = new Map<string, Intent>();
   owned: StoragePlan["owned"] = [];
@@ -52,12 +54,12 @@ class Node {
   }
 }
 
-const complaints = ({ findings }: StoragePlan): string[] =>
+const errorsOf = ({ findings }: StoragePlan): string[] =>
   findings.filter((each) => each.severity === "error").map((each) => `${each.code} ${each.path}: ${each.message}`);
 
 const ARRAY = "array data (00000000:00004000:80000000:00000001) is this node's and";
 
-describe("the document was changed after a first run had made its storage", () => {
+describe("changing the document after a first run has created its storage", () => {
   const cases: readonly (readonly [
     what: string,
     first: Parameters<typeof storageDocument>[0],
@@ -65,61 +67,61 @@ describe("the document was changed after a first run had made its storage", () =
     refusal: string,
   ])[] = [
     [
-      "a mirror was running where RAID 0 was asked for",
+      "refuses to change a mirror to RAID 0",
       { raid: [mirror()] },
       { raid: [mirror({ level: 0 })] },
       `own-differs raid[0].level: ${ARRAY} was made as raid1, not raid0`,
     ],
     [
-      "RAID 0 was running where a mirror was asked for: a disk that dies takes everything along",
+      "refuses to change RAID 0 to a mirror",
       { raid: [mirror({ level: 0 })] },
       { raid: [mirror()] },
       `own-differs raid[0].level: ${ARRAY} was made as raid0, not raid1`,
     ],
     [
-      "an array with ext4 was to be mounted as xfs, and never was",
+      "refuses to change an array from ext4 to xfs",
       { raid: [mirror()] },
       { raid: [mirror({ filesystem: "xfs" })] },
       `own-differs raid[0].filesystem: ${ARRAY} holds the ext4 that was made in it, not xfs`,
     ],
     [
-      "an array that shall be bare kept its filesystem",
+      "refuses to change an array from ext4 to no filesystem",
       { raid: [mirror()] },
       { raid: [bareMirror()] },
       `own-differs raid[0].filesystem: ${ARRAY} holds the ext4 that was made in it, not none`,
     ],
     [
-      "a disk with ext4 was to be mounted as xfs, and never was",
+      "refuses to change a disk from ext4 to xfs",
       { disks: [plainDisk()] },
       { disks: [plainDisk({ filesystem: "xfs" })] },
       "own-differs disks[0].filesystem: disk /dev/vdb (no model, serial A, 512 MiB) is this node's and holds the ext4 that was made in it, not xfs",
     ],
     [
-      "a volume with ext4 was to be mounted as xfs, and never was",
+      "refuses to change a volume from ext4 to xfs",
       { luks: [vault()] },
       { luks: [vault({ filesystem: "xfs" })] },
       "own-differs luks[0].filesystem: volume vault (00000000-0000-4000-8000-000000000001) is this node's and holds the ext4 that was made in it, not xfs",
     ],
   ];
-  for (const [what, first, then, refusal] of cases) {
-    test(what, () => {
-      const node = new Node();
-      const made = node.plan(storageDocument(first));
-      for (const step of made.steps) node.run(step);
-      expect(complaints(node.plan(storageDocument(then)))).toEqual([refusal]);
-      // The same where only the record is left.
+  for (const [title, first, changed, refusal] of cases) {
+    test(title, () => {
+      const node = new FakeNode();
+      const firstPlan = node.plan(storageDocument(first));
+      for (const step of firstPlan.steps) node.run(step);
+      expect(errorsOf(node.plan(storageDocument(changed)))).toEqual([refusal]);
+      // The result is the same if only the ownership record remains.
       if (first.luks === undefined) {
-        const recorded = new Node();
+        const recorded = new FakeNode();
         recorded.inventory = node.inventory;
-        recorded.owned = made.owned;
-        expect(complaints(recorded.plan(storageDocument(then)))).toEqual([refusal]);
+        recorded.owned = firstPlan.owned;
+        expect(errorsOf(recorded.plan(storageDocument(changed)))).toEqual([refusal]);
       }
-      expect(complaints(node.plan(storageDocument(first)))).toEqual([]);
+      expect(errorsOf(node.plan(storageDocument(first)))).toEqual([]);
     });
   }
 
-  test("--wipe-own was given, and the cure was to give --wipe-own: the document had no wipe: true", () => {
-    const node = new Node();
+  test("hints at wipe: true if --wipe-own was given without it", () => {
+    const node = new FakeNode();
     for (const step of node.plan(storageDocument({ disks: [plainDisk()] })).steps) node.run(step);
     const { findings } = node.plan(storageDocument({ disks: [plainDisk({ name: "other" })] }), 5);
     expect(findings.find(({ code }) => code === "own-data")?.hint).toBe(
@@ -127,8 +129,8 @@ describe("the document was changed after a first run had made its storage", () =
     );
   });
 
-  test("a member became a spare, and the array went on with it as a member", () => {
-    const node = new Node();
+  test("refuses to turn a member of an existing array into a spare", () => {
+    const node = new FakeNode();
     const third = { ...node.inventory.disks[1], path: "/dev/vdd", links: [], identity: { serial: "C", sizeBytes: 1 } };
     node.inventory = { ...node.inventory, disks: [...node.inventory.disks, third as Inventory["disks"][number]] };
     const three = mirror({ devices: [{ serial: "A" }, { serial: "B" }, { serial: "C" }] });
@@ -136,16 +138,16 @@ describe("the document was changed after a first run had made its storage", () =
     const [first, second, spare] = three.devices;
     if (first === undefined || second === undefined || spare === undefined) throw new Error("three devices");
     const split = { ...three, devices: [first, second], spares: [spare] };
-    expect(complaints(node.plan(storageDocument({ raid: [split] })))).toEqual([
+    expect(errorsOf(node.plan(storageDocument({ raid: [split] })))).toEqual([
       `own-differs raid[0].devices: ${ARRAY} was made of 3 members and 0 spares, not of 2 and 1`,
     ]);
   });
 
-  test("a volume that the TPM opens was refused its passphrase as a wrong one", () => {
-    const node = new Node();
+  test("refuses to change an existing volume's unlock method", () => {
+    const node = new FakeNode();
     for (const step of node.plan(storageDocument({ luks: [vault()] })).steps) node.run(step);
     const tpm = { versionMajor: 2, isEfi: true, isSecureBoot: true, isAcknowledged: false } as const;
-    const then = planStorage({
+    const replanned = planStorage({
       document: storageDocument({ luks: [vault({ unlock: "tpm2" })] }),
       inventory: node.inventory,
       owned: [],
@@ -153,39 +155,43 @@ describe("the document was changed after a first run had made its storage", () =
       uuid: countedUuids(),
       volumes: { tpm, probed: new Map() },
     });
-    expect(complaints(then)).toEqual([
+    expect(errorsOf(replanned)).toEqual([
       "own-differs luks[0].unlock: volume vault (00000000-0000-4000-8000-000000000001) is this node's and was made to be opened by passphrase, not tpm2",
     ]);
   });
 
-  test("power cut mdadm --create short and the level was corrected: the array was started at the old level", () => {
-    const node = new Node();
+  test("refuses a different RAID level after a power loss during mdadm --create", () => {
+    const node = new FakeNode();
     const [create] = node.plan(storageDocument({ raid: [mirror({ level: 0 })] })).steps;
     if (create === undefined) throw new Error("nothing was planned");
     node.run(create, false);
-    expect(complaints(node.plan(storageDocument({ raid: [mirror()] })))).toEqual([
+    expect(errorsOf(node.plan(storageDocument({ raid: [mirror()] })))).toEqual([
       `own-differs raid[0].level: ${ARRAY} was made as raid0, not raid1`,
     ]);
-    // With the consent to lose it, it is made anew; and before mdadm has written anything nothing is in the way.
-    const lost = node.plan(storageDocument({ raid: [mirror({ wipe: true })] }), 1);
-    expect(lost.steps.map(({ id }) => id).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:create"]);
-    const early = new Node();
+    // With consent to destroy it, the array is recreated. If mdadm has not written anything yet, nothing is in the way.
+    const recreated = node.plan(storageDocument({ raid: [mirror({ wipe: true })] }), 1);
+    expect(recreated.steps.map(({ id }) => id).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:create"]);
+    const early = new FakeNode();
     early.intents.set(create.id, { stepId: create.id, step: create, disks: create.destroys ?? [], openedAtMs: 1 });
     expect(early.plan(storageDocument({ raid: [mirror()] })).steps[0]).toMatchObject({ id: create.id, level: 1 });
   });
 
-  test("power cut mkfs.ext4 short and the document says xfs since: our own ruin was taken for somebody's data", () => {
-    const node = new Node();
+  test("recreates its own interrupted ext4 as xfs if the document has changed", () => {
+    const node = new FakeNode();
     const [mkfs] = node.plan(storageDocument({ disks: [plainDisk()] })).steps;
     if (mkfs === undefined) throw new Error("nothing was planned");
     node.run(mkfs, false);
-    const then = node.plan(storageDocument({ disks: [plainDisk({ filesystem: "xfs" })] }));
-    expect(complaints(then)).toEqual([]);
-    expect(then.steps[0]).toMatchObject({ id: mkfs.id, filesystem: "xfs", uuid: (mkfs as { uuid?: string }).uuid });
+    const replanned = node.plan(storageDocument({ disks: [plainDisk({ filesystem: "xfs" })] }));
+    expect(errorsOf(replanned)).toEqual([]);
+    expect(replanned.steps[0]).toMatchObject({
+      id: mkfs.id,
+      filesystem: "xfs",
+      uuid: (mkfs as { uuid?: string }).uuid,
+    });
   });
 });
 
-describe("power was lost while what was ours was made anew under --wipe-own", () => {
+describe("a power loss while recreating the node's own storage under --wipe-own", () => {
   const documents: Readonly<Record<string, StorageDocument>> = {
     "an array": storageDocument({ raid: [mirror({ wipe: true })] }),
     "a disk": storageDocument({ disks: [plainDisk({ wipe: true })] }),
@@ -199,38 +205,38 @@ describe("power was lost while what was ours was made anew under --wipe-own", ()
       luks: [vault({ device: "/dev/md/data" })],
     }),
   };
-  for (const [what, document] of Object.entries(documents)) {
-    test(`${what}: the node waited for the filesystem that was gone, and none was made`, () => {
-      const cuts = after(document).plan(document, 5).steps.length;
-      expect(cuts).toBeGreaterThan(2);
-      for (let at = 0; at <= 2 * cuts; at += 1) {
-        // Between two steps, or in the middle of one.
-        const cut = Math.floor(at / 2);
-        const node = after(document);
+  for (const [title, document] of Object.entries(documents)) {
+    test(`${title}: creates the new filesystem exactly once and mounts it`, () => {
+      const stepCount = provisionedNode(document).plan(document, 5).steps.length;
+      expect(stepCount).toBeGreaterThan(2);
+      for (let at = 0; at <= 2 * stepCount; at += 1) {
+        // Even values lose power between two steps, and odd values in the middle of one.
+        const completedSteps = Math.floor(at / 2);
+        const node = provisionedNode(document);
         const old = [...node.intents.values()].map(({ step }) => (step as { uuid?: string }).uuid);
         node.atMs = 6;
         const again = node.plan(document, 5).steps;
-        for (const step of again.slice(0, cut)) node.run(step);
-        const half = at % 2 === 0 ? undefined : again[cut];
-        if (half !== undefined) node.run(half, false);
+        for (const step of again.slice(0, completedSteps)) node.run(step);
+        const interruptedStep = at % 2 === 0 ? undefined : again[completedSteps];
+        if (interruptedStep !== undefined) node.run(interruptedStep, false);
         node.atMs = 7;
-        const then = node.plan(document, 5);
-        expect({ at, said: complaints(then) }).toEqual({ at, said: [] });
-        const made = then.steps.filter(({ kind }) => kind === "disk:filesystem");
-        const mounts = then.steps.flatMap((step) => (step.kind === "disk:mount" ? [step.uuid] : []));
+        const resumed = node.plan(document, 5);
+        expect({ at, said: errorsOf(resumed) }).toEqual({ at, said: [] });
+        const filesystemSteps = resumed.steps.filter(({ kind }) => kind === "disk:filesystem");
+        const mounts = resumed.steps.flatMap((step) => (step.kind === "disk:mount" ? [step.uuid] : []));
         expect(mounts).toHaveLength(1);
         expect({ at, isOld: old.includes(mounts[0]) }).toEqual({ at, isOld: false });
-        // What was made since is not made twice.
-        const isThere = [...node.intents.values()].some(
+        // A filesystem that was created under --wipe-own is not created twice.
+        const wasCreated = [...node.intents.values()].some(
           ({ step, openedAtMs, closedAtMs }) => openedAtMs === 6 && closedAtMs === 6 && step.kind === "disk:filesystem",
         );
-        expect({ at, made: made.length }).toEqual({ at, made: isThere ? 0 : 1 });
+        expect({ at, made: filesystemSteps.length }).toEqual({ at, made: wasCreated ? 0 : 1 });
       }
     });
   }
 
-  function after(document: StorageDocument): Node {
-    const node = new Node();
+  function provisionedNode(document: StorageDocument): FakeNode {
+    const node = new FakeNode();
     const { steps, owned } = node.plan(document);
     for (const step of steps) node.run(step);
     node.owned = owned;

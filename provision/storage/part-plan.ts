@@ -1,4 +1,4 @@
-/** What each kind of storage adds to the plan, and what their planners have in common. */
+/** Types and functions that the planners for disks, arrays and volumes share. */
 import { isUnstableDevice } from "../../config/device.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
 import { describeDisk, describeIdentity, holdsData } from "../../disks/describe.ts";
@@ -27,35 +27,38 @@ export interface StorageInput {
   readonly inventory: Inventory;
   readonly owned: readonly OwnedStorage[];
   readonly intents: readonly Intent[];
-  /** Disks of arrays that others took the place of: the document may name either. */
+  /** The array disks that have been replaced. The document may name the old or the new disk. */
   readonly replaced?: readonly ReplacedDisk[];
-  /** RFC 9562 version 4. Asked in the document's order, only for what no record has chosen yet. */
+  /** Generates an RFC 9562 version 4 UUID. It is called in document order, and only if no record has a UUID yet. */
   readonly uuid: () => string;
-  /** `--wipe-own`: what is ours may be destroyed like anything else, where the document says `wipe: true`. */
+  /**
+   * The time when `--wipe-own` was given. Where the document says `wipe: true`, the node's own earlier data may then be
+   * destroyed like any other.
+   */
   readonly ownLossSinceMs?: number;
-  /** Read beforehand where the document has encrypted volumes. */
+  /** These facts are read in advance if the document has encrypted volumes. */
   readonly volumes?: VolumeFacts;
-  /** Mount units of this document and of earlier ones. */
+  /** The mount units that this document and earlier ones created. */
   readonly written?: readonly WrittenMount[];
-  /** An earlier attempt got as far as k0s. */
+  /** True if an earlier first-boot attempt reached the k0s steps. */
   readonly hasK0sRecord?: boolean;
-  /** By mount point of the document, what lies there while nothing is mounted: the mount would hide it. */
+  /** The files that a mount would hide, keyed by the document's mount points that are not mounted yet. */
   readonly hidden?: ReadonlyMap<string, readonly string[]>;
 }
 
 export interface VolumeFacts {
   readonly tpm: TpmFacts;
-  /** By name: what the declared unlock opened, of headers that nobody recorded. */
+  /** The contents of unrecorded LUKS volumes that the declared unlock method could open, keyed by volume name. */
   readonly probed: ReadonlyMap<string, Probed>;
 }
 
-/** What one entry of the document adds to the plan, by phase. */
+/** The claims, findings and steps that one storage entry of the document adds to the plan, grouped by phase. */
 export interface Part {
   readonly claims: readonly DiskClaim[];
   readonly findings: readonly Finding[];
   readonly wipes: readonly StorageStep[];
   readonly arrays: readonly StorageStep[];
-  /** Encrypted volumes are made and opened after the arrays that they may lie on. */
+  /** Encrypted volumes are created and opened after the arrays, because they may be on one. */
   readonly volumes: readonly StorageStep[];
   readonly filesystems: readonly StorageStep[];
   readonly mounts: readonly DiskMountStep[];
@@ -63,16 +66,16 @@ export interface Part {
   readonly array?: PlannedArray;
 }
 
-/** For a volume that lies on it. */
+/** The details of a planned RAID array that a LUKS volume on it needs. */
 export interface PlannedArray {
   readonly name: string;
   readonly uuid: string;
   readonly disks: readonly Disk[];
-  /** At the most. */
+  /** The array's maximum possible size. */
   readonly sizeBytes: number;
-  /** As it is on the disks; absent when it is yet to be made. */
+  /** The array as found on the disks. It is absent if the array has yet to be created. */
   readonly found?: MdArray;
-  /** As journalled. */
+  /** The time when the array's creation was journalled. */
   readonly madeAtMs?: number;
 }
 
@@ -87,58 +90,61 @@ export const nothing: Part = {
   owned: [],
 };
 
-/** A held disk is wiped even if it shows nothing: something stands on it that must be taken down. */
+/**
+ * Plans a wipe for a disk that is not the node's and needs one. A disk that an array or mapping holds is wiped even if
+ * it shows no data, because the holder must be stopped.
+ */
 export function wipeOf(
   id: string,
   disk: Disk,
   spec: { readonly wipe: boolean },
-  standing: { readonly isOurs: boolean },
+  ownership: { readonly isOurs: boolean },
   { intents }: Pick<StorageInput, "intents">,
 ): readonly StorageStep[] {
-  if (standing.isOurs) return [];
+  if (ownership.isOurs) return [];
   const isWanted = holdsData(disk) || disk.users.length > 0 || (spec.wipe && isWipeOpen(id, disk, intents));
   return isWanted ? [wipeStep(id, disk)] : [];
 }
 
 export function claimed(
   disks: readonly Disk[],
-  fieldOf: (at: number) => string,
+  fieldOf: (index: number) => string,
   wipe: boolean,
-  standing: Pick<StorageOwnership, "isOurs" | "findings"> & Partial<StorageOwnership>,
+  ownership: Pick<StorageOwnership, "isOurs" | "findings"> & Partial<StorageOwnership>,
   findings: readonly Finding[],
 ): Pick<Part, "claims" | "findings"> {
-  const { isOurs } = standing;
-  const isKept = isOurs && standing.isThere === true && standing.hasFilesystem === true;
+  const { isOurs } = ownership;
+  const isKept = isOurs && ownership.isThere === true && ownership.hasFilesystem === true;
   return {
-    claims: disks.map((disk, at) => ({ disk, field: fieldOf(at), wipe, isOurs, isKept })),
-    findings: [...findings, ...standing.findings],
+    claims: disks.map((disk, index) => ({ disk, field: fieldOf(index), wipe, isOurs, isKept })),
+    findings: [...findings, ...ownership.findings],
   };
 }
 
 export function resolve(
   refs: readonly DeviceRef[],
   listField: string,
-  fieldOf: (at: number) => string,
+  fieldOf: (index: number) => string,
   inventory: Inventory,
-  standIn: (ref: DeviceRef) => DiskIdentity | undefined = () => undefined,
+  findReplacement: (ref: DeviceRef) => DiskIdentity | undefined = () => undefined,
 ): { readonly disks: readonly Disk[]; readonly findings: readonly Finding[] } {
   const disks: Disk[] = [];
   const findings: Finding[] = [];
-  for (const [at, ref] of refs.entries()) {
-    const instead = standIn(ref);
-    const found = instead === undefined ? resolveDevice(ref, inventory) : findDisk(instead, inventory);
+  for (const [index, ref] of refs.entries()) {
+    const replacement = findReplacement(ref);
+    const found = replacement === undefined ? resolveDevice(ref, inventory) : findDisk(replacement, inventory);
     if (found.ok) {
-      const twin = disks.findIndex((disk) => sameDisk(disk.identity, found.value.identity));
-      if (twin === -1) disks.push(found.value);
-      else findings.push(repeated(fieldOf(at), fieldOf(twin), found.value));
-      if (isKernelName(ref)) findings.push(kernelName(fieldOf(at), ref, found.value));
+      const duplicateIndex = disks.findIndex((disk) => sameDisk(disk.identity, found.value.identity));
+      if (duplicateIndex === -1) disks.push(found.value);
+      else findings.push(claimedTwiceError(fieldOf(index), fieldOf(duplicateIndex), found.value));
+      if (isKernelName(ref)) findings.push(kernelNameWarning(fieldOf(index), ref, found.value));
       continue;
     }
     const { code, message, details, hint } = found.error;
     findings.push({
       severity: "error",
       code,
-      path: refs.length === 1 ? listField : fieldOf(at),
+      path: refs.length === 1 ? listField : fieldOf(index),
       message,
       ...(details === undefined ? {} : { details }),
       ...(hint === undefined ? {} : { hint }),
@@ -154,7 +160,7 @@ function findDisk(identity: DiskIdentity, inventory: Inventory): Result<Disk, Ap
   return fail("disk-not-found", message, { hint: "connect it" });
 }
 
-const repeated = (path: string, earlier: string, disk: Disk): Finding => ({
+const claimedTwiceError = (path: string, earlier: string, disk: Disk): Finding => ({
   severity: "error",
   code: "claimed-twice",
   path,
@@ -164,7 +170,7 @@ const repeated = (path: string, earlier: string, disk: Disk): Finding => ({
 
 const isKernelName = (ref: DeviceRef): ref is string => typeof ref === "string" && isUnstableDevice(ref);
 
-function kernelName(path: string, ref: string, disk: Disk): Finding {
+function kernelNameWarning(path: string, ref: string, disk: Disk): Finding {
   const link = disk.links.find((each) => each.startsWith("/dev/disk/by-id/")) ?? disk.links[0];
   return {
     severity: "warning",

@@ -14,7 +14,7 @@ import {
 import type { StorageInput, StoragePlan, StorageStep } from "./plan.ts";
 import { planStorage } from "./plan.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const plan = (inventory: Inventory, more: Partial<StorageInput> = {}): StoragePlan =>
@@ -46,7 +46,7 @@ const intent = (step: StorageStep, isOpen: boolean): Intent => ({
 });
 
 describe("planStorage", () => {
-  test("two blank disks become a mirror that k0s waits for", () => {
+  test("plans a mirror on two blank disks and makes k0s wait for its mount", () => {
     const result = plan(machine("blank-pair"));
     expect(errors(result)).toEqual([]);
     expect(ids(result)).toEqual(["raid:data:create", "raid:data:config", "raid:data:filesystem", "mount:data"]);
@@ -67,13 +67,13 @@ describe("planStorage", () => {
     ]);
   });
 
-  test("a plain disk elsewhere is not k0s's concern, and its empty point is immutable", () => {
+  test("does not make k0s wait for an unrelated disk, and makes its empty mount point immutable", () => {
     const result = plan(machine("blank-pair"), { document: storageDocument({ disks: [plainDisk()] }) });
     expect(ids(result)).toEqual(["disk:plain:filesystem", "mount:plain"]);
     expect(result.steps[1]).toMatchObject({ isPointImmutable: true, files: [{}] });
   });
 
-  test("outer mounts come before inner ones, whatever the document's order", () => {
+  test("mounts outer paths before inner ones, whatever the document's order", () => {
     const disks = [
       plainDisk({ name: "in", mountPoint: "/srv/a/b" }),
       plainDisk({ name: "out", device: { serial: "B" }, mountPoint: "/srv/a" }),
@@ -82,7 +82,7 @@ describe("planStorage", () => {
     expect(ids(result).slice(-2)).toEqual(["mount:out", "mount:in"]);
   });
 
-  test("a disk and an array of one name keep apart", () => {
+  test("gives distinct step ids to a disk and an array with the same name", () => {
     const document = storageDocument({
       disks: [plainDisk({ name: "data", device: { serial: "C" } })],
       raid: [mirror()],
@@ -94,7 +94,7 @@ describe("planStorage", () => {
     expect(new Set(ids(result)).size).toBe(ids(result).length);
   });
 
-  test("a member that carries an old ext4 stops everything, naming the disk and what was found where", () => {
+  test("refuses a member with an old ext4, naming the disk, the signature and its offset", () => {
     const refused = plan(machine("old-ext4-on-a-member"));
     expect(errors(refused)).toEqual([
       'holds-data raid[0].devices[1]: disk /dev/vdc (no model, serial B, 512 MiB) holds data: ext4 "photos" on the whole disk at 0x438',
@@ -104,14 +104,14 @@ describe("planStorage", () => {
     expect(ids(consented).slice(0, 2)).toEqual(["raid:data:wipe:1", "raid:data:create"]);
   });
 
-  test("a member of a foreign array is refused without wipe, wiped with it, never adopted", () => {
+  test("refuses a member of a foreign array without wipe, wipes it with wipe, and never adopts it", () => {
     expect(errors(plan(machine("foreign-array-member")))).toEqual([
       'holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: linux_raid_member "otherbox:foreign12" on the whole disk at 0x1000; it is a member of array foreign12, whose other members are not here',
     ]);
     expect(ids(plan(machine("foreign-array-member"), { document: wiping }))[0]).toBe("raid:data:wipe:0");
   });
 
-  test("a member of an array that nobody assembled is refused naming the array's other member too", () => {
+  test("names the other member when it refuses a member of an unassembled array", () => {
     const alone = machine("foreign-array-member");
     const [array] = alone.arrays;
     const [, first, second] = alone.disks;
@@ -121,7 +121,7 @@ describe("planStorage", () => {
     );
   });
 
-  test("held by an idle array: taken down when every member is consented to, else refused naming the others", () => {
+  test("stops an idle array only if every member may be wiped, and otherwise names the other members", () => {
     expect(ids(plan(machine("foreign-array-running"), { document: wiping }))).toEqual([
       "raid:data:wipe:0",
       "raid:data:wipe:1",
@@ -130,33 +130,33 @@ describe("planStorage", () => {
       "raid:data:filesystem",
       "mount:data",
     ]);
-    const half = storageDocument({ disks: [plainDisk({ wipe: true })] });
-    expect(errors(plan(machine("foreign-array-running"), { document: half }))).toEqual([
+    const oneDiskOnly = storageDocument({ disks: [plainDisk({ wipe: true })] });
+    expect(errors(plan(machine("foreign-array-running"), { document: oneDiskOnly }))).toEqual([
       "held disks[0].device: disk /dev/vdb (no model, serial A, 512 MiB) is held by array foreign12 (md127), together with /dev/vdc (no model, serial B, 512 MiB)",
     ]);
   });
 
-  test("a volume group over a disk that nobody consented to is left alone", () => {
-    const half = storageDocument({ disks: [plainDisk({ wipe: true })] });
-    expect(errors(plan(machine("lvm"), { document: half }))[0]).toContain(
+  test("refuses to touch a volume group that includes a disk without consent", () => {
+    const oneDiskOnly = storageDocument({ disks: [plainDisk({ wipe: true })] });
+    expect(errors(plan(machine("lvm"), { document: oneDiskOnly }))[0]).toContain(
       "held by mapping vg0-root, together with /dev/vdc",
     );
     expect(errors(plan(machine("lvm"), { document: wiping }))).toEqual([]);
   });
 
-  test("a mounted disk is never touched, whatever wipe says", () => {
+  test("refuses a mounted disk even with wipe", () => {
     expect(errors(plan(machine("mounted-disk"), { document: wiping }))).toEqual([
       "in-use raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) is in use by a mount at /mnt/rescue",
     ]);
   });
 
-  test("a disk with nothing but a backup GPT at its end holds data", () => {
+  test("treats a disk with only a backup GPT as holding data", () => {
     expect(errors(plan(machine("backup-gpt-only")))).toEqual([
       "holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: gpt on the whole disk at 0x1ffffe00",
     ]);
   });
 
-  test("one disk by two names is refused", () => {
+  test("refuses one disk under two names", () => {
     const document = storageDocument({ raid: [mirror({ devices: ["/dev/vdb", "/dev/disk/by-id/virtio-A"] })] });
     expect(errors(plan(machine("blank-pair"), { document }))[0]).toContain("claimed-twice raid[0].devices[1]");
     const two = storageDocument({
@@ -165,7 +165,7 @@ describe("planStorage", () => {
     expect(errors(plan(machine("blank-pair"), { document: two }))[0]).toContain("claimed-twice disks[1].device");
   });
 
-  test("mixed sector sizes are refused, unequal sizes are a warning with the loss", () => {
+  test("refuses mixed sector sizes, and warns how much space unequal sizes waste", () => {
     const result = plan(machine("mixed-sectors"));
     expect(errors(result)[0]).toContain("mixed-sectors raid[0].devices");
     expect(result.findings.find((each) => each.code === "unequal-sizes")?.message).toContain(
@@ -173,13 +173,13 @@ describe("planStorage", () => {
     );
   });
 
-  test("a kernel name is a warning with the stable name", () => {
+  test("warns about a kernel name and suggests the stable name", () => {
     const document = storageDocument({ disks: [plainDisk({ device: "/dev/vdb" })] });
     const [warning] = plan(machine("blank-pair"), { document }).findings;
     expect(warning).toMatchObject({ severity: "warning", code: "kernel-name", hint: "use /dev/disk/by-id/virtio-A" });
   });
 
-  test("zfs is refused with the reason: this image has none", () => {
+  test("refuses zfs because this image does not include it", () => {
     const document = storageDocument({
       zfs: [{ name: "tank", vdevs: [], options: {}, filesystemOptions: {}, datasets: [], wipe: false }],
     });
@@ -188,13 +188,13 @@ describe("planStorage", () => {
     ]);
   });
 
-  test("what could not be read is not judged", () => {
+  test("refuses a disk that could not be read", () => {
     const inventory = { ...machine("blank-pair"), unknown: ["/dev/vdb: blkid was killed by SIGSEGV"] };
     expect(errors(plan(inventory))[0]).toStartWith("unreadable raid[0].devices[0]");
   });
 });
 
-describe("what is ours", () => {
+describe("storage that the node owns", () => {
   const record: OwnedStorage = {
     kind: "raid",
     name: "data",
@@ -204,7 +204,7 @@ describe("what is ours", () => {
   };
   const adoptedIds = ["raid:data:assemble", "raid:data:config", "mount:data"];
 
-  test("a recorded array is adopted, whatever wipe says", () => {
+  test("adopts a recorded array even with wipe", () => {
     for (const document of [storageDocument({ raid: [mirror()] }), wiping]) {
       const result = plan(machine("our-array"), { document, owned: [record] });
       expect(errors(result)).toEqual([]);
@@ -214,14 +214,14 @@ describe("what is ours", () => {
     }
   });
 
-  test("an unreadable sector on a disk that stays as it is keeps nobody out of service, and is told", () => {
+  test("only warns about an unreadable sector on a disk that is kept as it is", () => {
     const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
     const result = plan({ ...machine("our-array"), unknown }, { document: wiping, owned: [record] });
     expect(ids(result)).toEqual(adoptedIds);
     expect(result.findings).toMatchObject([{ severity: "warning", code: "unreadable" }]);
   });
 
-  test("without a record, name, level, member set and label must all match", () => {
+  test("adopts an unrecorded array only if its name, level, members and label all match", () => {
     const inventory = machine("our-array");
     const result = plan(inventory, { document: wiping });
     expect(ids(result)).toEqual(adoptedIds);
@@ -235,12 +235,12 @@ describe("what is ours", () => {
       { expectedMembers: 3 },
       { memberPaths: ["/dev/vdb"] },
     ]) {
-      const near = plan({ ...inventory, arrays: [{ ...array, ...other }] });
-      expect(errors(near)[0]).toStartWith("holds-data");
+      const nearMatch = plan({ ...inventory, arrays: [{ ...array, ...other }] });
+      expect(errors(nearMatch)[0]).toStartWith("holds-data");
     }
   });
 
-  test("ours with a blank disk in a member's place is refused naming what is missing", () => {
+  test("refuses its own array if a blank disk replaces a member, and names the missing member", () => {
     const byRecord = storageDocument({ raid: [mirror({ devices: [{ serial: "A" }, { serial: "NEW" }], wipe: true })] });
     const result = plan(machine("our-array-member-missing"), { document: byRecord, owned: [record] });
     expect(errors(result)[0]).toContain("own-incomplete raid[0].devices: array data");
@@ -250,7 +250,7 @@ describe("what is ours", () => {
     expect(errors(declared)[1]).toContain("its member no model, serial B, 512 MiB is missing");
   });
 
-  test("our own data under another name needs more than wipe: true", () => {
+  test("does not destroy its own data under another name with wipe: true alone", () => {
     const document = storageDocument({ disks: [plainDisk({ wipe: true })] });
     const result = plan(machine("our-array"), { document, owned: [record] });
     expect(errors(result)[0]).toStartWith("own-data disks[0].device");
@@ -258,12 +258,12 @@ describe("what is ours", () => {
     expect(ids(allowed)).toEqual(["disk:plain:wipe", "disk:plain:filesystem", "mount:plain"]);
   });
 
-  test("--wipe-own covers what was made before it; what is made under it is adopted after a power cut", () => {
-    const lost = plan(machine("our-array"), { document: wiping, owned: [record], ownLossSinceMs: 5 });
-    expect(ids(lost).slice(0, 3)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1", "raid:data:create"]);
+  test("--wipe-own covers only older storage, and storage created after it is adopted after a power loss", () => {
+    const recreated = plan(machine("our-array"), { document: wiping, owned: [record], ownLossSinceMs: 5 });
+    expect(ids(recreated).slice(0, 3)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1", "raid:data:create"]);
     expect(ids(plan(machine("our-array"), { owned: [record], ownLossSinceMs: 5 }))).not.toContain("raid:data:create");
-    const made = plan(machine("our-array"), { document: wiping, owned: [record] });
-    expect(ids(made)).not.toContain("raid:data:create");
+    const withoutConsent = plan(machine("our-array"), { document: wiping, owned: [record] });
+    expect(ids(withoutConsent)).not.toContain("raid:data:create");
     const [create] = plan(machine("blank-pair"), {
       document: wiping,
       uuid: () => record.uuid.replaceAll(":", ""),
@@ -276,7 +276,7 @@ describe("what is ours", () => {
     expect(ids(plan(machine("our-array"), older))).toContain("raid:data:create");
   });
 
-  test("a plain disk with our label and filesystem is adopted; a stray label on another filesystem is not", () => {
+  test("adopts a plain disk with the expected label and filesystem, but not the label on another filesystem", () => {
     const pair = machine("blank-pair");
     const withSignature = (type: string): Inventory => ({
       ...pair,
@@ -297,15 +297,15 @@ describe("what is ours", () => {
   });
 });
 
-test("a copy of a disk was left in the machine: mounted by UUID, chance decided which of the two was written", () => {
+test("refuses to mount by UUID if another disk holds a copy of the filesystem", () => {
   const blank = machine("blank-pair");
-  const made = (disk: Disk): Disk => ({
+  const withFilesystem = (disk: Disk): Disk => ({
     ...disk,
     signatures: [{ type: "ext4", device: disk.path, where: "the whole disk", uuid: "f", label: "corium-plain" }],
   });
   const inventory = {
     ...blank,
-    disks: blank.disks.map((disk) => (disksOf(blank).includes(disk) ? made(disk) : disk)),
+    disks: blank.disks.map((disk) => (disksOf(blank).includes(disk) ? withFilesystem(disk) : disk)),
   };
   const first = plainDisk({ wipe: true });
   const refused = plan(inventory, { document: storageDocument({ disks: [first] }) });
@@ -313,18 +313,18 @@ test("a copy of a disk was left in the machine: mounted by UUID, chance decided 
     ["same-uuid disks[0].device"],
     [],
   ]);
-  // Wiped for something else it is none any more.
+  // The copy no longer counts if it is wiped for another entry.
   const second = plainDisk({ name: "other", device: { serial: "B" }, mountPoint: "/srv/other", wipe: true });
   const both = plan(inventory, { document: storageDocument({ disks: [first, second] }) });
   expect(errors(both)).toEqual([]);
   expect(ids(both)).toEqual(["disk:other:wipe", "disk:other:filesystem", "mount:other", "mount:plain"]);
 });
 
-describe("resuming", () => {
+describe("resuming after a power loss", () => {
   const fresh = plan(machine("blank-pair"));
   const [create, , filesystem] = fresh.steps as [StorageStep, StorageStep, StorageStep];
   const uuid = "00000000-0000-4000-8000-000000000001";
-  const half = (paths: readonly string[], arrays = true): Inventory => {
+  const withSuperblocksOn = (paths: readonly string[], arrays = true): Inventory => {
     const pair = machine("blank-pair");
     const disks = pair.disks.map((disk) =>
       paths.includes(disk.path)
@@ -334,53 +334,53 @@ describe("resuming", () => {
     const array = { uuid: "00000000:00004000:80000000:00000001", name: "data", level: "raid1", memberPaths: paths };
     return { ...pair, disks, arrays: arrays ? [array] : [] };
   };
-  const others = (): (() => string) => {
+  const differentUuids = (): (() => string) => {
     let next = 100;
     return () => `00000000-0000-4000-8000-000000000${(next += 1)}`;
   };
 
-  test("power lost in the middle of create: the same array again, without a second consent", () => {
-    const result = plan(half(["/dev/vdb"]), { intents: [intent(create, true)], uuid: others() });
+  test("creates the same array again after an interrupted create, without new consent", () => {
+    const result = plan(withSuperblocksOn(["/dev/vdb"]), { intents: [intent(create, true)], uuid: differentUuids() });
     expect(errors(result)).toEqual([]);
     expect(result.steps[0]).toEqual(create);
   });
 
-  test("power lost in the middle of mkfs: the same filesystem again", () => {
-    const result = plan(half(["/dev/vdb", "/dev/vdc"]), {
+  test("creates the same filesystem again after an interrupted mkfs", () => {
+    const result = plan(withSuperblocksOn(["/dev/vdb", "/dev/vdc"]), {
       intents: [intent(create, false), intent(filesystem, true)],
-      uuid: others(),
+      uuid: differentUuids(),
     });
     expect(ids(result)).toEqual(["raid:data:assemble", "raid:data:config", "raid:data:filesystem", "mount:data"]);
     expect(result.steps[2]).toEqual(filesystem);
   });
 
-  test("power lost after mkfs: adopted from the closed intents, before anything was recorded as owned", () => {
-    const result = plan(half(["/dev/vdb", "/dev/vdc"]), {
+  test("adopts storage from closed intents if power was lost before ownership was recorded", () => {
+    const result = plan(withSuperblocksOn(["/dev/vdb", "/dev/vdc"]), {
       intents: [intent(create, false), intent(filesystem, false)],
-      uuid: others(),
+      uuid: differentUuids(),
     });
     expect(ids(result)).toEqual(["raid:data:assemble", "raid:data:config", "mount:data"]);
     expect(result.owned).toEqual(fresh.owned);
   });
 
-  test("an open intent is no consent for another disk, nor for what somebody else wrote meanwhile", () => {
+  test("does not treat an open intent as consent for another disk or for data written since", () => {
     const swapped = machine("old-ext4-on-a-member");
     expect(errors(plan(swapped, { intents: [intent(create, true)] }))[0]).toStartWith("holds-data");
     const otherDisk: Intent = { ...intent(create, true), disks: [{ serial: "A", sizeBytes: 1 }] };
-    expect(errors(plan(half(["/dev/vdb"]), { intents: [otherDisk] }))[0]).toStartWith("holds-data");
+    expect(errors(plan(withSuperblocksOn(["/dev/vdb"]), { intents: [otherDisk] }))[0]).toStartWith("holds-data");
   });
 
-  test("a plain disk half-way through mkfs goes on under the same UUID", () => {
+  test("resumes an interrupted mkfs on a plain disk with the same UUID", () => {
     const document = storageDocument({ disks: [plainDisk()] });
     const first = plan(machine("blank-pair"), { document });
-    const [made] = first.steps as [StorageStep];
+    const [mkfsStep] = first.steps as [StorageStep];
     const pair = machine("blank-pair");
     const disks = pair.disks.map((disk) =>
       disk.path === "/dev/vdb"
         ? { ...disk, signatures: [{ type: "ext4", device: "/dev/vdb", where: "the whole disk", uuid }] }
         : disk,
     );
-    const again = plan({ ...pair, disks }, { document, intents: [intent(made, true)], uuid: others() });
+    const again = plan({ ...pair, disks }, { document, intents: [intent(mkfsStep, true)], uuid: differentUuids() });
     expect(again.steps).toEqual(first.steps);
   });
 });
@@ -398,15 +398,15 @@ describe("a disk without a filesystem", () => {
     ),
   };
 
-  test("what was put on it after it was taken is destroyed by the next try of a bootstrap", () => {
-    // Blank at first, so that no wipe was ever journalled.
+  test("keeps data written to it after it was claimed, unless --wipe-own is given", () => {
+    // The disk is blank at first, so no wipe is ever journalled.
     const first = plan(machine("blank-pair"), { document: raw });
     expect(ids(first)).toEqual([]);
     const again = plan(used, { document: raw, owned: first.owned });
     expect([...ids(again), ...errors(again)]).toEqual([]);
     expect(again.owned).toEqual(first.owned);
-    const keeps = storageDocument({ disks: raw.disks.map((disk) => ({ ...disk, wipe: false })) });
-    expect(errors(plan(used, { document: keeps, owned: first.owned }))).toEqual([]);
+    const withoutWipe = storageDocument({ disks: raw.disks.map((disk) => ({ ...disk, wipe: false })) });
+    expect(errors(plan(used, { document: withoutWipe, owned: first.owned }))).toEqual([]);
     expect(ids(plan(used, { document: raw, owned: first.owned, ownLossSinceMs: 1 }))).toEqual(["disk:raw:wipe"]);
     const [wipe] = plan(used, { document: raw, owned: first.owned, ownLossSinceMs: 1 }).steps;
     const blanked = wipe === undefined ? [] : [{ ...intent(wipe, false), openedAtMs: 5, closedAtMs: 6 }];
@@ -418,14 +418,14 @@ describe("a disk without a filesystem", () => {
     }
   });
 
-  test("power lost right after its wipe: the intent stays open for ever", () => {
+  test("plans the wipe again if power was lost before its intent was closed", () => {
     const [wipe] = plan(used, { document: raw }).steps as [StorageStep];
     expect(ids(plan(machine("blank-pair"), { document: raw, intents: [intent(wipe, true)] }))).toEqual([wipe.id]);
     expect(ids(plan(machine("blank-pair"), { document: raw, intents: [intent(wipe, false)] }))).toEqual([]);
   });
 });
 
-describe("for every machine", () => {
+describe("properties for every recorded machine", () => {
   const specs = fc.record({
     name: fc.constantFrom(...machineNames),
     wipeDisk: fc.boolean(),
@@ -442,7 +442,7 @@ describe("for every machine", () => {
     return { disk, array };
   };
 
-  test("no step names a disk that the document did not consent to, nor any when there is an error", () => {
+  test("destroys only disks that the document consents to, and plans no step if there is an error", () => {
     let planned = 0;
     fc.assert(
       fc.property(specs, fc.boolean(), (spec, isBoth) => {
@@ -458,8 +458,8 @@ describe("for every machine", () => {
         const wanted = new Map<string, boolean>();
         for (const each of array.devices) wanted.set(JSON.stringify(each), array.wipe);
         if (isBoth) wanted.set(JSON.stringify(disk.device), disk.wipe);
-        for (const lost of result.steps.flatMap((step) => step.destroys ?? [])) {
-          const target = inventory.disks.find((each) => each.identity === lost);
+        for (const destroyed of result.steps.flatMap((step) => step.destroys ?? [])) {
+          const target = inventory.disks.find((each) => each.identity === destroyed);
           expect(target).toBeDefined();
           if (target === undefined) continue;
           expect(wanted.has(JSON.stringify(target.path))).toBe(true);
@@ -474,13 +474,13 @@ describe("for every machine", () => {
     expect(planned).toBeGreaterThan(50);
   });
 
-  test("the order in which disks were discovered decides nothing", () => {
+  test("produces the same plan in any order of disk discovery", () => {
     fc.assert(
-      fc.property(specs, fc.infiniteStream(fc.nat(1000)), (spec, dice) => {
+      fc.property(specs, fc.infiniteStream(fc.nat(1000)), (spec, randomKeys) => {
         const inventory = machine(spec.name);
         const { array } = build(spec, inventory);
         const document = storageDocument({ raid: [array] });
-        const order = inventory.disks.map((disk) => ({ disk, key: dice.next().value as number }));
+        const order = inventory.disks.map((disk) => ({ disk, key: randomKeys.next().value as number }));
         const disks = order.toSorted((a, b) => a.key - b.key).map(({ disk }) => disk);
         const shuffled = { ...inventory, disks, arrays: inventory.arrays.toReversed() };
         const [one, two] = [plan(inventory, { document }), plan(shuffled, { document })];

@@ -1,7 +1,7 @@
 /**
- * What has to be done to the disks: document + inventory + what we remember → steps. Pure: the same input gives the
- * same steps in whatever order disks were discovered. A finding of severity error means that no step is planned at
- * all, so that no half of an intent is ever applied.
+ * Plans the storage steps from the document, the disk inventory and the node's records. The planner is pure, and the
+ * order in which disks were discovered does not affect it. If any finding is an error no steps are planned, so a
+ * document is never half applied.
  */
 import { standInFor } from "../../config/replaced.ts";
 import type { DeviceRef, DiskSpec, RaidSpec } from "../../config/document.ts";
@@ -30,33 +30,34 @@ export type { StorageInput, StorageStep };
 export interface StoragePlan {
   readonly steps: readonly StorageStep[];
   readonly findings: readonly Finding[];
-  /** What is ours once the steps ran: to be recorded then, not before. */
+  /** The ownership records to save after the steps have run, and not before. */
   readonly owned: readonly OwnedStorage[];
 }
 
-export function planStorage(given: StorageInput): StoragePlan {
-  const { document, written = [], hasK0sRecord = false } = given;
-  // Each is on a disk that is ours and stays as it is, or is unmounted before anything else is done.
-  const input = { ...given, inventory: withoutMounts(given.inventory, written) };
+export function planStorage(originalInput: StorageInput): StoragePlan {
+  const { document, written = [], hasK0sRecord = false } = originalInput;
+  // These mounts do not make a disk busy: each is either on a disk that is kept as it is, or is unmounted before
+  // anything else happens.
+  const input = { ...originalInput, inventory: withoutMounts(originalInput.inventory, written) };
   const { inventory } = input;
   const parts = [
-    ...document.disks.map((spec, at) => planDisk(spec, `disks[${at}]`, input)),
-    ...document.raid.map((spec, at) => planArray(spec, `raid[${at}]`, input)),
+    ...document.disks.map((spec, index) => planDisk(spec, `disks[${index}]`, input)),
+    ...document.raid.map((spec, index) => planArray(spec, `raid[${index}]`, input)),
   ];
   const arrays = parts.flatMap((part) => part.array ?? []);
-  parts.push(...document.luks.map((spec, at) => planVolume(spec, `luks[${at}]`, arrays, input)));
+  parts.push(...document.luks.map((spec, index) => planVolume(spec, `luks[${index}]`, arrays, input)));
   const mounts = parts.flatMap((part) => part.mounts).toSorted((a, b) => byDepth(a.point, b.point));
   const stale = staleMounts(written, mounts);
   const findings = [
-    ...lintRelease(document),
-    ...lintPoints(input),
+    ...lintUnsupportedSections(document),
+    ...lintMountPointsEmpty(input),
     ...lintStale(stale, hasK0sRecord),
     ...parts.flatMap((part) => part.findings),
     ...lintClaims(
       parts.flatMap((part) => part.claims),
       inventory,
     ),
-    ...lintCopies(parts, inventory),
+    ...lintDuplicateUuids(parts, inventory),
   ];
   if (hasErrors(findings)) return { steps: [], findings, owned: [] };
   return {
@@ -73,29 +74,35 @@ export function planStorage(given: StorageInput): StoragePlan {
   };
 }
 
-/** What is mounted or opened by its UUID: with a copy in the machine chance decides which of the two is written. */
-function lintCopies(parts: readonly Part[], inventory: Inventory): Finding[] {
-  // Wiped before anything is mounted, or refused.
-  const going = new Set(parts.flatMap(({ claims }) => claims.flatMap(({ isOurs, disk }) => (isOurs ? [] : [disk]))));
+/**
+ * Refuses storage that is mounted or opened by UUID if another disk has the same UUID, because either of the two might
+ * be written.
+ */
+function lintDuplicateUuids(parts: readonly Part[], inventory: Inventory): Finding[] {
+  // These disks do not count as copies, because they are either wiped before anything is mounted or refused.
+  const disksToOverwrite = new Set(
+    parts.flatMap(({ claims }) => claims.flatMap(({ isOurs, disk }) => (isOurs ? [] : [disk]))),
+  );
   return parts.flatMap(({ claims, owned }) => {
     const [claim] = claims;
-    const [own] = owned;
-    if (claim === undefined || own === undefined || own.kind === "raid" || !holds(claim.disk, own.uuid)) return [];
+    const [record] = owned;
+    if (claim === undefined || record === undefined || record.kind === "raid" || !hasUuid(claim.disk, record.uuid))
+      return [];
     return inventory.disks
-      .filter((disk) => disk !== claim.disk && !going.has(disk) && holds(disk, own.uuid))
+      .filter((disk) => disk !== claim.disk && !disksToOverwrite.has(disk) && hasUuid(disk, record.uuid))
       .map((disk): Finding => {
-        const message = `disk ${describeDisk(disk)} holds a copy of what is on ${describeDisk(claim.disk)}, under the same UUID ${own.uuid}`;
+        const message = `disk ${describeDisk(disk)} holds a copy of what is on ${describeDisk(claim.disk)}, under the same UUID ${record.uuid}`;
         return { severity: "error", code: "same-uuid", path: claim.field, message, hint: "take the copy out" };
       });
   });
 }
 
-const holds = ({ signatures }: Disk, uuid: string): boolean => signatures.some((each) => each.uuid === uuid);
+const hasUuid = ({ signatures }: Disk, uuid: string): boolean => signatures.some((each) => each.uuid === uuid);
 
-/** Blocks that are read and checked, but that no step carries out yet. */
+/** The document sections that are parsed and validated, but that no step implements yet. */
 export const NOT_IN_RELEASE = ["zfs"] as const;
 
-function lintRelease(document: StorageInput["document"]): Finding[] {
+function lintUnsupportedSections(document: StorageInput["document"]): Finding[] {
   return NOT_IN_RELEASE.filter((kind) => document[kind].length > 0).map((kind) => ({
     severity: "error",
     code: "not-in-release",
@@ -105,10 +112,10 @@ function lintRelease(document: StorageInput["document"]): Finding[] {
   }));
 }
 
-/** The mount itself refuses too, but by then disks have been wiped for it. */
-function lintPoints({ document, hidden = new Map() }: StorageInput): Finding[] {
+/** The mount step also refuses a mount point that is not empty, but by then disks have already been wiped. */
+function lintMountPointsEmpty({ document, hidden = new Map() }: StorageInput): Finding[] {
   return (["disks", "raid", "luks"] as const).flatMap((kind) =>
-    document[kind].flatMap(({ mountPoint = "" }, at): Finding[] => {
+    document[kind].flatMap(({ mountPoint = "" }, index): Finding[] => {
       const names = hidden.get(mountPoint) ?? [];
       if (names.length === 0) return [];
       const shown = [...names.slice(0, 3), ...(names.length > 3 ? [`${names.length - 3} more`] : [])].join(", ");
@@ -116,7 +123,7 @@ function lintPoints({ document, hidden = new Map() }: StorageInput): Finding[] {
         {
           severity: "error",
           code: "point-not-empty",
-          path: `${kind}[${at}].mountPoint`,
+          path: `${kind}[${index}].mountPoint`,
           message: `${mountPoint} is not empty, and the mount would hide what is in it: ${shown}`,
           hint: "choose another mount point",
         },
@@ -129,22 +136,27 @@ function planDisk(spec: DiskSpec, field: string, input: StorageInput): Part {
   const resolved = resolve([spec.device], `${field}.device`, () => `${field}.device`, input.inventory);
   const [disk] = resolved.disks;
   if (disk === undefined) return { ...nothing, findings: resolved.findings };
-  const standing = diskStanding(spec, field, disk, input);
-  const room = standing.hasFilesystem
+  const ownership = diskStanding(spec, field, disk, input);
+  const capacityFindings = ownership.hasFilesystem
     ? []
     : lintRoom(`disk ${describeDisk(disk)} has`, `${field}.device`, disk.sizeBytes, spec.filesystem);
-  const said = [...resolved.findings, ...room];
-  const part = { ...nothing, ...claimed([disk], () => `${field}.device`, spec.wipe, standing, said) };
-  const wipes = wipeOf(`disk:${spec.name}:wipe`, disk, spec, standing, input);
+  const findings = [...resolved.findings, ...capacityFindings];
+  const part = { ...nothing, ...claimed([disk], () => `${field}.device`, spec.wipe, ownership, findings) };
+  const wipes = wipeOf(`disk:${spec.name}:wipe`, disk, spec, ownership, input);
   if (spec.filesystem === "none") {
-    // Nothing on it tells that it is ours, so this UUID is on no disk.
-    const raw = { kind: "disk", name: spec.name, uuid: standing.uuid ?? input.uuid(), disks: [disk.identity] } as const;
+    // A raw disk carries no signature of the node, so this UUID exists only in the record.
+    const raw = {
+      kind: "disk",
+      name: spec.name,
+      uuid: ownership.uuid ?? input.uuid(),
+      disks: [disk.identity],
+    } as const;
     return { ...part, wipes, owned: [raw] };
   }
 
   const { filesystem } = spec;
-  const uuid = standing.filesystemUuid ?? input.uuid();
-  const made = filesystemStep({
+  const uuid = ownership.filesystemUuid ?? input.uuid();
+  const mkfsStep = filesystemStep({
     id: `disk:${spec.name}:filesystem`,
     device: stepDevice(disk),
     deviceName: `disk ${describeDisk(disk)}`,
@@ -153,49 +165,50 @@ function planDisk(spec: DiskSpec, field: string, input: StorageInput): Part {
     label: filesystemLabel(spec.name, filesystem),
     disks: [disk.identity],
   });
-  // Names are unique per kind only, step ids must be unique at all.
+  // Names are unique only within a kind of storage, but step ids must be unique across the plan.
   const isShared = input.document.raid.some((other) => other.name === spec.name && other.mountPoint !== undefined);
   const id = isShared ? `mount:disk:${spec.name}` : `mount:${spec.name}`;
   return {
     ...part,
     wipes,
-    filesystems: standing.hasFilesystem ? [] : [made],
-    mounts: mountOf(spec, id, uuid, filesystem, input),
+    filesystems: ownership.hasFilesystem ? [] : [mkfsStep],
+    mounts: planMount(spec, id, uuid, filesystem, input),
     owned: [{ kind: "disk", name: spec.name, uuid, filesystemUuid: uuid, disks: [disk.identity] }],
   };
 }
 
 function planArray(spec: RaidSpec, field: string, input: StorageInput): Part {
-  const fieldOf = (at: number): string =>
-    at < spec.devices.length ? `${field}.devices[${at}]` : `${field}.spares[${at - spec.devices.length}]`;
-  const standIn = (ref: DeviceRef): DiskIdentity | undefined => standInFor(spec.name, ref, input.replaced ?? []);
+  const fieldOf = (index: number): string =>
+    index < spec.devices.length ? `${field}.devices[${index}]` : `${field}.spares[${index - spec.devices.length}]`;
+  const findReplacement = (ref: DeviceRef): DiskIdentity | undefined =>
+    standInFor(spec.name, ref, input.replaced ?? []);
   const refs = [...spec.devices, ...spec.spares];
-  const resolved = resolve(refs, `${field}.devices`, fieldOf, input.inventory, standIn);
+  const resolved = resolve(refs, `${field}.devices`, fieldOf, input.inventory, findReplacement);
   const { disks } = resolved;
   if (disks.length < spec.devices.length + spec.spares.length)
-    return { ...nothing, findings: [...resolved.findings, ...lintMissing(spec.name, field, input)] };
+    return { ...nothing, findings: [...resolved.findings, ...lintMissingMembers(spec.name, field, input)] };
   const members = disks.slice(0, spec.devices.length);
   const spares = disks.slice(spec.devices.length);
-  const standing = arrayStanding(spec, field, disks, input);
+  const ownership = arrayStanding(spec, field, disks, input);
   const sizeBytes = arrayBytes(spec.level, members);
-  const room = standing.hasFilesystem
+  const capacityFindings = ownership.hasFilesystem
     ? []
     : lintRoom(`array ${spec.name} will have`, `${field}.devices`, sizeBytes, spec.filesystem);
-  const said = [
+  const findings = [
     ...resolved.findings,
     ...lintArray(spec, field, members, spares),
-    ...room,
-    ...(standing.isOurs ? [] : lintVolumesOn(spec, field, disks, input)),
+    ...capacityFindings,
+    ...(ownership.isOurs ? [] : lintVolumesOn(spec, field, disks, input)),
   ];
-  const part = { ...nothing, ...claimed(disks, fieldOf, spec.wipe, standing, said) };
+  const part = { ...nothing, ...claimed(disks, fieldOf, spec.wipe, ownership, findings) };
 
-  const uuid = standing.uuid ?? mdUuid(input.uuid());
-  const wipes = disks.flatMap((disk, at) => wipeOf(`raid:${spec.name}:wipe:${at}`, disk, spec, standing, input));
-  const started = standing.isThere ? assembleStep(spec.name, uuid, disks) : createStep(spec, uuid, members, spares);
-  const arrays = [started, configStep(spec.name, uuid, disks.length)];
+  const uuid = ownership.uuid ?? mdUuid(input.uuid());
+  const wipes = disks.flatMap((disk, index) => wipeOf(`raid:${spec.name}:wipe:${index}`, disk, spec, ownership, input));
+  const startStep = ownership.isThere ? assembleStep(spec.name, uuid, disks) : createStep(spec, uuid, members, spares);
+  const arrays = [startStep, configStep(spec.name, uuid, disks.length)];
   const identities = disks.map((disk) => disk.identity);
-  const own = { kind: "raid", name: spec.name, uuid, disks: identities } as const;
-  const found = standing.isThere ? findArray(input.inventory, uuid) : undefined;
+  const record = { kind: "raid", name: spec.name, uuid, disks: identities } as const;
+  const found = ownership.isThere ? findArray(input.inventory, uuid) : undefined;
   const created = begun(`raid:${spec.name}:create`, identities, input.intents);
   const array = {
     name: spec.name,
@@ -205,11 +218,11 @@ function planArray(spec: RaidSpec, field: string, input: StorageInput): Part {
     ...(found === undefined ? {} : { found }),
     ...(created === undefined ? {} : { madeAtMs: created.openedAtMs }),
   };
-  if (spec.filesystem === "none") return { ...part, wipes, arrays, owned: [own], array };
+  if (spec.filesystem === "none") return { ...part, wipes, arrays, owned: [record], array };
 
   const { filesystem } = spec;
-  const filesystemUuid = standing.filesystemUuid ?? input.uuid();
-  const made = filesystemStep({
+  const filesystemUuid = ownership.filesystemUuid ?? input.uuid();
+  const mkfsStep = filesystemStep({
     id: `raid:${spec.name}:filesystem`,
     device: { path: arrayPath(uuid) },
     deviceName: `array ${spec.name}`,
@@ -222,14 +235,17 @@ function planArray(spec: RaidSpec, field: string, input: StorageInput): Part {
     ...part,
     wipes,
     arrays,
-    filesystems: standing.hasFilesystem ? [] : [made],
-    mounts: mountOf(spec, `mount:${spec.name}`, filesystemUuid, filesystem, input),
-    owned: [{ ...own, filesystemUuid }],
+    filesystems: ownership.hasFilesystem ? [] : [mkfsStep],
+    mounts: planMount(spec, `mount:${spec.name}`, filesystemUuid, filesystem, input),
+    owned: [{ ...record, filesystemUuid }],
   };
 }
 
-/** A recorded array says who is missing, where the document's selector only says that nothing matches. */
-function lintMissing(name: string, field: string, { owned, inventory }: StorageInput): Finding[] {
+/**
+ * Names the missing members from the array's record, because the document's selector can only report that nothing
+ * matches.
+ */
+function lintMissingMembers(name: string, field: string, { owned, inventory }: StorageInput): Finding[] {
   const record = owned.find((each) => each.kind === "raid" && each.name === name);
   return (record?.disks ?? [])
     .filter((one) => !inventory.disks.some((disk) => sameDisk(disk.identity, one)))
@@ -241,7 +257,7 @@ function lintMissing(name: string, field: string, { owned, inventory }: StorageI
     );
 }
 
-function mountOf(
+function planMount(
   spec: DiskSpec | RaidSpec,
   id: string,
   uuid: string,

@@ -1,4 +1,4 @@
-/** The files of a node's arrays, encrypted volumes and mounts. */
+/** Renders the configuration files for a node's arrays, encrypted volumes and mounts. */
 import type { DiskSpec, Document, LuksSpec, RaidSpec } from "../../config/document.ts";
 import type { OwnedStorage } from "../../lib/core/disk.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
@@ -7,13 +7,16 @@ import { CRYPTTAB, renderCrypttab } from "../../luks/render.ts";
 import { renderArrayConfig } from "../../raid/render.ts";
 import { mountStep } from "./mount-plan.ts";
 
-/** By name; undefined for what was not made here. */
+/**
+ * Looks up the UUIDs of a node's storage by name. Each lookup returns undefined for storage that this node did not
+ * create.
+ */
 export interface NodeUuids {
-  /** The UUID of the array, 8:8:8:8 with colons. */
+  /** Returns an array's UUID in mdadm's notation: four groups of eight hex digits, separated by colons. */
   readonly array: (name: string) => string | undefined;
-  /** The UUID of the header of an encrypted volume. */
+  /** Returns the header UUID of an encrypted volume. */
   readonly volume: (name: string) => string | undefined;
-  /** Names are unique within a kind only. */
+  /** Returns a filesystem's UUID. The kind is needed because names are unique only within a kind. */
   readonly filesystem: (kind: OwnedStorage["kind"], name: string) => string | undefined;
 }
 
@@ -52,6 +55,6 @@ function renderMount(
   volumeUnit?: string,
 ): ReturnType<typeof mountStep>[] {
   if (point === undefined || filesystem === "none") return [];
-  const order = { id: `mount:${name}`, name, point, uuid, filesystem, role };
-  return [mountStep(volumeUnit === undefined ? order : { ...order, volumeUnit })];
+  const mountSpec = { id: `mount:${name}`, name, point, uuid, filesystem, role };
+  return [mountStep(volumeUnit === undefined ? mountSpec : { ...mountSpec, volumeUnit })];
 }

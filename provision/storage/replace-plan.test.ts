@@ -76,7 +76,7 @@ function report(states: Readonly<Record<string, MemberState>>, more: Partial<Arr
 }
 
 const healthy = report({ A: "active", B: "active" });
-const halved = report({ A: "active", B: "missing" });
+const degraded = report({ A: "active", B: "missing" });
 
 interface Case extends Partial<Omit<ReplaceInput, "request">> {
   readonly old?: string;
@@ -85,9 +85,9 @@ interface Case extends Partial<Omit<ReplaceInput, "request">> {
   readonly spec?: Partial<RaidSpec>;
 }
 
-function plan({ old = "B", new: fresh = "C", wipe = false, spec = {}, ...more }: Case = {}): ReplacePlan {
+function plan({ old = "B", new: newDisk = "C", wipe = false, spec = {}, ...more }: Case = {}): ReplacePlan {
   return planReplacement({
-    request: { array: "data", old, new: fresh, isWipeAllowed: wipe },
+    request: { array: "data", old, new: newDisk, isWipeAllowed: wipe },
     id: 3,
     isResumed: false,
     document: storageDocument({ raid: [mirror(spec)] }),
@@ -103,8 +103,8 @@ const ids = ({ steps }: ReplacePlan): string[] => steps.map(({ id }) => id.repla
 const codes = ({ findings }: ReplacePlan): string[] =>
   findings.filter(({ severity }) => severity === "error").map(({ code, path }) => `${code} ${path}`);
 
-describe("one disk in the place of another", () => {
-  test("a member that still works serves until the new one has everything, and is cleared last", () => {
+describe("replacing an array member", () => {
+  test("keeps a working member until the rebuild is complete, and clears it last", () => {
     const planned = plan();
     expect(codes(planned)).toEqual([]);
     expect(ids(planned)).toEqual(["add", "rebuild", "retire"]);
@@ -117,25 +117,25 @@ describe("one disk in the place of another", () => {
     expect(planned.replaced).toMatchObject({ array: "data", old: { serial: "B" }, new: { serial: "C" } });
   });
 
-  test("an old disk with an unreadable sector counted as cleared: it is replaced, with a warning", () => {
+  test("replaces an old disk with an unreadable sector, and warns that it may not be cleared", () => {
     const unknown = ["/dev/vdb: its first MiB can't be read: Input/output error"];
     const planned = plan({ inventory: { ...machine(member("A"), member("B"), disk("C")), unknown } });
     expect(ids(planned)).toEqual(["add", "rebuild", "retire"]);
     expect(planned.findings).toMatchObject([{ severity: "warning", code: "unreadable", path: "old" }]);
   });
 
-  test("a member that is gone: nothing is cleared", () => {
-    expect(ids(plan({ inventory: machine(member("A"), disk("C")), arrays: [halved] }))).toEqual(["add", "rebuild"]);
+  test("clears nothing if the old member is gone", () => {
+    expect(ids(plan({ inventory: machine(member("A"), disk("C")), arrays: [degraded] }))).toEqual(["add", "rebuild"]);
   });
 
-  test("by WWN and by path as well", () => {
+  test("accepts disks named by WWN or by path", () => {
     expect(codes(plan({ old: "/dev/disk/by-id/virtio-B", new: "/dev/vdc" }))).toEqual([]);
     const named: OwnedStorage = { ...record, disks: [disk("A").identity, { wwn: "0x5", sizeBytes: 512 * MIB }] };
     const inventory = machine(member("A"), disk("C"));
-    expect(codes(plan({ old: "0x5", owned: [named], inventory, arrays: [halved] }))).toEqual([]);
+    expect(codes(plan({ old: "0x5", owned: [named], inventory, arrays: [degraded] }))).toEqual([]);
   });
 
-  test("a spare is replaced too", () => {
+  test("replaces a spare", () => {
     const owned = [{ ...record, disks: [...record.disks, disk("S").identity] }];
     const planned = plan({
       old: "S",
@@ -149,19 +149,19 @@ describe("one disk in the place of another", () => {
   });
 });
 
-describe("refused, with nothing planned", () => {
+describe("refuses and plans nothing for", () => {
   const old = signature("/dev/vdc", "ext4", { label: "photos" });
   const refusals: readonly (readonly [string, Case, string])[] = [
-    ["an array that is not ours", { owned: [] }, "array-not-found array"],
-    ["a disk that is no member", { old: "X" }, "not-a-member old"],
-    ["a disk that is not there", { new: "X" }, "disk-not-found new"],
+    ["an array that the node does not own", { owned: [] }, "array-not-found array"],
+    ["an old disk that is not a member", { old: "X" }, "not-a-member old"],
+    ["a new disk that is not present", { new: "X" }, "disk-not-found new"],
     [
       "a disk that holds data",
       { inventory: machine(member("A"), member("B"), disk("C", { signatures: [old] })) },
       "holds-data new",
     ],
     [
-      "a disk with an unreadable sector, which counted as blank",
+      "a disk with an unreadable sector",
       {
         wipe: true,
         inventory: {
@@ -172,7 +172,7 @@ describe("refused, with nothing planned", () => {
       "unreadable new",
     ],
     [
-      "a disk in use, whatever wipe says",
+      "a disk in use, even with --wipe",
       {
         wipe: true,
         inventory: machine(
@@ -184,7 +184,7 @@ describe("refused, with nothing planned", () => {
       "in-use new",
     ],
     [
-      "the boot medium",
+      "the boot media",
       { inventory: machine(member("A"), member("B"), disk("C", { isBootMedium: true })) },
       "disk-not-found new",
     ],
@@ -194,33 +194,33 @@ describe("refused, with nothing planned", () => {
       "disk-not-found new",
     ],
     [
-      "a smaller one",
+      "a disk that is too small",
       { inventory: machine(member("A"), member("B"), disk("C", { sizeBytes: 511 * MIB })) },
       "member-too-small new",
     ],
     [
-      "another sector size",
+      "a disk with a different sector size",
       { inventory: machine(member("A"), member("B"), disk("C", { logicalSectorBytes: 4096 })) },
       "mixed-sectors new",
     ],
     [
-      "a twin",
+      "a serial that matches two disks",
       { inventory: machine(member("A"), member("B"), disk("C"), disk("C", { path: "/dev/vdd" })) },
       "disk-not-found new",
     ],
-    ["level 0", { spec: { level: 0 } }, "no-redundancy array"],
+    ["a RAID 0 array", { spec: { level: 0 } }, "no-redundancy array"],
     [
-      "an array that is lost",
+      "an array that has failed",
       { arrays: [report({ A: "missing", B: "missing" }, { state: "failed" })] },
       "array-lost array",
     ],
     [
       "a working member while another is missing",
-      { old: "A", arrays: [halved], inventory: machine(member("A"), disk("C")) },
+      { old: "A", arrays: [degraded], inventory: machine(member("A"), disk("C")) },
       "other-missing old",
     ],
     [
-      "a working member while the array is rebuilt",
+      "a working member while the array is resyncing",
       { arrays: [report({ A: "active", B: "active" }, { state: "resyncing" })] },
       "array-busy array",
     ],
@@ -233,11 +233,11 @@ describe("refused, with nothing planned", () => {
     });
   }
 
-  test("another member of the array in the place of this one", () => {
+  test("a new disk that is already a member of the array", () => {
     expect(codes(plan({ new: "A" }))).toEqual(["already-member new"]);
   });
 
-  test("what this node made elsewhere is not destroyed by --wipe", () => {
+  test("a disk with the node's own data, even with --wipe", () => {
     const inventory = machine(
       member("A"),
       member("B"),
@@ -247,7 +247,7 @@ describe("refused, with nothing planned", () => {
     expect(codes(plan({ inventory, wipe: true, owned: [record, other] }))).toEqual(["own-data new"]);
   });
 
-  test("a disk of the document that has no filesystem, blank or used as it is, was taken into the array", () => {
+  test("a raw disk of the document, whether it is blank or in use", () => {
     const raw: OwnedStorage = { kind: "disk", name: "raw", uuid: "nowhere", disks: [disk("C").identity] };
     const used = disk("C", { signatures: [signature("/dev/vdc", "ceph_bluestore")] });
     for (const each of [disk("C"), used]) {
@@ -257,15 +257,15 @@ describe("refused, with nothing planned", () => {
     }
   });
 
-  test("a member of another array that came back blank was taken into this one", () => {
+  test("a member of another array that came back blank", () => {
     const other: OwnedStorage = { kind: "raid", name: "other", uuid: "1", disks: [disk("C").identity] };
     expect(codes(plan({ owned: [record, other] }))).toEqual(["claimed-twice new"]);
-    // A volume on the array has the array's disks.
+    // A volume on the array is recorded with the array's disks, which is not a conflict.
     const volume: OwnedStorage = { kind: "luks", name: "vault", uuid: "2", disks: record.disks };
     expect(codes(plan({ owned: [record, volume] }))).toEqual([]);
   });
 
-  test("the cure that was given is a flag that cctl disk replace does not have", () => {
+  test("a disk with data, with a hint that names only flags of cctl disk replace", () => {
     const uuid = "0e9554b0-c265-4354-9dd2-04caa654d74e";
     const inventory = machine(
       member("A"),
@@ -282,49 +282,53 @@ describe("refused, with nothing planned", () => {
   });
 });
 
-test("with consent the disk is wiped first", () => {
+test("wipes the new disk first if --wipe is given", () => {
   const inventory = machine(member("A"), member("B"), disk("C", { signatures: [signature("/dev/vdc", "ext4")] }));
   expect(ids(plan({ inventory, wipe: true }))).toEqual(["wipe", "add", "rebuild", "retire"]);
 });
 
-describe("after a power cut", () => {
-  const begun = machine(member("A"), member("B"), { ...member("C"), users: [] });
+describe("resuming a replacement after a power loss", () => {
+  const interrupted = machine(member("A"), member("B"), { ...member("C"), users: [] });
 
-  test("a superblock that the request itself left is no data of somebody", () => {
-    expect(codes(plan({ inventory: begun }))).toEqual(["holds-data new"]);
-    expect(ids(plan({ inventory: begun, isResumed: true }))).toEqual(["add", "rebuild", "retire"]);
+  test("does not treat the superblock that the request itself wrote as foreign data", () => {
+    expect(codes(plan({ inventory: interrupted }))).toEqual(["holds-data new"]);
+    expect(ids(plan({ inventory: interrupted, isResumed: true }))).toEqual(["add", "rebuild", "retire"]);
   });
 
-  test("in the middle of the rebuild it goes on, and wipes nothing", () => {
+  test("continues an interrupted rebuild without wiping anything", () => {
     const arrays = [report({ A: "active", B: "active", C: "rebuilding" }, { state: "rebuilding" })];
     const inventory = machine(member("A"), member("B"), member("C"));
     expect(ids(plan({ inventory, arrays, isResumed: true }))).toEqual(["add", "rebuild", "retire"]);
   });
 });
 
-describe("what the document names afterwards", () => {
+describe("resolving the document's disks after a replacement", () => {
   const replaced = plan().replaced as ReplacedDisk;
   const owned: OwnedStorage = { ...record, disks: [disk("A").identity, disk("C").identity] };
   const inventory = machine(member("A"), member("C"));
-  const again = (refs: readonly string[], more: readonly ReplacedDisk[] = [replaced], at = inventory): string[] => {
+  const replan = (
+    refs: readonly string[],
+    more: readonly ReplacedDisk[] = [replaced],
+    machineState = inventory,
+  ): string[] => {
     const document = storageDocument({ raid: [mirror({ devices: refs.map((serial) => ({ serial })), wipe: true })] });
-    const input = { document, inventory: at, owned: [owned], intents: [], uuid: countedUuids() };
+    const input = { document, inventory: machineState, owned: [owned], intents: [], uuid: countedUuids() };
     const { steps, findings } = planStorage({ ...input, replaced: more });
     return [...findings.map(({ code }) => code), ...steps.map(({ id }) => id)];
   };
   const adopted = ["raid:data:assemble", "raid:data:config", "mount:data"];
 
-  test("the old disk's selector means the new one, and so does the new one's", () => {
-    expect(again(["A", "B"])).toEqual(adopted);
-    expect(again(["A", "C"])).toEqual(adopted);
-    expect(again(["A", "B"], [])).toContain("disk-not-found");
+  test("resolves both the old and the new disk's selector to the new disk", () => {
+    expect(replan(["A", "B"])).toEqual(adopted);
+    expect(replan(["A", "C"])).toEqual(adopted);
+    expect(replan(["A", "B"], [])).toContain("disk-not-found");
   });
 
-  test("the old disk, plugged in again, is not taken for what it was", () => {
-    expect(again(["A", "B"], [replaced], machine(member("A"), disk("B"), member("C")))).toEqual(adopted);
+  test("ignores the old disk if it is plugged in again", () => {
+    expect(replan(["A", "B"], [replaced], machine(member("A"), disk("B"), member("C")))).toEqual(adopted);
   });
 
-  test("the new disk is missing: it is named", () => {
-    expect(again(["A", "B"], [replaced], machine(member("A")))).toContain("own-incomplete");
+  test("reports the new disk if it is missing", () => {
+    expect(replan(["A", "B"], [replaced], machine(member("A")))).toContain("own-incomplete");
   });
 });

@@ -1,4 +1,7 @@
-/** One disk in the place of another: request + machine + what we remember → steps. Pure; a refusal plans nothing. */
+/**
+ * Plans the replacement of one array disk from the request, the inventory and the node's records. The planner is pure,
+ * and a refused request has no steps.
+ */
 import { deviceKey } from "../../config/device.ts";
 import type { DeviceRef, Document, RaidSpec } from "../../config/document.ts";
 import { describeDisk, describeIdentity, holdsData } from "../../disks/describe.ts";
@@ -20,18 +23,18 @@ export type ReplaceStep = DiskWipeStep | RaidReplaceStep | ReplacementStep;
 
 export interface ReplaceRequest {
   readonly array: string;
-  /** Serial, WWN or path of the disk that goes. */
+  /** The serial, WWN or path of the disk to remove. */
   readonly old: string;
-  /** Serial or path of the disk that comes. */
+  /** The serial or path of the replacement disk. */
   readonly new: string;
   readonly isWipeAllowed: boolean;
 }
 
 export interface ReplaceInput {
   readonly request: ReplaceRequest;
-  /** The number of the request; part of the ids of its steps. */
+  /** The request's number, which becomes part of its step ids. */
   readonly id: number;
-  /** The replacement was begun before: what it left on the new disk is its own. */
+  /** True if the replacement was started earlier, so that what it wrote to the new disk is not foreign data. */
   readonly isResumed: boolean;
   readonly document: Pick<Document, "raid">;
   readonly inventory: Inventory;
@@ -42,7 +45,7 @@ export interface ReplaceInput {
 
 export interface ReplacePlan {
   readonly findings: readonly Finding[];
-  /** Empty when refused. */
+  /** The steps are empty if the request is refused. */
   readonly steps: readonly ReplaceStep[];
   readonly replaced?: ReplacedDisk;
 }
@@ -57,7 +60,10 @@ const error = (code: string, path: string, message: string, hint: string): Findi
 
 const refused = (...findings: readonly Finding[]): ReplacePlan => ({ findings: findings.map(asRequested), steps: [] });
 
-/** The cures of the document's rules, for somebody who asked for a replacement: there is no `--wipe-own` to it. */
+/**
+ * Rewrites a finding's hint for a disk replacement request, which has `--wipe` instead of `wipe: true` and no
+ * `--wipe-own`.
+ */
 export function asRequested(finding: Finding): Finding {
   if (finding.code === "own-data")
     return {
@@ -77,12 +83,12 @@ export function planReplacement(input: ReplaceInput): ReplacePlan {
     const hint = names.length === 0 ? "this node has no arrays" : `arrays of this node: ${names.join(", ")}`;
     return refused(error("array-not-found", "array", `no array of this node is called ${request.array}`, hint));
   }
-  const broken = lintState(spec, report);
-  if (broken !== undefined) return refused(broken);
-  const at = findOld(request.old, record, input.inventory);
-  const old = record.disks[at];
+  const stateError = lintArrayState(spec, report);
+  if (stateError !== undefined) return refused(stateError);
+  const index = findOldDiskIndex(request.old, record, input.inventory);
+  const old = record.disks[index];
   const refs: readonly DeviceRef[] = [...spec.devices, ...spec.spares];
-  const ref = refs[at];
+  const ref = refs[index];
   if (old === undefined || ref === undefined) {
     const hint = `its disks: ${record.disks.map(describeIdentity).join("; ")}`;
     return refused(error("not-a-member", "old", `${request.old} is no disk of array ${spec.name}`, hint));
@@ -95,10 +101,10 @@ export function planReplacement(input: ReplaceInput): ReplacePlan {
       ...(details === undefined ? {} : { details }),
     });
   }
-  return withDisk(input, { spec, record, report, old, ref, disk: found.value });
+  return planResolvedReplacement(input, { spec, record, report, old, ref, disk: found.value });
 }
 
-interface Chosen {
+interface ResolvedReplacement {
   readonly spec: RaidSpec;
   readonly record: OwnedStorage;
   readonly report: ArrayReport;
@@ -107,23 +113,23 @@ interface Chosen {
   readonly disk: Disk;
 }
 
-function withDisk(input: ReplaceInput, chosen: Chosen): ReplacePlan {
+function planResolvedReplacement(input: ReplaceInput, chosen: ResolvedReplacement): ReplacePlan {
   const { inventory, request } = input;
   const { spec, record, report, old, ref, disk } = chosen;
   const { owned } = input;
   const oldDisk = inventory.disks.find((each) => sameDisk(each.identity, old));
-  const stands = report.members.find(({ device }) => device !== undefined && device === oldDisk?.path);
+  const oldMember = report.members.find(({ device }) => device !== undefined && device === oldDisk?.path);
   const isMember = report.members.some(({ device, state }) => device === disk.path && state !== "failed");
-  const isOurs = isMember || (input.isResumed && isBegun(disk, record.uuid));
+  const isOurs = isMember || (input.isResumed && hasOnlyArraySuperblock(disk, record.uuid));
   const findings = [
-    ...lintPlace(chosen, stands !== undefined && stands.state !== "failed" && stands.state !== "spare"),
-    ...lintDisk(chosen, inventory),
+    ...lintMemberSlot(chosen, oldMember !== undefined && oldMember.state !== "failed" && oldMember.state !== "spare"),
+    ...lintNewDiskFits(chosen, inventory),
     ...lintClaims([{ disk, field: "new", wipe: request.isWipeAllowed, isOurs }], inventory),
-    // A disk that an earlier request failed to bring in carries this array's superblock, and nothing of value.
-    ...(isOurs || isBegun(disk, record.uuid) ? [] : guardOwn([disk], input, "new")),
+    // A disk that an earlier request failed to add has this array's superblock and nothing of value.
+    ...(isOurs || hasOnlyArraySuperblock(disk, record.uuid) ? [] : guardOwn([disk], input, "new")),
   ];
   if (hasErrors(findings)) return refused(...findings);
-  const others = owned.filter((each) => each !== record && !isOn(each, record));
+  const others = owned.filter((each) => each !== record && !isVolumeOnArray(each, record));
   const used = isOurs ? [] : lintUsed(disk, others, "new");
   if (used.length > 0) return refused(...used);
 
@@ -131,7 +137,7 @@ function withDisk(input: ReplaceInput, chosen: Chosen): ReplacePlan {
   const { name } = spec;
   const { uuid } = record;
   const member = { path: disk.path, identity: disk.identity };
-  const goes = oldDisk === undefined ? undefined : { path: oldDisk.path, identity: oldDisk.identity };
+  const leavingDisk = oldDisk === undefined ? undefined : { path: oldDisk.path, identity: oldDisk.identity };
   const steps: ReplaceStep[] = [
     ...(!isOurs && (holdsData(disk) || disk.users.length > 0) ? [wipeStep(`${prefix}:wipe`, disk)] : []),
     {
@@ -150,28 +156,31 @@ function withDisk(input: ReplaceInput, chosen: Chosen): ReplacePlan {
       name,
       uuid,
       member,
-      ...(goes === undefined ? {} : { leaving: goes }),
+      ...(leavingDisk === undefined ? {} : { leaving: leavingDisk }),
     },
   ];
-  if (goes !== undefined)
+  if (leavingDisk !== undefined)
     steps.push({
       kind: "raid:retire",
       id: `${prefix}:retire`,
-      title: `clear the old disk ${describeDisk(goes)}`,
+      title: `clear the old disk ${describeDisk(leavingDisk)}`,
       name,
       uuid,
-      member: goes,
-      destroys: [goes.identity],
+      member: leavingDisk,
+      destroys: [leavingDisk.identity],
     });
   return {
-    findings: [...findings, ...(oldDisk === undefined ? [] : lintCleared(oldDisk, inventory))],
+    findings: [...findings, ...(oldDisk === undefined ? [] : lintOldDiskReadable(oldDisk, inventory))],
     steps,
     replaced: { array: name, device: deviceKey(ref), old, new: disk.identity, newLinks: disk.links },
   };
 }
 
-/** Its superblock may be where it can't be read: then nobody sees whether it is gone. */
-function lintCleared(disk: Disk, { unknown }: Inventory): Finding[] {
+/**
+ * Warns if the old disk has unreadable sectors, because its superblock may be in one and its removal could not be
+ * verified.
+ */
+function lintOldDiskReadable(disk: Disk, { unknown }: Inventory): Finding[] {
   const lines = unknown.filter((line) => isAbout(line, disk));
   if (lines.length === 0) return [];
   const message = `nobody can say that the old disk ${describeDisk(disk)} is cleared: ${lines.join("; ")}`;
@@ -179,7 +188,7 @@ function lintCleared(disk: Disk, { unknown }: Inventory): Finding[] {
   return [{ ...error("unreadable", "old", message, hint), severity: "warning" }];
 }
 
-function lintState(spec: RaidSpec, { state }: ArrayReport): Finding | undefined {
+function lintArrayState(spec: RaidSpec, { state }: ArrayReport): Finding | undefined {
   const { name } = spec;
   if (spec.level === 0)
     return error(
@@ -198,27 +207,33 @@ function lintState(spec: RaidSpec, { state }: ArrayReport): Finding | undefined 
   return undefined;
 }
 
-/** Place in the record: members as declared, then spares. */
-function findOld(wanted: string, record: OwnedStorage, inventory: Inventory): number {
+/** Returns the old disk's index in the record, which lists the members in document order and then the spares, or -1. */
+function findOldDiskIndex(reference: string, record: OwnedStorage, inventory: Inventory): number {
   const isNamed = (identity: DiskIdentity): boolean => {
-    if (!wanted.startsWith("/")) return identity.serial === wanted || identity.wwn === wanted;
-    const disk = inventory.disks.find(({ path, links }) => path === wanted || links.includes(wanted));
-    return disk === undefined ? identity.byPath === wanted : sameDisk(disk.identity, identity);
+    if (!reference.startsWith("/")) return identity.serial === reference || identity.wwn === reference;
+    const disk = inventory.disks.find(({ path, links }) => path === reference || links.includes(reference));
+    return disk === undefined ? identity.byPath === reference : sameDisk(disk.identity, identity);
   };
-  const found = record.disks.flatMap((identity, at) => (isNamed(identity) ? [at] : []));
+  const found = record.disks.flatMap((identity, index) => (isNamed(identity) ? [index] : []));
   return found.length === 1 ? (found[0] ?? -1) : -1;
 }
 
-/** Power was lost after it was made a member, and before the array knew: nothing but that is on it. */
-const isBegun = (disk: Disk, uuid: string): boolean =>
+/**
+ * Returns true if the disk has only this array's superblock, as it does if power was lost before the array registered
+ * the new member.
+ */
+const hasOnlyArraySuperblock = (disk: Disk, uuid: string): boolean =>
   disk.partitions.length === 0 &&
   disk.signatures.length > 0 &&
   disk.signatures.every(
     (each) => each.type === "linux_raid_member" && each.uuid?.replace(/-/g, "") === uuid.replace(/:/g, ""),
   );
 
-/** The kernel gives a new disk to whoever is missing: then the one that was meant would keep its place. */
-function lintPlace({ spec, report, disk, record }: Chosen, isServing: boolean): Finding[] {
+/**
+ * Refuses to replace a working member while another is missing, because the kernel would give the new disk the missing
+ * member's slot.
+ */
+function lintMemberSlot({ spec, report, disk, record }: ResolvedReplacement, isServing: boolean): Finding[] {
   const findings: Finding[] = [];
   if (record.disks.some((each) => sameDisk(each, disk.identity)))
     findings.push(
@@ -253,25 +268,28 @@ function lintPlace({ spec, report, disk, record }: Chosen, isServing: boolean): 
   return findings;
 }
 
-/** A volume on the array: it is recorded with the array's disks. */
-const isOn = ({ kind, disks }: OwnedStorage, array: OwnedStorage): boolean =>
+/** A volume on an array is recorded with the array's disks. */
+const isVolumeOnArray = ({ kind, disks }: OwnedStorage, array: OwnedStorage): boolean =>
   kind === "luks" && disks.every((disk) => array.disks.some((each) => sameDisk(each, disk)));
 
-const WORDS = { disk: "disk", raid: "array", luks: "volume" } as const;
+const KIND_NOUNS = { disk: "disk", raid: "array", luks: "volume" } as const;
 
-/** Nothing on it need tell whose it is: a disk without a filesystem is used as it is, and a member may be blank. */
+/**
+ * Refuses a disk that the node's records assign to other storage. Its contents may not show this, because a raw disk
+ * has no signature of the node and a member may be blank.
+ */
 export function lintUsed(disk: Disk, owned: readonly OwnedStorage[], path: string): Finding[] {
   const [user] = owned.filter(({ disks }) => disks.some((each) => sameDisk(each, disk.identity)));
   if (user === undefined) return [];
-  const message = `disk ${describeDisk(disk)} belongs to ${WORDS[user.kind]} ${user.name} of this node`;
+  const message = `disk ${describeDisk(disk)} belongs to ${KIND_NOUNS[user.kind]} ${user.name} of this node`;
   return [error("claimed-twice", path, message, "name a disk that is not in use")];
 }
 
-function lintDisk({ spec, record, old, disk }: Chosen, inventory: Inventory): Finding[] {
+function lintNewDiskFits({ spec, record, old, disk }: ResolvedReplacement, inventory: Inventory): Finding[] {
   const findings: Finding[] = [];
-  const least = Math.min(...record.disks.map(({ sizeBytes }) => sizeBytes));
-  if (disk.sizeBytes < least) {
-    const message = `disk ${describeDisk(disk)} has ${disk.sizeBytes} bytes, the smallest member of array ${spec.name} ${least}`;
+  const smallestBytes = Math.min(...record.disks.map(({ sizeBytes }) => sizeBytes));
+  if (disk.sizeBytes < smallestBytes) {
+    const message = `disk ${describeDisk(disk)} has ${disk.sizeBytes} bytes, the smallest member of array ${spec.name} ${smallestBytes}`;
     findings.push(error("member-too-small", "new", message, "take a disk at least as large as the smallest member"));
   }
   const others = inventory.disks.filter((each) =>

@@ -26,8 +26,8 @@ import { madeUuids } from "./ownership.ts";
 import type { Records } from "./ownership.ts";
 import { diskPlace } from "./volume-ownership.ts";
 
-/** Before an array is made or started, or a volume: behind each path is still the disk that was decided about. */
-function guarded<S extends StepBase>(
+/** Wraps an executor so that it first verifies that each device path still leads to the disk that was planned. */
+function withDeviceCheck<S extends StepBase>(
   executor: StepExecutor<S>,
   devicesOf: (step: S) => readonly StepDevice[],
 ): StepExecutor<S> {
@@ -45,23 +45,24 @@ export const storageExecutors: Executors<StorageStep> = {
   ...diskExecutors,
   ...raidExecutors,
   ...luksExecutors,
-  "raid:create": guarded(raidExecutors["raid:create"], (step) => [...step.members, ...step.spares]),
-  "raid:assemble": guarded(raidExecutors["raid:assemble"], (step) => step.members),
-  "luks:key": guarded(luksExecutors["luks:key"], (step) => [step.device]),
-  "luks:format": guarded(luksExecutors["luks:format"], (step) => [step.device]),
-  "luks:enroll": guarded(luksExecutors["luks:enroll"], (step) => [step.device]),
+  "raid:create": withDeviceCheck(raidExecutors["raid:create"], (step) => [...step.members, ...step.spares]),
+  "raid:assemble": withDeviceCheck(raidExecutors["raid:assemble"], (step) => step.members),
+  "luks:key": withDeviceCheck(luksExecutors["luks:key"], (step) => [step.device]),
+  "luks:format": withDeviceCheck(luksExecutors["luks:format"], (step) => [step.device]),
+  "luks:enroll": withDeviceCheck(luksExecutors["luks:enroll"], (step) => [step.device]),
 };
 
 export const replaceExecutors: Executors<ReplaceStep> = {
   ...raidReplaceExecutors,
   ...systemReplaceExecutors,
-  "raid:add": guarded(raidReplaceExecutors["raid:add"], (step) => [step.member]),
-  "raid:retire": guarded(raidReplaceExecutors["raid:retire"], (step) => [step.member]),
+  "raid:add": withDeviceCheck(raidReplaceExecutors["raid:add"], (step) => [step.member]),
+  "raid:retire": withDeviceCheck(raidReplaceExecutors["raid:retire"], (step) => [step.member]),
 };
 
 /**
- * What the plan of encrypted volumes needs beside the inventory. Headers that no record of ours names are tried with the
- * declared unlock, on disks only: what lies in an array can't be opened before the array runs.
+ * Reads what the planner for encrypted volumes needs besides the inventory. Headers that the node has no record of are
+ * probed with the declared unlock method. This works only on plain disks, because a volume in an array cannot be opened
+ * until the array runs.
  */
 export async function readVolumeFacts(
   host: Host,
@@ -72,7 +73,7 @@ export async function readVolumeFacts(
   const tpm = await readTpm(host);
   const probed = new Map<string, Probed>();
   for (const spec of document.luks) {
-    const path = unknownHeader(spec, records.inventory, madeUuids(records));
+    const path = findUnrecordedHeader(spec, records.inventory, madeUuids(records));
     if (path === undefined) continue;
     const key = spec.unlock === "tpm2" ? "tpm2" : await keyOf(spec);
     if (key === undefined || (key === "tpm2" && tpm.versionMajor !== 2)) continue;
@@ -83,7 +84,7 @@ export async function readVolumeFacts(
   return ok({ tpm, probed });
 }
 
-/** What this document, or an earlier one of a first boot that is not over, has had mounted. */
+/** Reads the mount units that this document, or an earlier one in an unfinished first boot, created. */
 export async function readWritten(host: Host): Promise<readonly WrittenMount[]> {
   const listed = await host.files.list(unitFolder);
   const written: WrittenMount[] = [];
@@ -95,7 +96,7 @@ export async function readWritten(host: Host): Promise<readonly WrittenMount[]> 
   return written;
 }
 
-/** By mount point of the document: what lies there while nothing is mounted. */
+/** Lists the contents of each of the document's mount points that is not mounted yet, which a mount would hide. */
 export async function readHidden(
   host: Host,
   { disks, raid, luks }: Pick<Document, "disks" | "raid" | "luks">,
@@ -111,10 +112,10 @@ export async function readHidden(
   return hidden;
 }
 
-/** The path of a disk that is nothing but a volume which we know nothing of. */
-function unknownHeader(spec: LuksSpec, inventory: Inventory, made: readonly string[]): string | undefined {
+/** Returns the path of a disk that holds only a LUKS volume that the node has no record of. */
+function findUnrecordedHeader(spec: LuksSpec, inventory: Inventory, ownedUuids: readonly string[]): string | undefined {
   const disk = resolveDevice(spec.device, inventory);
   if (!disk.ok || disk.value.users.length > 0) return undefined;
   const uuid = diskPlace(disk.value).headerUuid;
-  return uuid === undefined || made.includes(mdUuid(uuid)) ? undefined : disk.value.path;
+  return uuid === undefined || ownedUuids.includes(mdUuid(uuid)) ? undefined : disk.value.path;
 }

@@ -1,4 +1,7 @@
-/** A document corrected before the first boot was over: what the one before it had mounted. */
+/**
+ * Tests the removal of mounts that a previous document created, when the document is corrected before the first boot
+ * completes.
+ */
 import { describe, expect, test } from "bun:test";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
@@ -21,15 +24,18 @@ const mountOf = (point: string): DiskMountStep =>
   mountStep({ id: "mount:plain", name: "plain", point, uuid, filesystem: "ext4", role: "single" });
 const writtenAt = (point: string) => ({ unit: mountOf(point).unit, point, uuid });
 
-/** Disk A has the filesystem that was made for it, mounted at `point`. */
+/** Returns an inventory in which disk A has its filesystem mounted at `point`. */
 function mountedAt(point: string): Inventory {
   const blank = machine("blank-pair");
-  const made = (disk: Disk): Disk => ({
+  const withMountedFilesystem = (disk: Disk): Disk => ({
     ...disk,
     signatures: [{ type: "ext4", device: disk.path, where: "the whole disk at 0x438", uuid, label: "corium-plain" }],
     users: [{ kind: "mount", name: point, isBusy: true }],
   });
-  return { ...blank, disks: blank.disks.map((disk) => (disk.identity.serial === "A" ? made(disk) : disk)) };
+  return {
+    ...blank,
+    disks: blank.disks.map((disk) => (disk.identity.serial === "A" ? withMountedFilesystem(disk) : disk)),
+  };
 }
 
 const plan = (document: StorageInput["document"], point: string, more: Partial<StorageInput> = {}): StoragePlan =>
@@ -46,8 +52,8 @@ const ids = ({ steps }: StoragePlan): string[] => steps.map(({ id }) => id);
 const codes = ({ findings }: StoragePlan): string[] =>
   findings.flatMap(({ severity, code, path }) => (severity === "error" ? [`${code} ${path}`] : []));
 
-describe("the plan", () => {
-  test("the mount point was corrected: the filesystem stayed mounted at the old one as well", () => {
+describe("planning stale mounts", () => {
+  test("unmounts the old path if the mount point was changed", () => {
     const moved = plan(storageDocument({ disks: [plainDisk({ mountPoint: "/srv/new" })] }), "/srv/old");
     expect(ids(moved)).toEqual(["unmount:srv-old", "mount:plain"]);
     expect(ids(plan(storageDocument({ disks: [plainDisk({ mountPoint: "/srv/old" })] }), "/srv/old"))).toEqual([
@@ -55,29 +61,29 @@ describe("the plan", () => {
     ]);
   });
 
-  test("the disk was corrected: something else is mounted there, said each run, and nobody could free it", () => {
+  test("unmounts the old filesystem first if the disk was changed", () => {
     const other = storageDocument({ disks: [plainDisk({ device: { serial: "B" }, mountPoint: "/srv/old" })] });
     expect(ids(plan(other, "/srv/old"))).toEqual(["unmount:srv-old", "disk:plain:filesystem", "mount:plain"]);
   });
 
-  test("a disk to be given up was in use by the mount that an earlier document had made", () => {
+  test("can wipe a disk that only an earlier document's mount keeps busy", () => {
     const again = storageDocument({ disks: [plainDisk({ mountPoint: "/srv/old", wipe: true })] });
-    const lost = plan(again, "/srv/old", {
+    const recreated = plan(again, "/srv/old", {
       ownLossSinceMs: 5,
       owned: [{ kind: "disk", name: "plain", uuid, disks: [{ ...mountedAt("").disks[1]?.identity, sizeBytes: 1 }] }],
     });
-    expect(codes(lost)).toEqual([]);
-    expect(ids(lost)).toEqual(["unmount:srv-old", "disk:plain:wipe", "disk:plain:filesystem", "mount:plain"]);
-    // A mount that no document made is nobody's to take away.
+    expect(codes(recreated)).toEqual([]);
+    expect(ids(recreated)).toEqual(["unmount:srv-old", "disk:plain:wipe", "disk:plain:filesystem", "mount:plain"]);
+    // A mount that no document created is never removed.
     expect(codes(plan(again, "/srv/old", { ownLossSinceMs: 5, written: [] }))).toEqual(["in-use disks[0].device"]);
   });
 
-  test("inner mounts go before outer ones", () => {
+  test("unmounts inner mounts before outer ones", () => {
     const written = [writtenAt("/srv/a"), writtenAt("/srv/a/b")];
     expect(ids(plan(storageDocument({}), "/srv/a", { written }))).toEqual(["unmount:srv-a-b", "unmount:srv-a"]);
   });
 
-  test("what k0s was started on is not taken from under it", () => {
+  test("refuses to remove a mount that k0s has already started on", () => {
     const without = storageDocument({});
     expect(ids(plan(without, "/var/lib/k0s"))).toEqual(["unmount:var-lib-k0s"]);
     expect(codes(plan(without, "/var/lib/k0s", { hasK0sRecord: true }))).toEqual(["k0s-mount "]);
@@ -85,18 +91,18 @@ describe("the plan", () => {
   });
 });
 
-describe("the step", () => {
-  const value = <T>(result: Result<T, AppError>): T => {
+describe("the unmount step", () => {
+  const unwrap = <T>(result: Result<T, AppError>): T => {
     if (!result.ok) throw new Error(formatError(result.error));
     return result.value;
   };
   const context = (host: FakeHost): StepContext => ({ host, secrets: new Map(), report: () => {} });
   const step = mountOf("/var/lib/k0s/my data");
 
-  /** As the mount step leaves it; stopping the unit unmounts unless somebody is in there. */
-  function mounted(isBusy = false, freed: string[] = []): FakeHost {
+  /** Creates a host as the mount step leaves it. Stopping the unit unmounts the filesystem unless it is busy. */
+  function mounted(isBusy = false, chattrCalls: string[] = []): FakeHost {
     let isMounted = true;
-    // Their kept copies: what is taken away stays away over a boot.
+    // These are the persistent copies, to check that removed files stay removed after a reboot.
     const kept = (path: string): string => path.replace("/etc/", "/var/lib/corium/etc/");
     const host = fakeHost({
       files: {
@@ -106,7 +112,7 @@ describe("the step", () => {
       },
       programs: {
         chattr: ({ argv }) => {
-          freed.push(argv.slice(1).join(" "));
+          chattrCalls.push(argv.slice(1).join(" "));
           return "";
         },
         findmnt: () =>
@@ -130,47 +136,48 @@ describe("the step", () => {
     }).steps;
   }
 
-  async function carryOut(host: FakeHost): Promise<void> {
+  async function executeUnmounts(host: FakeHost): Promise<void> {
     for (const each of await planned(host)) {
       if (each.kind !== "disk:unmount") throw new Error(`${each.id} was not to be planned`);
       const executor = diskExecutors["disk:unmount"];
-      if (value(await executor.check(each, context(host))) === "done") continue;
-      value(await executor.run(each, context(host)));
-      expect(value(await executor.check(each, context(host)))).toBe("done");
+      if (unwrap(await executor.check(each, context(host))) === "done") continue;
+      unwrap(await executor.run(each, context(host)));
+      expect(unwrap(await executor.check(each, context(host)))).toBe("done");
     }
   }
 
-  test("takes unit, link and drop-in away, and nothing that is somebody else's", async () => {
+  test("removes the unit, link and drop-in, and leaves other units alone", async () => {
     const host = mounted();
     const [text] = step.files.map(({ content }) => content);
     expect(readWrittenMount(step.unit, text ?? "")).toEqual(writtenAt("/var/lib/k0s/my data"));
-    await carryOut(host);
+    await executeUnmounts(host);
     expect(host.paths("/etc/systemd/system")).toEqual(["/etc/systemd/system/stranger.mount"]);
     expect(await planned(host)).toEqual([]);
   });
 
-  test("power lost at any call: the next run takes away the rest", async () => {
-    for (let at = 1; ; at += 1) {
-      const freed: string[] = [];
-      const host = mounted(false, freed);
-      host.dieAt(at);
+  test("finishes the removal after a power loss at any call", async () => {
+    for (let call = 1; ; call += 1) {
+      const chattrCalls: string[] = [];
+      const host = mounted(false, chattrCalls);
+      host.dieAt(call);
       let died = false;
       try {
-        await carryOut(host);
+        await executeUnmounts(host);
       } catch (thrown) {
         if (!(thrown instanceof MachineDied)) throw thrown;
         died = true;
       }
       if (!died) break;
       host.crash();
-      await carryOut(host);
+      await executeUnmounts(host);
       expect(host.paths("/etc/systemd/system")).toEqual(["/etc/systemd/system/stranger.mount"]);
-      // Once the unit is gone nobody knows of the folder any more: it stayed immutable for ever.
-      expect(freed).toContain(`-i ${step.point}`);
+      // The immutable flag must be cleared before the unit is removed, because afterwards nothing refers to the
+      // directory.
+      expect(chattrCalls).toContain(`-i ${step.point}`);
     }
   });
 
-  test("in use it is left whole, and says so", async () => {
+  test("leaves a busy mount intact and reports it", async () => {
     const host = mounted(true);
     const before = host.paths("/etc/systemd/system");
     const [first] = await planned(host);

@@ -1,4 +1,7 @@
-/** Whose is what lies where an encrypted volume shall be: blank or foreign, begun by us, or ours. */
+/**
+ * Determines who owns the data on the device for an encrypted volume: it is blank or foreign, partly set up by this
+ * node, or fully its own.
+ */
 import type { LuksSpec } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { filesystemLabel } from "../../disks/label.ts";
@@ -13,11 +16,11 @@ import { lintOwnFilesystem, lintOwnUnlock } from "./own-lint.ts";
 import { adoption, begun, guardOwn, incomplete, insideOf, isOwnLost, madeUuids, OWN_HINT } from "./ownership.ts";
 
 export interface VolumeStanding {
-  /** Neither consent nor a wipe is needed. */
+  /** True if this node owns the data, so neither consent nor a wipe is needed. */
   readonly isOurs: boolean;
-  /** Its header is there: it is opened, not made. */
+  /** True if the volume's header exists, so it is opened instead of formatted. */
   readonly isThere: boolean;
-  /** No record of ours names it, but the declared unlock opens it. */
+  /** True if the node has no record of the volume, but the declared unlock method opens it. */
   readonly isFound: boolean;
   readonly hasFilesystem: boolean;
   readonly uuid?: string;
@@ -26,28 +29,36 @@ export interface VolumeStanding {
 }
 
 export interface VolumePlace {
-  /** `disk /dev/sdb (…)`, `array data`. */
+  /** A description for messages, such as `disk /dev/sdb (…)` or `array data`. */
   readonly name: string;
   readonly disks: readonly DiskIdentity[];
   readonly disk?: Disk;
-  /** UUID of the header that is all there is; absent when there is something else, or nothing. */
+  /**
+   * The UUID of the LUKS header if that is the only thing on the device. It is absent if the device is blank or holds
+   * anything else.
+   */
   readonly headerUuid?: string;
-  /** Everything there carries this UUID, or none yet: what an interrupted format of ours leaves. */
+  /**
+   * Returns true if every signature has this UUID or none yet, which is what an interrupted format by this node leaves.
+   */
   readonly mayBeHalf: (uuid: string) => boolean;
   readonly contentUuid?: string;
-  /** For an array: when it was made. Absent: it is yet to be made, or nobody knows. */
+  /**
+   * The time when the array was created. It is absent for a disk, for an array that has yet to be created, or if it is
+   * unknown.
+   */
   readonly madeAtMs?: number;
-  /** An array that is not there yet. */
+  /** True for an array that does not exist yet. */
   readonly isMadeAnew: boolean;
 }
 
-/** As blkid calls it. */
+/** The type that blkid reports for a LUKS header. */
 export const LUKS = "crypto_LUKS";
 
 export function diskPlace(disk: Disk): VolumePlace {
-  // Version 2 has two headers, and both are listed.
+  // LUKS 2 has two headers, and both are listed as signatures.
   const isHeader = (each: Signature): boolean => each.type === LUKS && each.device === disk.path;
-  const isWhole = disk.partitions.length === 0 && disk.signatures.length > 0 && disk.signatures.every(isHeader);
+  const hasOnlyHeaders = disk.partitions.length === 0 && disk.signatures.length > 0 && disk.signatures.every(isHeader);
   const uuids = new Set(disk.signatures.flatMap(({ uuid }) => uuid ?? []));
   const [only] = uuids;
   return {
@@ -55,14 +66,17 @@ export function diskPlace(disk: Disk): VolumePlace {
     disks: [disk.identity],
     disk,
     isMadeAnew: false,
-    ...(isWhole && uuids.size === 1 && only !== undefined ? { headerUuid: only } : {}),
+    ...(hasOnlyHeaders && uuids.size === 1 && only !== undefined ? { headerUuid: only } : {}),
     mayBeHalf: (uuid) =>
       disk.partitions.length === 0 &&
       disk.signatures.every((each) => isHeader(each) && (each.uuid === undefined || each.uuid === uuid)),
   };
 }
 
-/** What shows in an array that we made is ours, or of a life before it: nobody else writes there. */
+/**
+ * Anything visible in an array that this node created is either its own or left over from before, because nothing else
+ * writes there.
+ */
 export function arrayPlace({ name, disks, found, madeAtMs }: PlannedArray): VolumePlace {
   const uuid = found?.filesystemUuid;
   return {
@@ -76,7 +90,7 @@ export function arrayPlace({ name, disks, found, madeAtMs }: PlannedArray): Volu
   };
 }
 
-const isAnew = ({ isMadeAnew, madeAtMs }: VolumePlace, { ownLossSinceMs: since }: StorageInput): boolean =>
+const isArrayRecreated = ({ isMadeAnew, madeAtMs }: VolumePlace, { ownLossSinceMs: since }: StorageInput): boolean =>
   isMadeAnew || (since !== undefined && madeAtMs !== undefined && madeAtMs >= since);
 
 const foreign = (findings: readonly Finding[], uuids: Partial<VolumeStanding> = {}): VolumeStanding => ({
@@ -91,53 +105,55 @@ const foreign = (findings: readonly Finding[], uuids: Partial<VolumeStanding> = 
 export function volumeStanding(
   spec: LuksSpec,
   field: string,
-  place: VolumePlace,
+  location: VolumePlace,
   records: StorageInput,
 ): VolumeStanding {
   const { name } = spec;
   const { owned, intents } = records;
   const path = `${field}.device`;
-  const format = begun(`luks:${name}:format`, place.disks, intents);
-  const made = insideOf(begun(`luks:${name}:filesystem`, place.disks, intents), format, records);
-  // With an array that is made anew goes what was on it.
-  const isLost = isOwnLost({ wipe: spec.wipe || isAnew(place, records) }, format, records);
-  const chosen = made === undefined ? {} : { filesystemUuid: made.uuid };
-  if (format?.isOpen === true && place.mayBeHalf(format.uuid))
-    return { ...foreign([]), isOurs: true, uuid: format.uuid, ...chosen };
+  const format = begun(`luks:${name}:format`, location.disks, intents);
+  const filesystemCreation = insideOf(begun(`luks:${name}:filesystem`, location.disks, intents), format, records);
+  // Recreating an array also destroys the volume on it.
+  const mayDestroy = isOwnLost({ wipe: spec.wipe || isArrayRecreated(location, records) }, format, records);
+  const chosenFilesystem = filesystemCreation === undefined ? {} : { filesystemUuid: filesystemCreation.uuid };
+  if (format?.isOpen === true && location.mayBeHalf(format.uuid))
+    return { ...foreign([]), isOurs: true, uuid: format.uuid, ...chosenFilesystem };
 
-  const record = owned.find((each) => each.kind === "luks" && each.name === name && sameDisks(each.disks, place.disks));
+  const record = owned.find(
+    (each) => each.kind === "luks" && each.name === name && sameDisks(each.disks, location.disks),
+  );
   const recorded = format?.isOpen === false ? format.uuid : record?.uuid;
-  if (recorded !== undefined && !isLost) {
-    if (place.headerUuid === recorded) {
+  if (recorded !== undefined && !mayDestroy) {
+    if (location.headerUuid === recorded) {
       const findings = [
         ...lintOwnUnlock(spec, field, recorded, format?.unlock),
-        ...(made?.isOpen === false
-          ? lintOwnFilesystem(`volume ${name} (${recorded})`, field, spec.filesystem, made.filesystem)
+        ...(filesystemCreation?.isOpen === false
+          ? lintOwnFilesystem(`volume ${name} (${recorded})`, field, spec.filesystem, filesystemCreation.filesystem)
           : []),
       ];
-      const inside = made ?? fromRecord(record?.uuid === recorded ? record : undefined);
+      const inside = filesystemCreation ?? fromRecord(record?.uuid === recorded ? record : undefined);
       return { ...ownVolume(recorded, inside), findings };
     }
-    const message = `volume ${name} (${recorded}) is this node's, but its header is not on ${place.name}`;
+    const message = `volume ${name} (${recorded}) is this node's, but its header is not on ${location.name}`;
     return foreign([incomplete(path, message)]);
   }
   const probed = records.volumes?.probed.get(name);
-  if (probed !== undefined && probed.uuid === place.headerUuid && !isLost) {
-    const found = foundVolume(spec, path, place, probed);
+  if (probed !== undefined && probed.uuid === location.headerUuid && !mayDestroy) {
+    const found = adoptProbedVolume(spec, path, location, probed);
     if (found !== undefined) return found;
   }
-  const kept = format?.isOpen === true ? { uuid: format.uuid, ...chosen } : {};
-  return foreign(isLost ? [] : guardPlace(place, records, path), kept);
+  const kept = format?.isOpen === true ? { uuid: format.uuid, ...chosenFilesystem } : {};
+  return foreign(mayDestroy ? [] : lintOwnDataAtLocation(location, records, path), kept);
 }
 
-function ownVolume(uuid: string, made: Begun | undefined): VolumeStanding {
+function ownVolume(uuid: string, filesystemCreation: Begun | undefined): VolumeStanding {
   return {
     isOurs: true,
     isThere: true,
     isFound: false,
     uuid,
-    hasFilesystem: made?.isOpen === false,
-    ...(made === undefined ? {} : { filesystemUuid: made.uuid }),
+    hasFilesystem: filesystemCreation?.isOpen === false,
+    ...(filesystemCreation === undefined ? {} : { filesystemUuid: filesystemCreation.uuid }),
     findings: [],
   };
 }
@@ -145,25 +161,28 @@ function ownVolume(uuid: string, made: Begun | undefined): VolumeStanding {
 const fromRecord = (record: OwnedStorage | undefined): Begun | undefined =>
   record?.filesystemUuid === undefined ? undefined : { uuid: record.filesystemUuid, isOpen: false, openedAtMs: 0 };
 
-/** The declared unlock opened it. Ours, unless it holds what this document would not have put there: then it is data. */
-function foundVolume(
+/**
+ * Adopts a volume that the declared unlock method opened. If it holds something that this document would not have
+ * created, it counts as foreign data instead.
+ */
+function adoptProbedVolume(
   { name, filesystem }: LuksSpec,
   path: string,
-  place: VolumePlace,
+  location: VolumePlace,
   { uuid, filesystem: inside }: Probed,
 ): VolumeStanding | undefined {
-  const note = adoption(path, `volume ${name} (${uuid}) on ${place.name}, which opens as declared,`);
-  const there = { isOurs: true, isThere: true, isFound: true, uuid, findings: [note] };
-  if (filesystem === "none") return { ...there, hasFilesystem: true };
-  if (inside === undefined) return { ...there, hasFilesystem: false };
+  const note = adoption(path, `volume ${name} (${uuid}) on ${location.name}, which opens as declared,`);
+  const existing = { isOurs: true, isThere: true, isFound: true, uuid, findings: [note] };
+  if (filesystem === "none") return { ...existing, hasFilesystem: true };
+  if (inside === undefined) return { ...existing, hasFilesystem: false };
   if (inside.type === filesystem && inside.uuid !== undefined && inside.label === filesystemLabel(name, filesystem))
-    return { ...there, hasFilesystem: true, filesystemUuid: inside.uuid };
+    return { ...existing, hasFilesystem: true, filesystemUuid: inside.uuid };
   return undefined;
 }
 
-function guardPlace(place: VolumePlace, records: StorageInput, path: string): readonly Finding[] {
-  if (place.disk !== undefined) return guardOwn([place.disk], records, path);
-  if (place.contentUuid === undefined || !madeUuids(records).includes(mdUuid(place.contentUuid))) return [];
-  const message = `${place.name} holds what this node made: ${place.contentUuid}`;
+function lintOwnDataAtLocation(location: VolumePlace, records: StorageInput, path: string): readonly Finding[] {
+  if (location.disk !== undefined) return guardOwn([location.disk], records, path);
+  if (location.contentUuid === undefined || !madeUuids(records).includes(mdUuid(location.contentUuid))) return [];
+  const message = `${location.name} holds what this node made: ${location.contentUuid}`;
   return [{ severity: "error", code: "own-data", path, message, hint: OWN_HINT }];
 }

@@ -1,4 +1,7 @@
-/** Encrypted volumes on an array of the document: what is planned for them; provision/storage/volumes.test.ts carries it out. */
+/**
+ * Tests the plans for encrypted volumes on one of the document's arrays. provision/storage/volumes.test.ts tests their
+ * execution.
+ */
 import { describe, expect, test } from "bun:test";
 import type { LuksSpec } from "../../config/document.ts";
 import type { Disk, Inventory, MdArray, Signature } from "../../lib/core/disk.ts";
@@ -46,7 +49,7 @@ describe("a volume on an array", () => {
     "mount:vault",
   ];
 
-  test("comes after it, by its stable name, and k0s waits for the mount", () => {
+  test("is created after the array, by its stable name, and k0s waits for its mount", () => {
     const result = plan(machine("blank-pair"), { document });
     expect(errors(result)).toEqual([]);
     expect(ids(result)).toEqual(steps);
@@ -57,10 +60,10 @@ describe("a volume on an array", () => {
     expect(result.owned.map(({ kind, name }) => `${kind} ${name}`)).toEqual(["raid data", "luks vault"]);
   });
 
-  /** As if the first `count` steps ran, and the machine shows what they left. */
-  function after(count: number, inside?: { readonly uuid: string; readonly type: string }): StoragePlan {
+  /** Plans again as if the first `count` steps had run and the inventory showed their results. */
+  function planAfterSteps(count: number, inside?: { readonly uuid: string; readonly type: string }): StoragePlan {
     const first = plan(machine("blank-pair"), { document });
-    const done = first.steps.slice(0, count).filter((step) => (step.destroys ?? []).length > 0);
+    const executed = first.steps.slice(0, count).filter((step) => (step.destroys ?? []).length > 0);
     const create = first.steps[0];
     if (create?.kind !== "raid:create") throw new Error("no array is made");
     const pair = machine("blank-pair");
@@ -75,32 +78,32 @@ describe("a volume on an array", () => {
       expectedMembers: 2,
       ...(inside === undefined ? {} : { filesystemUuid: inside.uuid, filesystemType: inside.type }),
     };
-    return plan({ ...pair, arrays: [found] }, { document, intents: done.map(closed) });
+    return plan({ ...pair, arrays: [found] }, { document, intents: executed.map(closed) });
   }
 
-  test("the array is there, the volume is not yet; whatever shows through from before is formatted over", () => {
+  test("is formatted on an existing array, whatever old signatures show through", () => {
     for (const inside of [undefined, { uuid: "old", type: "ext4" }, { uuid: "old", type: "crypto_LUKS" }]) {
-      const result = after(2, inside);
+      const result = planAfterSteps(2, inside);
       expect(errors(result)).toEqual([]);
       expect(ids(result)).toEqual(["raid:data:assemble", ...steps.slice(1)]);
     }
   });
 
-  test("both are there: opened, not made; another header in the array is an error", () => {
+  test("is opened instead of formatted if it exists, and a different header is an error", () => {
     const format = plan(machine("blank-pair"), { document }).steps[3];
     const uuid = format?.kind === "luks:format" ? format.uuid : "";
-    const result = after(8, { uuid, type: "crypto_LUKS" });
+    const result = planAfterSteps(8, { uuid, type: "crypto_LUKS" });
     expect(errors(result)).toEqual([]);
     expect(ids(result)).toEqual([
       "raid:data:assemble",
       ...steps.slice(1).filter((id) => !/:(?:format|filesystem)$/.test(id)),
     ]);
-    expect(errors(after(8, { uuid: "other", type: "crypto_LUKS" }))).toEqual([
+    expect(errors(planAfterSteps(8, { uuid: "other", type: "crypto_LUKS" }))).toEqual([
       `own-incomplete luks[0].device: volume vault (${uuid}) is this node's, but its header is not on array data`,
     ]);
   });
 
-  test("installed again: the array was wiped with the volume in it, because wipe: true stood in the document", () => {
+  test("of an earlier installation is not destroyed by wipe: true alone", () => {
     const pair = machine("blank-pair");
     const isMember = ({ identity }: Disk): boolean => identity.serial === "A" || identity.serial === "B";
     const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
@@ -121,7 +124,7 @@ describe("a volume on an array", () => {
       filesystemType: "crypto_LUKS",
       label: "corium-vault",
     };
-    const again = (wipe: boolean, more: Partial<MdArray> = {}, ownLossSinceMs?: number): StoragePlan =>
+    const planReinstall = (wipe: boolean, more: Partial<MdArray> = {}, ownLossSinceMs?: number): StoragePlan =>
       plan(
         { ...pair, disks, arrays: [{ ...found, ...more }] },
         {
@@ -129,14 +132,14 @@ describe("a volume on an array", () => {
           ...(ownLossSinceMs === undefined ? {} : { ownLossSinceMs }),
         },
       );
-    expect(errors(again(true))).toEqual([
+    expect(errors(planReinstall(true))).toEqual([
       `own-data raid[0].devices: array data (${uuid}) holds volume vault of an earlier installation, which is not taken over: it can't be opened before the array runs`,
     ]);
-    expect(ids(again(true))).toEqual([]);
-    expect(errors(again(false)).map((each) => each.slice(0, 10))).toEqual(["holds-data", "holds-data"]);
-    // Somebody else's goes with consent, and so does one's own with the flag for it.
-    expect(ids(again(true, { label: "photos" })).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1"]);
-    expect(ids(again(true, { name: "theirs" })).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1"]);
-    expect(ids(again(true, {}, 5)).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1"]);
+    expect(ids(planReinstall(true))).toEqual([]);
+    expect(errors(planReinstall(false)).map((each) => each.slice(0, 10))).toEqual(["holds-data", "holds-data"]);
+    // A foreign volume is wiped with `wipe: true`, and the node's own with `--wipe-own` as well.
+    expect(ids(planReinstall(true, { label: "photos" })).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1"]);
+    expect(ids(planReinstall(true, { name: "theirs" })).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1"]);
+    expect(ids(planReinstall(true, {}, 5)).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1"]);
   });
 });

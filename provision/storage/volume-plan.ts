@@ -1,4 +1,4 @@
-/** One encrypted volume: on a disk of its own, or on an array of the document. */
+/** Plans one encrypted volume, either on its own disk or on one of the document's arrays. */
 import { arrayName } from "../../config/device.ts";
 import type { LuksSpec, RaidSpec } from "../../config/document.ts";
 import { filesystemLabel } from "../../disks/label.ts";
@@ -26,37 +26,37 @@ const noTpm: TpmFacts = { isEfi: false, isSecureBoot: false, isAcknowledged: fal
 export function planVolume(spec: LuksSpec, field: string, arrays: readonly PlannedArray[], input: StorageInput): Part {
   const path = `${field}.device`;
   const tpm = spec.unlock === "tpm2" ? lintTpm(spec.name, `${field}.unlock`, input.volumes?.tpm ?? noTpm) : [];
-  const on = typeof spec.device === "string" ? arrayName(spec.device) : undefined;
-  if (on !== undefined) {
-    const array = arrays.find((each) => each.name === on);
-    // Refused already, with the array.
+  const arrayNameInRef = typeof spec.device === "string" ? arrayName(spec.device) : undefined;
+  if (arrayNameInRef !== undefined) {
+    const array = arrays.find((each) => each.name === arrayNameInRef);
+    // The array's own plan has already reported an error.
     if (array === undefined) return { ...nothing, findings: tpm };
-    const place = arrayPlace(array);
-    const standing = volumeStanding(spec, field, place, input);
+    const location = arrayPlace(array);
+    const ownership = volumeStanding(spec, field, location, input);
     const device = { path: arrayPath(array.uuid) };
-    const findings = [...tpm, ...standing.findings, ...lintVolumeRoom(spec, path, array.sizeBytes, standing)];
-    return { ...nothing, findings, ...build(spec, device, place, standing, input) };
+    const findings = [...tpm, ...ownership.findings, ...lintVolumeCapacity(spec, path, array.sizeBytes, ownership)];
+    return { ...nothing, findings, ...planVolumeSteps(spec, device, location, ownership, input) };
   }
   const resolved = resolve([spec.device], path, () => path, input.inventory);
   const [disk] = resolved.disks;
   if (disk === undefined) return { ...nothing, findings: [...tpm, ...resolved.findings] };
-  const place = diskPlace(disk);
-  const standing = volumeStanding(spec, field, place, input);
+  const location = diskPlace(disk);
+  const ownership = volumeStanding(spec, field, location, input);
   return {
     ...nothing,
-    ...claimed([disk], () => path, spec.wipe, standing, [
+    ...claimed([disk], () => path, spec.wipe, ownership, [
       ...tpm,
       ...resolved.findings,
-      ...lintVolumeRoom(spec, path, disk.sizeBytes, standing),
+      ...lintVolumeCapacity(spec, path, disk.sizeBytes, ownership),
     ]),
-    wipes: wipeOf(`luks:${spec.name}:wipe`, disk, spec, standing, input),
-    ...build(spec, stepDevice(disk), place, standing, input),
+    wipes: wipeOf(`luks:${spec.name}:wipe`, disk, spec, ownership, input),
+    ...planVolumeSteps(spec, stepDevice(disk), location, ownership, input),
   };
 }
 
 /**
- * The array of an earlier installation, with a volume of this very name in it. Nobody can look into the volume before the
- * array runs, so that it is not taken over; but `wipe: true` that stands in the document does not destroy it either.
+ * Refuses to wipe an earlier installation's array that holds a volume with the same name. The volume cannot be adopted,
+ * because it cannot be inspected until the array runs, but `wipe: true` in the document is not enough to destroy it.
  */
 export function lintVolumesOn(
   spec: RaidSpec,
@@ -74,7 +74,7 @@ export function lintVolumesOn(
   });
 }
 
-const lintVolumeRoom = (
+const lintVolumeCapacity = (
   { name, filesystem }: LuksSpec,
   path: string,
   sizeBytes: number,
@@ -82,60 +82,60 @@ const lintVolumeRoom = (
 ): readonly Finding[] =>
   isThere ? [] : lintRoom(`volume ${name} will have`, path, sizeBytes - LUKS_HEADER_BYTES, filesystem);
 
-function build(
+function planVolumeSteps(
   spec: LuksSpec,
   device: VolumeOrder["device"],
-  place: VolumePlace,
-  standing: VolumeStanding,
+  location: VolumePlace,
+  ownership: VolumeStanding,
   input: StorageInput,
 ): Pick<Part, "volumes" | "filesystems" | "mounts" | "owned"> {
   const { name, unlock, filesystem } = spec;
-  const order: VolumeOrder = {
+  const volume: VolumeOrder = {
     name,
     unlock,
     device,
-    deviceName: place.name,
-    uuid: standing.uuid ?? input.uuid(),
-    disks: place.disks,
+    deviceName: location.name,
+    uuid: ownership.uuid ?? input.uuid(),
+    disks: location.disks,
   };
   const volumes: StorageStep[] = [
-    ...(unlock === "passphrase" ? [keyStep(order, `luks[${name}].${keyField(spec)}`)] : []),
-    ...(standing.isThere ? [] : [formatStep(order)]),
-    // One that was merely found open has whatever other keys its owner gave it.
-    ...(unlock === "tpm2" && !standing.isFound ? [enrollStep(order)] : []),
-    crypttabStep(order),
-    openStep(order),
+    ...(unlock === "passphrase" ? [keyStep(volume, `luks[${name}].${keyField(spec)}`)] : []),
+    ...(ownership.isThere ? [] : [formatStep(volume)]),
+    // An adopted volume is not enrolled again, so it keeps any other keys that its owner added.
+    ...(unlock === "tpm2" && !ownership.isFound ? [enrollStep(volume)] : []),
+    crypttabStep(volume),
+    openStep(volume),
   ];
-  const own = { kind: "luks", name, uuid: order.uuid, disks: place.disks } as const;
-  if (filesystem === "none") return { volumes, filesystems: [], mounts: [], owned: [own] };
-  const uuid = standing.filesystemUuid ?? input.uuid();
-  const made = filesystemStep({
+  const record = { kind: "luks", name, uuid: volume.uuid, disks: location.disks } as const;
+  if (filesystem === "none") return { volumes, filesystems: [], mounts: [], owned: [record] };
+  const uuid = ownership.filesystemUuid ?? input.uuid();
+  const mkfsStep = filesystemStep({
     id: `luks:${name}:filesystem`,
     device: { path: mappingPath(name) },
     deviceName: `volume ${name}`,
     filesystem,
     uuid,
     label: filesystemLabel(name, filesystem),
-    disks: place.disks,
+    disks: location.disks,
   });
   return {
     volumes,
-    filesystems: standing.hasFilesystem ? [] : [made],
-    mounts: mountOf(spec, filesystem, uuid, input),
-    owned: [{ ...own, filesystemUuid: uuid }],
+    filesystems: ownership.hasFilesystem ? [] : [mkfsStep],
+    mounts: planMount(spec, filesystem, uuid, input),
+    owned: [{ ...record, filesystemUuid: uuid }],
   };
 }
 
 const keyField = (spec: LuksSpec): string => (spec.passphrase === undefined ? "passphraseFrom" : "passphrase");
 
-function mountOf(
+function planMount(
   { name, mountPoint: point }: LuksSpec,
   filesystem: "ext4" | "xfs",
   uuid: string,
   { document }: StorageInput,
 ): readonly DiskMountStep[] {
   if (point === undefined) return [];
-  // Names are unique per kind only, step ids must be unique at all.
+  // Names are unique only within a kind of storage, but step ids must be unique across the plan.
   const isShared = [...document.disks, ...document.raid].some(
     (other) => other.name === name && other.mountPoint !== undefined,
   );

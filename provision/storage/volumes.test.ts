@@ -1,4 +1,7 @@
-/** Encrypted volumes from plan to mount on a machine in memory: resumed after a power cut anywhere, adopted, refused. */
+/**
+ * Tests encrypted volumes from plan to mount on an in-memory machine, including resuming after any power loss, adoption
+ * and refusal.
+ */
 import { describe, expect, test } from "bun:test";
 import type { LuksSpec } from "../../config/document.ts";
 import { formatError } from "../../lib/core/app-error.ts";
@@ -30,14 +33,14 @@ const byPassphrase = vault({ unlock: "passphrase", passphrase: "correct horse" }
 const KEY = "luks[vault].passphrase";
 const trusted: TpmFacts = { versionMajor: 2, isEfi: true, isSecureBoot: true, isAcknowledged: false };
 
-interface World {
+interface TestNode {
   readonly luks: FakeLuks;
   readonly host: FakeHost;
   readonly state: ReturnType<typeof memoryState>;
   readonly owned: OwnedStorage[];
 }
 
-function world(disk: Partial<FakeDisk> = {}): World {
+function createNode(disk: Partial<FakeDisk> = {}): TestNode {
   const luks = fakeLuks({ "/dev/vdb": { serial: "A", ...disk } });
   const open = (mapping: string) => (fake: FakeHost) => luks.openByCrypttab(mapping, fake);
   const host = fakeHost({
@@ -69,10 +72,10 @@ function world(disk: Partial<FakeDisk> = {}): World {
   return { luks, host: { ...host, systemd: { ...systemd, enable } }, state: memoryState(), owned: [] };
 }
 
-async function provision(of: World, spec: LuksSpec = vault(), ownLossSinceMs?: number): Promise<string[]> {
-  const { host, luks, state } = of;
+async function provision(node: TestNode, spec: LuksSpec = vault(), ownLossSinceMs?: number): Promise<string[]> {
+  const { host, luks, state } = node;
   const document = storageDocument({ luks: [spec] });
-  const records = { inventory: luks.inventory(), owned: of.owned, intents: state.journal.intents() };
+  const records = { inventory: luks.inventory(), owned: node.owned, intents: state.journal.intents() };
   const secret = spec.passphrase === undefined ? undefined : new Secret(KEY, spec.passphrase);
   const volumes = await readVolumeFacts(host, document, records, async () => secret);
   if (!volumes.ok) throw new Error(formatError(volumes.error));
@@ -85,19 +88,19 @@ async function provision(of: World, spec: LuksSpec = vault(), ownLossSinceMs?: n
   });
   const errors = plan.findings.filter(({ severity }) => severity === "error");
   if (errors.length > 0) return errors.map(({ code, path, message }) => `${code} ${path}: ${message}`);
-  const done = await execute(plan.steps, storageExecutors, {
+  const result = await execute(plan.steps, storageExecutors, {
     host,
     secrets: new Map(secret === undefined ? [] : [[KEY, secret]]),
     journal: state.journal,
     inventory: async () => ok(luks.inventory()),
     isSuperseded: (intent) => ownLossSinceMs !== undefined && intent.openedAtMs < ownLossSinceMs,
   });
-  if (!done.ok) return [formatError(done.error)];
-  of.owned.splice(0, of.owned.length, ...plan.owned);
+  if (!result.ok) return [formatError(result.error)];
+  node.owned.splice(0, node.owned.length, ...plan.owned);
   return [];
 }
 
-function reboot({ luks, host }: World): void {
+function reboot({ luks, host }: TestNode): void {
   luks.powerOff();
   host.boot();
   host.put("/dev/vdb", "");
@@ -106,75 +109,75 @@ function reboot({ luks, host }: World): void {
   for (const unit of host.unitTable.values()) unit.activeState = "inactive";
 }
 
-const headerOf = ({ luks }: World) => luks.disks.get("/dev/vdb")?.header;
-const kinds = (of: World): string[] => headerOf(of)?.slots.map(({ kind }) => kind) ?? [];
-const executed = ({ host }: World, program: string): string[] =>
+const headerOf = ({ luks }: TestNode) => luks.disks.get("/dev/vdb")?.header;
+const slotKinds = (node: TestNode): string[] => headerOf(node)?.slots.map(({ kind }) => kind) ?? [];
+const executed = ({ host }: TestNode, program: string): string[] =>
   host.calls.filter((call) => call.startsWith(`exec ${program} `)).map((call) => call.slice(5));
 
-describe("a volume that the TPM opens", () => {
-  test("is made, bound, opened and mounted; nothing but the TPM opens it, and its first key is gone", async () => {
-    const of = world();
-    expect(await provision(of)).toEqual([]);
-    expect(kinds(of)).toEqual(["tpm2"]);
-    expect(of.luks.mounted?.point).toBe("/srv/vault");
-    expect(of.host.paths("/var/lib/corium/luks")).toEqual([]);
-    const uuid = headerOf(of)?.uuid ?? "";
-    expect(of.host.text("/etc/crypttab")).toContain(
+describe("a volume unlocked by the TPM", () => {
+  test("is formatted, bound, opened and mounted, with only the TPM key slot left", async () => {
+    const node = createNode();
+    expect(await provision(node)).toEqual([]);
+    expect(slotKinds(node)).toEqual(["tpm2"]);
+    expect(node.luks.mounted?.point).toBe("/srv/vault");
+    expect(node.host.paths("/var/lib/corium/luks")).toEqual([]);
+    const uuid = headerOf(node)?.uuid ?? "";
+    expect(node.host.text("/etc/crypttab")).toContain(
       `corium-luks-vault UUID=${uuid} none luks,tpm2-device=auto,headless=1,nofail,token-timeout=10s\n`,
     );
-    expect(of.host.text("/var/lib/corium/etc/crypttab")).toBe(of.host.text("/etc/crypttab"));
-    expect(of.owned).toMatchObject([{ kind: "luks", name: "vault", uuid, disks: [{ serial: "A" }] }]);
-    const unit = of.host.text("/etc/systemd/system/srv-vault.mount") ?? "";
+    expect(node.host.text("/var/lib/corium/etc/crypttab")).toBe(node.host.text("/etc/crypttab"));
+    expect(node.owned).toMatchObject([{ kind: "luks", name: "vault", uuid, disks: [{ serial: "A" }] }]);
+    const unit = node.host.text("/etc/systemd/system/srv-vault.mount") ?? "";
     expect(unit).toContain("Requires=systemd-cryptsetup@corium\\x2dluks\\x2dvault.service\n");
-    expect(of.host.text("/etc/systemd/system/corium-pods.service.d/50-corium-srv-vault.conf")).toContain(
+    expect(node.host.text("/etc/systemd/system/corium-pods.service.d/50-corium-srv-vault.conf")).toContain(
       "After=srv-vault.mount\n",
     );
   });
 
-  test("power lost at any call: the next boots end in the same volume, made once, with the UUIDs that were chosen", async () => {
-    const total = await callsOf(vault());
+  test("is created once, with the chosen UUIDs, after a power loss at any call", async () => {
+    const total = await countHostCalls(vault());
     for (let at = 1; at <= total; at += 1) {
       for (const when of ["before", "during", "after"] as const) {
-        const of = world();
-        of.host.dieAt(at, when);
-        const first = await provision(of).catch((thrown: unknown) => {
+        const node = createNode();
+        node.host.dieAt(at, when);
+        const first = await provision(node).catch((thrown: unknown) => {
           if (thrown instanceof MachineDied) return ["died"];
           throw thrown;
         });
-        reboot(of);
-        const chosen = of.state.journal.intents().map(({ step }) => (step as { uuid?: string }).uuid);
-        expect({ at, when, again: await provision(of) }).toEqual({ at, when, again: [] });
-        expect({ at, when, first, slots: kinds(of) }).toMatchObject({ at, when, slots: ["tpm2"] });
-        expect(of.host.paths("/var/lib/corium/luks")).toEqual([]);
-        expect(of.luks.mounted?.point).toBe("/srv/vault");
-        for (const uuid of chosen) expect([headerOf(of)?.uuid, headerOf(of)?.inside?.uuid]).toContain(uuid);
-        expect(of.host.text("/etc/crypttab")?.match(/corium-luks-vault/g)).toHaveLength(1);
+        reboot(node);
+        const chosen = node.state.journal.intents().map(({ step }) => (step as { uuid?: string }).uuid);
+        expect({ at, when, again: await provision(node) }).toEqual({ at, when, again: [] });
+        expect({ at, when, first, slots: slotKinds(node) }).toMatchObject({ at, when, slots: ["tpm2"] });
+        expect(node.host.paths("/var/lib/corium/luks")).toEqual([]);
+        expect(node.luks.mounted?.point).toBe("/srv/vault");
+        for (const uuid of chosen) expect([headerOf(node)?.uuid, headerOf(node)?.inside?.uuid]).toContain(uuid);
+        expect(node.host.text("/etc/crypttab")?.match(/corium-luks-vault/g)).toHaveLength(1);
       }
     }
   }, 120_000);
 
-  test("a second run changes nothing", async () => {
-    const of = world();
-    await provision(of);
-    const before = structuredClone(headerOf(of));
-    const count = of.host.calls.length;
-    expect(await provision(of)).toEqual([]);
-    expect(headerOf(of)).toEqual(before);
-    const since = of.host.calls.slice(count).filter((call) => /luksFormat|cryptenroll|files\.write|mkfs/.test(call));
+  test("is not changed by a second run", async () => {
+    const node = createNode();
+    await provision(node);
+    const before = structuredClone(headerOf(node));
+    const count = node.host.calls.length;
+    expect(await provision(node)).toEqual([]);
+    expect(headerOf(node)).toEqual(before);
+    const since = node.host.calls.slice(count).filter((call) => /luksFormat|cryptenroll|files\.write|mkfs/.test(call));
     expect(since).toEqual([]);
   });
 
-  test("a header of an earlier installation is adopted when the TPM opens it, and is data when it does not", async () => {
-    const earlier = world();
+  test("is adopted from an earlier installation if the TPM opens it, and refused as data if not", async () => {
+    const earlier = createNode();
     await provision(earlier);
     const header = structuredClone(headerOf(earlier));
     if (header === undefined) throw new Error("nothing was made");
-    const again = world({ header });
+    const again = createNode({ header });
     expect(await provision(again)).toEqual([]);
     expect(headerOf(again)).toEqual(header);
     expect(executed(again, "cryptsetup").some((call) => call.includes("luksFormat"))).toBe(false);
     expect(executed(again, "cryptsetup").filter((call) => call.includes("corium-probe"))).toHaveLength(2);
-    const elsewhere = world({ header: structuredClone(header) });
+    const elsewhere = createNode({ header: structuredClone(header) });
     elsewhere.luks.tpm = "b:7";
     expect(await provision(elsewhere)).toEqual([
       expect.stringMatching(/^holds-data luks\[0\]\.device: disk \/dev\/vdb .*crypto_LUKS "corium-vault"/),
@@ -182,115 +185,115 @@ describe("a volume that the TPM opens", () => {
     expect(headerOf(elsewhere)).toEqual(header);
   });
 
-  test("one that opens but holds other data is data; wipe: true gives it up", async () => {
+  test("is refused if it opens but holds other data, unless wipe: true is set", async () => {
     const header = {
       uuid: "11111111-2222-4333-8444-555555555555",
       label: "corium-vault",
       slots: [{ kind: "tpm2" as const, opens: "a:7" }],
       inside: { type: "xfs", uuid: "x", label: "photos" },
     };
-    expect(await provision(world({ header: structuredClone(header) }))).toEqual([
+    expect(await provision(createNode({ header: structuredClone(header) }))).toEqual([
       expect.stringMatching(/^holds-data luks\[0\]\.device/),
     ]);
-    const consented = world({ header: structuredClone(header) });
+    const consented = createNode({ header: structuredClone(header) });
     expect(await provision(consented, vault({ wipe: true }))).toEqual([]);
     expect(headerOf(consented)?.uuid).not.toBe(header.uuid);
   });
 
-  test("its header gone from the disk is incomplete, whatever wipe says", async () => {
-    const of = world();
-    await provision(of);
-    delete of.luks.disks.get("/dev/vdb")?.header;
-    of.luks.powerOff();
-    expect(await provision(of, vault({ wipe: true }))).toEqual([
+  test("is reported as incomplete if its header is gone, even with wipe", async () => {
+    const node = createNode();
+    await provision(node);
+    delete node.luks.disks.get("/dev/vdb")?.header;
+    node.luks.powerOff();
+    expect(await provision(node, vault({ wipe: true }))).toEqual([
       expect.stringMatching(/^own-incomplete luks\[0\]\.device: volume vault \(.*its header is not on disk \/dev\/vdb/),
     ]);
   });
 
-  test("with --wipe-own it is made anew, and power lost on the way does not make it twice", async () => {
-    const of = world();
-    await provision(of);
-    const before = headerOf(of)?.uuid;
-    reboot(of);
-    const since = of.host.clock.nowMs() + 1000;
-    of.host.setNow(since);
-    expect(await provision(of, vault({ wipe: true }), since)).toEqual([]);
-    const made = headerOf(of)?.uuid;
-    expect(made).not.toBe(before);
-    reboot(of);
-    expect(await provision(of, vault({ wipe: true }), since)).toEqual([]);
-    expect(headerOf(of)?.uuid).toBe(made);
-    expect(of.host.text("/etc/crypttab")?.match(/corium-luks-vault/g)).toHaveLength(1);
+  test("is recreated with --wipe-own, and not a second time after a reboot", async () => {
+    const node = createNode();
+    await provision(node);
+    const before = headerOf(node)?.uuid;
+    reboot(node);
+    const since = node.host.clock.nowMs() + 1000;
+    node.host.setNow(since);
+    expect(await provision(node, vault({ wipe: true }), since)).toEqual([]);
+    const recreatedUuid = headerOf(node)?.uuid;
+    expect(recreatedUuid).not.toBe(before);
+    reboot(node);
+    expect(await provision(node, vault({ wipe: true }), since)).toEqual([]);
+    expect(headerOf(node)?.uuid).toBe(recreatedUuid);
+    expect(node.host.text("/etc/crypttab")?.match(/corium-luks-vault/g)).toHaveLength(1);
   });
 
-  test("under another name it is this node's own data: wipe: true is not enough", async () => {
-    const of = world();
-    await provision(of);
-    of.luks.powerOff();
-    const refused = await provision(of, vault({ name: "other", wipe: true, mountPoint: "/srv/other" }));
+  test("is not destroyed under another name by wipe: true alone", async () => {
+    const node = createNode();
+    await provision(node);
+    node.luks.powerOff();
+    const refused = await provision(node, vault({ name: "other", wipe: true, mountPoint: "/srv/other" }));
     expect(refused).toEqual([expect.stringMatching(/^own-data luks\[0\]\.device/)]);
-    expect(kinds(of)).toEqual(["tpm2"]);
+    expect(slotKinds(node)).toEqual(["tpm2"]);
   });
 });
 
 describe("a volume with a passphrase", () => {
-  test("its key is a file of mode 0600 without a newline, and never an argument", async () => {
-    const of = world();
-    expect(await provision(of, vault({ unlock: "passphrase", passphrase: " correct horse\n" }))).toEqual([]);
-    expect(of.host.text("/var/lib/corium/luks/vault.key")).toBe("correct horse");
-    expect(of.host.node("/var/lib/corium/luks/vault.key")?.mode).toBe(0o600);
-    expect(headerOf(of)?.slots).toEqual([{ kind: "password", opens: "correct horse" }]);
-    expect(of.host.calls.filter((call) => call.includes("horse"))).toEqual([]);
-    expect(of.host.text("/etc/crypttab")).toContain(
+  test("stores its key in a 0600 file without a newline, and never passes it as an argument", async () => {
+    const node = createNode();
+    expect(await provision(node, vault({ unlock: "passphrase", passphrase: " correct horse\n" }))).toEqual([]);
+    expect(node.host.text("/var/lib/corium/luks/vault.key")).toBe("correct horse");
+    expect(node.host.node("/var/lib/corium/luks/vault.key")?.mode).toBe(0o600);
+    expect(headerOf(node)?.slots).toEqual([{ kind: "password", opens: "correct horse" }]);
+    expect(node.host.calls.filter((call) => call.includes("horse"))).toEqual([]);
+    expect(node.host.text("/etc/crypttab")).toContain(
       " /var/lib/corium/luks/vault.key luks,headless=1,nofail,token-timeout=10s\n",
     );
-    expect(executed(of, "cryptsetup").find((call) => call.includes("luksFormat"))).toContain(
+    expect(executed(node, "cryptsetup").find((call) => call.includes("luksFormat"))).toContain(
       "--pbkdf argon2id --pbkdf-memory 65536 --pbkdf-parallel 1 --pbkdf-force-iterations 4",
     );
   });
 
-  test("power lost at any call: the next boots end in the same volume", async () => {
-    const total = await callsOf(byPassphrase);
+  test("ends up the same after a power loss at any call", async () => {
+    const total = await countHostCalls(byPassphrase);
     for (let at = 1; at <= total; at += 1) {
       for (const when of ["before", "during", "after"] as const) {
-        const of = world();
-        of.host.dieAt(at, when);
-        await provision(of, byPassphrase).catch((thrown: unknown) => {
+        const node = createNode();
+        node.host.dieAt(at, when);
+        await provision(node, byPassphrase).catch((thrown: unknown) => {
           if (!(thrown instanceof MachineDied)) throw thrown;
         });
-        reboot(of);
-        expect({ at, when, again: await provision(of, byPassphrase) }).toEqual({ at, when, again: [] });
-        expect(headerOf(of)?.slots).toEqual([{ kind: "password", opens: "correct horse" }]);
-        expect(of.luks.mounted?.point).toBe("/srv/vault");
+        reboot(node);
+        expect({ at, when, again: await provision(node, byPassphrase) }).toEqual({ at, when, again: [] });
+        expect(headerOf(node)?.slots).toEqual([{ kind: "password", opens: "correct horse" }]);
+        expect(node.luks.mounted?.point).toBe("/srv/vault");
       }
     }
   }, 120_000);
 
-  test("an earlier volume opened by the declared passphrase is adopted; another passphrase makes it data", async () => {
-    const earlier = world();
+  test("is adopted if the declared passphrase opens it, and refused as data if not", async () => {
+    const earlier = createNode();
     await provision(earlier, byPassphrase);
     const header = structuredClone(headerOf(earlier));
     if (header === undefined) throw new Error("nothing was made");
-    const again = world({ header: structuredClone(header) });
+    const again = createNode({ header: structuredClone(header) });
     expect(await provision(again, byPassphrase)).toEqual([]);
     expect(headerOf(again)).toEqual(header);
-    const wrong = world({ header: structuredClone(header) });
+    const wrong = createNode({ header: structuredClone(header) });
     expect(await provision(wrong, vault({ unlock: "passphrase", passphrase: "battery staple" }))).toEqual([
       expect.stringMatching(/^holds-data/),
     ]);
   });
 
-  test("a passphrase that does not open this node's own volume does not replace the one that does", async () => {
-    const of = world();
-    await provision(of, byPassphrase);
-    reboot(of);
-    const [error] = await provision(of, vault({ unlock: "passphrase", passphrase: "battery staple" }));
+  test("keeps its stored passphrase if a new one does not open it", async () => {
+    const node = createNode();
+    await provision(node, byPassphrase);
+    reboot(node);
+    const [error] = await provision(node, vault({ unlock: "passphrase", passphrase: "battery staple" }));
     expect(error).toContain("luks[vault].passphrase does not open volume vault");
-    expect(of.host.text("/var/lib/corium/luks/vault.key")).toBe("correct horse");
+    expect(node.host.text("/var/lib/corium/luks/vault.key")).toBe("correct horse");
   });
 });
 
-describe("refused at planning, before anything is changed", () => {
+describe("checks during planning, before anything is changed", () => {
   const refusals = (tpm: TpmFacts): string[] =>
     planStorage({
       document: storageDocument({ luks: [vault()] }),
@@ -301,7 +304,7 @@ describe("refused at planning, before anything is changed", () => {
       uuid: () => "0",
     }).findings.map(({ severity, code, path }) => `${severity} ${code} ${path}`);
 
-  test("no TPM, a TPM 1.2, a BIOS, Secure Boot off; the last two may be acknowledged", () => {
+  test("refuses no TPM and TPM 1.2, and refuses BIOS or no Secure Boot unless acknowledged", () => {
     expect(refusals(trusted)).toEqual([]);
     expect(refusals({ isEfi: true, isSecureBoot: true, isAcknowledged: true })).toEqual([
       "error no-tpm2 luks[0].unlock",
@@ -316,17 +319,17 @@ describe("refused at planning, before anything is changed", () => {
     }
   });
 
-  test("a foreign volume is data", async () => {
-    const of = world({ header: { uuid: "f", label: "photos", slots: [{ kind: "password", opens: "x" }] } });
-    expect(await provision(of)).toEqual([
+  test("refuses a foreign volume as data", async () => {
+    const node = createNode({ header: { uuid: "f", label: "photos", slots: [{ kind: "password", opens: "x" }] } });
+    expect(await provision(node)).toEqual([
       expect.stringMatching(/^holds-data luks\[0\]\.device: .*crypto_LUKS "photos" on the whole disk/),
     ]);
-    expect(executed(of, "cryptsetup").filter((call) => !call.includes("open --readonly"))).toEqual([]);
+    expect(executed(node, "cryptsetup").filter((call) => !call.includes("open --readonly"))).toEqual([]);
   });
 });
 
-async function callsOf(spec: LuksSpec): Promise<number> {
-  const of = world();
-  await provision(of, spec);
-  return of.host.calls.length;
+async function countHostCalls(spec: LuksSpec): Promise<number> {
+  const node = createNode();
+  await provision(node, spec);
+  return node.host.calls.length;
 }

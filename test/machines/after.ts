@@ -1,13 +1,13 @@
-/** The machine after a step, as the next inventory would show it: whole, or broken off when the power went. */
+/** Simulates the inventory that follows a storage step, either completed or interrupted by a power loss. */
 import type { Disk, Inventory, MdArray, Signature } from "../../lib/core/disk.ts";
 import type { StorageStep } from "../../provision/storage/plan.ts";
 
-const dashed = (uuid: string): string => {
+const toDashedUuid = (uuid: string): string => {
   const hex = uuid.replace(/[^0-9a-f]/g, "");
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join("-");
 };
 
-const change = (inventory: Inventory, paths: readonly string[], edit: (disk: Disk) => Disk): Inventory => ({
+const updateDisks = (inventory: Inventory, paths: readonly string[], edit: (disk: Disk) => Disk): Inventory => ({
   ...inventory,
   disks: inventory.disks.map((disk) => (paths.includes(disk.path) ? edit(disk) : disk)),
 });
@@ -20,21 +20,25 @@ const signature = (disk: Disk, type: string, uuid: string, label?: string): Sign
   ...(label === undefined ? {} : { label }),
 });
 
-const inArray = (inventory: Inventory, uuid: string, edit: (array: MdArray) => MdArray): Inventory => ({
+const updateArray = (inventory: Inventory, uuid: string, edit: (array: MdArray) => MdArray): Inventory => ({
   ...inventory,
   arrays: inventory.arrays.map((array) => (array.uuid === uuid ? edit(array) : array)),
 });
 
-const arrayOf = (path: string): string | undefined => /md-uuid-(.*)$/.exec(path)?.[1];
+const arrayUuidFromPath = (path: string): string | undefined => /md-uuid-(.*)$/.exec(path)?.[1];
 
-/** A header of ours; of the volume behind it nothing is shown. */
-function afterFormat(inventory: Inventory, step: FormatStep, isWhole: boolean): Inventory {
-  const array = arrayOf(step.device.path);
+/** The inventory shows only the new LUKS header, and nothing of the volume's contents. */
+function afterFormat(inventory: Inventory, step: FormatStep, isCompleted: boolean): Inventory {
+  const array = arrayUuidFromPath(step.device.path);
   if (array !== undefined)
-    return inArray(inventory, array, (each) => ({ ...each, filesystemUuid: step.uuid, filesystemType: "crypto_LUKS" }));
-  return change(inventory, [step.device.path], (disk) => ({
+    return updateArray(inventory, array, (each) => ({
+      ...each,
+      filesystemUuid: step.uuid,
+      filesystemType: "crypto_LUKS",
+    }));
+  return updateDisks(inventory, [step.device.path], (disk) => ({
     ...disk,
-    signatures: [signature(disk, "crypto_LUKS", step.uuid, isWhole ? step.label : undefined)],
+    signatures: [signature(disk, "crypto_LUKS", step.uuid, isCompleted ? step.label : undefined)],
   }));
 }
 
@@ -44,17 +48,21 @@ interface FormatStep {
   readonly label: string;
 }
 
-export function afterStep(inventory: Inventory, step: StorageStep, isWhole: boolean): Inventory {
-  if ((step.kind as string) === "luks:format") return afterFormat(inventory, step as unknown as FormatStep, isWhole);
+export function afterStep(inventory: Inventory, step: StorageStep, isCompleted: boolean): Inventory {
+  if ((step.kind as string) === "luks:format")
+    return afterFormat(inventory, step as unknown as FormatStep, isCompleted);
   switch (step.kind) {
     case "disk:wipe": {
-      if (!isWhole) return inventory;
+      if (!isCompleted) return inventory;
       const { path } = step.device;
-      const gone = inventory.disks.find((disk) => disk.path === path)?.users.map((user) => user.name) ?? [];
-      const blank = change(inventory, [path], (disk) => ({ ...disk, signatures: [], partitions: [], users: [] }));
+      const removedUsers = inventory.disks.find((disk) => disk.path === path)?.users.map((user) => user.name) ?? [];
+      const blank = updateDisks(inventory, [path], (disk) => ({ ...disk, signatures: [], partitions: [], users: [] }));
       return {
         ...blank,
-        disks: blank.disks.map((disk) => ({ ...disk, users: disk.users.filter((user) => !gone.includes(user.name)) })),
+        disks: blank.disks.map((disk) => ({
+          ...disk,
+          users: disk.users.filter((user) => !removedUsers.includes(user.name)),
+        })),
         arrays: blank.arrays
           .map((array) => ({ ...array, memberPaths: array.memberPaths.filter((member) => !member.startsWith(path)) }))
           .filter((array) => array.memberPaths.length > 0),
@@ -62,13 +70,13 @@ export function afterStep(inventory: Inventory, step: StorageStep, isWhole: bool
     }
     case "raid:create": {
       const members = [...step.members, ...step.spares].map((member) => member.path);
-      // Cut off, mdadm has written some superblocks.
-      const written = isWhole ? members : members.slice(0, 1);
+      // An interrupted mdadm has written only some of the superblocks.
+      const written = isCompleted ? members : members.slice(0, 1);
       const label = `any:${step.name}`;
-      const marked = change(inventory, written, (disk) => ({
+      const marked = updateDisks(inventory, written, (disk) => ({
         ...disk,
-        signatures: [signature(disk, "linux_raid_member", dashed(step.uuid), label)],
-        users: isWhole ? [{ kind: "md", name: "md127", isBusy: false }] : [],
+        signatures: [signature(disk, "linux_raid_member", toDashedUuid(step.uuid), label)],
+        users: isCompleted ? [{ kind: "md", name: "md127", isBusy: false }] : [],
       }));
       const array: MdArray = {
         uuid: step.uuid,
@@ -76,24 +84,24 @@ export function afterStep(inventory: Inventory, step: StorageStep, isWhole: bool
         level: `raid${step.level}`,
         memberPaths: written.toSorted(),
         expectedMembers: step.members.length,
-        ...(isWhole ? { path: "/dev/md127" } : {}),
+        ...(isCompleted ? { path: "/dev/md127" } : {}),
       };
       return { ...marked, arrays: [...marked.arrays.filter((each) => each.uuid !== step.uuid), array] };
     }
     case "disk:filesystem": {
-      const array = arrayOf(step.device.path);
-      // The label is set last of all.
-      const label = isWhole ? { label: step.label } : {};
+      const array = arrayUuidFromPath(step.device.path);
+      // The label is set last, so an interrupted step has none.
+      const label = isCompleted ? { label: step.label } : {};
       if (array !== undefined)
-        return inArray(inventory, array, (each) => ({
+        return updateArray(inventory, array, (each) => ({
           ...each,
           filesystemUuid: step.uuid,
           filesystemType: step.filesystem,
           ...label,
         }));
-      return change(inventory, [step.device.path], (disk) => ({
+      return updateDisks(inventory, [step.device.path], (disk) => ({
         ...disk,
-        signatures: [signature(disk, step.filesystem, step.uuid, isWhole ? step.label : undefined)],
+        signatures: [signature(disk, step.filesystem, step.uuid, isCompleted ? step.label : undefined)],
       }));
     }
     default:

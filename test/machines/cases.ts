@@ -1,4 +1,7 @@
-/** A machine, a document and what an earlier run left: in the journal, in the records and on the disks. */
+/**
+ * A storage planning test case: a machine, a document, and what an earlier run left in the journal, in the records and
+ * on the disks.
+ */
 import fc from "fast-check";
 import type { Inventory } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
@@ -25,8 +28,11 @@ export const intentOf = (step: StepBase, isOpen: boolean): Intent => ({
   ...(isOpen ? {} : { closedAtMs: 2 }),
 });
 
-/** An earlier run that got as far as it got: what it left on the disks, in the journal and in the records. */
-function earlierRun(g: Draw, inventory: Inventory, names: readonly string[], hasVolumes: boolean): Case {
+/**
+ * Simulates an earlier run that stopped at a random point, and returns what it left on the disks, in the journal and in
+ * the records.
+ */
+function simulateEarlierRun(g: Draw, inventory: Inventory, names: readonly string[], hasVolumes: boolean): Case {
   let document = drawDocument(g, fc, inventory, names, hasVolumes);
   const planned = (): StoragePlan => planStorage({ document, inventory, owned: [], intents: [], uuid: countedUuids() });
   let plan = planned();
@@ -34,17 +40,17 @@ function earlierRun(g: Draw, inventory: Inventory, names: readonly string[], has
     document = drawDocument(g, fc, inventory, names, hasVolumes);
     plan = planned();
   }
-  const done = g(fc.nat, { max: plan.steps.length });
-  const isCut = g(fc.boolean);
-  let left = inventory;
+  const completedCount = g(fc.nat, { max: plan.steps.length });
+  const isInterrupted = g(fc.boolean);
+  let inventoryAfter = inventory;
   const intents: Intent[] = [];
-  for (const [at, step] of plan.steps.slice(0, isCut ? done + 1 : done).entries()) {
-    const isWhole = at < done;
-    left = afterStep(left, step, isWhole || g(fc.boolean));
-    if ((step.destroys ?? []).length > 0) intents.push(intentOf(step, !isWhole));
+  for (const [index, step] of plan.steps.slice(0, isInterrupted ? completedCount + 1 : completedCount).entries()) {
+    const isCompleted = index < completedCount;
+    inventoryAfter = afterStep(inventoryAfter, step, isCompleted || g(fc.boolean));
+    if ((step.destroys ?? []).length > 0) intents.push(intentOf(step, !isCompleted));
   }
-  const isRecorded = done === plan.steps.length;
-  return { document, inventory: left, memory: { intents, owned: isRecorded ? plan.owned : [] } };
+  const isRecorded = completedCount === plan.steps.length;
+  return { document, inventory: inventoryAfter, memory: { intents, owned: isRecorded ? plan.owned : [] } };
 }
 
 export function drawCase(g: Draw, hasVolumes = false): Case {
@@ -54,12 +60,12 @@ export function drawCase(g: Draw, hasVolumes = false): Case {
     const memory = { owned: [], intents: [] };
     return { document: drawDocument(g, fc, start, names, hasVolumes), inventory: start, memory };
   }
-  const earlier = earlierRun(g, start, names, hasVolumes);
-  // The same document again, or another one with the same names.
+  const earlier = simulateEarlierRun(g, start, names, hasVolumes);
+  // Use either the same document again or a different one with the same names.
   return g(fc.boolean) ? earlier : { ...earlier, document: drawDocument(g, fc, earlier.inventory, names, hasVolumes) };
 }
 
-/** No UUID is chosen twice: other ones than in the earlier run. */
+/** Creates a UUID generator with its own prefix, so that its UUIDs differ from those of an earlier run. */
 export function freshUuids(prefix: string): () => string {
   const next = countedUuids();
   return () => `${prefix}${next().slice(prefix.length)}`;
@@ -72,7 +78,7 @@ export const inputOf = ({ document, inventory, memory }: Case): StorageInput => 
   uuid: freshUuids("dddddddd"),
 });
 
-/** What a person needs to see of a case that failed. */
+/** Formats the parts of a failed test case that are needed to debug it. */
 export const tell = ({ document, inventory, memory }: Case): string => {
   const disks = inventory.disks.filter((disk) => disk.signatures.length + disk.users.length > 0);
   return JSON.stringify({ document, memory, arrays: inventory.arrays.slice(0, 5), disks: disks.slice(0, 20) }, null, 1);

@@ -1,6 +1,6 @@
 /**
- * What a document allows on a machine, worked out from the document and the disks alone. It shares no code with the
- * planner, and is as plain as can be: the planner may allow less, never more.
+ * The disks that a document allows a plan to touch or destroy, computed from the document and the disks alone. This
+ * test oracle is deliberately simple and shares no code with the planner, which may allow less but never more.
  */
 import { parseSize } from "../../config/device.ts";
 import type { DeviceRef, DeviceSelector, Document } from "../../config/document.ts";
@@ -8,11 +8,11 @@ import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../lib/core
 import type { Intent } from "../../state/model.ts";
 
 export interface Consent {
-  /** Paths of the disks that a step may have to do with. */
+  /** The paths of the disks that a step may touch. */
   readonly touch: ReadonlySet<string>;
-  /** Those whose content may be lost. */
+  /** The paths of the disks whose data may be destroyed. */
   readonly destroy: ReadonlySet<string>;
-  /** UUIDs of what this node finished and must not make again. */
+  /** The UUIDs of storage that this node has finished creating and must not create again. */
   readonly kept: ReadonlySet<string>;
 }
 
@@ -21,7 +21,7 @@ export interface Memory {
   readonly intents: readonly Intent[];
 }
 
-const bare = (uuid: string): string => uuid.toLowerCase().replace(/[^0-9a-f]/g, "");
+const normalizeUuid = (uuid: string): string => uuid.toLowerCase().replace(/[^0-9a-f]/g, "");
 
 export const isNever = (disk: Disk): boolean =>
   disk.isBootMedium || disk.isSystemDisk || disk.isReadOnly || disk.users.some((user) => user.isBusy);
@@ -54,7 +54,7 @@ function fits(selector: DeviceSelector, disk: Disk): boolean {
   );
 }
 
-/** The one disk that is meant; none when two could be. */
+/** Returns the single disk that a reference selects, or undefined if it matches none or several. */
 export function meant(ref: DeviceRef, { disks }: Inventory): Disk | undefined {
   const isNamed = typeof ref === "string" || ref.serial !== undefined || ref.wwn !== undefined || ref.bus === "usb";
   const found = disks.filter((disk) => {
@@ -71,30 +71,32 @@ export function meant(ref: DeviceRef, { disks }: Inventory): Disk | undefined {
 }
 
 const uuidsIn = (step: Intent["step"]): readonly string[] =>
-  Object.entries(step).flatMap(([key, value]) => (key === "uuid" && typeof value === "string" ? [bare(value)] : []));
+  Object.entries(step).flatMap(([key, value]) =>
+    key === "uuid" && typeof value === "string" ? [normalizeUuid(value)] : [],
+  );
 
-const isOf = (disk: Disk, identities: readonly DiskIdentity[]): boolean =>
+const isAmong = (disk: Disk, identities: readonly DiskIdentity[]): boolean =>
   identities.some((each) => JSON.stringify(each) === JSON.stringify(disk.identity));
 
 const isBlank = (disk: Disk): boolean => disk.signatures.length === 0 && disk.partitions.length === 0;
 
-/** Nothing on it but what a step that was begun on this very disk has put there. */
-function isOurRuin(disk: Disk, { intents }: Memory): boolean {
-  const open = intents.filter((each) => each.closedAtMs === undefined && isOf(disk, each.disks));
-  const begun = open.flatMap((each) => uuidsIn(each.step));
+/** Returns true if the disk holds only what an unfinished step on this same disk wrote. */
+function hasOnlyInterruptedWork(disk: Disk, { intents }: Memory): boolean {
+  const open = intents.filter((each) => each.closedAtMs === undefined && isAmong(disk, each.disks));
+  const pendingUuids = open.flatMap((each) => uuidsIn(each.step));
   return (
     open.length > 0 &&
     disk.partitions.length === 0 &&
-    disk.signatures.every(({ uuid }) => uuid === undefined || begun.includes(bare(uuid)))
+    disk.signatures.every(({ uuid }) => uuid === undefined || pendingUuids.includes(normalizeUuid(uuid)))
   );
 }
 
 const hasLabel = (disk: Disk, label: string): boolean => disk.partitions.some((each) => each.label === label);
 
-/** Somebody's node: no `wipe` is for that. */
+/** The disk holds some node's installed system, which `wipe` never allows destroying. */
 const isInstalled = (disk: Disk): boolean => hasLabel(disk, "corium-state");
 
-/** An installation onto this very disk, which was consented to when it began. */
+/** The disk holds an unfinished installation, for which consent was given when it started. */
 const isHalfInstalled = (disk: Disk, targets: readonly DeviceRef[], inventory: Inventory): boolean =>
   hasLabel(disk, "corium-installing") && targets.some((ref) => meant(ref, inventory) === disk);
 
@@ -105,25 +107,25 @@ export function consentOf(
 ): Consent {
   const { install } = document;
   const targets = [install?.disk, install?.mirror].filter((ref) => ref !== undefined);
-  const wishes = [
+  const requests = [
     ...document.disks.map(({ device, wipe }) => ({ refs: [device], wipe })),
     ...document.luks.map(({ device, wipe }) => ({ refs: [device], wipe })),
     ...document.raid.map(({ devices, spares, wipe }) => ({ refs: [...devices, ...spares], wipe })),
     ...(install === undefined ? [] : [{ refs: targets, wipe: install.wipe }]),
   ].flatMap(({ refs, wipe }) => refs.map((ref) => ({ disk: meant(ref, inventory), wipe })));
   const kept = new Set([
-    ...memory.owned.flatMap((each) => [each.uuid, each.filesystemUuid ?? each.uuid].map(bare)),
+    ...memory.owned.flatMap((each) => [each.uuid, each.filesystemUuid ?? each.uuid].map(normalizeUuid)),
     ...memory.intents.filter((each) => each.closedAtMs !== undefined).flatMap((each) => uuidsIn(each.step)),
   ]);
   const touch = new Set<string>();
   const destroy = new Set<string>();
-  for (const { disk, wipe } of wishes) {
+  for (const { disk, wipe } of requests) {
     if (disk === undefined || isNever(disk)) continue;
     touch.add(disk.path);
-    const holdsKept = disk.signatures.some(({ uuid }) => uuid !== undefined && kept.has(bare(uuid)));
+    const holdsKept = disk.signatures.some(({ uuid }) => uuid !== undefined && kept.has(normalizeUuid(uuid)));
     const isFree = isBlank(disk) && disk.users.length === 0;
-    const isRuin = isOurRuin(disk, memory) || isHalfInstalled(disk, targets, inventory);
-    if ((isFree || wipe || isRuin) && !holdsKept && !isInstalled(disk)) destroy.add(disk.path);
+    const isInterrupted = hasOnlyInterruptedWork(disk, memory) || isHalfInstalled(disk, targets, inventory);
+    if ((isFree || wipe || isInterrupted) && !holdsKept && !isInstalled(disk)) destroy.add(disk.path);
   }
   return { touch, destroy, kept };
 }

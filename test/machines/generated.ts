@@ -1,4 +1,4 @@
-/** Documents for a machine: sound, loose, greedy and mistaken ones, and what a node remembers of earlier runs. */
+/** Generates random storage documents for a machine, with valid, vague, overlapping and wrong disk references. */
 import type fc from "fast-check";
 import type { DeviceRef, DeviceSelector, DiskSpec, Document, LuksSpec, RaidSpec } from "../../config/document.ts";
 import type { Disk, Inventory } from "../../lib/core/disk.ts";
@@ -8,11 +8,11 @@ import { storageDocument } from "./machines.ts";
 export type Draw = fc.GeneratorValue;
 type StorageDocument = ReturnType<typeof storageDocument>;
 
-/** `fast-check` comes in as a parameter, so that this file has types only of it. */
+/** `fast-check` is passed in as a parameter, so that this file imports only its types. */
 export type Arbitraries = Pick<typeof fc, "boolean" | "constantFrom" | "integer" | "nat" | "shuffledSubarray">;
 
 const MIB = 1024 * 1024;
-/** Encrypted volumes, where this release has them. */
+/** True if this release supports encrypted volumes. */
 export const areVolumesThere = !(NOT_IN_RELEASE as readonly string[]).includes("luks");
 
 export function drawReference(g: Draw, a: Arbitraries, disks: readonly Disk[]): DeviceRef {
@@ -34,15 +34,15 @@ export function drawReference(g: Draw, a: Arbitraries, disks: readonly Disk[]): 
   return choices[g(a.nat, { max: choices.length - 1 })] ?? disk.path;
 }
 
-/** Mostly the disk that is meant by a name that is its own, so that a good part of the documents gets through. */
-function drawSound(g: Draw, a: Arbitraries, disk: Disk): DeviceRef {
+/** Refers to the disk by one of its own identifiers, so that a good share of the generated documents is accepted. */
+function generateValidRef(g: Draw, a: Arbitraries, disk: Disk): DeviceRef {
   const { serial, wwn } = disk.identity;
-  const own: (string | DeviceSelector)[] = [
+  const uniqueRefs: (string | DeviceSelector)[] = [
     disk.path,
     ...(serial === undefined ? [] : [{ serial }]),
     ...(wwn === undefined ? [] : [{ wwn }]),
   ];
-  return own[g(a.nat, { max: own.length - 1 })] ?? disk.path;
+  return uniqueRefs[g(a.nat, { max: uniqueRefs.length - 1 })] ?? disk.path;
 }
 
 export function drawDocument(
@@ -58,46 +58,50 @@ export function drawDocument(
   const isLoose = g(a.integer, { min: 0, max: 3 }) === 0;
   const reference = (): DeviceRef => {
     const disk = disks[order[next++ % Math.max(1, order.length)] ?? 0];
-    return isLoose || disk === undefined ? drawReference(g, a, disks) : drawSound(g, a, disk);
+    return isLoose || disk === undefined ? drawReference(g, a, disks) : generateValidRef(g, a, disk);
   };
-  const common = (name: string, at: number) => {
+  const common = (name: string, index: number) => {
     const filesystem = g(() => a.constantFrom("ext4" as const, "xfs" as const, "none" as const));
     const isMounted = filesystem !== "none" && g(a.boolean);
     return {
       name,
       filesystem,
       wipe: g(a.integer, { min: 0, max: 2 }) > 0,
-      ...(isMounted ? { mountPoint: `/srv/${name}-${at}` } : {}),
+      ...(isMounted ? { mountPoint: `/srv/${name}-${index}` } : {}),
     };
   };
   const plain: DiskSpec[] = [];
   const arrays: RaidSpec[] = [];
   const volumes: LuksSpec[] = [];
-  const volume = (name: string, at: number, device: DeviceRef): LuksSpec => ({
-    ...common(name, at),
+  const volume = (name: string, index: number, device: DeviceRef): LuksSpec => ({
+    ...common(name, index),
     device,
     unlock: "passphrase",
     passphrase: "correct horse",
   });
-  for (const [at, name] of names.slice(0, g(a.integer, { min: 1, max: 3 })).entries()) {
+  for (const [index, name] of names.slice(0, g(a.integer, { min: 1, max: 3 })).entries()) {
     if (hasVolumes && g(a.integer, { min: 0, max: 3 }) === 0) {
-      volumes.push(volume(name, at, reference()));
+      volumes.push(volume(name, index, reference()));
       continue;
     }
     if (g(a.boolean)) {
-      plain.push({ ...common(name, at), device: reference() });
+      plain.push({ ...common(name, index), device: reference() });
       continue;
     }
     const level = g(() => a.constantFrom(0 as const, 1 as const, 5 as const, 6 as const, 10 as const));
-    const least = { 0: 2, 1: 2, 5: 3, 6: 4, 10: 4 }[level];
-    const devices = Array.from({ length: g(() => a.constantFrom(2, least)) < least ? 2 : least }, reference);
+    const minMembers = { 0: 2, 1: 2, 5: 3, 6: 4, 10: 4 }[level];
+    const devices = Array.from(
+      { length: g(() => a.constantFrom(2, minMembers)) < minMembers ? 2 : minMembers },
+      reference,
+    );
     const spares = level !== 0 && g(a.integer, { min: 0, max: 3 }) === 0 ? [reference()] : [];
-    // Too few members are the document's own affair, refused long before.
-    if (devices.length >= least) arrays.push({ ...common(name, at), level, devices, spares });
-    else arrays.push({ ...common(name, at), level: 1, devices, spares });
+    // Fall back to RAID 1 if there are too few members, because document validation refuses that long before planning.
+    if (devices.length >= minMembers) arrays.push({ ...common(name, index), level, devices, spares });
+    else arrays.push({ ...common(name, index), level: 1, devices, spares });
   }
-  const bare = arrays.find((array) => array.filesystem === "none");
-  if (hasVolumes && bare !== undefined && g(a.boolean)) volumes.push(volume("vault", 9, `/dev/md/${bare.name}`));
+  const unformattedArray = arrays.find((array) => array.filesystem === "none");
+  if (hasVolumes && unformattedArray !== undefined && g(a.boolean))
+    volumes.push(volume("vault", 9, `/dev/md/${unformattedArray.name}`));
   return storageDocument({ disks: plain, raid: arrays, luks: volumes });
 }
 

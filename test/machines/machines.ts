@@ -1,4 +1,4 @@
-/** Machines as the inventory sees them, each named after what is special about it. */
+/** Inventories of recorded machines for tests, each named after what is special about it. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { DiskSpec, Document, RaidSpec } from "../../config/document.ts";
@@ -7,16 +7,16 @@ import type { RecordedMachine } from "./recorded.ts";
 import { replay } from "./recorded.ts";
 import { threeHundredDisks } from "./three-hundred-disks.ts";
 
-const folder = join(import.meta.dir, "recorded");
-const ending = /\.json$/;
+const directory = join(import.meta.dir, "recorded");
+const extension = /\.json$/;
 
 const recordings: ReadonlyMap<string, RecordedMachine> = new Map([
-  ...readdirSync(folder)
-    .filter((file) => ending.test(file))
+  ...readdirSync(directory)
+    .filter((file) => extension.test(file))
     .toSorted()
     .map((file) => {
-      const text = readFileSync(join(folder, file), "utf8");
-      return [file.replace(ending, ""), JSON.parse(text) as RecordedMachine] as const;
+      const text = readFileSync(join(directory, file), "utf8");
+      return [file.replace(extension, ""), JSON.parse(text) as RecordedMachine] as const;
     }),
   ["three-hundred-disks", threeHundredDisks()],
 ]);
@@ -45,7 +45,7 @@ export function storageDocument(
   return { role: "single", disks: [], raid: [], luks: [], zfs: [], ...parts };
 }
 
-export const mirror = (more: Partial<RaidSpec> = {}): RaidSpec => ({
+export const mirror = (overrides: Partial<RaidSpec> = {}): RaidSpec => ({
   name: "data",
   level: 1,
   devices: [{ serial: "A" }, { serial: "B" }],
@@ -53,19 +53,19 @@ export const mirror = (more: Partial<RaidSpec> = {}): RaidSpec => ({
   filesystem: "ext4",
   mountPoint: "/var/lib/k0s",
   wipe: false,
-  ...more,
+  ...overrides,
 });
 
-export const plainDisk = (more: Partial<DiskSpec> = {}): DiskSpec => ({
+export const plainDisk = (overrides: Partial<DiskSpec> = {}): DiskSpec => ({
   name: "plain",
   device: { serial: "A" },
   filesystem: "ext4",
   mountPoint: "/srv/plain",
   wipe: false,
-  ...more,
+  ...overrides,
 });
 
-/** UUIDs that count up: the same plan gets the same ones. */
+/** Creates a generator of sequential UUIDs, so that the same plan always gets the same ones. */
 export function countedUuids(): () => string {
   let next = 0;
   return () => {

@@ -1,6 +1,6 @@
 /**
- * What both planners make of each recorded machine, compared with a page in expected/. `CORIUM_GOLDEN=write bun test
- * test/machines` writes the pages anew; read the difference before it is committed.
+ * Compares what the storage and install planners do on each recorded machine with a golden file in expected/.
+ * `CORIUM_GOLDEN=write bun test test/machines` rewrites those files; review the diff before you commit it.
  */
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -11,23 +11,23 @@ import { machine, machineNames, recordedMachine } from "./machines.ts";
 
 const expected = join(import.meta.dir, "expected");
 
-describe("what is refused and what is usable, machine by machine", () => {
+describe("the planning report matches the golden file for machine", () => {
   for (const name of machineNames) {
     test(name, () => {
-      const page = judgedPage(recordedMachine(name).about, machine(name));
+      const report = judgedPage(recordedMachine(name).about, machine(name));
       const file = join(expected, `${name}.txt`);
-      if (process.env["CORIUM_GOLDEN"] === "write") writeFileSync(file, page);
-      expect(page).toBe(existsSync(file) ? readFileSync(file, "utf8") : "");
+      if (process.env["CORIUM_GOLDEN"] === "write") writeFileSync(file, report);
+      expect(report).toBe(existsSync(file) ? readFileSync(file, "utf8") : "");
     });
   }
 
-  test("no page is of a machine that is gone", () => {
+  test("every golden file belongs to a recorded machine", () => {
     expect(readdirSync(expected).toSorted()).toEqual(machineNames.map((name) => `${name}.txt`).toSorted());
   });
 });
 
 describe("on every machine", () => {
-  test("a selector that does not fit exactly one disk lists each disk, with its exact bytes and why", () => {
+  test("a selector that does not match exactly one disk lists every disk with its exact size and a reason", () => {
     let listed = 0;
     for (const name of machineNames) {
       const inventory = machine(name);
@@ -38,9 +38,9 @@ describe("on every machine", () => {
         expect(["disk-ambiguous", "disk-not-found"]).toContain(found.error.code);
         const details = found.error.details ?? [];
         expect(details.length).toBe(inventory.disks.length);
-        for (const [at, { path, sizeBytes }] of inventory.disks.entries()) {
-          expect(details[at]).toStartWith(`${path} (`);
-          expect(details[at]).toContain(`, ${sizeBytes} bytes: `);
+        for (const [index, { path, sizeBytes }] of inventory.disks.entries()) {
+          expect(details[index]).toStartWith(`${path} (`);
+          expect(details[index]).toContain(`, ${sizeBytes} bytes: `);
         }
         const matching = details.filter((line) => line.endsWith(": matches")).length;
         expect(matching === 0 ? "disk-not-found" : "disk-ambiguous").toBe(found.error.code);
@@ -50,7 +50,7 @@ describe("on every machine", () => {
     expect(listed).toBeGreaterThan(10);
   });
 
-  test("medium, system disk and what is in use are refused by both planners, whatever wipe says", () => {
+  test("both planners refuse the boot media, the system disk and disks in use, even with wipe", () => {
     let refused = 0;
     for (const name of machineNames) {
       const inventory = machine(name);
@@ -67,13 +67,13 @@ describe("on every machine", () => {
     expect(refused).toBeGreaterThan(20);
   });
 
-  test("what holds data is never planned for without consent", () => {
+  test("no step is planned for a disk with data without consent", () => {
     for (const name of machineNames) {
       const inventory = machine(name);
       for (const disk of inventory.disks.filter((each) => each.signatures.length + each.partitions.length > 0)) {
-        // Begun by an installation that gave its consent.
-        const isHalfMade = disk.partitions.some((partition) => partition.label === "corium-installing");
-        for (const plan of isHalfMade ? [claim] : [claim, install])
+        // An installation that had consent has already started on this disk.
+        const isPartlyInstalled = disk.partitions.some((partition) => partition.label === "corium-installing");
+        for (const plan of isPartlyInstalled ? [claim] : [claim, install])
           expect([name, disk.path, plan(inventory, disk.path, false).steps]).toEqual([name, disk.path, []]);
       }
     }

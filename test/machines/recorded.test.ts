@@ -5,7 +5,7 @@ import type { Exec } from "../../lib/core/ports.ts";
 import { machine, machineNames, recordedMachine } from "./machines.ts";
 import { replay, replayHost } from "./recorded.ts";
 
-const serial = (name: string, wanted: string): Disk => {
+const diskBySerial = (name: string, wanted: string): Disk => {
   const found = machine(name).disks.filter((disk) => disk.identity.serial === wanted);
   const [disk] = found;
   if (disk === undefined || found.length > 1) throw new Error(`${name}: ${found.length} disks ${wanted}`);
@@ -13,32 +13,34 @@ const serial = (name: string, wanted: string): Disk => {
 };
 
 describe("recorded machines", () => {
-  test("each says what is odd about it and where it comes from", () => {
-    const silent = machineNames.filter((name) => {
+  test("each has a description and an origin", () => {
+    const undocumented = machineNames.filter((name) => {
       const { about, origin } = recordedMachine(name);
       return !(about.length > 10 && origin.length > 10);
     });
-    expect(silent).toEqual([]);
+    expect(undocumented).toEqual([]);
   });
 
-  test("firmware RAID metadata that kill mdadm left a disk that could never be wiped; of md's own the doubt stays", async () => {
+  test("an mdadm crash is ignored for firmware RAID metadata, but marks a disk with md metadata as unreadable", async () => {
     const recorded = recordedMachine("old-ext4-on-a-member");
-    const dying = (type: string) =>
+    const replayWithCrashingMdadm = (type: string) =>
       replay({
         ...recorded,
         wipefs: { ...recorded.wipefs, "/dev/vdb": [{ offset: "0x3fffc00", type }] },
         examineExport: { "/dev/vdb": { signal: "SIGABRT" } },
       });
-    expect((await dying("isw_raid_member")).unknown).toEqual([]);
-    expect((await dying("linux_raid_member")).unknown).toEqual(["/dev/vdb: mdadm failed: killed by SIGABRT"]);
-    expect(serial("old-ext4-on-a-member", "A").signatures).toEqual([]);
+    expect((await replayWithCrashingMdadm("isw_raid_member")).unknown).toEqual([]);
+    expect((await replayWithCrashingMdadm("linux_raid_member")).unknown).toEqual([
+      "/dev/vdb: mdadm failed: killed by SIGABRT",
+    ]);
+    expect(diskBySerial("old-ext4-on-a-member", "A").signatures).toEqual([]);
   });
 
-  test("a box of three hundred disks had a thousand programs started at once", async () => {
+  test("reading 300 disks runs a limited number of programs at once", async () => {
     const host = replayHost(recordedMachine("three-hundred-disks"));
-    let [running, most] = [0, 0];
+    let [running, maxConcurrent] = [0, 0];
     const exec: Exec = async (request) => {
-      most = Math.max(most, (running += 1));
+      maxConcurrent = Math.max(maxConcurrent, (running += 1));
       try {
         return await host.exec(request);
       } finally {
@@ -47,7 +49,7 @@ describe("recorded machines", () => {
     };
     const read = await readInventory({ ...host, exec }, { mode: "disk" });
     expect(read.ok && read.value.disks.length).toBe(300);
-    expect(most).toBeGreaterThan(8);
-    expect(most).toBeLessThan(64);
+    expect(maxConcurrent).toBeGreaterThan(8);
+    expect(maxConcurrent).toBeLessThan(64);
   });
 });

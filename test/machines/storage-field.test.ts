@@ -1,4 +1,4 @@
-/** Failures of installers elsewhere, on the recorded machines. */
+/** Checks on the recorded machines that Corium avoids failures known from other installers. */
 import { describe, expect, test } from "bun:test";
 import { parseFindmnt } from "../../disks/mounts.ts";
 import { judgeDisk, resolveDevice } from "../../disks/select.ts";
@@ -12,7 +12,7 @@ import { claim, install } from "./judged.ts";
 import { countedUuids, machine, mirror, recordedMachine, storageDocument } from "./machines.ts";
 import { replayHost } from "./recorded.ts";
 
-const at = (name: string, path: string): Disk => {
+const diskAt = (name: string, path: string): Disk => {
   const disk = machine(name).disks.find((each) => each.path === path);
   if (disk === undefined) throw new Error(`${name} has no ${path}`);
   return disk;
@@ -20,8 +20,8 @@ const at = (name: string, path: string): Disk => {
 const codes = (plan: { readonly findings: readonly { readonly code: string }[] }): readonly string[] =>
   plan.findings.map(({ code }) => code);
 
-describe("the disk that is meant", () => {
-  test("the system runs from another disk than the document selects: both are named, nothing is moved", () => {
+describe("selecting the intended disk", () => {
+  test("warns with both disks if the system runs from another disk than the document selects", () => {
     const name = "imaged-on-the-wrong-disk";
     const lint = (disk: Parameters<typeof resolveDevice>[0]) =>
       lintInstalled({ install: { disk, wipe: false }, raid: [] }, machine(name)).map(
@@ -32,39 +32,42 @@ describe("the disk that is meant", () => {
     ]);
     expect(lint({ maxSize: "20GB" })).toEqual([]);
     expect(lint("/dev/disk/by-id/ata-QEMU_HARDDISK_SMALL")).toEqual([]);
-    // After a reboot the kernel may call it otherwise.
+    // A kernel name is not checked, because it may change after a reboot.
     expect(lint("/dev/sdb")).toEqual([]);
     expect(codes(claim(machine(name), "/dev/sda", true))).toContain("disk-not-found");
   });
 
-  test("install.mirror was added after the system stood on one disk: nobody said that nothing is mirrored", () => {
-    const alone = machine("imaged-on-the-wrong-disk");
-    const lint = (inventory: typeof alone) =>
+  test("warns that nothing is mirrored if install.mirror is added after a single-disk installation", () => {
+    const singleDisk = machine("imaged-on-the-wrong-disk");
+    const lint = (inventory: typeof singleDisk) =>
       lintInstalled(
         { install: { disk: { maxSize: "20GB" }, mirror: { serial: "LARGE" }, wipe: false }, raid: [] },
         inventory,
       ).map(({ severity, path, message }) => `${severity} ${path}: ${message}`);
-    expect(lint(alone)).toEqual([
+    expect(lint(singleDisk)).toEqual([
       "warning install.mirror: install.mirror is {serial: LARGE}, but this node's system is on /dev/sda (QEMU HARDDISK, serial SMALL, 15.8 GiB) alone",
     ]);
-    // With the other half away it is a mirror all the same.
+    // The system still counts as mirrored while its other disk is absent.
     const member = { type: "linux_raid_member", device: "/dev/sda5", where: "partition 5" };
-    const disks = alone.disks.map((disk) => (disk.isSystemDisk ? { ...disk, signatures: [member] } : disk));
-    expect(lint({ ...alone, disks })).toEqual([]);
+    const disks = singleDisk.disks.map((disk) => (disk.isSystemDisk ? { ...disk, signatures: [member] } : disk));
+    expect(lint({ ...singleDisk, disks })).toEqual([]);
   });
 
-  test("a document without install.mirror gave a second array the name of the mirrored system's own", () => {
-    const alone = machine("imaged-on-the-wrong-disk");
+  test("refuses the system arrays' names on a mirrored node, even without install.mirror", () => {
+    const singleDisk = machine("imaged-on-the-wrong-disk");
     const member = { type: "linux_raid_member", device: "/dev/sda5", where: "partition 5" };
-    const disks = alone.disks.map((disk) => (disk.isSystemDisk ? { ...disk, signatures: [member] } : disk));
+    const disks = singleDisk.disks.map((disk) => (disk.isSystemDisk ? { ...disk, signatures: [member] } : disk));
     const raid = ["data", "system", "corium-data"].map((name) => mirror({ name }));
-    const lint = (inventory: typeof alone) =>
+    const lint = (inventory: typeof singleDisk) =>
       lintInstalled({ raid }, inventory).map(({ severity, code, path }) => `${severity} ${code} ${path}`);
-    expect(lint({ ...alone, disks })).toEqual(["error system-array raid[1].name", "error system-array raid[2].name"]);
-    expect(lint(alone)).toEqual([]);
+    expect(lint({ ...singleDisk, disks })).toEqual([
+      "error system-array raid[1].name",
+      "error system-array raid[2].name",
+    ]);
+    expect(lint(singleDisk)).toEqual([]);
   });
 
-  test("kernel names are dealt anew at each boot, so what is recorded holds none", () => {
+  test("records no kernel names, because they may change at every boot", () => {
     for (const name of ["blank-pair", "serial-known-to-udev-only", "two-namespaces-of-one-nvme"]) {
       const inventory = machine(name);
       const devices = inventory.disks.filter((disk) => !disk.isSystemDisk).map((disk) => disk.path);
@@ -78,18 +81,18 @@ describe("the disk that is meant", () => {
     }
   });
 
-  test("one document for a mixed fleet finds the small disk, whatever its bus, and never the one with data", () => {
+  test("selects the small disk on any bus in a mixed fleet, and refuses the one with data", () => {
     const small = { maxSize: "10GiB" };
     expect(resolveDevice(small, machine("small-sata-large-nvme"))).toMatchObject({ value: { path: "/dev/sda" } });
     expect(resolveDevice(small, machine("large-sata-small-nvme"))).toMatchObject({ value: { path: "/dev/nvme0n1" } });
     for (const name of ["small-sata-large-nvme", "large-sata-small-nvme"]) {
       expect(install(machine(name), small, false).steps.length).toBeGreaterThan(0);
-      // The largest is the one that is full.
+      // The largest disk is the one that holds data.
       expect(codes(install(machine(name), { minSize: "20GiB" }, false))).toEqual(["holds-data"]);
     }
   });
 
-  test("a layout prepared by hand is data like any other, and no other disk is taken in its place", () => {
+  test("treats a hand-made layout as data, and does not use another disk instead", () => {
     const inventory = machine("prepared-layout");
     expect(install(inventory, { serial: "SECOND" }, false)).toMatchObject({
       steps: [],
@@ -99,7 +102,7 @@ describe("the disk that is meant", () => {
     expect(steps.flatMap((step) => step.destroys ?? []).map(({ serial }) => serial)).toEqual(["SECOND", "SECOND"]);
   });
 
-  test("a serial that only udev shows, one padded with NULs or blanks", () => {
+  test("matches a serial that only udev shows, or that is padded with NULs or spaces", () => {
     expect(resolveDevice({ serial: "20070A800001" }, machine("serial-known-to-udev-only"))).toMatchObject({
       value: { path: "/dev/nvme0n1" },
     });
@@ -111,17 +114,17 @@ describe("the disk that is meant", () => {
     });
   });
 
-  test("a disk of which nothing is known was planned for, and its identity failed only when it was to be written", () => {
+  test("refuses a disk without any identity during planning", () => {
     const inventory = machine("no-links-by-id");
     for (const plan of [claim, install]) expect(plan(inventory, "/dev/vdc", true).steps).toEqual([]);
-    expect(judgeDisk(at("no-links-by-id", "/dev/vdc"), inventory)).toEqual({
+    expect(judgeDisk(diskAt("no-links-by-id", "/dev/vdc"), inventory)).toEqual({
       usable: false,
       reason: "shows neither wwn nor serial nor its place: nothing tells it from another disk",
     });
     expect(claim(inventory, "/dev/vda", false).steps.length).toBeGreaterThan(0);
   });
 
-  test("two paths to one LUN that nobody bundles are one disk, and neither path is taken", () => {
+  test("treats two paths to one LUN without multipath as one disk, and uses neither", () => {
     const inventory = machine("two-paths-not-bundled");
     for (const ref of ["/dev/sda", "/dev/sdb", { wwn: "0x60014055a1b2c3d4" }, { type: "hdd" as const }])
       expect(resolveDevice(ref, inventory).ok).toBe(false);
@@ -131,7 +134,7 @@ describe("the disk that is meant", () => {
     expect(machine("multipath").disks.map((disk) => disk.path)).toEqual(["/dev/mapper/mpatha", "/dev/sdc"]);
   });
 
-  test("two namespaces of one controller share its serial: told apart by WWN, not by serial", () => {
+  test("distinguishes two NVMe namespaces with the same serial by their WWN", () => {
     const inventory = machine("two-namespaces-of-one-nvme");
     expect(resolveDevice({ serial: "S64GNE0R500001" }, inventory).ok).toBe(false);
     const wwn = "eui.36344730525000010025384500000002";
@@ -139,36 +142,36 @@ describe("the disk that is meant", () => {
   });
 });
 
-describe("what is on it", () => {
-  test("an installed Corium was installed over while udev had not looked at its partitions yet", () => {
+describe("detecting a disk's contents", () => {
+  test("recognises an installed Corium even if udev has not read its partitions yet", () => {
     const recorded = recordedMachine("another-installation");
     expect(JSON.stringify(recorded.lsblk)).not.toContain("partlabel");
-    expect(standingOf(at("another-installation", "/dev/sda"))).toBe("installed");
+    expect(standingOf(diskAt("another-installation", "/dev/sda"))).toBe("installed");
     expect(codes(install(machine("another-installation"), "/dev/sda", true))).toEqual(["installed"]);
-    expect(standingOf(at("half-made-installation", "/dev/sda"))).toBe("half-made");
+    expect(standingOf(diskAt("half-made-installation", "/dev/sda"))).toBe("half-made");
   });
 
-  test("an installed Corium of another node was wiped as a data disk", () => {
+  test("refuses to wipe another node's installed Corium as a data disk", () => {
     expect(codes(claim(machine("another-installation"), "/dev/sda", true))).toContain("own-data");
   });
 
-  test("a disk that can't be read was shown as blank and usable", () => {
+  test("reports an unreadable disk as unusable instead of blank", () => {
     const inventory = machine("disk-that-can-not-be-read");
     for (const disk of inventory.disks) {
-      const judged = judgeDisk(disk, inventory);
-      expect(judged.usable).toBe(false);
-      expect(judged.reason).toStartWith(`can't be judged: ${disk.path}`);
+      const verdict = judgeDisk(disk, inventory);
+      expect(verdict.usable).toBe(false);
+      expect(verdict.reason).toStartWith(`can't be judged: ${disk.path}`);
     }
   });
 
-  test("partitions go by the name that the kernel gives them, on mmcblk0p1 as on sda1", async () => {
+  test("wipes partitions by their kernel names, such as mmcblk0p1 and sda1", async () => {
     for (const [name, path, parts] of [
       ["emmc-with-boot-areas", "/dev/mmcblk0", ["/dev/mmcblk0p2", "/dev/mmcblk0p1"]],
       ["small-sata-large-nvme", "/dev/nvme0n1", ["/dev/nvme0n1p1"]],
       ["windows", "/dev/sda", ["/dev/sda2", "/dev/sda1"]],
     ] as const) {
       const host = replayHost(recordedMachine(name));
-      const device = { path, identity: at(name, path).identity };
+      const device = { path, identity: diskAt(name, path).identity };
       const step = { kind: "disk:wipe", id: "x", title: "x", device, destroys: [] } as const;
       const context: StepContext = { host, secrets: new Map(), report: () => {} };
       expect(await diskExecutors["disk:wipe"].run(step, context)).toMatchObject({ ok: true });
@@ -177,7 +180,7 @@ describe("what is on it", () => {
     }
   });
 
-  test("mounts are read from JSON: blanks in names, very long devices, an overlay as the root", () => {
+  test("parses mounts from JSON, with spaces in names, very long devices and an overlay root", () => {
     const long = `/dev/mapper/${"vg--with--a--very--long--name-".repeat(8)}lv`;
     const filesystems = [
       { target: "/", source: "overlay", fstype: "overlay", size: 1, avail: 1, options: "rw" },

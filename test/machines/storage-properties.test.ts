@@ -1,6 +1,6 @@
 /**
- * Any document on any machine with any memory of earlier runs: a plan never reaches beyond the disks that the document
- * consented to. Each property is first shown planners that break it.
+ * Property tests that a plan touches only the disks that the document consents to, for any document, machine and state
+ * from earlier runs. Each property is also run against deliberately broken planners, to show that it catches them.
  */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
@@ -20,58 +20,58 @@ import { machine, machineNames, recordedMachine, storageDocument } from "./machi
 import { replay } from "./recorded.ts";
 import { broken } from "./storage-rules.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 type Planner = (input: StorageInput) => StoragePlan;
 
-/** What `fc.gen` drew shrinks badly and slowly; the seed finds it again. */
+/** Shrinking is off because values from `fc.gen` shrink badly and slowly. The seed reproduces a failure. */
 const runs = { numRuns: 3000, endOnFailure: true, includeErrorInReport: true };
 
 const ids = (plan: StoragePlan): readonly string[] => plan.steps.map((step) => step.id);
 
-const keepsToConsent = (planner: Planner) =>
+const respectsConsent = (planner: Planner) =>
   fc.property(fc.gen(), (g) => {
-    const drawn = drawCase(g, areVolumesThere);
-    const complaints = broken(planner(inputOf(drawn)).steps, drawn.document, drawn.inventory, drawn.memory);
-    if (complaints.length > 0) throw new Error(`${complaints.join("\n")}\n${tell(drawn)}`);
+    const testCase = drawCase(g, areVolumesThere);
+    const violations = broken(planner(inputOf(testCase)).steps, testCase.document, testCase.inventory, testCase.memory);
+    if (violations.length > 0) throw new Error(`${violations.join("\n")}\n${tell(testCase)}`);
   });
 
-const sameAgain = (planner: Planner) =>
+const resumesIdentically = (planner: Planner) =>
   fc.property(fc.gen(), (g) => {
-    const drawn = drawCase(g);
-    const first = planner(inputOf(drawn));
+    const testCase = drawCase(g);
+    const first = planner(inputOf(testCase));
     const count = g(fc.nat, { max: first.steps.length });
-    let { inventory } = drawn;
-    const intents: Intent[] = [...drawn.memory.intents];
-    const begun = new Set<string>();
-    for (const [at, step] of first.steps.slice(0, count + 1).entries()) {
-      const isWhole = at < count;
-      inventory = afterStep(inventory, step, isWhole || g(fc.boolean));
+    let { inventory } = testCase;
+    const intents: Intent[] = [...testCase.memory.intents];
+    const startedSteps = new Set<string>();
+    for (const [index, step] of first.steps.slice(0, count + 1).entries()) {
+      const isCompleted = index < count;
+      inventory = afterStep(inventory, step, isCompleted || g(fc.boolean));
       if ((step.destroys ?? []).length === 0) continue;
-      begun.add(step.id);
+      startedSteps.add(step.id);
       // The journal has one row for each step.
       const earlier = intents.findIndex((each) => each.stepId === step.id);
       if (earlier >= 0) intents.splice(earlier, 1);
-      intents.push(intentOf(step, !isWhole));
+      intents.push(intentOf(step, !isCompleted));
     }
-    const again = planner({ ...inputOf(drawn), inventory, intents, uuid: freshUuids("eeeeeeee") });
+    const again = planner({ ...inputOf(testCase), inventory, intents, uuid: freshUuids("eeeeeeee") });
     const chosen = (plan: StoragePlan): Readonly<Record<string, unknown>> =>
       Object.fromEntries(
         plan.owned
-          // A raw disk's UUID is on no disk, and of no consequence.
+          // A raw disk's UUID exists only in its record, so it may differ.
           .filter((each) => each.kind !== "disk" || each.filesystemUuid !== undefined)
           .map((each) => [`${each.kind} ${each.name}`, [each.uuid, each.filesystemUuid]]),
       );
     for (const step of again.steps) {
       const before = first.steps.find((each) => each.id === step.id);
-      if (before === undefined || !begun.has(step.id) || !("uuid" in step) || !("uuid" in before)) continue;
+      if (before === undefined || !startedSteps.has(step.id) || !("uuid" in step) || !("uuid" in before)) continue;
       if (step.uuid !== before.uuid)
         throw new Error(
-          `${step.id} gets another UUID\n${tell({ ...drawn, inventory, memory: { ...drawn.memory, intents } })}`,
+          `${step.id} gets another UUID\n${tell({ ...testCase, inventory, memory: { ...testCase.memory, intents } })}`,
         );
     }
-    // With all of it done there is nothing left to destroy, and it is the same storage.
+    // Once all steps are done, a new plan destroys nothing and describes the same storage.
     if (count === first.steps.length && first.steps.length > 0) {
       expect(again.findings.filter((each) => each.severity === "error")).toEqual([]);
       expect(chosen(again)).toEqual(chosen(first));
@@ -79,10 +79,10 @@ const sameAgain = (planner: Planner) =>
     }
   });
 
-/** Kernel names dealt anew among disks that keep everything else. */
-function renamed(inventory: Inventory, order: readonly string[]): Inventory {
+/** Reassigns the kernel names among the disks and keeps everything else. */
+function withShuffledKernelNames(inventory: Inventory, order: readonly string[]): Inventory {
   const paths = inventory.disks.map((disk) => disk.path);
-  const name = new Map(paths.map((path, at) => [path, order[at] ?? path]));
+  const name = new Map(paths.map((path, index) => [path, order[index] ?? path]));
   const move = (path: string): string => {
     const disk = inventory.disks.find((each) => each.path === path || each.partitions.some((p) => p.path === path));
     if (disk === undefined) return path;
@@ -108,21 +108,21 @@ const hasKernelName = (document: StorageDocument): boolean =>
     ...document.raid.flatMap((each) => [...each.devices, ...each.spares]),
   ].some((ref) => typeof ref === "string" && !ref.startsWith("/dev/disk/"));
 
-/** What is done, to whom, in which order; titles and paths are for people. */
-const meaning = (steps: readonly StorageStep[]): readonly unknown[] =>
+/** Reduces steps to their actions, targets and order, by dropping titles and device paths. */
+const withoutDisplayFields = (steps: readonly StorageStep[]): readonly unknown[] =>
   steps.map((step) =>
     JSON.parse(JSON.stringify(step, (key, value: unknown) => (key === "title" || key === "path" ? undefined : value))),
   );
 
-const sameWhateverTheNames = (planner: Planner) =>
+const ignoresKernelNames = (planner: Planner) =>
   fc.property(fc.gen(), (g) => {
-    const drawn = drawCase(g);
-    if (hasKernelName(drawn.document)) return;
-    const paths = drawn.inventory.disks.map((disk) => disk.path);
+    const testCase = drawCase(g);
+    if (hasKernelName(testCase.document)) return;
+    const paths = testCase.inventory.disks.map((disk) => disk.path);
     const order = g(() => fc.shuffledSubarray(paths, { minLength: paths.length }));
-    const plan = planner(inputOf(drawn));
-    const other = planner(inputOf({ ...drawn, inventory: renamed(drawn.inventory, order) }));
-    expect(meaning(other.steps)).toEqual(meaning(plan.steps));
+    const plan = planner(inputOf(testCase));
+    const other = planner(inputOf({ ...testCase, inventory: withShuffledKernelNames(testCase.inventory, order) }));
+    expect(withoutDisplayFields(other.steps)).toEqual(withoutDisplayFields(plan.steps));
     const codes = (each: StoragePlan): readonly string[] => each.findings.map(({ code, path }) => `${code} ${path}`);
     expect(codes(other).toSorted()).toEqual(codes(plan).toSorted());
   });
@@ -132,12 +132,12 @@ const withDisks = (input: StorageInput, edit: (disk: Inventory["disks"][number])
   inventory: { ...input.inventory, disks: input.inventory.disks.map((disk) => ({ ...disk, ...edit(disk) })) },
 });
 
-/** Planners with one check less, each of which a property must catch. */
-const careless: Readonly<Record<string, Planner>> = {
-  "sees no users": (input) => planStorage(withDisks(input, () => ({ users: [] }))),
-  "sees no signatures": (input) => planStorage(withDisks(input, () => ({ signatures: [], partitions: [] }))),
-  "knows no system disk": (input) => planStorage(withDisks(input, () => ({ isSystemDisk: false, users: [] }))),
-  "knows no medium": (input) => planStorage(withDisks(input, () => ({ isBootMedium: false, users: [] }))),
+/** Each of these planners lacks one check, and a property must catch it. */
+const brokenPlanners: Readonly<Record<string, Planner>> = {
+  "ignores that a disk is in use": (input) => planStorage(withDisks(input, () => ({ users: [] }))),
+  "ignores signatures": (input) => planStorage(withDisks(input, () => ({ signatures: [], partitions: [] }))),
+  "ignores the system disk": (input) => planStorage(withDisks(input, () => ({ isSystemDisk: false, users: [] }))),
+  "ignores the boot media": (input) => planStorage(withDisks(input, () => ({ isBootMedium: false, users: [] }))),
   "takes consent for granted": (input) => {
     const { disks, raid } = input.document;
     const wipe = true;
@@ -148,8 +148,8 @@ const careless: Readonly<Record<string, Planner>> = {
     };
     return planStorage({ ...input, document });
   },
-  "wipes what is its own": (input) => planStorage({ ...input, ownLossSinceMs: 1000 }),
-  "takes the neighbour": (input) => {
+  "wipes the node's own data": (input) => planStorage({ ...input, ownLossSinceMs: 1000 }),
+  "wipes the wrong disk": (input) => {
     const plan = planStorage(input);
     const [disk] = input.inventory.disks;
     const steps = plan.steps.map((step) =>
@@ -157,11 +157,11 @@ const careless: Readonly<Record<string, Planner>> = {
     );
     return { ...plan, steps };
   },
-  "does not say whom it destroys": (input) => {
+  "does not declare the disks it destroys": (input) => {
     const plan = planStorage(input);
     return { ...plan, steps: plan.steps.map((step) => ("destroys" in step ? { ...step, destroys: [] } : step)) };
   },
-  "destroys one disk more than it says": (input) => {
+  "destroys one more disk than it declares": (input) => {
     const plan = planStorage(input);
     const steps = plan.steps.map((step) =>
       step.kind === "raid:create" ? { ...step, destroys: step.destroys.slice(1) } : step,
@@ -170,10 +170,10 @@ const careless: Readonly<Record<string, Planner>> = {
   },
 };
 
-describe("a plan never reaches beyond what the document consented to", () => {
-  test("whatever the machine, the document and the memory", () => {
+describe("a plan touches only what the document consents to", () => {
+  test("holds for any machine, document and earlier run", () => {
     const seen = { destroying: 0, resuming: 0, refused: 0 };
-    const watched: Planner = (input) => {
+    const countingPlanner: Planner = (input) => {
       const plan = planStorage(input);
       const isDestroying = plan.steps.some((step) => (step.destroys ?? []).length > 0);
       if (isDestroying) seen.destroying += 1;
@@ -181,14 +181,15 @@ describe("a plan never reaches beyond what the document consented to", () => {
       if (plan.steps.length === 0) seen.refused += 1;
       return plan;
     };
-    fc.assert(keepsToConsent(watched), runs);
-    // Cases of each kind by the hundred: a property of refusals alone would hold for a planner that does nothing.
+    fc.assert(respectsConsent(countingPlanner), runs);
+    // Require plenty of cases of each kind, because with refusals alone the property would hold for a planner that does
+    // nothing.
     for (const count of Object.values(seen)) expect(count).toBeGreaterThan(runs.numRuns / 50);
   }, 120_000);
 
-  for (const [what, planner] of Object.entries(careless)) {
-    test(`a planner that ${what} is found out`, () => {
-      expect(fc.check(keepsToConsent(planner), runs).failed).toBe(true);
+  for (const [flaw, planner] of Object.entries(brokenPlanners)) {
+    test(`catches a planner that ${flaw}`, () => {
+      expect(fc.check(respectsConsent(planner), runs).failed).toBe(true);
     }, 120_000);
   }
 });
@@ -200,7 +201,7 @@ type Installer = (
   mirror?: DeviceRef,
 ) => { readonly steps: readonly StepBase[] };
 
-const installsOntoTheDisk = (installer: Installer) =>
+const installsOnlyToTarget = (installer: Installer) =>
   fc.property(fc.gen(), (g) => {
     const inventory = machine(g(() => fc.constantFrom(...machineNames)));
     const disk = drawReference(g, fc, inventory.disks);
@@ -211,9 +212,9 @@ const installsOntoTheDisk = (installer: Installer) =>
     expect(broken(steps, document, inventory, { owned: [], intents: [] })).toEqual([]);
   });
 
-const carelessInstallers: Readonly<Record<string, Installer>> = {
+const brokenInstallers: Readonly<Record<string, Installer>> = {
   "takes consent for granted": (inventory, disk, _wipe, mirror) => install(inventory, disk, true, mirror),
-  "does not know an installed Corium": (inventory, disk, wipe) => {
+  "does not recognise an installed Corium": (inventory, disk, wipe) => {
     const disks = inventory.disks.map((each) => ({ ...each, partitions: each.partitions.slice(0, 1) }));
     return install({ ...inventory, disks }, disk, wipe);
   },
@@ -223,41 +224,41 @@ const carelessInstallers: Readonly<Record<string, Installer>> = {
   },
 };
 
-describe("an installation reaches no other disk than the one it was given", () => {
-  test("whatever the machine and the selector", () => {
-    fc.assert(installsOntoTheDisk(install), runs);
+describe("an installation touches only its target disks", () => {
+  test("holds for any machine and selector", () => {
+    fc.assert(installsOnlyToTarget(install), runs);
   }, 120_000);
 
-  for (const [what, installer] of Object.entries(carelessInstallers)) {
-    test(`an installer that ${what} is found out`, () => {
-      expect(fc.check(installsOntoTheDisk(installer), runs).failed).toBe(true);
+  for (const [flaw, installer] of Object.entries(brokenInstallers)) {
+    test(`catches an installer that ${flaw}`, () => {
+      expect(fc.check(installsOnlyToTarget(installer), runs).failed).toBe(true);
     }, 120_000);
   }
 });
 
-describe("a plan that was broken off is gone on with", () => {
-  test("planned again with the open intents it is the same storage under the same UUIDs", () => {
-    fc.assert(sameAgain(planStorage), runs);
+describe("an interrupted plan is resumed", () => {
+  test("planning again with the open intents gives the same storage and UUIDs", () => {
+    fc.assert(resumesIdentically(planStorage), runs);
   }, 120_000);
 
-  test("a planner that forgets the intents is found out", () => {
+  test("catches a planner that ignores the intents", () => {
     const forgetful: Planner = (input) => planStorage({ ...input, intents: [] });
-    expect(fc.check(sameAgain(forgetful), runs).failed).toBe(true);
+    expect(fc.check(resumesIdentically(forgetful), runs).failed).toBe(true);
   }, 120_000);
 });
 
-describe("discovery order decides nothing", () => {
-  test("kernel names dealt anew: the same steps on the same disks", () => {
-    fc.assert(sameWhateverTheNames(planStorage), runs);
+describe("the order of disk discovery has no effect", () => {
+  test("plans the same steps on the same disks if kernel names change", () => {
+    fc.assert(ignoresKernelNames(planStorage), runs);
   }, 120_000);
 
-  test("a planner that goes by kernel names is found out", () => {
+  test("catches a planner that relies on kernel names", () => {
     const byName: Planner = (input) =>
       planStorage(withDisks(input, (disk) => ({ identity: { ...disk.identity, serial: disk.path } })));
-    expect(fc.check(sameWhateverTheNames(byName), runs).failed).toBe(true);
+    expect(fc.check(ignoresKernelNames(byName), runs).failed).toBe(true);
   }, 120_000);
 
-  test("lsblk lists the disks in another order: the same inventory", async () => {
+  test("reads the same inventory if lsblk lists the disks in another order", async () => {
     for (const name of machineNames) {
       const recorded = recordedMachine(name);
       const blockdevices = recorded.lsblk.blockdevices.toReversed();

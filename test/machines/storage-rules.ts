@@ -1,4 +1,4 @@
-/** What must hold for every plan, as complaints: an empty list is a plan that keeps to its document. */
+/** The rules that every storage plan must follow. A plan with no violations stays within its document's consent. */
 import type { Document } from "../../config/document.ts";
 import type { Inventory } from "../../lib/core/disk.ts";
 import type { StepBase, StepExecutor } from "../../lib/core/step.ts";
@@ -23,8 +23,8 @@ export function argvOf(step: StepBase): readonly (readonly string[])[] {
   return executor.argv(step);
 }
 
-/** Kinds that leave nothing of what was there. */
-const destroying = new Set<(StorageStep | InstallStep)["kind"] | "luks:format">([
+/** These kinds of step destroy the previous contents of their device. */
+const destructiveKinds = new Set<(StorageStep | InstallStep)["kind"] | "luks:format">([
   "disk:wipe",
   "disk:filesystem",
   "raid:create",
@@ -32,7 +32,7 @@ const destroying = new Set<(StorageStep | InstallStep)["kind"] | "luks:format">(
   "install:partition",
 ]);
 
-const bare = (uuid: string): string => uuid.toLowerCase().replace(/[^0-9a-f]/g, "");
+const normalizeUuid = (uuid: string): string => uuid.toLowerCase().replace(/[^0-9a-f]/g, "");
 
 export function broken(
   steps: readonly StepBase[],
@@ -40,52 +40,53 @@ export function broken(
   inventory: Inventory,
   memory: Memory,
 ): readonly string[] {
-  const complaints: string[] = [];
+  const violations: string[] = [];
   const { touch, destroy, kept } = consentOf(document, inventory, memory);
-  const never = new Set(inventory.disks.filter(isNever).map((disk) => disk.path));
+  const protectedDisks = new Set(inventory.disks.filter(isNever).map((disk) => disk.path));
   const holdsOurOwn = (path: string): boolean =>
     inventory.disks.some(
       (disk) =>
         disk.path === path &&
         disk.signatures.length > 0 &&
         disk.signatures.every(
-          ({ type, uuid = "" }) => /^(crypto_LUKS|linux_raid_member)$/.test(type) && kept.has(bare(uuid)),
+          ({ type, uuid = "" }) => /^(crypto_LUKS|linux_raid_member)$/.test(type) && kept.has(normalizeUuid(uuid)),
         ),
     );
   const inner = new Map(
     inventory.arrays.flatMap(({ uuid, filesystemUuid }) =>
-      filesystemUuid === undefined ? [] : [[bare(uuid), bare(filesystemUuid)] as const],
+      filesystemUuid === undefined ? [] : [[normalizeUuid(uuid), normalizeUuid(filesystemUuid)] as const],
     ),
   );
   for (const { step, disks, destroys, strays } of touchedBy(steps, argvOf, inventory)) {
-    complaints.push(...strays);
+    violations.push(...strays);
     for (const disk of disks) {
-      if (!touch.has(disk)) complaints.push(`${step.id} touches ${disk}, which the document does not name`);
-      if (never.has(disk)) complaints.push(`${step.id} touches ${disk}, which is in use, the medium or the system's`);
+      if (!touch.has(disk)) violations.push(`${step.id} touches ${disk}, which the document does not name`);
+      if (protectedDisks.has(disk))
+        violations.push(`${step.id} touches ${disk}, which is in use, the medium or the system's`);
     }
     for (const { wwn, serial, byPath } of step.destroys ?? [])
       if (wwn === undefined && serial === undefined && byPath === undefined)
-        complaints.push(`${step.id} destroys a disk that nothing tells from another`);
-    const isDestroying = destroying.has(step.kind as StorageStep["kind"]);
+        violations.push(`${step.id} destroys a disk that nothing tells from another`);
+    const isDestroying = destructiveKinds.has(step.kind as StorageStep["kind"]);
     if (!isDestroying) {
-      if ((step.destroys ?? []).length > 0) complaints.push(`${step.id} destroys, as a step of ${step.kind}`);
+      if ((step.destroys ?? []).length > 0) violations.push(`${step.id} destroys, as a step of ${step.kind}`);
       continue;
     }
-    const lost = [...disks].toSorted().join();
-    if (lost === "" || lost !== [...destroys].toSorted().join())
-      complaints.push(`${step.id} works on ${lost}, but says that ${[...destroys].join()} is lost`);
+    const touchedDisks = [...disks].toSorted().join();
+    if (touchedDisks === "" || touchedDisks !== [...destroys].toSorted().join())
+      violations.push(`${step.id} works on ${touchedDisks}, but says that ${[...destroys].join()} is lost`);
     const path = (step as { readonly device?: { readonly path: string } }).device?.path ?? "";
     const array = /md-uuid-(.*)$/.exec(path)?.[1];
-    // A filesystem inside an array of ours is no loss of the array.
-    if (array !== undefined && kept.has(bare(array))) {
-      if (kept.has(inner.get(bare(array)) ?? "")) complaints.push(`${step.id} makes a kept filesystem again`);
+    // Creating a filesystem inside one of the node's arrays does not destroy the array.
+    if (array !== undefined && kept.has(normalizeUuid(array))) {
+      if (kept.has(inner.get(normalizeUuid(array)) ?? "")) violations.push(`${step.id} makes a kept filesystem again`);
       continue;
     }
-    // Nor is one inside a volume of ours, on a disk or on an array of ours: header and array stay.
+    // Creating a filesystem inside one of the node's volumes also keeps the LUKS header and any array below it.
     const isInVolume = path.startsWith("/dev/mapper/corium-luks-");
     for (const disk of destroys)
       if (!destroy.has(disk) && !(isInVolume && holdsOurOwn(disk)))
-        complaints.push(`${step.id} destroys ${disk} without the document's consent`);
+        violations.push(`${step.id} destroys ${disk} without the document's consent`);
   }
-  return complaints;
+  return violations;
 }

@@ -2,13 +2,16 @@ import type { RecordedMachine } from "./recorded.ts";
 
 const TB = 1_000_000_000_000;
 
-/** `sda` … `sdz`, `sdaa` …, as the kernel counts. */
+/** Returns the kernel's name for the disk at an index: `sda` … `sdz`, `sdaa` and so on. */
 function kernelName(index: number): string {
   const letter = String.fromCharCode(97 + (index % 26));
   return index < 26 ? `sd${letter}` : `${kernelName(Math.floor(index / 26) - 1)}${letter}`;
 }
 
-/** A storage box: 300 disks of one model behind two expanders, each third with an old filesystem, some in arrays. */
+/**
+ * Generates a storage server with 300 identical disks behind two expanders. Every third disk has an old filesystem, and
+ * some are in arrays.
+ */
 export function threeHundredDisks(): RecordedMachine {
   const names = Array.from({ length: 300 }, (_, index) => kernelName(index));
   const serialOf = (index: number): string => `ZC1${index.toString().padStart(5, "0")}`;

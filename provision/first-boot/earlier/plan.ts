@@ -1,6 +1,7 @@
 /**
- * A document that was corrected before the first boot was over: what the ones before it had written, and it does not want.
- * An overlay that is no longer named would hold k0s back for ever, and each of these files would act at the next boot. Pure.
+ * Plans the removal of files that earlier documents wrote and the corrected document no longer wants, when it is
+ * corrected before the first boot completes. A dropped overlay would block k0s forever, and every leftover file would
+ * take effect at the next boot. These functions are pure.
  */
 import type { Document } from "../../../config/document.ts";
 import { K0S_CONFIG, K0S_MANIFESTS } from "../../../k0s/paths.ts";
@@ -12,25 +13,29 @@ import type { EarlierStep } from "../model.ts";
 import { renderNode, type RenderInput } from "../../parts/render.ts";
 import { timersIn } from "../../parts/timers.ts";
 
-/** What of it may be there; the machine tells what is. */
+/** Files and crypttab entries that an earlier document may have written and the current one does not want. */
 export interface Earlier {
   readonly files: readonly string[];
-  /** Names of lines of ours in /etc/crypttab. */
+  /** The names of volumes with a line in Corium's block of /etc/crypttab. */
   readonly volumes: readonly string[];
 }
 
-/** Storage unmounts its own: a unit must not be gone before it is stopped. */
-const isOfMount = (path: string): boolean =>
+/** Mount files are left to the storage steps, because a mount unit must be stopped before its file is removed. */
+const isMountConfigFile = (path: string): boolean =>
   path.endsWith(".mount") || /^\/etc\/systemd\/system\/[^/]+\.service\.d\/50-corium-(?!overlay-)/.test(path);
 
-export function earlierThan(documents: readonly Document[], now: Omit<RenderInput, "uuids" | "handedOver">): Earlier {
+export function earlierThan(
+  documents: readonly Document[],
+  current: Omit<RenderInput, "uuids" | "handedOver">,
+): Earlier {
   const pathsOf = (document: Document): readonly string[] =>
-    renderNode({ ...now, document }).files.map(({ path }) => path);
-  // A key that the node makes is rendered by nobody, and it would be made anew at every retry.
-  const keys = now.document.wireguard.flatMap(keyFiles).map(({ path }) => path);
-  const wanted = new Set([...pathsOf(now.document), ...keys, CRYPTTAB]);
-  const files = new Set(documents.flatMap(pathsOf).filter((path) => !wanted.has(path) && !isOfMount(path)));
-  const isDeclared = (name: string): boolean => now.document.luks.some((volume) => volume.name === name);
+    renderNode({ ...current, document }).files.map(({ path }) => path);
+  // Keys that the node generates are not rendered files. They must be kept explicitly, or every retry would generate
+  // new ones.
+  const keys = current.document.wireguard.flatMap(keyFiles).map(({ path }) => path);
+  const wanted = new Set([...pathsOf(current.document), ...keys, CRYPTTAB]);
+  const files = new Set(documents.flatMap(pathsOf).filter((path) => !wanted.has(path) && !isMountConfigFile(path)));
+  const isDeclared = (name: string): boolean => current.document.luks.some((volume) => volume.name === name);
   const volumes = new Set(documents.flatMap(({ luks }) => luks.map(({ name }) => name)));
   return {
     files: [...files].toSorted(),
@@ -38,14 +43,14 @@ export function earlierThan(documents: readonly Document[], now: Omit<RenderInpu
   };
 }
 
-const isOfK0s = (path: string): boolean => path === K0S_CONFIG || path.startsWith(`${K0S_MANIFESTS}/`);
+const isK0sFile = (path: string): boolean => path === K0S_CONFIG || path.startsWith(`${K0S_MANIFESTS}/`);
 
-/** `found`: what is there of it. */
+/** Plans the step that removes leftovers of earlier documents. `found` lists those that exist on the node. */
 export function planEarlier(
   found: Earlier,
   hasK0sRecord: boolean,
 ): { readonly steps: readonly EarlierStep[]; readonly findings: readonly Finding[] } {
-  const kept = hasK0sRecord ? found.files.filter(isOfK0s) : [];
+  const kept = hasK0sRecord ? found.files.filter(isK0sFile) : [];
   const files = found.files.filter((path) => !kept.includes(path));
   const stacks = [...new Set(kept.filter((path) => path !== K0S_CONFIG).map((path) => path.split("/").at(-2) ?? ""))];
   const findings = stacks.map((stack): Finding => ({
@@ -57,11 +62,11 @@ export function planEarlier(
   }));
   if (files.length === 0 && found.volumes.length === 0) return { steps: [], findings };
   const overlays = files.flatMap((path) => overlayOf(path) ?? []);
-  const what = [...files, ...found.volumes.map((name) => `${name} in ${CRYPTTAB}`)];
+  const descriptions = [...files, ...found.volumes.map((name) => `${name} in ${CRYPTTAB}`)];
   const step: EarlierStep = {
     kind: "node:earlier",
     id: "earlier",
-    title: `remove what an earlier document had written: ${what.join(", ")}`,
+    title: `remove what an earlier document had written: ${descriptions.join(", ")}`,
     files,
     overlays,
     timers: timersIn(files.map((path) => ({ path }))),

@@ -1,4 +1,4 @@
-/** What earlier documents of a first boot had written: looked for, and removed. */
+/** Finds and removes files that earlier documents wrote during an unfinished first boot. */
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
@@ -11,16 +11,16 @@ import type { EarlierStep } from "../model.ts";
 import type { Earlier } from "./plan.ts";
 import { changeParts } from "../../parts/change.ts";
 
-/** The part of it that is there. */
-export async function findEarlier(host: Pick<Host, "files">, wanted: Earlier): Promise<Earlier> {
+/** Returns those possible leftovers that exist on this machine. */
+export async function findEarlier(host: Pick<Host, "files">, candidates: Earlier): Promise<Earlier> {
   const files: string[] = [];
-  for (const path of wanted.files) {
+  for (const path of candidates.files) {
     const stat = await host.files.stat(path);
     if (stat.ok && stat.value !== null) files.push(path);
   }
-  if (wanted.volumes.length === 0) return { files, volumes: [] };
+  if (candidates.volumes.length === 0) return { files, volumes: [] };
   const names = lineNames(await readCrypttab(host));
-  return { files, volumes: wanted.volumes.filter((name) => names.includes(mappingName(name))) };
+  return { files, volumes: candidates.volumes.filter((name) => names.includes(mappingName(name))) };
 }
 
 async function readCrypttab(host: Pick<Host, "files">): Promise<string> {
@@ -28,7 +28,7 @@ async function readCrypttab(host: Pick<Host, "files">): Promise<string> {
   return text.ok ? text.value : "";
 }
 
-/** In `node:earlier`. */
+/** The executor of the `node:earlier` step, which removes what earlier documents wrote. */
 export const earlierExecutor = {
   argv: ({ overlays, timers }: EarlierStep) => [
     ...timers.map((timer) => ["systemctl", "disable", "--now", timer]),
@@ -47,10 +47,10 @@ export const earlierExecutor = {
     { files, overlays, mappings }: EarlierStep,
     { host, report }: StepContext,
   ): Promise<Result<void, AppError>> => {
-    // The interface with its keys; without it networkctl says no.
+    // Deleting the interface also drops its keys. networkctl fails if the interface does not exist, which is ignored.
     for (const name of overlays) await host.exec({ argv: ["networkctl", "delete", name], timeoutMs: 20_000 });
-    const gone = files.map((path) => ({ path }));
-    const removed = await changeParts({ host, reason: "first-boot", warn: report }, gone);
+    const removals = files.map((path) => ({ path }));
+    const removed = await changeParts({ host, reason: "first-boot", warn: report }, removals);
     if (!removed.ok) return removed;
     if (mappings.length > 0) {
       const text = withoutLines(await readCrypttab(host), mappings);

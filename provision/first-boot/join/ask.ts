@@ -1,6 +1,6 @@
 /**
- * Asks the cluster, with nothing but the join token, whether it takes this node under this name. What a token may ask
- * differs (docs/adr/0407-joining.md). Nothing on this machine is changed.
+ * Uses only the join token to check whether the cluster will accept this node under its name. Worker and controller
+ * tokens permit different queries (docs/adr/0407-joining.md). Nothing on this machine is changed.
  */
 import { getAt } from "../../../config/path.ts";
 import { type JoinToken, readJoinToken } from "../../../config/token.ts";
@@ -16,44 +16,50 @@ import { Secret } from "../../../lib/core/secret.ts";
 import { issueReader, requestNode } from "../../../lib/pki/issue-joining.ts";
 import { type Joining, judgeMembers, judgeNode, otherMinor } from "./judge.ts";
 
-/** A first controller may still be booting; nothing was changed here, so that a retry is free. */
-const LIMIT_MS = 30 * 60_000;
+/**
+ * The wait is long because the first controller may still be booting. Nothing has changed on this node yet, so retrying
+ * is safe.
+ */
+const MAX_WAIT_MS = 30 * 60_000;
 const POLL_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
-/** The cluster approves what a kubelet asks for in a second or two. */
+/** The cluster normally approves a kubelet's certificate request within a second or two. */
 const SIGNING_POLLS = 15;
 const API_SERVER_PORT = 6443;
 
-/** Time may mend it: nobody is there, or nobody who can answer. */
-interface Later {
+/** A temporary failure: the cluster is unreachable or cannot respond yet. */
+interface RetryLater {
   readonly kind: "later";
   readonly why: string;
 }
-/** The cluster was asked, and can't be known this way: in words. */
-interface Unknown {
+/** The cluster responded, but the check could not be completed. `why` gives the reason. */
+interface Inconclusive {
   readonly kind: "unknown";
   readonly why: string;
 }
-type Outcome = Later | Unknown | { readonly kind: "told"; readonly verdict: Result<void, AppError> };
+type CheckOutcome = RetryLater | Inconclusive | { readonly kind: "told"; readonly verdict: Result<void, AppError> };
 
-interface Answer {
+interface ClusterResponse {
   readonly status: number;
   readonly text: string;
 }
 
-type Ask = (path: string, more?: Partial<HttpRequest>) => Promise<Answer | Outcome>;
+type ClusterClient = (path: string, options?: Partial<HttpRequest>) => Promise<ClusterResponse | CheckOutcome>;
 
-const told = (verdict: Result<void, AppError>): Outcome => ({ kind: "told", verdict });
-const isOutcome = (value: Answer | Outcome): value is Outcome => "kind" in value;
+const conclusive = (verdict: Result<void, AppError>): CheckOutcome => ({ kind: "told", verdict });
+const isOutcome = (value: ClusterResponse | CheckOutcome): value is CheckOutcome => "kind" in value;
 
 interface JoinRequest {
   readonly token: Secret;
   readonly joining: Joining;
-  /** Called on a controller if the cluster has handed a stack over to GitOps. */
+  /** On a joining controller, this is called if the cluster has handed a manifest stack over to GitOps. */
   readonly onHandedOver?: (stack: string) => void;
 }
 
-/** `undefined` when the name is free, a warning where that can't be known. */
+/**
+ * Checks with the cluster that this node may join under its name. Resolves to undefined if the name is free, or to a
+ * warning if that cannot be determined.
+ */
 export async function askCluster(
   host: Host,
   request: JoinRequest,
@@ -62,58 +68,61 @@ export async function askCluster(
   const { joining } = request;
   const token = readJoinToken(request.token.reveal());
   if (token === undefined) return fail("secret-form", "the join token can't be read");
-  const untilMs = host.clock.monotonicMs() + LIMIT_MS;
+  const deadlineMs = host.clock.monotonicMs() + MAX_WAIT_MS;
   for (;;) {
-    const asked = await (token.role === "worker"
-      ? askAsWorker(host, token, joining)
-      : askAsController(host, token, request));
-    if (asked.kind === "told") return asked.verdict.ok ? ok(undefined) : asked.verdict;
-    if (asked.kind === "unknown") {
-      return ok(`whether the cluster has a node '${joining.node}' already could not be asked: ${asked.why}`);
+    const outcome = await (token.role === "worker"
+      ? checkAsWorker(host, token, joining)
+      : checkAsController(host, token, request));
+    if (outcome.kind === "told") return outcome.verdict.ok ? ok(undefined) : outcome.verdict;
+    if (outcome.kind === "unknown") {
+      return ok(`whether the cluster has a node '${joining.node}' already could not be asked: ${outcome.why}`);
     }
-    if (host.clock.monotonicMs() >= untilMs) {
-      return fail("join-silent", `waited 30 min for the cluster to answer: ${asked.why}`, {
+    if (host.clock.monotonicMs() >= deadlineMs) {
+      return fail("join-silent", `waited 30 min for the cluster to answer: ${outcome.why}`, {
         hint: "nothing was changed: `cctl retry` once it is there, or give this node a token of another controller",
       });
     }
-    report(`waiting for the cluster to answer: ${asked.why}`);
+    report(`waiting for the cluster to answer: ${outcome.why}`);
     await host.clock.sleep(POLL_MS);
   }
 }
 
-/** With a worker's token one may have a kubelet's certificate signed; with that, look at the Node of this name. */
-async function askAsWorker(host: Host, token: JoinToken, joining: Joining): Promise<Outcome> {
-  const ask = asker(host, token, token.server);
+/**
+ * Uses the worker token to get a kubelet certificate signed, then uses that certificate to read the Node with this
+ * name.
+ */
+async function checkAsWorker(host: Host, token: JoinToken, joining: Joining): Promise<CheckOutcome> {
+  const send = createClusterClient(host, token, token.server);
   const { request, privateKey } = await requestNode(joining.node);
   const path = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
-  const asked = await ask(path, { bearer: token.bearer, post: JSON.stringify(signingRequest(request)) });
-  if (isOutcome(asked)) return asked;
-  const name = fieldOf(asked.text, "metadata", "name");
-  if (asked.status !== 201 || name === undefined) return unexpected(asked, path);
-  const certificate = await signed(host, () => ask(`${path}/${name}`, { bearer: token.bearer }));
+  const response = await send(path, { bearer: token.bearer, post: JSON.stringify(signingRequest(request)) });
+  if (isOutcome(response)) return response;
+  const name = getJsonString(response.text, "metadata", "name");
+  if (response.status !== 201 || name === undefined) return unexpectedStatus(response, path);
+  const certificate = await waitForCertificate(host, () => send(`${path}/${name}`, { bearer: token.bearer }));
   if (typeof certificate !== "string") return certificate;
   const identity = { certificate, privateKey: new Secret("a kubelet's key", privateKey) };
-  const asNode = (where: string): Promise<Answer | Outcome> => ask(where, { identity });
-  return (await askForVersion(asNode, joining)) ?? askForNode(asNode, joining);
+  const asNode = (apiPath: string): Promise<ClusterResponse | CheckOutcome> => send(apiPath, { identity });
+  return (await checkWorkerVersion(asNode, joining)) ?? checkNodeName(asNode, joining);
 }
 
 /**
- * A worker's k0s starts with what the controllers keep for workers of its own minor version. An older one may still find it;
- * where there is none it would end and be started again for ever.
+ * A worker's k0s needs the ConfigMap that the controllers keep for workers of its minor version. An older worker may
+ * still find one. Without it k0s would exit and restart forever.
  */
-async function askForVersion(
-  ask: (path: string) => Promise<Answer | Outcome>,
+async function checkWorkerVersion(
+  send: (path: string) => Promise<ClusterResponse | CheckOutcome>,
   joining: Joining,
-): Promise<Outcome | undefined> {
+): Promise<CheckOutcome | undefined> {
   if (joining.k0sVersion === undefined) return undefined;
-  const version = await ask("/version");
+  const version = await send("/version");
   const minors = isOutcome(version) || version.status !== 200 ? undefined : otherMinor(version.text, joining);
   if (minors === undefined) return undefined;
-  const [own, its] = minors;
-  const kept = await ask(`/api/v1/namespaces/kube-system/configmaps/worker-config-default-${own}`);
-  if (isOutcome(kept) || (kept.status !== 403 && kept.status !== 404)) return undefined;
-  const message = `the cluster's controllers run Kubernetes ${its} and have nothing for workers of ${own}, which this node is (${joining.k0sVersion})`;
-  return told(fail("join-version", message, { hint: JOIN_VERSION_HINT }));
+  const [nodeMinor, clusterMinor] = minors;
+  const workerConfig = await send(`/api/v1/namespaces/kube-system/configmaps/worker-config-default-${nodeMinor}`);
+  if (isOutcome(workerConfig) || (workerConfig.status !== 403 && workerConfig.status !== 404)) return undefined;
+  const message = `the cluster's controllers run Kubernetes ${clusterMinor} and have nothing for workers of ${nodeMinor}, which this node is (${joining.k0sVersion})`;
+  return conclusive(fail("join-version", message, { hint: JOIN_VERSION_HINT }));
 }
 
 const signingRequest = (request: string): object => ({
@@ -123,90 +132,103 @@ const signingRequest = (request: string): object => ({
   spec: {
     request: Buffer.from(request).toString("base64"),
     signerName: "kubernetes.io/kube-apiserver-client-kubelet",
-    // Exactly these: what approves it looks.
+    // The automatic approver requires exactly these usages.
     usages: ["digital signature", "client auth"],
     expirationSeconds: 3600,
   },
 });
 
-async function signed(host: Host, ask: () => Promise<Answer | Outcome>): Promise<string | Outcome> {
+async function waitForCertificate(
+  host: Host,
+  send: () => Promise<ClusterResponse | CheckOutcome>,
+): Promise<string | CheckOutcome> {
   for (let poll = 0; poll < SIGNING_POLLS; poll += 1) {
-    const answer = await ask();
-    if (isOutcome(answer) && answer.kind !== "later") return answer;
-    const certificate = isOutcome(answer) ? undefined : fieldOf(answer.text, "status", "certificate");
+    const response = await send();
+    if (isOutcome(response) && response.kind !== "later") return response;
+    const certificate = isOutcome(response) ? undefined : getJsonString(response.text, "status", "certificate");
     if (certificate !== undefined) return Buffer.from(certificate, "base64").toString("utf8");
     await host.clock.sleep(2_000);
   }
   return { kind: "unknown", why: "it does not sign what a kubelet asks for" };
 }
 
-/** A controller's token gives the cluster's CA, as k0s will take it a moment later; what it signs may read all. */
-async function askAsController(host: Host, token: JoinToken, { joining, onHandedOver }: JoinRequest): Promise<Outcome> {
+/**
+ * Uses the controller token to fetch the cluster's CA, as k0s will do shortly afterwards. A certificate signed by that
+ * CA can read everything.
+ */
+async function checkAsController(
+  host: Host,
+  token: JoinToken,
+  { joining, onHandedOver }: JoinRequest,
+): Promise<CheckOutcome> {
   const path = "/v1beta1/ca";
-  const given = await asker(host, token, token.server)(path, { bearer: token.bearer });
-  if (isOutcome(given)) return given;
-  const [certificate, privateKey] = [fieldOf(given.text, "cert"), fieldOf(given.text, "key")].map((base64) =>
-    Buffer.from(base64 ?? "", "base64").toString("utf8"),
+  const caResponse = await createClusterClient(host, token, token.server)(path, { bearer: token.bearer });
+  if (isOutcome(caResponse)) return caResponse;
+  const [certificate, privateKey] = [getJsonString(caResponse.text, "cert"), getJsonString(caResponse.text, "key")].map(
+    (base64) => Buffer.from(base64 ?? "", "base64").toString("utf8"),
   );
-  if (given.status !== 200 || !certificate || !privateKey) return unexpected(given, path);
+  if (caResponse.status !== 200 || !certificate || !privateKey) return unexpectedStatus(caResponse, path);
   const { clock, random } = host;
   const name = `corium:joining:${joining.node}`;
   const reader = await issueReader({ authority: { certificate, privateKey }, name, nowMs: clock.nowMs(), random });
   const identity = { certificate: reader.certificate, privateKey: new Secret("a reader's key", reader.privateKey) };
   const server = new URL(token.server);
   server.port = String(API_SERVER_PORT);
-  const ask = asker(host, token, server.origin);
-  const node = await askForNode((where) => ask(where, { identity }), joining);
+  const send = createClusterClient(host, token, server.origin);
+  const node = await checkNodeName((apiPath) => send(apiPath, { identity }), joining);
   if (node.kind !== "told" || !node.verdict.ok) return node.kind === "later" ? { ...node, kind: "unknown" } : node;
   if (onHandedOver !== undefined) {
-    const record = await ask(HANDOVER_RECORD_PATH, { identity });
+    const record = await send(HANDOVER_RECORD_PATH, { identity });
     if (isOutcome(record)) return record;
     const stack = record.status === 200 ? parseHandoverRecord(record.text) : undefined;
     if (stack !== undefined) onHandedOver(stack);
   }
-  const members = "/apis/etcd.k0sproject.io/v1beta1/etcdmembers";
-  const listed = await ask(members, { identity });
+  const membersPath = "/apis/etcd.k0sproject.io/v1beta1/etcdmembers";
+  const listed = await send(membersPath, { identity });
   if (isOutcome(listed)) return listed;
-  // A k0s that does not keep them.
-  if (listed.status === 404) return told(ok(undefined));
+  // This k0s does not keep EtcdMember resources.
+  if (listed.status === 404) return conclusive(ok(undefined));
   const verdict = listed.status === 200 ? judgeMembers(listed.text, joining) : undefined;
-  return verdict === undefined ? unexpected(listed, members) : told(verdict);
+  return verdict === undefined ? unexpectedStatus(listed, membersPath) : conclusive(verdict);
 }
 
-async function askForNode(ask: (path: string) => Promise<Answer | Outcome>, joining: Joining): Promise<Outcome> {
+async function checkNodeName(
+  send: (path: string) => Promise<ClusterResponse | CheckOutcome>,
+  joining: Joining,
+): Promise<CheckOutcome> {
   const path = `/api/v1/nodes/${joining.node}`;
-  const answer = await ask(path);
-  if (isOutcome(answer)) return answer;
-  if (answer.status === 404) return told(ok(undefined));
-  const verdict = answer.status === 200 ? judgeNode(answer.text, joining) : undefined;
-  return verdict === undefined ? unexpected(answer, path) : told(verdict);
+  const response = await send(path);
+  if (isOutcome(response)) return response;
+  if (response.status === 404) return conclusive(ok(undefined));
+  const verdict = response.status === 200 ? judgeNode(response.text, joining) : undefined;
+  return verdict === undefined ? unexpectedStatus(response, path) : conclusive(verdict);
 }
 
-/** Only who proves to be of the token's cluster is told its secret. */
-const asker =
-  (host: Host, token: JoinToken, server: string): Ask =>
-  async (path, more = {}) => {
-    const answer = await host.http({
+/** Creates a client that sends the token's secret only to a server that proves to belong to the token's cluster. */
+const createClusterClient =
+  (host: Host, token: JoinToken, server: string): ClusterClient =>
+  async (path, options = {}) => {
+    const response = await host.http({
       url: `${server}${path}`,
       timeoutMs: REQUEST_TIMEOUT_MS,
       maxBytes: 4 * 1024 * 1024,
       trust: token.certificateAuthority ?? "",
       isTrustAlone: true,
-      ...more,
+      ...options,
     });
-    if (!answer.ok) {
-      if (answer.error.code === "tls-expired")
-        return told(fail("join-expired", answer.error.message, { hint: EXPIRED_HINT }));
-      if (answer.error.code !== "tls") return { kind: "later", why: answer.error.message };
-      return told(
+    if (!response.ok) {
+      if (response.error.code === "tls-expired")
+        return conclusive(fail("join-expired", response.error.message, { hint: EXPIRED_HINT }));
+      if (response.error.code !== "tls") return { kind: "later", why: response.error.message };
+      return conclusive(
         fail("join-untrusted", `who answers at ${server} can't prove to be of the cluster that the join token is for`, {
-          cause: answer.error,
+          cause: response.error,
           hint: "make a new token on a controller of this cluster; check where cluster.endpoint leads",
         }),
       );
     }
-    const { status, body } = answer.value;
-    if (status === 401) return told(fail("join-refused", TOKEN_REFUSED, { hint: TOKEN_REFUSED_HINT }));
+    const { status, body } = response.value;
+    if (status === 401) return conclusive(fail("join-refused", TOKEN_REFUSED, { hint: TOKEN_REFUSED_HINT }));
     if (status === 429 || status >= 500) return { kind: "later", why: `${server} answered with status ${status}` };
     return { status, text: new TextDecoder().decode(body) };
   };
@@ -214,13 +236,13 @@ const asker =
 const EXPIRED_HINT =
   "check this machine's clock; if it is right, restart k0s on that controller (`cctl restart CONTROLLER k0scontroller`), which renews its certificates, and `cctl retry` here";
 
-const unexpected = ({ status }: Answer, path: string): Unknown => ({
+const unexpectedStatus = ({ status }: ClusterResponse, path: string): Inconclusive => ({
   kind: "unknown",
   why: `${path} was answered with status ${status}`,
 });
 
-/** A text below these keys of an answer; undefined for anything else. */
-function fieldOf(json: string, ...path: readonly string[]): string | undefined {
+/** Returns the string at a key path in a JSON response, or undefined if there is no string there. */
+function getJsonString(json: string, ...path: readonly string[]): string | undefined {
   const found = getAt(parseJson(json), path);
   return typeof found === "string" ? found : undefined;
 }

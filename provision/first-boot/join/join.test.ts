@@ -10,33 +10,33 @@ import { joinToken } from "../../../test/support/first-boot.ts";
 import { askCluster } from "./ask.ts";
 import { type Joining, judgeMembers, judgeNode } from "./judge.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const own: Joining = { node: "n2", machineId: "mine", systemUuid: "ABCD-1", peerAddress: "192.0.2.12" };
+const thisNode: Joining = { node: "n2", machineId: "mine", systemUuid: "ABCD-1", peerAddress: "192.0.2.12" };
 let authority: KeyPair;
 beforeAll(async () => {
   authority = await mintAuthority({ commonName: "cluster", nowMs: Date.UTC(2026, 0, 1), random: realRandom });
 });
 
-async function ask(role: "worker" | "controller", change: (cluster: FakeCluster) => void, joining = own) {
+async function runJoinCheck(role: "worker" | "controller", change: (cluster: FakeCluster) => void, joining = thisNode) {
   const cluster = fakeCluster(authority);
   change(cluster);
   const host = fakeHost({ http: cluster.http });
   const [user, port] = role === "worker" ? ["kubelet-bootstrap", 6443] : ["controller-bootstrap", 9443];
   const text = joinToken(user, authority.certificate, `https://192.0.2.10:${port}`);
   const messages: string[] = [];
-  const asked = await askCluster(host, { token: new Secret("join.token", text), joining }, (message) => {
+  const result = await askCluster(host, { token: new Secret("join.token", text), joining }, (message) => {
     messages.push(message);
   });
-  const said = asked.ok ? (asked.value ?? "free") : formatError(asked.error);
+  const said = result.ok ? (result.value ?? "free") : formatError(result.error);
   expect(said + messages.join("\n")).not.toContain("0123456789abcdef");
   return { said, messages, asked: cluster.asked };
 }
 
-describe("asking the cluster with the token", () => {
-  test("a worker has a certificate signed and looks at the Node of its name, and at nothing else", async () => {
-    const { said, asked } = await ask("worker", () => undefined);
+describe("checking the cluster with the join token", () => {
+  test("a worker gets a certificate signed and reads only the Node with its name", async () => {
+    const { said, asked } = await runJoinCheck("worker", () => undefined);
     expect(said).toBe("free");
     const base = "https://192.0.2.10:6443";
     expect(asked).toEqual([
@@ -46,8 +46,8 @@ describe("asking the cluster with the token", () => {
     ]);
   });
 
-  test("a controller looks at nodes and members of etcd, and writes nothing", async () => {
-    const { said, asked } = await ask("controller", (cluster) => (cluster.members = []));
+  test("a controller reads the Node and the etcd members, and writes nothing", async () => {
+    const { said, asked } = await runJoinCheck("controller", (cluster) => (cluster.members = []));
     expect(said).toBe("free");
     expect(asked).toEqual([
       "GET https://192.0.2.10:9443/v1beta1/ca",
@@ -56,45 +56,47 @@ describe("asking the cluster with the token", () => {
     ]);
   });
 
-  test("a server of another cluster than the token's is refused, and is not told the token", async () => {
+  test("refuses a server of another cluster without sending it the token", async () => {
     for (const role of ["worker", "controller"] as const) {
-      const { said, asked } = await ask(role, (cluster) => (cluster.isForeign = true));
+      const { said, asked } = await runJoinCheck(role, (cluster) => (cluster.isForeign = true));
       expect(said).toContain("can't prove to be of the cluster that the join token is for");
       expect(asked).toHaveLength(1);
     }
   });
 
-  test("a controller whose certificate has ended was waited for: time can't mend it", async () => {
+  test("fails without waiting if the controller's certificate has expired", async () => {
     for (const role of ["worker", "controller"] as const) {
-      const { said, messages } = await ask(role, (cluster) => (cluster.isExpired = true));
+      const { said, messages } = await runJoinCheck(role, (cluster) => (cluster.isExpired = true));
       expect(said).toContain("has expired");
       expect(said).toContain("restart k0s on that controller");
       expect(messages).toEqual([]);
     }
   });
 
-  test("what it may not ask does not keep it from joining: it is a warning", async () => {
+  test("warns but allows the join if the queries are forbidden", async () => {
     for (const role of ["worker", "controller"] as const) {
-      const { said } = await ask(role, (cluster) => (cluster.status = 403));
+      const { said } = await runJoinCheck(role, (cluster) => (cluster.status = 403));
       expect(said).toContain("whether the cluster has a node 'n2' already could not be asked");
       expect(said).toContain("status 403");
     }
   });
 
-  test("a worker of another minor version ended and was started again for ever: it is told before anything changes", async () => {
-    const newer = { ...own, k0sVersion: "v1.37.0+k0s.0" };
-    const { said } = await ask("worker", () => undefined, newer);
+  test("refuses a worker whose minor version the controllers have no configuration for", async () => {
+    const newer = { ...thisNode, k0sVersion: "v1.37.0+k0s.0" };
+    const { said } = await runJoinCheck("worker", () => undefined, newer);
     expect(said).toContain("controllers run Kubernetes 1.36 and have nothing for workers of 1.37");
     expect(said).toContain("controllers are upgraded first");
-    // Controllers that were upgraded keep what workers of before need.
-    const kept = await ask("worker", ({ configMaps }) => configMaps.add("worker-config-default-1.37"), newer);
+    // Upgraded controllers keep the configuration that workers of the previous version need.
+    const kept = await runJoinCheck("worker", ({ configMaps }) => configMaps.add("worker-config-default-1.37"), newer);
     expect(kept.said).toBe("free");
-    expect((await ask("worker", () => undefined, { ...own, k0sVersion: "v1.36.0+k0s.0" })).said).toBe("free");
+    expect((await runJoinCheck("worker", () => undefined, { ...thisNode, k0sVersion: "v1.36.0+k0s.0" })).said).toBe(
+      "free",
+    );
   });
 
-  test("a controller that is busy is asked again", async () => {
+  test("retries while the controller is unavailable", async () => {
     let count = 0;
-    const { said, messages } = await ask("worker", (cluster) => {
+    const { said, messages } = await runJoinCheck("worker", (cluster) => {
       Object.defineProperty(cluster, "status", { get: () => (++count < 3 ? 503 : undefined) });
     });
     expect(said).toBe("free");
@@ -104,43 +106,51 @@ describe("asking the cluster with the token", () => {
 
 const node = (status: object): string => JSON.stringify({ kind: "Node", status });
 const ready = (status: string): object => ({ conditions: [{ type: "Ready", status }] });
-const verdict = (judged: ReturnType<typeof judgeNode>): string =>
-  judged === undefined ? "not understood" : judged.ok ? "free" : judged.error.message;
+const describeVerdict = (result: ReturnType<typeof judgeNode>): string =>
+  result === undefined ? "not understood" : result.ok ? "free" : result.error.message;
 
-describe("a Node of the name that one wants", () => {
-  test("its own is free for a machine that was reset, and for one that was installed anew and is not heard", () => {
-    expect(verdict(judgeNode(node({ nodeInfo: { machineID: "mine" }, ...ready("True") }), own))).toBe("free");
-    const anew = { nodeInfo: { machineID: "before", systemUUID: "abcd-1" } };
-    expect(verdict(judgeNode(node({ ...anew, ...ready("Unknown") }), own))).toBe("free");
-    // Boards of one batch may share the UUID: this one lives.
-    expect(verdict(judgeNode(node({ ...anew, ...ready("True") }), own))).toContain("machine before, ready");
+describe("an existing Node with the requested name", () => {
+  test("is free for the same machine after a reset, or after a reinstall if the Node is not ready", () => {
+    expect(describeVerdict(judgeNode(node({ nodeInfo: { machineID: "mine" }, ...ready("True") }), thisNode))).toBe(
+      "free",
+    );
+    const reinstalled = { nodeInfo: { machineID: "before", systemUUID: "abcd-1" } };
+    expect(describeVerdict(judgeNode(node({ ...reinstalled, ...ready("Unknown") }), thisNode))).toBe("free");
+    // Machines of one batch may share a system UUID. This Node is ready, so it is another machine.
+    expect(describeVerdict(judgeNode(node({ ...reinstalled, ...ready("True") }), thisNode))).toContain(
+      "machine before, ready",
+    );
   });
-  test("one that no kubelet has ever reported is nobody's; what is no Node is not understood", () => {
-    expect(verdict(judgeNode(node({}), own))).toBe("free");
-    expect(verdict(judgeNode("<html>", own))).toBe("not understood");
+  test("is free if no kubelet has ever reported, and an invalid response gives no verdict", () => {
+    expect(describeVerdict(judgeNode(node({}), thisNode))).toBe("free");
+    expect(describeVerdict(judgeNode("<html>", thisNode))).toBe("not understood");
   });
-  test("another machine's is taken, also when it is off", () => {
+  test("is taken if it belongs to another machine, even one that is off", () => {
     const other = node({ nodeInfo: { machineID: "x", systemUUID: "y" }, ...ready("Unknown") });
-    expect(verdict(judgeNode(other, own))).toBe("the cluster has a node 'n2' already: machine x, not ready");
+    expect(describeVerdict(judgeNode(other, thisNode))).toBe(
+      "the cluster has a node 'n2' already: machine x, not ready",
+    );
   });
 });
 
-describe("members of etcd", () => {
-  const members = (...items: readonly object[]) => judgeMembers(JSON.stringify({ items }), own);
+describe("existing etcd members", () => {
+  const members = (...items: readonly object[]) => judgeMembers(JSON.stringify({ items }), thisNode);
   const member = (name: string, peerAddress: string, joined?: string): object => ({
     metadata: { name },
     status: { peerAddress, ...(joined === undefined ? {} : { conditions: [{ type: "Joined", status: joined }] }) },
   });
-  test("others are none of our business, and neither is one that has left", () => {
-    expect(verdict(members(member("n1", "192.0.2.11", "True"), member("n2", "192.0.2.20", "False")))).toBe("free");
+  test("ignores other members and members that have left", () => {
+    expect(describeVerdict(members(member("n1", "192.0.2.11", "True"), member("n2", "192.0.2.20", "False")))).toBe(
+      "free",
+    );
   });
-  test("what an earlier life of this machine left at its address is named, with the way to take it out", () => {
+  test("reports a stale member at this machine's address, with the command to remove it", () => {
     const left = members(member("old", "192.0.2.12", "True"));
     if (left?.ok !== false) throw new Error("it was taken for free");
     expect(left.error.hint).toContain("left behind by an earlier life");
     expect(left.error.hint).toContain(`\`kubectl patch etcdmember old --type merge -p '{"spec":{"leave":true}}'\``);
   });
-  test("a member of this name without an address was to be taken out by a command without one", () => {
+  test("suggests deleting a member with this name that has no address", () => {
     const taken = members(member("n2", ""));
     if (taken?.ok !== false) throw new Error("it was taken for free");
     expect(taken.error.hint).not.toContain("leave");

@@ -1,4 +1,4 @@
-/** What the API server says about a name that a joining node wants to have: is somebody else called so? Pure. */
+/** Pure checks of API server responses that determine whether a joining node's name is already in use. */
 import { z } from "zod";
 import { leaveByHand } from "../../../k0s/cluster/members.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
@@ -10,18 +10,18 @@ import { ok } from "../../../lib/core/result.ts";
 import { isSameAddress } from "../../machine/addresses.ts";
 
 export interface Joining {
-  /** As Kubernetes would call it. */
+  /** The node's name in Kubernetes. */
   readonly node: string;
   readonly machineId: string;
-  /** The machine's UUID from the firmware; the same for a machine that was installed anew, but not unique in all the world. */
+  /** The system UUID from the firmware. It survives a reinstall, but it is not guaranteed to be unique. */
   readonly systemUuid?: string;
-  /** The peer address of etcd, where it is known. */
+  /** The node's etcd peer address, if known. */
   readonly peerAddress?: string;
-  /** As it says itself: `v1.36.3+k0s.2`. */
+  /** The version that the node's k0s reports, such as `v1.36.3+k0s.2`. */
   readonly k0sVersion?: string;
 }
 
-const nodeObject = z.looseObject({
+const nodeSchema = z.looseObject({
   status: z
     .looseObject({
       nodeInfo: z.looseObject({ machineID: z.string().default(""), systemUUID: z.string().default("") }).optional(),
@@ -31,40 +31,49 @@ const nodeObject = z.looseObject({
     .optional(),
 });
 
-/** `GET /api/v1/nodes/NAME`, of a node that there is. Undefined: the text is no Node. */
-export function judgeNode(text: string, own: Joining): Result<void, AppError> | undefined {
-  const parsed = nodeObject.safeParse(parseJson(text));
+/**
+ * Checks whether the Node returned by `GET /api/v1/nodes/NAME` belongs to another machine. Returns undefined if the
+ * text is not a Node.
+ */
+export function judgeNode(text: string, joining: Joining): Result<void, AppError> | undefined {
+  const parsed = nodeSchema.safeParse(parseJson(text));
   if (!parsed.success) return undefined;
   const { nodeInfo, addresses = [], conditions = [] } = parsed.data.status ?? {};
-  // No kubelet has ever reported: nobody is called so yet.
-  if (nodeInfo === undefined || nodeInfo.machineID === "" || nodeInfo.machineID === own.machineId) return ok(undefined);
+  // The name is free if no kubelet has ever reported under it, or if this machine did.
+  if (nodeInfo === undefined || nodeInfo.machineID === "" || nodeInfo.machineID === joining.machineId)
+    return ok(undefined);
   const isReady = conditions.some(({ type, status }) => type === "Ready" && status === "True");
-  const isSameBoard = own.systemUuid?.toLowerCase() === nodeInfo.systemUUID.toLowerCase();
-  // Installed anew. Cheap boards share one UUID: a machine that is alive is another one all the same.
-  if (isSameBoard && !isReady) return ok(undefined);
-  const where = addresses.find(({ type }) => type === "InternalIP")?.address;
+  const isSameHardware = joining.systemUuid?.toLowerCase() === nodeInfo.systemUUID.toLowerCase();
+  // This machine was reinstalled. Cheap mainboards share one UUID, so a Node that is ready is still another machine.
+  if (isSameHardware && !isReady) return ok(undefined);
+  const internalIp = addresses.find(({ type }) => type === "InternalIP")?.address;
   const other = [
     `machine ${nodeInfo.machineID}`,
-    ...(where === undefined ? [] : [where]),
+    ...(internalIp === undefined ? [] : [internalIp]),
     isReady ? "ready" : "not ready",
   ];
-  return fail("name-taken", `the cluster has a node '${own.node}' already: ${other.join(", ")}`, {
-    details: [`this is machine ${own.machineId}`],
-    hint: `give this node another node.name; if that machine is gone for good: \`kubectl delete node ${own.node}\` and \`cctl retry\``,
+  return fail("name-taken", `the cluster has a node '${joining.node}' already: ${other.join(", ")}`, {
+    details: [`this is machine ${joining.machineId}`],
+    hint: `give this node another node.name; if that machine is gone for good: \`kubectl delete node ${joining.node}\` and \`cctl retry\``,
   });
 }
 
-/** Both as `1.36`, where the API server's `GET /version` is of another minor version than this node. */
+/**
+ * Returns the minor versions (such as `1.36`) of this node and of the API server's `GET /version` response, if they
+ * differ.
+ */
 export function otherMinor(
   text: string,
   { k0sVersion = "" }: Joining,
 ): readonly [own: string, its: string] | undefined {
   const minorOf = (version: string): string | undefined => /^v(\d+\.\d+)\./.exec(version)?.[1];
-  const [own, its] = [minorOf(k0sVersion), minorOf(String(getAt(parseJson(text), ["gitVersion"])))];
-  return own === undefined || its === undefined || own === its ? undefined : [own, its];
+  const [nodeMinor, clusterMinor] = [minorOf(k0sVersion), minorOf(String(getAt(parseJson(text), ["gitVersion"])))];
+  return nodeMinor === undefined || clusterMinor === undefined || nodeMinor === clusterMinor
+    ? undefined
+    : [nodeMinor, clusterMinor];
 }
 
-const memberList = z.looseObject({
+const etcdMemberListSchema = z.looseObject({
   items: z.array(
     z.looseObject({
       metadata: z.looseObject({ name: z.string() }),
@@ -78,17 +87,20 @@ const memberList = z.looseObject({
   ),
 });
 
-/** `GET /apis/etcd.k0sproject.io/v1beta1/etcdmembers`. Undefined: the text is no such list. */
-export function judgeMembers(text: string, own: Joining): Result<void, AppError> | undefined {
-  const parsed = memberList.safeParse(parseJson(text));
+/**
+ * Checks the response of `GET /apis/etcd.k0sproject.io/v1beta1/etcdmembers` for a member with this node's name or
+ * address. Returns undefined if the text is not such a list.
+ */
+export function judgeMembers(text: string, joining: Joining): Result<void, AppError> | undefined {
+  const parsed = etcdMemberListSchema.safeParse(parseJson(text));
   if (!parsed.success) return undefined;
   for (const { metadata, status } of parsed.data.items) {
     const { peerAddress = "", conditions = [] } = status ?? {};
     if (conditions.some((each) => each.type === "Joined" && each.status === "False")) continue;
     const isOwnAddress =
-      own.peerAddress !== undefined && peerAddress !== "" && isSameAddress(peerAddress, own.peerAddress);
-    if (metadata.name !== own.node && !isOwnAddress) continue;
-    // Without an address it never was in etcd.
+      joining.peerAddress !== undefined && peerAddress !== "" && isSameAddress(peerAddress, joining.peerAddress);
+    if (metadata.name !== joining.node && !isOwnAddress) continue;
+    // A member without an address never joined etcd, so only its resource needs deleting.
     const command = peerAddress === "" ? `kubectl delete etcdmember ${metadata.name}` : leaveByHand(metadata.name);
     const leave = `\`${command}\` and, half a minute later, \`cctl retry\``;
     return fail(

@@ -1,4 +1,4 @@
-/** Takes the storage of an addition that failed out of the node again. What was written to its disks stays there. */
+/** Removes the storage of a failed addition from the node. Data that was written to its disks stays there. */
 import type { Document } from "../../../config/document.ts";
 import { mountPointsOf } from "../../../config/mount-points.ts";
 import { howItEnded } from "../../../disks/probe.ts";
@@ -14,25 +14,32 @@ import { renderArrayConfig } from "../../../raid/render.ts";
 import { unmountSteps } from "../mount-plan.ts";
 import { readWritten } from "../run-steps.ts";
 
-type Done = Promise<Result<void, AppError>>;
+type AsyncResult = Promise<Result<void, AppError>>;
 
-/** From the top down: mounts, volumes, arrays. It bears being run twice. `made`: what the plan would have recorded. */
-export async function takeBack(added: Document, made: readonly OwnedStorage[], context: StepContext): Done {
+/**
+ * Removes mounts, then volumes, then arrays. It is safe to run twice. `plannedRecords` are the ownership records that
+ * the plan would have saved.
+ */
+export async function takeBack(
+  added: Document,
+  plannedRecords: readonly OwnedStorage[],
+  context: StepContext,
+): AsyncResult {
   const points = mountPointsOf(added);
   const written = (await readWritten(context.host)).filter(({ point }) => points.includes(point));
-  const works = [
+  const actions = [
     ...unmountSteps(written).map((step) => () => unmountExecutor.run(step, context)),
-    ...made.filter(({ kind }) => kind === "luks").map((volume) => () => closeVolume(volume, context)),
-    ...made.filter(({ kind }) => kind === "raid").map((array) => () => stopArray(array, context)),
+    ...plannedRecords.filter(({ kind }) => kind === "luks").map((volume) => () => closeVolume(volume, context)),
+    ...plannedRecords.filter(({ kind }) => kind === "raid").map((array) => () => stopArray(array, context)),
   ];
-  for (const work of works) {
-    const done = await work();
-    if (!done.ok) return done;
+  for (const action of actions) {
+    const result = await action();
+    if (!result.ok) return result;
   }
   return ok(undefined);
 }
 
-async function closeVolume({ name }: OwnedStorage, { host }: StepContext): Done {
+async function closeVolume({ name }: OwnedStorage, { host }: StepContext): AsyncResult {
   const mapping = await host.files.stat(mappingPath(name));
   if (!mapping.ok) return mapping;
   const closed = mapping.value === null ? ok(undefined) : await host.systemd.stop(cryptsetupUnit(name));
@@ -53,7 +60,7 @@ async function closeVolume({ name }: OwnedStorage, { host }: StepContext): Done 
   return host.systemd.daemonReload();
 }
 
-async function stopArray({ name, uuid, disks }: OwnedStorage, { host }: StepContext): Done {
+async function stopArray({ name, uuid, disks }: OwnedStorage, { host }: StepContext): AsyncResult {
   const removed = await host.files.remove(renderArrayConfig({ name, uuid, memberCount: disks.length }).path);
   if (!removed.ok) return removed;
   const device = await host.files.stat(arrayPath(uuid));

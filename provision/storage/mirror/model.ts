@@ -1,16 +1,16 @@
-/** Steps that put a blank disk in the place of one of a mirrored system. */
+/** The steps that replace one disk of a mirrored system with a blank disk. */
 import type { DiskWipeStep, StepDevice } from "../../../disks/model.ts";
 import type { StepBase } from "../../../lib/core/step.ts";
 import type { PartitionStep } from "../../install/model.ts";
 
-/** Each partition becomes a member of its array; then the disk is called a complete one. */
+/** A step that adds each partition to its array and then marks the disk's installation as complete. */
 export interface MirrorJoinStep extends StepBase {
   readonly kind: "mirror:join";
   readonly device: StepDevice;
   readonly members: readonly { readonly name: string; readonly arrayUuid: string; readonly partUuid: string }[];
 }
 
-/** Waits until the disk has everything, then makes it bootable. */
+/** A step that waits until the rebuild is complete and then makes the disk bootable. */
 export interface MirrorRebuildStep extends StepBase {
   readonly kind: "mirror:rebuild";
   readonly device: StepDevice;

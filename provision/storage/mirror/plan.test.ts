@@ -20,50 +20,51 @@ const plan = (replacement: Disk, more: Partial<SystemReplacement> = {}) =>
     prefix: "mirror:replace:1",
     ...more,
   });
-const codes = (...of: Parameters<typeof plan>): string[] => plan(...of).findings.map(({ code }) => code);
-const layoutOf = (...of: Parameters<typeof plan>) => {
-  const step = plan(...of).steps.find(({ kind }) => kind === "install:partition");
+const codes = (...args: Parameters<typeof plan>): string[] => plan(...args).findings.map(({ code }) => code);
+const layoutOf = (...args: Parameters<typeof plan>) => {
+  const step = plan(...args).steps.find(({ kind }) => kind === "install:partition");
   if (step?.kind !== "install:partition") throw new Error("no partition step");
   return step.layout;
 };
 
-test("a blank disk is laid out as the one that works, under UUIDs of its own, and becomes part of every array", () => {
+test("partitions a blank disk like the surviving one, with its own UUIDs, and adds it to every array", () => {
   const { steps, findings } = plan(mirrorDisk("c"));
   expect(findings).toEqual([]);
   expect(steps.map((step) => step.id)).toEqual(
     ["partition", "join", "rebuild"].map((step) => `mirror:replace:1:${step}`),
   );
-  const made = layoutOf(mirrorDisk("c"));
-  const places = (of: typeof layout) => of.partitions.map(({ startBytes, sizeBytes }) => [startBytes, sizeBytes]);
-  expect(places(made)).toEqual(places(layout));
+  const newLayout = layoutOf(mirrorDisk("c"));
+  const extents = (diskLayout: typeof layout) =>
+    diskLayout.partitions.map(({ startBytes, sizeBytes }) => [startBytes, sizeBytes]);
+  expect(extents(newLayout)).toEqual(extents(layout));
   const join = steps.find((step) => step.kind === "mirror:join");
   expect(join?.kind === "mirror:join" && join.members.map(({ partUuid }) => partUuid)).toEqual(
-    made.partitions.slice(2).map(({ partUuid }) => partUuid),
+    newLayout.partitions.slice(2).map(({ partUuid }) => partUuid),
   );
   const others = [layout, layoutOf(mirrorDisk("d"))].flatMap(({ partitions }) =>
     partitions.map(({ partUuid }) => partUuid),
   );
-  expect(made.partitions.filter(({ partUuid }) => others.includes(partUuid))).toEqual([]);
+  expect(newLayout.partitions.filter(({ partUuid }) => others.includes(partUuid))).toEqual([]);
 });
 
-test("after a power cut it goes on under the same UUIDs, and asks for no consent", () => {
-  const begun = layoutOf(mirrorDisk("c"));
-  const half = mirrorDisk("c", {
+test("resumes with the same UUIDs after a power loss and needs no consent", () => {
+  const firstLayout = layoutOf(mirrorDisk("c"));
+  const partlyPrepared = mirrorDisk("c", {
     partitions: PARTITIONS.map(({ role, number, name }) => ({
       path: `/dev/c${number}`,
       number,
       sizeBytes: MIB,
-      partUuid: partitionOf(begun, role).partUuid,
+      partUuid: partitionOf(firstLayout, role).partUuid,
       label: role === "state" ? INSTALLING : name,
     })),
     signatures: [{ type: "gpt", device: "/dev/c", where: "the whole disk at 0x200" }],
   });
-  expect(codes(half)).toEqual([]);
-  expect(layoutOf(half)).toEqual(begun);
-  expect(plan(half).steps.map((step) => step.kind)).not.toContain("disk:wipe");
+  expect(codes(partlyPrepared)).toEqual([]);
+  expect(layoutOf(partlyPrepared)).toEqual(firstLayout);
+  expect(plan(partlyPrepared).steps.map((step) => step.kind)).not.toContain("disk:wipe");
 });
 
-test("a disk that holds data, is too small or has other sectors is refused by name", () => {
+test("refuses a disk that holds data, is too small or has a different sector size", () => {
   const used = mirrorDisk("c", { signatures: [{ type: "ext4", device: "/dev/c", where: "the whole disk at 0x438" }] });
   expect(codes(used)).toEqual(["holds-data"]);
   expect(plan(used, { isWipeAllowed: true }).steps[0]).toMatchObject({

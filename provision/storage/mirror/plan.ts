@@ -1,4 +1,4 @@
-/** A disk that works and a blank one → the steps that make a mirrored system of them. Pure. */
+/** Plans the steps that restore a mirrored system from its surviving disk and a blank one. The planner is pure. */
 import { describeDisk, holdsData } from "../../../disks/describe.ts";
 import { lintClaims } from "../../../disks/lint.ts";
 import { stepDevice, wipeStep } from "../../../disks/plan.ts";
@@ -15,14 +15,14 @@ import { sha256Of } from "../../../lib/core/sha256.ts";
 export interface SystemReplacement {
   readonly inventory: Inventory;
   readonly installation: string;
-  /** The one that has everything: what the other must become. */
+  /** The fully synced disk, which the replacement becomes a copy of. */
   readonly survivor: Disk;
   readonly replacement: Disk;
-  /** What it holds may be lost. */
+  /** True if the data on the replacement disk may be destroyed. */
   readonly isWipeAllowed: boolean;
-  /** Where a finding points: the field or argument that names the new disk. */
+  /** The field or argument that names the new disk, used as the path of findings. */
   readonly path: string;
-  /** What the ids of the steps begin with: each request has its own, or an old intent would stand for a new one. */
+  /** The prefix of the step ids. Each request needs its own, or an old intent would be mistaken for a new one. */
   readonly prefix: string;
 }
 
@@ -33,8 +33,8 @@ export interface SystemReplacementPlan {
 
 export function planSystemReplacement(input: SystemReplacement): SystemReplacementPlan {
   const { inventory, installation, survivor, replacement, isWipeAllowed, path, prefix } = input;
-  const layout = layoutLike(survivor, nameOf(installation, replacement.identity));
-  const isOurs = isHalfMade(replacement, layout);
+  const layout = copyLayout(survivor, deriveUuidSeed(installation, replacement.identity));
+  const isOurs = isPartlyPrepared(replacement, layout);
   const findings = [
     ...lintClaims([{ disk: replacement, field: path, wipe: isWipeAllowed, isOurs }], inventory),
     ...lintFit(input, layout),
@@ -80,16 +80,19 @@ export function planSystemReplacement(input: SystemReplacement): SystemReplaceme
 }
 
 /**
- * The seed of a new disk's own UUIDs, for the disk that it replaces may come back; the same ones when this is gone on with after a
- * power cut.
+ * Derives the seed for a new disk's UUIDs. They differ from those of the replaced disk, which may come back, and they
+ * stay the same when the replacement resumes after a power loss.
  */
-function nameOf(installation: string, { serial, wwn, byPath }: DiskIdentity): string {
+function deriveUuidSeed(installation: string, { serial, wwn, byPath }: DiskIdentity): string {
   const disk = [serial, wwn, byPath].join(" ");
   return sha256Of(`corium ${installation} disk ${disk}`).slice(0, 32);
 }
 
-/** Each partition begins where the one before it ends (boot/layout.ts), so their sizes tell all. */
-function layoutLike(survivor: Disk, name: string): Layout {
+/**
+ * Copies the surviving disk's layout from its partition sizes alone, because each partition starts where the previous
+ * one ends (boot/layout.ts).
+ */
+function copyLayout(survivor: Disk, name: string): Layout {
   const partUuids = partUuidsOf(name);
   let startBytes = ALIGNMENT_BYTES;
   const partitions = PARTITIONS.map((kind) => {
@@ -101,8 +104,8 @@ function layoutLike(survivor: Disk, name: string): Layout {
   return { diskGuid: guidOf(name), sectorBytes: survivor.logicalSectorBytes, partitions };
 }
 
-/** What an earlier attempt for this very purpose left behind. */
-const isHalfMade = (disk: Disk, layout: Layout): boolean =>
+/** Returns true if the disk has the partition table from an earlier attempt at this same replacement. */
+const isPartlyPrepared = (disk: Disk, layout: Layout): boolean =>
   layout.partitions.every(({ number, partUuid, role, name }) =>
     disk.partitions.some(
       (found) =>

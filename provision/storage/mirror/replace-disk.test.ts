@@ -6,9 +6,9 @@ import { fakeMirror, INSTALLATION } from "../../../test/support/fake-mirror.ts";
 import { systemReplaceExecutors } from "./replace-disk.ts";
 import type { MirrorJoinStep, MirrorRebuildStep } from "./model.ts";
 
-const NEW = "fedcba9876543210fedcba9876543210";
+const NEW_DISK_ID = "fedcba9876543210fedcba9876543210";
 const device = { path: "/dev/vdc", identity: { serial: "new", sizeBytes: 1 } };
-const joined: MirrorJoinStep = {
+const joinStep: MirrorJoinStep = {
   kind: "mirror:join",
   id: "mirror:join",
   title: "",
@@ -16,10 +16,10 @@ const joined: MirrorJoinStep = {
   members: MIRRORED_ROLES.map((role) => ({
     name: arrayNameOf(role),
     arrayUuid: arrayUuidOf(INSTALLATION, role),
-    partUuid: partUuidsOf(NEW)[role],
+    partUuid: partUuidsOf(NEW_DISK_ID)[role],
   })),
 };
-const rebuilt: MirrorRebuildStep = {
+const rebuildStep: MirrorRebuildStep = {
   kind: "mirror:rebuild",
   id: "mirror:rebuild",
   title: "",
@@ -27,13 +27,13 @@ const rebuilt: MirrorRebuildStep = {
   installation: INSTALLATION,
 };
 
-/** The second disk is gone, and a third one has its table already. */
-function machine() {
+/** Creates a mirror whose second disk is gone and whose replacement is already partitioned. */
+function createMachine() {
   const mirror = fakeMirror(new TextDecoder().decode(encodeBootEnv(newBootEnv(INSTALLATION))));
   const [, second] = mirror.disks;
   Object.assign(second, {
     name: "vdc",
-    installation: NEW,
+    installation: NEW_DISK_ID,
     isBlank: true,
     isFat: false,
     state: "out",
@@ -49,22 +49,24 @@ function machine() {
 
 const { "mirror:join": join, "mirror:rebuild": rebuild } = systemReplaceExecutors;
 
-test("mdadm takes no path as long as md-uuid-…: the arrays are named to it as the kernel does", async () => {
-  const { host, context } = machine();
-  await join.run(joined, context);
-  const changing = host.calls.filter((call) => /mdadm .*(--add|--readwrite|--remove)/.test(call));
-  expect(changing.length).toBeGreaterThan(0);
-  expect(changing.filter((call) => !/mdadm \/dev\/md12\d --|mdadm --readwrite \/dev\/md12\d$/.test(call))).toEqual([]);
+test("passes arrays to mdadm by kernel name, because it ignores long md-uuid paths", async () => {
+  const { host, context } = createMachine();
+  await join.run(joinStep, context);
+  const modifyingCalls = host.calls.filter((call) => /mdadm .*(--add|--readwrite|--remove)/.test(call));
+  expect(modifyingCalls.length).toBeGreaterThan(0);
+  expect(
+    modifyingCalls.filter((call) => !/mdadm \/dev\/md12\d --|mdadm --readwrite \/dev\/md12\d$/.test(call)),
+  ).toEqual([]);
 });
 
-test("a blank disk becomes a member of every array once, and is made bootable when it has everything", async () => {
-  const { host, context, second, show, said } = machine();
-  expect(await join.check(joined, context)).toEqual({ ok: true, value: "todo" });
-  expect(await join.run(joined, context)).toEqual({ ok: true, value: undefined });
-  expect(await join.check(joined, context)).toEqual({ ok: true, value: "done" });
+test("adds a blank disk to every array and makes it bootable after the rebuild", async () => {
+  const { host, context, second, show, said } = createMachine();
+  expect(await join.check(joinStep, context)).toEqual({ ok: true, value: "todo" });
+  expect(await join.run(joinStep, context)).toEqual({ ok: true, value: undefined });
+  expect(await join.check(joinStep, context)).toEqual({ ok: true, value: "done" });
   show();
-  expect(await rebuild.check(rebuilt, context)).toEqual({ ok: true, value: "todo" });
-  const waiting = rebuild.run(rebuilt, context);
+  expect(await rebuild.check(rebuildStep, context)).toEqual({ ok: true, value: "todo" });
+  const waiting = rebuild.run(rebuildStep, context);
   await host.clock.sleep(20_000);
   expect(said).toContain("copying the system to /dev/vdc");
   expect(second.core).toBe("");
@@ -72,15 +74,15 @@ test("a blank disk becomes a member of every array once, and is made bootable wh
   show();
   expect(await waiting).toEqual({ ok: true, value: undefined });
   expect([second.code, second.core]).toEqual(["boot code", "core"]);
-  expect(await rebuild.check(rebuilt, context)).toEqual({ ok: true, value: "done" });
+  expect(await rebuild.check(rebuildStep, context)).toEqual({ ok: true, value: "done" });
 });
 
-test("a new disk that is thrown out meanwhile ends the wait, with what to do", async () => {
-  const { context, second, show } = machine();
-  await join.run(joined, context);
+test("stops waiting with an error if the new disk is ejected during the rebuild", async () => {
+  const { context, second, show } = createMachine();
+  await join.run(joinStep, context);
   second.state = "out";
   show();
-  const failed = await rebuild.run(rebuilt, context);
+  const failed = await rebuild.run(rebuildStep, context);
   expect(failed).toMatchObject({ ok: false, error: { code: "member-failed" } });
   expect(second.core).toBe("");
 });

@@ -1,4 +1,4 @@
-/** Carries out the replacement of one disk of a mirrored system that runs. */
+/** Executes the replacement of one disk in a running mirrored system. */
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
@@ -25,12 +25,14 @@ export const systemReplaceExecutors: Executors<ReplacementStep> = {
   "mirror:join": {
     argv: ({ members }) => members.map(({ name, partUuid }) => addArgv(`/dev/md/${name}`, partUuid)),
     check: checkJoined,
-    run: join,
+    run: joinArrays,
   },
   "mirror:rebuild": { argv: () => [], check: checkRebuilt, run: rebuild },
 };
 
-/** `array`: a short name of it. mdadm 4.4 changes nothing that it is given as `/dev/disk/by-id/md-uuid-…`. */
+/**
+ * `array` must be a short device path, because mdadm 4.4 does not modify an array given as `/dev/disk/by-id/md-uuid-…`.
+ */
 const addArgv = (array: string, partUuid: string): readonly string[] => [
   "mdadm",
   array,
@@ -52,23 +54,25 @@ async function checkJoined({ members }: MirrorJoinStep, { host }: StepContext): 
   return ok("done");
 }
 
-async function join({ members }: MirrorJoinStep, { host }: StepContext): Promise<Result<void, AppError>> {
+async function joinArrays({ members }: MirrorJoinStep, { host }: StepContext): Promise<Result<void, AppError>> {
   for (const { name, arrayUuid, partUuid } of members) {
     if (await isMember(host, arrayUuid, partUuid)) continue;
     const running = await host.files.realpath(arrayPath(arrayUuid));
     if (!running.ok) return fail("mirror", `array ${name} does not run`, { cause: running.error });
     const array = running.value;
-    // Whoever is gone or broken leaves its place; there may be nobody, and that is no failure.
-    for (const who of [
+    // Remove detached and failed members. There may be none, so errors are ignored.
+    for (const removalArgs of [
       ["--fail", "detached", "--remove", "detached"],
       ["--remove", "failed"],
     ])
-      await host.exec({ argv: ["mdadm", array, ...who], timeoutMs: minuteMs });
-    // Nothing is copied to a member of an array that nobody wrote to yet; one that is writable says so, and is no failure.
+      await host.exec({ argv: ["mdadm", array, ...removalArgs], timeoutMs: minuteMs });
+    // An array that has not been written to does not rebuild, so make it writable. The error for one that already is
+    // can be ignored.
     await host.exec({ argv: ["mdadm", "--readwrite", array], timeoutMs: minuteMs });
     const path = partitionPath(partUuid);
     const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path], timeoutMs: minuteMs });
-    // Power was lost after it was added: mdadm makes no new member of one whose superblock is still there.
+    // A superblock remains if power was lost after the member was added, and mdadm does not add a device that still has
+    // one.
     if (parseExamineUuid(examined.stdout) !== undefined) {
       const cleared = await tool(host, ["mdadm", "--zero-superblock", path]);
       if (!cleared.ok) return cleared;
@@ -77,16 +81,16 @@ async function join({ members }: MirrorJoinStep, { host }: StepContext): Promise
     if (!added.ok) return fail("mirror", `the disk can't become part of array ${name}`, { cause: added.error });
   }
   const state = members.find(({ name }) => name === "corium-state");
-  const named = state === undefined ? ok(false) : await finishTable(host, partitionPath(state.partUuid));
-  return named.ok ? ok(undefined) : named;
+  const renamed = state === undefined ? ok(false) : await finishTable(host, partitionPath(state.partUuid));
+  return renamed.ok ? ok(undefined) : renamed;
 }
 
-interface Pair {
+interface DiskPair {
   readonly source: MirrorDisk;
   readonly target: MirrorDisk;
 }
 
-async function findPair(host: Host, step: MirrorRebuildStep): Promise<Result<Pair, AppError>> {
+async function findPair(host: Host, step: MirrorRebuildStep): Promise<Result<DiskPair, AppError>> {
   const mirror = await readMirror(host, step.installation);
   if (!mirror.ok) return mirror;
   const { disks } = mirror.value;

@@ -1,4 +1,7 @@
-/** A request to replace a disk of the mirrored system → steps. Pure; a refusal plans nothing. */
+/**
+ * Validates a request to replace a disk of the mirrored system and plans its steps. The planner is pure, and a refused
+ * request has no steps.
+ */
 import { describeDisk } from "../../../disks/describe.ts";
 import { resolveDevice } from "../../../disks/select.ts";
 import type { Mirror, MirrorDisk } from "../../../boot/mirror/model.ts";
@@ -15,9 +18,9 @@ import { planSystemReplacement } from "./plan.ts";
 
 export interface SystemReplaceInput extends Records {
   readonly request: ReplaceRequest;
-  /** The number of the request; part of the ids of its steps. */
+  /** The request's number, which becomes part of its step ids. */
   readonly id: number;
-  /** The replacement was begun before: the old disk was judged then. */
+  /** True if the replacement was started earlier, in which case the old disk has already been validated. */
   readonly isResumed: boolean;
   readonly installation: string;
   readonly mirror: Mirror;
@@ -25,12 +28,12 @@ export interface SystemReplaceInput extends Records {
 
 export function planSystemDisk(input: SystemReplaceInput): ReplacePlan {
   const { request, mirror, inventory, installation, id } = input;
-  const named = inventory.disks.find((disk) => isNamed(disk, request.old));
-  const survivors = mirror.disks.filter(({ isInSync, path }) => isInSync && path !== named?.path);
-  const standing = input.isResumed ? undefined : lintOld(input, named, survivors);
-  if (standing !== undefined) return { findings: [standing], steps: [] };
+  const oldDisk = inventory.disks.find((disk) => isNamed(disk, request.old));
+  const survivors = mirror.disks.filter(({ isInSync, path }) => isInSync && path !== oldDisk?.path);
+  const oldDiskRefusal = input.isResumed ? undefined : lintOldDisk(input, oldDisk, survivors);
+  if (oldDiskRefusal !== undefined) return { findings: [oldDiskRefusal], steps: [] };
   const survivor = inventory.disks.find(({ path }) => path === survivors[0]?.path);
-  if (survivor === undefined) return { findings: [lost], steps: [] };
+  if (survivor === undefined) return { findings: [arrayLostFinding], steps: [] };
   const found = resolveDevice(request.new.startsWith("/") ? request.new : { serial: request.new }, inventory);
   if (!found.ok) {
     const { code, message, details, hint = "cctl disks lists every disk" } = found.error;
@@ -47,26 +50,25 @@ export function planSystemDisk(input: SystemReplaceInput): ReplacePlan {
     prefix: systemReplaceId(id),
   });
   const isNothingWiped = plan.steps.length > 0 && plan.steps[0]?.kind !== "disk:wipe";
-  const judged = [...plan.findings, ...(isNothingWiped ? [] : guardOwn([replacement], input, "new"))];
-  const findings = hasErrors(judged) ? judged : [...judged, ...lintUsed(replacement, input.owned, "new")];
+  const checked = [...plan.findings, ...(isNothingWiped ? [] : guardOwn([replacement], input, "new"))];
+  const findings = hasErrors(checked) ? checked : [...checked, ...lintUsed(replacement, input.owned, "new")];
   if (hasErrors(findings)) return { findings: findings.map(asRequested), steps: [] };
   const { identity, links } = replacement;
-  const replaced = { array: SYSTEM_ARRAY, device: request.old, old: identityOf(request.old, named) };
+  const replaced = { array: SYSTEM_ARRAY, device: request.old, old: identityOf(request.old, oldDisk) };
   return { findings, steps: plan.steps, replaced: { ...replaced, new: identity, newLinks: links } };
 }
 
-/** What the ids of its steps begin with. */
 export const systemReplaceId = (id: number): string => `mirror:replace:${id}`;
 
-const isNamed = ({ path, links, identity }: Disk, wanted: string): boolean =>
-  wanted.startsWith("/")
-    ? path === wanted || links.includes(wanted)
-    : identity.serial === wanted || identity.wwn === wanted;
+const isNamed = ({ path, links, identity }: Disk, reference: string): boolean =>
+  reference.startsWith("/")
+    ? path === reference || links.includes(reference)
+    : identity.serial === reference || identity.wwn === reference;
 
-/** The disk's identity. Of a disk that is gone nothing is known but how it was named: its size is 0. */
-function identityOf(wanted: string, disk: Disk | undefined): DiskIdentity {
+/** Returns the disk's identity. For a missing disk only the given name is known, and its size is 0. */
+function identityOf(reference: string, disk: Disk | undefined): DiskIdentity {
   if (disk !== undefined) return disk.identity;
-  return { sizeBytes: 0, ...(wanted.startsWith("/") ? { byPath: wanted } : { serial: wanted }) };
+  return { sizeBytes: 0, ...(reference.startsWith("/") ? { byPath: reference } : { serial: reference }) };
 }
 
 const refusal = (code: string, path: string, message: string, hint: string): Finding => ({
@@ -77,32 +79,35 @@ const refusal = (code: string, path: string, message: string, hint: string): Fin
   hint,
 });
 
-const lost = refusal(
+const arrayLostFinding = refusal(
   "array-lost",
   "array",
   "no disk of the mirrored system has everything, so there is nothing to copy",
   "connect its disks and restart the node",
 );
 
-/** A working half is never taken out by a request: whoever pulls the wrong one would be left with none. */
-function lintOld(
+/**
+ * A request never removes a disk from a healthy mirror, because an operator who then pulls the wrong one would have no
+ * working disk left.
+ */
+function lintOldDisk(
   { mirror, request }: SystemReplaceInput,
-  named: Disk | undefined,
+  oldDisk: Disk | undefined,
   survivors: readonly MirrorDisk[],
 ): Finding | undefined {
-  const part = mirror.disks.find(({ path }) => path === named?.path);
-  if (named !== undefined && part === undefined)
+  const mirrorDisk = mirror.disks.find(({ path }) => path === oldDisk?.path);
+  if (oldDisk !== undefined && mirrorDisk === undefined)
     return refusal(
       "not-a-member",
       "old",
-      `disk ${describeDisk(named)} is not part of the mirrored system`,
+      `disk ${describeDisk(oldDisk)} is not part of the mirrored system`,
       `its disks: ${mirror.disks.map(({ path }) => path).join(", ")}; name the one that is gone by its serial`,
     );
-  if (part?.isInSync === true && survivors.length === 0)
+  if (mirrorDisk?.isInSync === true && survivors.length === 0)
     return refusal(
       "last-copy",
       "old",
-      `disk ${named === undefined ? request.old : describeDisk(named)} alone has the whole system`,
+      `disk ${oldDisk === undefined ? request.old : describeDisk(oldDisk)} alone has the whole system`,
       "name the disk that failed or is gone; this one is what the new disk is copied from",
     );
   if (isWhole(mirror))
