@@ -9,7 +9,7 @@ import { meaningOf } from "./run-command.ts";
 const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCctl> => runCctl(host, argv);
 
 describe("usage", () => {
-  test("a flag means the same everywhere, so that it may stand before the command", () => {
+  test("a flag has the same shape in every command, so it can come before the command", () => {
     const seen = new Map<string, string>();
     for (const { name, value, short } of [...globalFlags, ...commands.flatMap(({ flags }) => flags)]) {
       const shape = `${value === undefined ? "switch" : "value"} ${short ?? ""}`;
@@ -18,7 +18,7 @@ describe("usage", () => {
     }
   });
 
-  test("status is read without the other commands, and no line means anything else for that", async () => {
+  test("the fast path for status parses every command line the same way as the full parser", async () => {
     const words = ["status", "logs", "upgrade", "help", "n1", "--dir", "-w", "-f", "--status", "--version", "-h", "--"];
     const lines = words.flatMap((a) => words.flatMap((b) => words.map((c) => [a, b, c])));
     for (const argv of lines.filter((line) => line.includes("status"))) {
@@ -33,7 +33,7 @@ describe("usage", () => {
     ["apply n1 -f logs", { file: "logs" }],
     ["-f a.yaml apply n1", { file: "a.yaml" }],
     ["logs apply -fojson", { follow: "", output: "json" }],
-  ])("-f is what the command makes of it: %s", (line, flags) => {
+  ])("-f means what the command defines it as: %s", (line, flags) => {
     const read = interpret(line.split(" "));
     expect(read.ok && "given" in read.value ? Object.fromEntries(read.value.given.flags) : read).toEqual(flags);
   });
@@ -62,13 +62,13 @@ describe("usage", () => {
     [["status", "10.0.0.5"], 1, "cctl: 10.0.0.5:7443 was not enrolled from here"],
     [["\u001b[2J"], 2, "cctl: no command '\\x1b[2J'"],
   ] as const)("%j exits %i", async (argv, status, message) => {
-    const ran = await cctl(fakeHost(), argv);
-    expect(ran.err).toStartWith(message);
-    expect(ran.out).toBe("");
-    expect(ran.status).toBe(status);
+    const result = await cctl(fakeHost(), argv);
+    expect(result.err).toStartWith(message);
+    expect(result.out).toBe("");
+    expect(result.status).toBe(status);
   });
 
-  test("the offline commands took neither the client's flags nor its name", async () => {
+  test("offline commands accept cctl's global flags and use its name in errors", async () => {
     const argv = ["--dir", "/x", "--output", "yaml", "schema", "-y"];
     const schema = await cctl(fakeHost(), argv);
     expect([schema.status, schema.err]).toEqual([0, ""]);
@@ -78,7 +78,7 @@ describe("usage", () => {
     expect(wrong.status).toBe(2);
   });
 
-  test("help is printed where it was asked for", async () => {
+  test("prints help for all commands, a command group or one command", async () => {
     const all = await cctl(fakeHost(), ["help", "all"]);
     expect(all.status).toBe(0);
     for (const { words } of commands) expect(all.out).toContain(`  ${words.join(" ")} `);
@@ -90,20 +90,20 @@ describe("usage", () => {
     expect(one.out).toStartWith("usage: cctl apply ADDR… [FLAG…]\n");
   });
 
-  test("the first screen of help was sixty lines, with the first steps somewhere among them", async () => {
+  test("the top-level help fits on one screen and begins with the first steps", async () => {
     const { out } = await cctl(fakeHost(), ["--help"]);
     expect(out).toMatch(/^usage: cctl COMMAND\n\nBegin here:\n {2}pki init .*\n {2}enroll .*\n {2}apply /);
     expect(out.split("\n").length).toBeLessThan(36);
     for (const { words } of commands) expect(out).toMatch(new RegExp(` ${words[0]}[ \n]`));
   });
 
-  test.each(["status", "pki", "pki init", "validate"])("help %s is what --help says of it", async (line) => {
-    const asked = await cctl(fakeHost(), ["help", ...line.split(" ")]);
-    expect(asked).toEqual(await cctl(fakeHost(), [...line.split(" "), "--help"]));
-    expect([asked.status, asked.out]).toEqual([0, expect.stringContaining(` ${line} `)]);
+  test.each(["status", "pki", "pki init", "validate"])("help %s prints the same text as --help", async (line) => {
+    const viaHelpCommand = await cctl(fakeHost(), ["help", ...line.split(" ")]);
+    expect(viaHelpCommand).toEqual(await cctl(fakeHost(), [...line.split(" "), "--help"]));
+    expect([viaHelpCommand.status, viaHelpCommand.out]).toEqual([0, expect.stringContaining(` ${line} `)]);
   });
 
-  test("--version is version", async () => {
+  test("--version prints the same as the version command", async () => {
     expect(await cctl(fakeHost(), ["--version"])).toEqual(await cctl(fakeHost(), ["version"]));
     expect((await cctl(fakeHost(), ["--version", "-oyaml"])).out).toStartWith("version: ");
   });
@@ -128,13 +128,13 @@ describe("usage", () => {
     ["frobnicate", "cctl --help"],
     ["reboot n1 --sideways", "cctl reboot --help"],
   ])("%s: %s", async (line, hint) => {
-    const ran = await cctl(fakeHost(), line.split(" "));
-    expect([ran.status, ran.err.split("\n")[1]]).toEqual([2, `  hint: ${hint}`]);
+    const result = await cctl(fakeHost(), line.split(" "));
+    expect([result.status, result.err.split("\n")[1]]).toEqual([2, `  hint: ${hint}`]);
   });
 });
 
 describe("pki", () => {
-  test("init makes the CA and an admin certificate, once", async () => {
+  test("init creates the CA and an admin certificate, and refuses to run twice", async () => {
     const host = fakeHost();
     const first = await cctl(host, ["pki", "init"]);
     expect(first.err).toBe("");
@@ -152,22 +152,22 @@ describe("pki", () => {
     ).toBe(true);
   });
 
-  test("a key without its certificate is not overwritten either", async () => {
+  test("init does not overwrite a CA key whose certificate is missing", async () => {
     const host = fakeHost();
     host.put("/home/ann/.corium/operator-ca.key", "PRIVATE", { mode: 0o600 });
     expect((await cctl(host, ["pki", "init"])).status).toBe(1);
     expect(host.text("/home/ann/.corium/operator-ca.key")).toBe("PRIVATE");
   });
 
-  test("a certificate for somebody else was an admin's unless one thought of it", async () => {
+  test("issue --to requires an explicit --role", async () => {
     const host = fakeHost();
     await cctl(host, ["pki", "init"]);
-    const ran = await cctl(host, ["pki", "issue", "--to", "/tmp/bob", "--name", "bob"]);
-    expect(ran.status).toBe(2);
-    expect(ran.err).toContain("give --role readonly|operator|admin");
+    const result = await cctl(host, ["pki", "issue", "--to", "/tmp/bob", "--name", "bob"]);
+    expect(result.status).toBe(2);
+    expect(result.err).toContain("give --role readonly|operator|admin");
   });
 
-  test("issue --to makes a store for somebody else, without the CA key", async () => {
+  test("issue --to creates a store for another operator, without the CA key", async () => {
     const host = fakeHost();
     await cctl(host, ["pki", "init"]);
     const argv = ["pki", "issue", "--to", "/tmp/bob", "--name", "bob", "--role", "readonly", "--lifetime", "12h"];
@@ -191,7 +191,7 @@ describe("pki", () => {
     expect(JSON.parse(outputs[2]?.out ?? "")).toMatchObject({ store: "/home/ann/.corium", nodes: [] });
   });
 
-  test("an expired client certificate is named as the reason, not the node", async () => {
+  test("warns before the client certificate expires, then reports the expiry as the cause of failure", async () => {
     const host = fakeHost();
     await cctl(host, ["pki", "init"]);
     host.put(
@@ -211,11 +211,11 @@ describe("pki", () => {
 });
 
 describe("enroll", () => {
-  test("nothing is sent when nobody is there to compare the fingerprint", async () => {
+  test("sends nothing without --fingerprint or a terminal to confirm the fingerprint", async () => {
     const host = fakeHost();
     await cctl(host, ["pki", "init"]);
-    const ran = await cctl(host, ["enroll", "127.0.0.1:1", "--code", "ABCD-EFGH", "--yes"]);
-    expect(ran.err).toStartWith("cctl: nobody is here to compare the fingerprint, so nothing was sent\n");
-    expect(ran.status).toBe(2);
+    const result = await cctl(host, ["enroll", "127.0.0.1:1", "--code", "ABCD-EFGH", "--yes"]);
+    expect(result.err).toStartWith("cctl: nobody is here to compare the fingerprint, so nothing was sent\n");
+    expect(result.status).toBe(2);
   });
 });

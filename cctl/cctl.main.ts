@@ -1,4 +1,7 @@
-/** The operator's client. Runs on the operator's machine, never on a node: it holds the CA key. */
+/**
+ * Entry point of cctl, the operator's client. It runs on the operator's machine and never on a node, because it holds
+ * the CA key.
+ */
 import { type Command, type CommandIo, isCtrlC } from "../lib/core/command.ts";
 import { realClock } from "../lib/host/clock.ts";
 import { realFiles } from "../lib/host/files.ts";
@@ -16,10 +19,13 @@ export const cctl: Command = (argv, io) =>
     random: realRandom,
   });
 
-/** The whole client on the given machine; stories run it on a machine in memory. Only what the line needs is loaded. */
+/**
+ * Runs cctl on the given machine; story tests pass an in-memory one. Only the modules that the command needs are
+ * loaded.
+ */
 export async function run(argv: readonly string[], io: CommandIo, machine: Machine): Promise<number> {
-  const withStore = () => import("./run-command.ts");
-  if (argv[0] === COMPLETE) return (await withStore()).completeLine(argv.slice(1), io, machine);
-  const status = (await runOffline(argv, io)) ?? (await (await withStore()).runCommand(argv, io, machine));
+  const importRunCommand = () => import("./run-command.ts");
+  if (argv[0] === COMPLETE) return (await importRunCommand()).completeLine(argv.slice(1), io, machine);
+  const status = (await runOffline(argv, io)) ?? (await (await importRunCommand()).runCommand(argv, io, machine));
   return isCtrlC(io.signal) ? exitStatus.interrupted : status;
 }

@@ -1,4 +1,4 @@
-/** Every command that works with the store or a node, in the order of the help. */
+/** Lists every command that uses the cctl store or a node, in the order shown in help. */
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { type Result, ok } from "../lib/core/result.ts";
 import { version } from "../lib/core/version.ts";
@@ -54,19 +54,19 @@ const versionCommand: CctlCommand = {
   operands: "[ADDR]",
   summary: "of this program, and of a node with what that means",
   flags: [],
-  async run(context, given) {
-    const node = given.positionals[0];
-    let theirs: string | undefined;
+  async run(context, args) {
+    const node = args.positionals[0];
+    let nodeVersion: string | undefined;
     if (node !== undefined) {
       const client = await clientFor(context, node);
       if (!client.ok) return client;
       const health = await client.value.get("/v1/health");
       if (!health.ok) return health;
-      theirs = health.value.headers.get("corium-version");
+      nodeVersion = health.value.headers.get("corium-version");
     }
-    const skew = skewOf(version, theirs);
-    if (context.output !== "text") printValue(context, { version, node: theirs });
-    else context.io.out(`cctl ${version}\n${theirs === undefined ? "" : `node ${printable(theirs)}\n`}`);
+    const skew = skewOf(version, nodeVersion);
+    if (context.output !== "text") printValue(context, { version, node: nodeVersion });
+    else context.io.out(`cctl ${version}\n${nodeVersion === undefined ? "" : `node ${printable(nodeVersion)}\n`}`);
     return skew === undefined ? ok(exitStatus.done) : { ok: false, error: skew };
   },
 };
@@ -77,8 +77,8 @@ const completionCommand: CctlCommand = {
   summary: "for bash, zsh or fish: load its output",
   flags: [],
   values: () => ({ SHELL: [...scripts.keys()] }),
-  async run(context, given) {
-    const text = scripts.get(given.positionals[0] ?? "");
+  async run(context, args) {
+    const text = scripts.get(args.positionals[0] ?? "");
     if (text === undefined) return fail("usage", "completions are there for bash, zsh and fish");
     context.io.out(text);
     return ok(exitStatus.done);

@@ -1,8 +1,8 @@
-/** Units, folders and values that are mistyped. */
+/** Tests how cctl handles mistyped units, directories and values. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { knowingOne } from "../test/support/one-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const services = [
@@ -21,24 +21,24 @@ test.each([
   ["k0scontroler", 1, "did you mean k0scontroller?"],
   ["etcd", 1, "its k0s: cctl restart n1 k0scontroller"],
   ["corium-apid", 4, "its k0s: cctl restart n1 k0scontroller"],
-])("restart asked before it checked the unit %s", async (unit, status, hint) => {
+])("restart checks the unit %s before it prompts", async (unit, status, hint) => {
   using site = await withUnits();
-  const ran = await site.cctl(`restart n1 ${unit}`, { answers: ["y"] });
-  expect([ran.status, ran.err.split("\n").slice(1)]).toEqual([status, [`  hint: ${hint}`, ""]]);
+  const result = await site.cctl(`restart n1 ${unit}`, { answers: ["y"] });
+  expect([result.status, result.err.split("\n").slice(1)]).toEqual([status, [`  hint: ${hint}`, ""]]);
   expect(site.node.requests.map(({ method }) => method)).toEqual(["GET"]);
 });
 
-test("a mistyped unit got no suggestion; one that is there is restarted", async () => {
+test("suggests the nearest unit for a typo, and restarts a valid one", async () => {
   using site = await withUnits();
   expect((await site.cctl("restart n1 k0scontroler -y")).err).toContain("did you mean k0scontroller?");
   expect((await site.cctl("logs n1 kernl")).err).toContain("did you mean kernel?");
   expect((await site.cctl("restart n1 k0scontroller.service", { answers: ["y"] })).status).toBe(0);
 });
 
-test.each(["support n1", "backup n1"])("%s made the folders of a mistyped --file", async (line) => {
+test.each(["support n1", "backup n1"])("%s refuses a --file in a missing directory", async (line) => {
   using site = await knowingOne(() => ({}));
-  const ran = await site.cctl(`${line} --file /missing/folder/x`);
-  expect([ran.status, ran.err]).toEqual([1, expect.stringContaining("there is no folder /missing/folder")]);
+  const result = await site.cctl(`${line} --file /missing/folder/x`);
+  expect([result.status, result.err]).toEqual([1, expect.stringContaining("there is no folder /missing/folder")]);
   expect(site.node.requests).toEqual([]);
 });
 
@@ -47,7 +47,7 @@ test.each([
   ["operations n1 --limit x", 2],
   ["operations n1 --limit 5000", 2],
   ["logs n1 --lines 0", 1],
-])("a bad value ended as a refusal: %s ends with %d, the last as in the first release", async (line, status) => {
+])("an invalid value in %s exits %d", async (line, status) => {
   using site = await knowingOne(() => ({ status: 400, body: { error: "no", reason: "invalid-query" } }));
   expect((await site.cctl(line)).status).toBe(status);
 });

@@ -1,4 +1,4 @@
-/** A command line that needs the store: read, given its context, and run. */
+/** Parses and runs a cctl command that needs the local store, and builds its context. */
 import { type AppError, appError, fail, formatError } from "../lib/core/app-error.ts";
 import type { CommandIo } from "../lib/core/command.ts";
 import type { Clock, Files, LargeFiles, Random } from "../lib/core/ports.ts";
@@ -18,30 +18,34 @@ export interface Machine {
   readonly random: Random;
 }
 
-/** `status` is typed most, and is run without the other commands: to load them takes longer than all that it does. */
+/**
+ * Parses a command line, and tries `status` alone first. It is the most common command, and loading the others takes
+ * longer than running it.
+ */
 export async function meaningOf(argv: readonly string[]): Promise<Result<Meaning<CctlCommand>, AppError>> {
   const asStatus = readCommandLine(argv, [statusCommand], []);
   return asStatus.ok && "command" in asStatus.value ? asStatus : (await import("./command-table.ts")).interpret(argv);
 }
 
 export async function runCommand(argv: readonly string[], io: CommandIo, machine: Machine): Promise<number> {
-  const read = await meaningOf(argv);
-  if (!read.ok) return complain(io, read.error);
-  if ("help" in read.value) {
-    const { help, isAsked } = read.value;
+  const parsed = await meaningOf(argv);
+  if (!parsed.ok) return reportError(io, parsed.error);
+  if ("help" in parsed.value) {
+    const { help, isAsked } = parsed.value;
     (isAsked ? io.out : io.err)(help);
     return isAsked ? exitStatus.done : exitStatus.usage;
   }
-  const { command, given, output } = read.value;
+  const { command, given, output } = parsed.value;
   const { flags } = given;
   const dir = storeDir(flags.get("dir"), io);
-  if (dir === undefined || dir === "") return complain(io, appError("usage", "there is no $HOME: give --dir FOLDER"));
+  if (dir === undefined || dir === "")
+    return reportError(io, appError("usage", "there is no $HOME: give --dir FOLDER"));
   const hasColour = io.isTerminal && (io.env["NO_COLOR"] ?? "") === "";
   const result = await command.run(
     {
       io,
       ...machine,
-      largeFiles: untilStopped(machine.largeFiles, io.signal),
+      largeFiles: withAbort(machine.largeFiles, io.signal),
       store: openStore(machine.files, dir),
       output,
       isAgreed: flags.has("yes"),
@@ -49,19 +53,23 @@ export async function runCommand(argv: readonly string[], io: CommandIo, machine
     },
     given,
   );
-  return result.ok ? result.value : complain(io, result.error);
+  return result.ok ? result.value : reportError(io, result.error);
 }
 
-/** Hashing a bundle takes long enough for somebody to think again. */
-const untilStopped = (files: LargeFiles, signal: AbortSignal): LargeFiles => ({
+/**
+ * Makes large-file reads fail after Ctrl-C, because hashing a bundle takes long enough for the user to want to stop.
+ */
+const withAbort = (files: LargeFiles, signal: AbortSignal): LargeFiles => ({
   ...files,
   readAt: async (...read) => (signal.aborted ? fail("interrupted", "interrupted") : files.readAt(...read)),
 });
 
-/** A shell leaves the tilde of `--dir=~/x` as it is. */
-function storeDir(given: string | undefined, { env }: CommandIo): string | undefined {
+/**
+ * Resolves the cctl store's directory. The tilde is expanded here, because a shell does not expand it in `--dir=~/x`.
+ */
+function storeDir(dirFlag: string | undefined, { env }: CommandIo): string | undefined {
   const home = env["HOME"];
-  const dir = given ?? env["CORIUM_DIR"];
+  const dir = dirFlag ?? env["CORIUM_DIR"];
   if (home === undefined) return dir;
   return dir === undefined ? `${home}/.corium` : dir.replace(/^~(?=\/|$)/, () => home);
 }
@@ -74,8 +82,11 @@ export async function completeLine(typed: readonly string[], io: CommandIo, { fi
   return exitStatus.done;
 }
 
-/** What a node said may be in it, so it is made printable here, once for all. */
-function complain(io: CommandIo, error: AppError): number {
+/**
+ * Prints an error and returns its exit status. The error may contain text from a node, so it is escaped here for all
+ * commands.
+ */
+function reportError(io: CommandIo, error: AppError): number {
   io.err(`cctl: ${printable(formatError(error), "line-feeds")}\n`);
   return statusOf(error);
 }

@@ -1,17 +1,17 @@
-/** What nodes send is shown, never obeyed: whatever it is, and however it is printed. */
+/** Tests that cctl escapes terminal control characters from a node in every command and output format. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { ApplyAnswer } from "../api/wire.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
 import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../test/support/scripted-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-describe("what a node sends is shown, and was obeyed by the terminal", () => {
+describe("control characters from a node never reach the terminal", () => {
   const EVIL = "\u001b]0;owned\u0007\u009b2J\u202e";
   const evil: ApplyAnswer = {
     status: "planned",
@@ -22,7 +22,7 @@ describe("what a node sends is shown, and was obeyed by the terminal", () => {
     files: [{ path: `f${EVIL}`, diff: `@@ ${EVIL}\n+a${EVIL}\n` }],
   };
   const id = `op${EVIL}`;
-  const asked = {
+  const operation = {
     id,
     kind: "apply",
     phase: "awaiting-confirmation",
@@ -32,10 +32,10 @@ describe("what a node sends is shown, and was obeyed by the terminal", () => {
     version: EVIL,
     createdAtMs: 0,
   };
-  const answer = ({ path, method }: Received): Scripted => {
+  const respond = ({ path, method }: Received): Scripted => {
     if (path === "/v1/health" && method === "GET") return { body: { status: "ok" } };
     if (path === "/v1/config?dryRun=true") return { body: evil };
-    if (path === "/v1/operations") return { body: { operations: [asked] } };
+    if (path === "/v1/operations") return { body: { operations: [operation] } };
     if (path === "/v1/config") return { body: { ...evil, status: "reconciled" } };
     if (path.endsWith("/confirm")) return { body: { ...evil, status: "reconciled" } };
     if (path.endsWith("/cancel")) return { body: { cancelled: id } };
@@ -63,16 +63,16 @@ describe("what a node sends is shown, and was obeyed by the terminal", () => {
     ["operations", "node1"],
     ["operations", "node1", "--output", "json"],
   ])("%s %s %s %s %s %s %s", async (...argv) => {
-    node = await scriptedNode(answer);
+    node = await scriptedNode(respond);
     const host = fakeHost({ nowMs: Date.now() });
     await runCctl(host, ["pki", "init"]);
     const known = `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n    name: node1\n`;
     host.put("/home/ann/.corium/config.yaml", known);
     host.put("/n.yaml", "role: single\n");
-    const ran = await runCctl(host, argv, { answers: ["y", "y"] });
-    expect(ran.all).not.toBe("");
-    // What this program itself writes in front of a line that replaces itself.
-    const shown = ran.all.replaceAll("\r\u001b[K", "");
+    const result = await runCctl(host, argv, { answers: ["y", "y"] });
+    expect(result.all).not.toBe("");
+    // Ignore the escape sequence that cctl itself writes to redraw its progress line.
+    const shown = result.all.replaceAll("\r\u001b[K", "");
     // oxlint-disable-next-line no-control-regex
     expect(shown).not.toMatch(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202e]/);
   });

@@ -1,4 +1,7 @@
-/** cctl as a program of its own, whatever its file is called: what `./dev package` builds, for Bun and for Node. */
+/**
+ * Entry point of the standalone cctl, which runs under any file name. `./dev package` builds it for Bun and for
+ * Node.js.
+ */
 import { runProcess } from "../lib/host/process.ts";
 
 await runProcess("cctl", async (argv, io) => (await import("./cctl.main.ts")).cctl(argv, io));

@@ -13,10 +13,10 @@ const parse = (...argv: string[]): unknown => {
 };
 
 describe("parseArguments", () => {
-  test("flags stand before or after positionals", () => {
-    const wanted = [["apply", "n1"], { yes: "", file: "a.yaml" }];
-    expect(parse("--yes", "apply", "--file", "a.yaml", "n1")).toEqual(wanted);
-    expect(parse("apply", "n1", "--file=a.yaml", "-y")).toEqual(wanted);
+  test("accepts flags before or after positionals", () => {
+    const expected = [["apply", "n1"], { yes: "", file: "a.yaml" }];
+    expect(parse("--yes", "apply", "--file", "a.yaml", "n1")).toEqual(expected);
+    expect(parse("apply", "n1", "--file=a.yaml", "-y")).toEqual(expected);
   });
 
   test("-- ends the flags, - is a positional and a value", () => {
@@ -24,7 +24,7 @@ describe("parseArguments", () => {
     expect(parse("apply", "-", "--file", "-")).toEqual([["apply", "-"], { file: "-" }]);
   });
 
-  test("-ojson was no flag", () => {
+  test("accepts combined short flags and attached values such as -ojson", () => {
     for (const argv of [["-o", "json", "-y"], ["-ojson", "-y"], ["-o=json", "-y"], ["-yojson"], ["-yo", "json"]]) {
       expect(parse(...argv)).toEqual([[], { output: "json", yes: "" }]);
     }
@@ -33,7 +33,7 @@ describe("parseArguments", () => {
     expect(parse("-output", "json")).toBe("no such flag: -output");
   });
 
-  test("wrong flags are named", () => {
+  test("errors name the invalid flag", () => {
     expect(parse("--fiel", "a")).toBe("no such flag: --fiel");
     expect(parse("--file")).toBe("--file needs FILE");
     expect(parse("--file", "--yes")).toBe("--file needs FILE");

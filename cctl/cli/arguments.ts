@@ -1,11 +1,14 @@
-/** Command lines: flags before or after positionals, global flags anywhere, `--` ends them. */
+/**
+ * Parses command-line arguments. Flags may come before or after positionals, global flags may appear anywhere, and `--`
+ * ends the flags.
+ */
 import { type Result, err, ok } from "../../lib/core/result.ts";
 
 export interface FlagSpec {
-  /** Without the dashes. */
+  /** The flag's long name, without the dashes. */
   readonly name: string;
   readonly short?: string;
-  /** What the value is called in the help; absent for a switch. */
+  /** The placeholder for the flag's value in help text. Absent for a flag that takes no value. */
   readonly value?: string;
   readonly help: string;
   /** The flag may be given several times. */
@@ -14,23 +17,26 @@ export interface FlagSpec {
 
 export interface Arguments {
   readonly positionals: readonly string[];
-  /** A switch that was given has the value `""`; of a repeatable flag the last one. */
+  /** Flag values by long name. A flag without a value maps to `""`, and a repeatable flag maps to its last value. */
   readonly flags: ReadonlyMap<string, string>;
-  /** Every value of the repeatable flags that were given. */
+  /** All values passed for each repeatable flag. */
   readonly repeated?: ReadonlyMap<string, readonly string[]>;
 }
 
 export const NO_SUCH_FLAG = "no such flag: ";
 
-/** The reason alone; the caller adds how the command is used. Where two flags have one letter, the first has it. */
+/**
+ * Splits argv into positionals and flags. An error holds only the reason; the caller adds the usage hint. If two flags
+ * share a short letter, the first spec wins.
+ */
 export function parseArguments(argv: readonly string[], specs: readonly FlagSpec[]): Result<Arguments, string> {
   const positionals: string[] = [];
   const flags = new Map<string, string>();
   const repeated = new Map<string, readonly string[]>();
-  const left = [...argv];
-  for (let word = left.shift(); word !== undefined; word = left.shift()) {
+  const remaining = [...argv];
+  for (let word = remaining.shift(); word !== undefined; word = remaining.shift()) {
     if (word === "--") {
-      positionals.push(...left);
+      positionals.push(...remaining);
       break;
     }
     // A lone dash is a file name that means standard input.
@@ -38,7 +44,7 @@ export function parseArguments(argv: readonly string[], specs: readonly FlagSpec
       positionals.push(word);
       continue;
     }
-    const read = word.startsWith("--") ? readLong(word, specs) : readShort(word, specs);
+    const read = word.startsWith("--") ? parseLongFlag(word, specs) : parseShortFlags(word, specs);
     if (!read.ok) return read;
     for (const { spec, given, attached } of read.value) {
       if (flags.has(spec.name) && spec.isRepeatable !== true) return err(`${given} is given twice`);
@@ -47,7 +53,7 @@ export function parseArguments(argv: readonly string[], specs: readonly FlagSpec
         flags.set(spec.name, "");
         continue;
       }
-      const value = attached ?? left.shift();
+      const value = attached ?? remaining.shift();
       if (value === undefined || (attached === undefined && value.startsWith("--"))) {
         return err(`${given} needs ${spec.value}`);
       }
@@ -58,27 +64,30 @@ export function parseArguments(argv: readonly string[], specs: readonly FlagSpec
   return ok({ positionals, flags, ...(repeated.size === 0 ? {} : { repeated }) });
 }
 
-interface Flag {
+interface ParsedFlag {
   readonly spec: FlagSpec;
-  /** As it was typed. */
+  /** The flag as the user typed it. */
   readonly given: string;
-  /** The value that stands in the same word. */
+  /** A value in the same argument as the flag, as in `--file=a.yaml`. */
   readonly attached?: string;
 }
 
-function readLong(word: string, specs: readonly FlagSpec[]): Result<readonly Flag[], string> {
+function parseLongFlag(word: string, specs: readonly FlagSpec[]): Result<readonly ParsedFlag[], string> {
   const [given = "", ...value] = word.split("=");
   const spec = specs.find(({ name }) => given === `--${name}`);
   if (spec === undefined) return err(`${NO_SUCH_FLAG}${given}`);
   return ok([{ spec, given, ...(value.length === 0 ? {} : { attached: value.join("=") }) }]);
 }
 
-/** `-y`, `-yf`, `-ojson`, `-o=json`: switches, and at most one flag that takes the rest of the word. */
-function readShort(word: string, specs: readonly FlagSpec[]): Result<readonly Flag[], string> {
+/**
+ * Parses `-y`, `-yf`, `-ojson` or `-o=json`: any number of switches, then at most one flag that takes the rest of the
+ * argument as its value.
+ */
+function parseShortFlags(word: string, specs: readonly FlagSpec[]): Result<readonly ParsedFlag[], string> {
   const [whole = ""] = word.split("=");
-  // `-file x` is a dash too few, and not the file "ile".
+  // `-file x` is `--file` with a missing dash, so it must not be read as `-f ile`.
   if (specs.some(({ name }) => whole === `-${name}`)) return err(`${NO_SUCH_FLAG}${whole}`);
-  const flags: Flag[] = [];
+  const flags: ParsedFlag[] = [];
   for (let at = 1; at < word.length; at += 1) {
     const spec = specs.find(({ short }) => short === word[at]);
     if (spec === undefined) return err(`${NO_SUCH_FLAG}${whole}`);

@@ -1,11 +1,14 @@
-/** The operator's key to backups: an age key file in the store, as `age-keygen` writes and `age -i` reads it. */
+/**
+ * Manages the operator's backup key: an age key file in the cctl store, in the format that `age-keygen` writes and `age
+ * -i` reads.
+ */
 import { makeIdentity } from "../../lib/archive/age.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { Context } from "./context.ts";
 
-/** The store's, or that of `file` where the operator names one. */
+/** Reads the backup key from `file` if one is given, otherwise from the cctl store. */
 export async function readBackupKey({ store, files }: Context, file?: string): Promise<Result<Secret, AppError>> {
   if (file !== undefined) {
     const text = await files.readText(file, { maxBytes: 64 * 1024 });
@@ -19,12 +22,12 @@ export async function readBackupKey({ store, files }: Context, file?: string): P
   });
 }
 
-/** The store's; the first use makes it. */
+/** Returns the backup key from the cctl store, and creates it on first use. */
 export async function ownBackupKey(context: Context): Promise<Result<Secret, AppError>> {
   const { store, io } = context;
-  const there = await store.readKey("backupKey");
-  if (!there.ok) return there;
-  if (there.value !== undefined) return ok(there.value);
+  const existing = await store.readKey("backupKey");
+  if (!existing.ok) return existing;
+  if (existing.value !== undefined) return ok(existing.value);
   const written = await store.write("backupKey", (await makeIdentity()).reveal(), { isNew: true });
   if (written.ok) {
     io.err(`made your key to backups: ${store.path("backupKey")}\n`);

@@ -1,4 +1,7 @@
-/** What a command line asks for, or what is wrong with it and what was probably meant. Nothing is done here. */
+/**
+ * Resolves a command line to a command or a help text, or to a usage error with a suggestion. This module has no side
+ * effects.
+ */
 import { nearest } from "../../config/names.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -10,8 +13,8 @@ export type Meaning<C> =
   | { readonly help: string; readonly isAsked: boolean }
   | { readonly command: C; readonly given: Arguments; readonly output: Output };
 
-/** What other tools call it. */
-const elsewhere: ReadonlyMap<string, string> = new Map([
+/** Maps command names from other tools to the cctl equivalent, for suggestions. */
+const foreignCommandNames: ReadonlyMap<string, string> = new Map([
   ["get", "nodes"],
   ["ls", "nodes"],
   ["list", "nodes"],
@@ -30,7 +33,7 @@ const elsewhere: ReadonlyMap<string, string> = new Map([
   ["mv", "rename"],
 ]);
 
-const flagsElsewhere: ReadonlyMap<string, string> = new Map([
+const foreignFlagNames: ReadonlyMap<string, string> = new Map([
   ["tail", "lines"],
   ["filename", "file"],
   ["f", "watch"],
@@ -41,7 +44,10 @@ const flagsElsewhere: ReadonlyMap<string, string> = new Map([
   ["V", "version"],
 ]);
 
-/** `others` are listed and suggested, and read their arguments themselves. */
+/**
+ * Parses argv against `commands`. The `others` appear only in help and suggestions, because they parse their own
+ * arguments.
+ */
 export function readCommandLine<C extends Usage>(
   argv: readonly string[],
   commands: readonly C[],
@@ -51,7 +57,7 @@ export function readCommandLine<C extends Usage>(
   const parsed = parseArguments(argv, specs);
   if (!parsed.ok) {
     const flag = parsed.error.startsWith(NO_SUCH_FLAG) ? parsed.error.slice(NO_SUCH_FLAG.length) : undefined;
-    return fail("usage", parsed.error, { hint: flag === undefined ? helpOf(meant) : flagHint(flag, meant) });
+    return fail("usage", parsed.error, { hint: flag === undefined ? helpCommandFor(meant) : flagHint(flag, meant) });
   }
   const { flags, repeated } = parsed.value;
   const isHelp = parsed.value.positionals[0] === "help";
@@ -63,7 +69,9 @@ export function readCommandLine<C extends Usage>(
   const command = commandOf(positionals, commands);
   const family = commands.filter(({ words }) => words.length > 1 && words[0] === positionals[0]);
   if (command === undefined) {
-    return isAsked && family.length > 0 ? ok({ help: listing(family), isAsked }) : unknown(positionals, all, family);
+    return isAsked && family.length > 0
+      ? ok({ help: listing(family), isAsked })
+      : unknownCommandError(positionals, all, family);
   }
   if (isAsked) return ok({ help: commandHelp(command, command.words.length === 1 ? family : []), isAsked });
   const operands = positionals.slice(command.words.length);
@@ -72,38 +80,42 @@ export function readCommandLine<C extends Usage>(
   return output.ok ? ok({ command, given, output: output.value }) : output;
 }
 
-/** The one with the most words: `backup key` before `backup`. */
+/** Finds the matching command with the most words, so `backup key` wins over `backup`. */
 export const commandOf = <C extends Usage>(positionals: readonly string[], commands: readonly C[]): C | undefined =>
   commands
     .filter(({ words }) => words.every((word, at) => positionals[at] === word))
     .toSorted((a, b) => b.words.length - a.words.length)[0];
 
-/** A letter means what the command makes of it: `-f` is `--follow` for logs and `--file` for apply. */
+/**
+ * Returns the flag specs of the command named in argv. A short flag depends on the command: `-f` is `--follow` for logs
+ * and `--file` for apply.
+ */
 export function flagsFor(
   argv: readonly string[],
   commands: readonly Usage[],
 ): { readonly meant?: Usage; readonly specs: readonly FlagSpec[] } {
   const all = [...globalFlags, ...commands.flatMap(({ flags }) => flags)];
-  const place = ({ words }: Usage): number => argv.indexOf(words[0] ?? "");
+  const positionOf = ({ words }: Usage): number => argv.indexOf(words[0] ?? "");
   const named = commands
     .filter(({ words }) => words.every((word) => argv.includes(word)))
-    .toSorted((a, b) => place(a) - place(b) || b.words.length - a.words.length)
-    .map((meant) => ({ meant, specs: [...meant.flags, ...globalFlags, ...all.map(withoutLetter)] }));
-  const fitting = named.find(({ meant, specs }) => {
+    .toSorted((a, b) => positionOf(a) - positionOf(b) || b.words.length - a.words.length)
+    .map((meant) => ({ meant, specs: [...meant.flags, ...globalFlags, ...all.map(withoutShortName)] }));
+  const matching = named.find(({ meant, specs }) => {
     const parsed = parseArguments(argv, specs);
     return parsed.ok && commandOf(parsed.value.positionals, [meant]) !== undefined;
   });
-  return fitting ?? named[0] ?? { specs: all };
+  return matching ?? named[0] ?? { specs: all };
 }
 
-function withoutLetter(flag: FlagSpec): FlagSpec {
+function withoutShortName(flag: FlagSpec): FlagSpec {
   const { short: _, ...long } = flag;
   return long;
 }
 
 const nameOf = ({ words }: Usage): string => words.join(" ");
-const helpOf = (command?: Usage): string => (command === undefined ? "cctl --help" : `cctl ${nameOf(command)} --help`);
-const asking = (meant: readonly string[]): string => `did you mean ${meant.join(" or ")}?`;
+const helpCommandFor = (command?: Usage): string =>
+  command === undefined ? "cctl --help" : `cctl ${nameOf(command)} --help`;
+const didYouMean = (meant: readonly string[]): string => `did you mean ${meant.join(" or ")}?`;
 
 function flagHint(flag: string, command: Usage | undefined): string {
   const name = flag.replace(/^-+/, "");
@@ -111,47 +123,47 @@ function flagHint(flag: string, command: Usage | undefined): string {
     return `the node follows the command: cctl ${nameOf(command)} ${command.operands}`;
   }
   const known = [...globalFlags, ...(command?.flags ?? [])].map((each) => each.name);
-  const foreign = known.find((each) => each === flagsElsewhere.get(name));
+  const foreign = known.find((each) => each === foreignFlagNames.get(name));
   const near = foreign ?? (name.length > 1 ? nearest(name, known) : undefined);
-  return near === undefined ? helpOf(command) : asking([`--${near}`]);
+  return near === undefined ? helpCommandFor(command) : didYouMean([`--${near}`]);
 }
 
-function nearVerb(word: string | undefined, family: readonly Usage[], at = 1): string | undefined {
+function suggestSubcommand(word: string | undefined, family: readonly Usage[], at = 1): string | undefined {
   const verbs = family.map(({ words }) => words[at] ?? "");
   const near =
     word === undefined ? undefined : nearest(word === "ls" ? "list" : word === "rm" ? "remove" : word, verbs);
-  return near === undefined ? undefined : asking([`${family[0]?.words.slice(0, at).join(" ")} ${near}`]);
+  return near === undefined ? undefined : didYouMean([`${family[0]?.words.slice(0, at).join(" ")} ${near}`]);
 }
 
-function unknown(
+function unknownCommandError(
   positionals: readonly string[],
   all: readonly Usage[],
   family: readonly Usage[],
 ): Result<never, AppError> {
   const [first = "", second] = positionals;
   if (family.length === 0) {
-    const meant = probablyMeant(positionals, all);
-    return fail("usage", `no command '${first}'`, { hint: meant.length === 0 ? helpOf() : asking(meant) });
+    const meant = suggestCommands(positionals, all);
+    return fail("usage", `no command '${first}'`, { hint: meant.length === 0 ? helpCommandFor() : didYouMean(meant) });
   }
-  // `access ssh` has verbs of its own.
+  // A command group such as `access ssh` has its own subcommands.
   const deeper = family.filter(({ words }) => words[1] === second);
   const [meant, at] = deeper.length > 0 ? [deeper, 2] : [family, 1];
   const [known, verb] = [positionals.slice(0, at).join(" "), positionals[at]];
   const needs = `${known} needs ${meant.map(({ words }) => words.slice(at).join(" ")).join(" or ")}`;
   if (verb === undefined) return fail("usage", needs, { hint: `cctl ${known} --help` });
-  return fail("usage", `no command '${known} ${verb}'`, { hint: nearVerb(verb, meant, at) ?? needs });
+  return fail("usage", `no command '${known} ${verb}'`, { hint: suggestSubcommand(verb, meant, at) ?? needs });
 }
 
-function probablyMeant([first = "", ...rest]: readonly string[], all: readonly Usage[]): readonly string[] {
+function suggestCommands([first = "", ...rest]: readonly string[], all: readonly Usage[]): readonly string[] {
   const names = all.map(nameOf);
   const firsts = all.map(({ words }) => words[0] ?? "");
-  // `get events n1`, `n1 status`
+  // The command may come after another word, as in `get events n1` or `n1 status`.
   const later = commandOf(rest, all);
   if (later !== undefined) return [nameOf(later)];
-  const foreign = elsewhere.get(first);
+  const foreign = foreignCommandNames.get(first);
   if (foreign !== undefined) return [foreign];
-  const asVerb = all.filter(({ words }) => words[1] === first).map(nameOf);
-  if (asVerb.length > 0) return asVerb;
+  const subcommandMatches = all.filter(({ words }) => words[1] === first).map(nameOf);
+  if (subcommandMatches.length > 0) return subcommandMatches;
   const near = nearest(first, [...firsts, "help"]);
   if (near === undefined) return [];
   return [names.find((name) => name === `${near} ${rest[0]}`) ?? near];
@@ -164,12 +176,14 @@ function checkUsage(command: Usage, given: Arguments, family: readonly Usage[]):
   const document = given.positionals.find((operand) => /\.ya?ml$/.test(operand));
   const takesFile = command.flags.some((flag) => flag.name === "file") && !/FILE|NAME/.test(command.operands);
   if (document !== undefined && takesFile) {
-    return fail("usage", `${name} takes its file as a flag`, { hint: asking([`--file ${document}`]) });
+    return fail("usage", `${name} takes its file as a flag`, { hint: didYouMean([`--file ${document}`]) });
   }
-  if (count < min) return fail("usage", `${name} needs ${command.operands}`, { hint: helpOf(command) });
+  if (count < min) return fail("usage", `${name} needs ${command.operands}`, { hint: helpCommandFor(command) });
   if (count > max) {
-    const verb = command.words.length === 1 ? nearVerb(given.positionals[0], family) : undefined;
-    return fail("usage", `${name} takes ${command.operands || "no operands"}`, { hint: verb ?? helpOf(command) });
+    const verb = command.words.length === 1 ? suggestSubcommand(given.positionals[0], family) : undefined;
+    return fail("usage", `${name} takes ${command.operands || "no operands"}`, {
+      hint: verb ?? helpCommandFor(command),
+    });
   }
   const known = [...globalFlags, ...command.flags].map((flag) => flag.name);
   for (const flag of given.flags.keys()) {

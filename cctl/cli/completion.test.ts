@@ -1,25 +1,25 @@
-/** What is offered; test/terminal.test.ts presses Tab in real shells. */
+/** Tests which completion candidates cctl returns. test/terminal.test.ts presses Tab in real shells. */
 import { expect, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 
-const entry = (address: string, letter: string, name?: string): string =>
+const nodeEntryYaml = (address: string, letter: string, name?: string): string =>
   `  ${address}:\n    fingerprint: SHA256:${letter.repeat(43)}\n${name === undefined ? "" : `    name: ${name}\n`}`;
 
-async function offered(line: string): Promise<string> {
+async function completionsFor(line: string): Promise<string> {
   const host = fakeHost();
   const nodes = [
-    entry("10.0.0.1:7443", "A", "n1"),
-    entry("10.0.0.9:7443", "A"),
-    entry("10.0.0.2:7443", "B", "n2"),
-    entry("10.0.0.3:7443", "C", "two words; $HOME"),
+    nodeEntryYaml("10.0.0.1:7443", "A", "n1"),
+    nodeEntryYaml("10.0.0.9:7443", "A"),
+    nodeEntryYaml("10.0.0.2:7443", "B", "n2"),
+    nodeEntryYaml("10.0.0.3:7443", "C", "two words; $HOME"),
   ];
   host.put("/home/ann/.corium/config.yaml", `nodes:\n${nodes.join("")}`);
-  host.put("/home/ann/lab/config.yaml", `nodes:\n${entry("10.0.1.1:7443", "D", "lab1")}`);
+  host.put("/home/ann/lab/config.yaml", `nodes:\n${nodeEntryYaml("10.0.1.1:7443", "D", "lab1")}`);
   host.put("/damaged/config.yaml", "nodes: [");
-  const ran = await runCctl(host, ["__complete", ...line.split(" ")]);
-  expect([ran.status, ran.err]).toEqual([0, ""]);
-  return ran.out.replace(/\t.*/g, "").trim().replaceAll("\n", " ");
+  const result = await runCctl(host, ["__complete", ...line.split(" ")]);
+  expect([result.status, result.err]).toEqual([0, ""]);
+  return result.out.replace(/\t.*/g, "").trim().replaceAll("\n", " ");
 }
 
 test.each([
@@ -51,11 +51,11 @@ test.each([
   ["disk replace n1 data --new ", ""],
   ["--dir ~/lab status ", "lab1"],
   ["status --dir=/damaged ", ""],
-])("after '%s': %s", async (line, wanted) => {
-  expect(await offered(line)).toBe(wanted);
+])("completes '%s' with: %s", async (line, expected) => {
+  expect(await completionsFor(line)).toBe(expected);
 });
 
-test("no names after pki revoke: those that can be revoked, and that a shell may put into a line", async () => {
+test("pki revoke completes only names that are not revoked yet and are safe to insert in a shell", async () => {
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
   for (const [at, name] of ["bob", "eve", "x y"].entries()) {

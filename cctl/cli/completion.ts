@@ -1,6 +1,7 @@
 /**
- * The Tab key. Each shell's script only hands the words to `cctl __complete` and shows what comes back, so that all three
- * complete alike, and know a node that was enrolled after the script was loaded. No node is asked.
+ * Implements shell tab completion. Each shell's script only passes the words to `cctl __complete` and shows the output,
+ * so bash, zsh and fish behave alike and see nodes enrolled after the script was loaded. Completion never contacts a
+ * node.
  */
 import { type FlagSpec, parseArguments } from "./arguments.ts";
 import { commandOf, flagsFor } from "./command-line.ts";
@@ -8,8 +9,8 @@ import { COMPLETE, type Usage, type Values, globalFlags } from "./context.ts";
 import { type PinnedNode, eachOnce, isName } from "../store/pins.ts";
 import type { Store } from "../store/store.ts";
 
-/** In place of candidates: the shell completes file names. */
-const FILES = ":files";
+/** Printed instead of candidates to tell the shell to complete file names. */
+const COMPLETE_FILES = ":files";
 
 export const scripts: ReadonlyMap<string, string> = new Map([
   [
@@ -23,7 +24,7 @@ export const scripts: ReadonlyMap<string, string> = new Map([
   local before=\${word%"$2"}
   COMPREPLY=()
   while IFS= read -r found; do
-    if [[ $found == ${FILES} ]]; then
+    if [[ $found == ${COMPLETE_FILES} ]]; then
       compopt -o default 2>/dev/null
     else
       found=\${found%%$'\\t'*}
@@ -40,7 +41,7 @@ complete -F _cctl cctl
 _cctl() {
   local -a found
   found=(\${(f)"$(cctl ${COMPLETE} "\${(@Q)words[2,CURRENT]}" 2>/dev/null)"})
-  if [[ $found[1] == ${FILES} ]]; then
+  if [[ $found[1] == ${COMPLETE_FILES} ]]; then
     compset -P '--*='
     _files
   else
@@ -57,7 +58,7 @@ if [[ $funcstack[1] == _cctl ]]; then _cctl "$@"; else compdef _cctl cctl; fi
     `function __cctl_complete
     set -l word (commandline -ct)
     set -l found (cctl ${COMPLETE} (commandline -opc)[2..] "$word" 2>/dev/null)
-    if test "$found[1]" = ${FILES}
+    if test "$found[1]" = ${COMPLETE_FILES}
         __fish_complete_path "$word"
     else
         string join \\n -- $found
@@ -69,24 +70,27 @@ complete -f -a '(__cctl_complete)' -c cctl
 ]);
 
 type Candidate = readonly [word: string, note?: string];
-type Offer = readonly Candidate[] | typeof FILES;
+type Completions = readonly Candidate[] | typeof COMPLETE_FILES;
 
-interface Known {
+interface CompletionSources {
   readonly nodes: readonly PinnedNode[];
   readonly values: Values;
 }
 
-/** A shell puts the word into the line as it is. */
-const isPlain = (word: string): boolean => /^[\w.:@[\]-]+$/.test(word);
+/** Checks that a word needs no quoting, because the shell inserts a candidate into the command line as is. */
+const isShellSafe = (word: string): boolean => /^[\w.:@[\]-]+$/.test(word);
 
-/** The store that the line names so far. */
+/** Returns the value of `--dir` in the words typed so far, which selects the cctl store. */
 export function dirIn(typed: readonly string[]): string | undefined {
   const before = typed.slice(0, -1);
   const attached = before.find((word) => word.startsWith("--dir="))?.slice("--dir=".length);
   return before.includes("--dir") ? before[before.indexOf("--dir") + 1] : attached;
 }
 
-/** `typed` ends with the word under the cursor. A line for each candidate, with a note behind a tab. */
+/**
+ * Returns one completion candidate per line, with an optional description after a tab. The last element of `typed` is
+ * the word under the cursor.
+ */
 export async function complete(
   typed: readonly string[],
   commands: readonly Usage[],
@@ -95,31 +99,39 @@ export async function complete(
   const [before, word] = [typed.slice(0, -1), typed.at(-1) ?? ""];
   const pins = await store?.nodes();
   const values = (await flagsFor(before, commands).meant?.values?.(store)) ?? {};
-  const offer = offerFor(before, word, commands, { nodes: pins?.ok === true ? eachOnce(pins.value) : [], values });
-  if (offer === FILES) return `${FILES}\n`;
+  const offer = findCompletions(before, word, commands, {
+    nodes: pins?.ok === true ? eachOnce(pins.value) : [],
+    values,
+  });
+  if (offer === COMPLETE_FILES) return `${COMPLETE_FILES}\n`;
   return [...new Map(offer.map(([text, note]) => [text, note]))]
     .filter(([text]) => text.startsWith(word))
     .map(([text, note]) => `${text}${note === undefined ? "" : `\t${note}`}\n`)
     .join("");
 }
 
-function offerFor(before: readonly string[], word: string, commands: readonly Usage[], known: Known): Offer {
+function findCompletions(
+  before: readonly string[],
+  word: string,
+  commands: readonly Usage[],
+  known: CompletionSources,
+): Completions {
   const { meant, specs } = flagsFor(before, commands);
   const flagOf = (text = ""): FlagSpec | undefined =>
     specs.find(({ name, short }) => text === `--${name}` || (short !== undefined && text === `-${short}`));
-  const waiting = flagOf(before.at(-1))?.value;
-  if (waiting !== undefined) return valuesOf(waiting, known);
+  const pendingValueName = flagOf(before.at(-1))?.value;
+  if (pendingValueName !== undefined) return completionsForValue(pendingValueName, known);
   if (word.startsWith("--") && word.includes("=")) {
     const [flag] = word.split("=");
-    const values = valuesOf(flagOf(flag)?.value ?? "", known);
-    return values === FILES ? values : values.map(([text]) => [`${flag}=${text}`]);
+    const values = completionsForValue(flagOf(flag)?.value ?? "", known);
+    return values === COMPLETE_FILES ? values : values.map(([text]) => [`${flag}=${text}`]);
   }
   if (word.startsWith("-")) {
     return [...(meant?.flags ?? []), ...globalFlags].map(({ name, help }) => [`--${name}`, help]);
   }
   const parsed = parseArguments(before, specs);
-  // The flags of the offline commands are not known here, and their operands are files.
-  if (!parsed.ok) return FILES;
+  // Parsing fails for offline commands, whose flags are unknown here. Their operands are files.
+  if (!parsed.ok) return COMPLETE_FILES;
   const isHelp = parsed.value.positionals[0] === "help";
   const positionals = parsed.value.positionals.slice(isHelp ? 1 : 0);
   const next = nextWords(positionals, commands);
@@ -127,25 +139,30 @@ function offerFor(before: readonly string[], word: string, commands: readonly Us
   const command = commandOf(positionals, commands);
   if (command === undefined || isHelp) return next;
   const operands = positionals.slice(command.words.length);
-  const offers = operandsAt(command, operands.length).map((operand) => valuesOf(operand, known));
-  const words = offers.flatMap((offer) => (offer === FILES ? [] : offer)).filter(([text]) => !operands.includes(text));
+  const offers = operandsAt(command, operands.length).map((operand) => completionsForValue(operand, known));
+  const words = offers
+    .flatMap((offer) => (offer === COMPLETE_FILES ? [] : offer))
+    .filter(([text]) => !operands.includes(text));
   const found = [...next, ...words];
-  return offers.includes(FILES) && !found.some(([text]) => text.startsWith(word)) ? FILES : found;
+  return offers.includes(COMPLETE_FILES) && !found.some(([text]) => text.startsWith(word)) ? COMPLETE_FILES : found;
 }
 
 function nextWords(positionals: readonly string[], commands: readonly Usage[]): readonly Candidate[] {
   const at = positionals.length;
-  const fitting = commands.filter(
-    ({ words }) => words.length > at && positionals.every((word, place) => words[place] === word),
+  const matching = commands.filter(
+    ({ words }) => words.length > at && positionals.every((word, position) => words[position] === word),
   );
-  return fitting.map(({ words }) => {
-    const same = fitting.filter((other) => other.words[at] === words[at]);
+  return matching.map(({ words }) => {
+    const same = matching.filter((other) => other.words[at] === words[at]);
     const whole = same.find((other) => other.words.length === at + 1);
     return [words[at] ?? "", whole?.summary ?? same.map((other) => other.words[at + 1]).join(", ")];
   });
 }
 
-/** What the operand at this place may be: after the first of `ADDR…` also what follows them. */
+/**
+ * Returns the operand placeholders that are valid at a position. After the first value of `ADDR…`, the operands that
+ * follow it are valid too.
+ */
 function operandsAt({ operands }: Usage, at: number): readonly string[] {
   const all = operands.split(" ");
   const many = all.findIndex((operand) => operand.includes("…"));
@@ -154,14 +171,14 @@ function operandsAt({ operands }: Usage, at: number): readonly string[] {
   );
 }
 
-/** By what the help calls the value. */
-function valuesOf(value: string, { nodes, values }: Known): Offer {
+/** Returns the candidates for a value, chosen by its placeholder in the help text (such as `ADDR` or `FILE`). */
+function completionsForValue(value: string, { nodes, values }: CompletionSources): Completions {
   const own = values[value];
-  if (own !== undefined) return own.filter(isPlain).map((word) => [word]);
+  if (own !== undefined) return own.filter(isShellSafe).map((word) => [word]);
   if (/^(ADDR|PEER|OLD|NEW|CONTROLLER)$/.test(value)) {
-    const plain = nodes.filter(({ address }) => isPlain(address));
+    const plain = nodes.filter(({ address }) => isShellSafe(address));
     return plain.map(({ name, address }) => (name !== undefined && isName(name) ? [name, address] : [address]));
   }
-  if (/FILE|FOLDER/.test(value)) return FILES;
+  if (/FILE|FOLDER/.test(value)) return COMPLETE_FILES;
   return /^[a-z]+(\|[a-z]+)+$/.test(value) ? value.split("|").map((choice) => [choice]) : [];
 }

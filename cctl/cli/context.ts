@@ -1,4 +1,4 @@
-/** What every command of cctl works with, and what a command is. */
+/** Defines the shape of a cctl command and the context that every command receives. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { Clock, Files, LargeFiles, Random } from "../../lib/core/ports.ts";
@@ -7,7 +7,7 @@ import type { Arguments, FlagSpec } from "./arguments.ts";
 import type { Paint } from "../output/printable.ts";
 import type { Store } from "../store/store.ts";
 
-/** The word by which a shell asks what may follow. */
+/** The hidden subcommand that shell completion scripts call to get candidates. */
 export const COMPLETE = "__complete";
 
 export type Output = "text" | "json" | "yaml";
@@ -20,12 +20,12 @@ export interface Context {
   readonly random: Random;
   readonly store: Store;
   readonly output: Output;
-  /** `--yes`: questions are answered beforehand. */
+  /** True with `--yes`, which answers confirmation prompts in advance. */
   readonly isAgreed: boolean;
   readonly paint: Paint;
 }
 
-/** What a script branches on: docs/cctl.md. */
+/** The exit codes of cctl. Scripts depend on them; see docs/cctl.md. */
 export const exitStatus = {
   done: 0,
   failed: 1,
@@ -36,23 +36,23 @@ export const exitStatus = {
   interrupted: 130,
 } as const;
 
-/** What help and completion know of a command. */
+/** The description of a command that help and shell completion use. */
 export interface Usage {
-  /** `["pki", "init"]` */
+  /** The words that name the command, such as `["pki", "init"]`. */
   readonly words: readonly string[];
-  /** As in the help: `ADDR [ID]`. The brackets say what may be left out. */
+  /** The operands as shown in help, such as `ADDR [ID]`. Brackets mark optional operands. */
   readonly operands: string;
   readonly summary: string;
   readonly flags: readonly FlagSpec[];
-  /** What Tab offers for operands and values that are this command's own. */
+  /** Returns completion candidates for the operands and flag values specific to this command. */
   readonly values?: (store: Store | undefined) => Values | Promise<Values>;
 }
 
-/** By what the help calls them. */
+/** Completion candidates, keyed by the value's placeholder in the help text. */
 export type Values = Readonly<Record<string, readonly string[]>>;
 
 export interface CctlCommand extends Usage {
-  readonly run: (context: Context, given: Arguments) => Promise<Result<number, AppError>>;
+  readonly run: (context: Context, args: Arguments) => Promise<Result<number, AppError>>;
 }
 
 export const globalFlags: readonly FlagSpec[] = [
@@ -63,7 +63,7 @@ export const globalFlags: readonly FlagSpec[] = [
   { name: "version", help: "of this program" },
 ];
 
-/** How many operands a command takes. */
+/** Returns the minimum and maximum number of operands that a command takes. */
 export function operandRange(operands: string): { readonly min: number; readonly max: number } {
   const all = operands.split(" ").filter((word) => word !== "");
   const min = all.filter((word) => !word.startsWith("[")).length;

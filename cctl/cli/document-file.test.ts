@@ -7,7 +7,7 @@ import { readDocument } from "./document-file.ts";
 
 type Context = Parameters<typeof readDocument>[0];
 
-test("a document whose join token has ended was never sent to the node that had joined with it", async () => {
+test("accepts an expired join token for a node in service, but not for a new node", async () => {
   const mintedMs = Date.UTC(2026, 0, 1);
   const { certificate } = await mintAuthority({ commonName: "kubernetes", nowMs: mintedMs, random: realRandom });
   const token = joinToken("kubelet-bootstrap", certificate);

@@ -1,4 +1,4 @@
-/** The operator's document, checked by the node's own code before anything is sent anywhere. */
+/** Reads a document file and validates it with the same code that a node uses, before cctl sends anything. */
 import { dirname } from "node:path";
 import { ANY_TIME } from "../../config/load.ts";
 import { type SecretFile, secretFilesOf } from "../../config/secret-files.ts";
@@ -12,27 +12,30 @@ export interface DocumentFile {
   readonly text: string;
   /** `node.name`, when the document has one. */
   readonly name?: string;
-  /** `cluster.name` of a document that has a role; a file of add-ons alone is of no cluster. */
+  /** `cluster.name`, if the document has a role. A file with only add-ons belongs to no cluster. */
   readonly cluster?: string;
-  /** What it names below the folder for secrets. */
+  /** The files that the document references in the node's secrets directory. */
   readonly secretFiles: readonly SecretFile[];
-  /** Where it lies; absent for standard input. */
+  /** The directory that contains the file. Absent for standard input. */
   readonly folder?: string;
 }
 
-/** `of`: for a node in service only the node can say which certificates it runs with although they have ended. */
+/**
+ * Reads and validates a document. Certificate expiry is checked only for a new node, because only a node in service
+ * knows which expired certificates it already runs with.
+ */
 export async function readDocument(
   context: Context,
   file: string,
-  of: "new node" | "node in service",
+  target: "new node" | "node in service",
 ): Promise<Result<DocumentFile, AppError>> {
   const read = file === "-" ? ok(await context.io.readStdin()) : await context.files.readText(file);
   if (!read.ok) return fail("document", `${file} can't be read`, { cause: read.error });
-  const shown = file === "-" ? "standard input" : file;
-  const nowMs = of === "new node" ? context.clock.nowMs() : ANY_TIME;
-  const { findings, document } = checkDocument(read.value, { file: shown, nowMs });
+  const displayName = file === "-" ? "standard input" : file;
+  const nowMs = target === "new node" ? context.clock.nowMs() : ANY_TIME;
+  const { findings, document } = checkDocument(read.value, { file: displayName, nowMs });
   if (document === undefined || hasErrors(findings)) {
-    return fail("document", `${shown} is not valid; nothing was sent`, {
+    return fail("document", `${displayName} is not valid; nothing was sent`, {
       details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
     });
   }

@@ -1,8 +1,8 @@
-/** The texts of `cctl --help`, `cctl help all` and `cctl COMMAND --help`. */
+/** Formats the output of `cctl --help`, `cctl help all` and `cctl COMMAND --help`. */
 import type { FlagSpec } from "./arguments.ts";
 import { type Usage, globalFlags } from "./context.ts";
 
-/** From nothing to a node in service, in the order in which they are typed. */
+/** The commands that bring a first node into service, in the order the operator runs them. */
 const firstSteps: readonly (readonly [string, string])[] = [
   ["pki init", "make your CA and your certificate, once"],
   ["enroll ADDR", "claim a node with the code on its console"],
@@ -11,7 +11,7 @@ const firstSteps: readonly (readonly [string, string])[] = [
   ["logs ADDR -f", "what one of them is saying"],
 ];
 
-/** By the first word of a command. One that is named nowhere stands under "Other". */
+/** Help sections, each with the first words of its commands. A command not listed here appears under "Other". */
 const groups: readonly (readonly [string, string])[] = [
   ["Nodes", "nodes enroll trust rename forget"],
   ["Looking", "status health logs events operations services disks audit support ui"],
@@ -24,9 +24,9 @@ const groups: readonly (readonly [string, string])[] = [
   ["Access", "pki ca access"],
 ];
 
-const ADDRESS = "ADDR is what a node is called here, or its address.";
+const ADDR_EXPLANATION = "ADDR is what a node is called here, or its address.";
 
-function grouped(commands: readonly Usage[]): readonly (readonly [string, readonly Usage[]])[] {
+function groupCommands(commands: readonly Usage[]): readonly (readonly [string, readonly Usage[]])[] {
   const named = groups.map(
     ([title, firsts]) =>
       [title, firsts.split(" ").flatMap((first) => commands.filter(({ words }) => words[0] === first))] as const,
@@ -35,9 +35,9 @@ function grouped(commands: readonly Usage[]): readonly (readonly [string, readon
   return [...named, ["Other", other] as const].filter(([, members]) => members.length > 0);
 }
 
-/** One screen. */
+/** Formats the top-level help, which fits on one screen. */
 export function overview(commands: readonly Usage[]): string {
-  const rows = grouped(commands).map(
+  const rows = groupCommands(commands).map(
     ([title, members]) => [title, [...new Set(members.map(({ words }) => words[0]))].join(" ")] as const,
   );
   return paragraphs(
@@ -45,27 +45,27 @@ export function overview(commands: readonly Usage[]): string {
     `Begin here:\n${columns(firstSteps)}`,
     `Commands:\n${columns(rows)}`,
     flagLines(globalFlags),
-    `${ADDRESS}\n\`cctl help COMMAND\` says more of one, \`cctl help all\` a line of each.`,
+    `${ADDR_EXPLANATION}\n\`cctl help COMMAND\` says more of one, \`cctl help all\` a line of each.`,
   );
 }
 
-/** A line for each; under titles where they are of several groups. */
+/** Formats one line per command, under section titles if the commands belong to several groups. */
 export function listing(commands: readonly Usage[]): string {
-  const all = grouped(commands);
+  const all = groupCommands(commands);
   const parts = all.map(([title, members]) => `${all.length > 1 ? `${title}:\n` : ""}${commandLines(members)}`);
   return paragraphs("usage: cctl COMMAND", ...parts, flagLines(globalFlags));
 }
 
-/** `longer`: the commands that begin with its word. */
-export function commandHelp(command: Usage, longer: readonly Usage[]): string {
+/** Formats the help of one command, including its subcommands. */
+export function commandHelp(command: Usage, subcommands: readonly Usage[]): string {
   const { operands, summary, flags } = command;
   const more = flags.length === 0 ? "" : " [FLAG…]";
   return paragraphs(
     `usage: cctl ${usageOf(command) + more}`,
     summary,
     flagLines([...flags, ...globalFlags]),
-    longer.length === 0 ? "" : `Beside it:\n${commandLines(longer)}`,
-    operands.includes("ADDR") ? ADDRESS : "",
+    subcommands.length === 0 ? "" : `Beside it:\n${commandLines(subcommands)}`,
+    operands.includes("ADDR") ? ADDR_EXPLANATION : "",
   );
 }
 

@@ -1,11 +1,11 @@
-/** Whoever is there is asked before anything is changed; scripts agree beforehand. */
+/** Prompts the operator for confirmation before a change. Scripts confirm in advance with `--yes`. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Context } from "../cli/context.ts";
 import { isYes } from "./fingerprint.ts";
 import { printable } from "../output/printable.ts";
 
-/** An error unless they agree. */
+/** Asks a yes/no question, and returns an error unless the operator answers yes or passed `--yes`. */
 export async function agree({ io, isAgreed }: Context, question: string): Promise<Result<void, AppError>> {
   if (isAgreed) return ok(undefined);
   if (io.ask === undefined) {

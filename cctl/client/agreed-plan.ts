@@ -1,4 +1,7 @@
-/** An operation that destroys: its plan is shown and agreed to, and the node carries out that very plan or nothing. */
+/**
+ * Runs a destructive operation. The operator sees and confirms its plan, and the node executes exactly that plan or
+ * nothing.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { agree } from "./agree.ts";
@@ -16,12 +19,12 @@ interface Plan {
   readonly operation?: string;
 }
 
-interface Asked<P> {
+interface PlanRequest<P> {
   readonly path: string;
   readonly body: object;
-  /** The name of the node follows it. */
+  /** The confirmation question. The node's name is appended to it. */
   readonly question: string;
-  /** What stands above the steps. */
+  /** Returns the lines printed above the plan's steps. */
   readonly head: (plan: P) => readonly string[];
 }
 
@@ -33,9 +36,9 @@ export const planFlags: readonly FlagSpec[] = [
 export async function runAgreedPlan<P extends Plan>(
   context: Context,
   { positionals, flags }: Arguments,
-  { path, body, question, head }: Asked<P>,
+  { path, body, question, head }: PlanRequest<P>,
 ): Promise<Result<number, AppError>> {
-  const asText = (plan: P): string =>
+  const formatPlan = (plan: P): string =>
     [...head(plan), ...plan.steps.map(({ title }) => `- ${title}`), ...plan.consequences, `plan ${plan.confirmation}`]
       .map((line) => `${printable(line)}\n`)
       .join("");
@@ -44,17 +47,17 @@ export async function runAgreedPlan<P extends Plan>(
   const planned = await client.value.post(`${path}?dryRun=true`, body);
   if (!planned.ok) return planned;
   if (flags.has("dry-run")) {
-    printAnswer(context, planned.value, asText);
+    printAnswer(context, planned.value, formatPlan);
     return ok(exitStatus.done);
   }
   const plan = planned.value.json as P;
-  (context.output === "text" ? context.io.out : context.io.err)(asText(plan));
+  (context.output === "text" ? context.io.out : context.io.err)(formatPlan(plan));
   const agreed = await agree(context, `${question} ${client.value.label}`);
   if (!agreed.ok) return agreed;
-  const begun = await client.value.post(path, { ...body, confirmation: flags.get("plan") ?? plan.confirmation });
-  if (!begun.ok) return begun;
-  printAnswer(context, begun.value, () => "");
-  const followed = await followOperation(context, client.value, (begun.value.json as P).operation ?? "");
+  const started = await client.value.post(path, { ...body, confirmation: flags.get("plan") ?? plan.confirmation });
+  if (!started.ok) return started;
+  printAnswer(context, started.value, () => "");
+  const followed = await followOperation(context, client.value, (started.value.json as P).operation ?? "");
   if (!followed.ok) return followed;
   if (context.output === "text") context.io.out("done\n");
   return ok(exitStatus.done);

@@ -1,4 +1,7 @@
-/** Calls of the API, with the operator's certificate, to a node that is known by its fingerprint. */
+/**
+ * The client for a node's API. It authenticates with the operator's certificate and verifies the node by its pinned
+ * fingerprint.
+ */
 import { X509Certificate } from "node:crypto";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { capped } from "../../lib/archive/stream.ts";
@@ -18,26 +21,26 @@ import { answerWithOwnName, lineWithOwnName } from "./own-name.ts";
 import { labelOf, notKnown, typedAs } from "../store/pins.ts";
 
 export const connectTimeoutMs = 10_000;
-/** An apply answers only when k0s is back, or when the old files are. */
+/** This timeout is long because an apply responds only after k0s is back up or the old files are restored. */
 export const answerTimeoutMs = 1_800_000;
 
-const warnBeforeMs = 14 * 86_400_000;
+const expiryWarningMs = 14 * 86_400_000;
 
 export interface ApiAnswer {
   readonly status: number;
   readonly headers: ReadonlyMap<string, string>;
-  /** Verbatim. */
+  /** The response body exactly as received. */
   readonly body: string;
-  /** For text, the commands that it suggests have the node's name in them. */
+  /** The parsed body. For text output, the node's name is filled into any cctl commands that it suggests. */
   readonly json: unknown;
 }
 
 export interface Client {
-  /** As it is shown: the node's name when it is known, and its address. */
+  /** The node's display label: its name, if known, and its address. */
   readonly label: string;
-  /** As it is typed: its name, or else its address. */
+  /** The argument that selects this node on the command line: its name, or else its address. */
   readonly name: string;
-  /** Fingerprint of the certificate that it comes with: by it the node knows who asked for what. */
+  /** The fingerprint of the operator's client certificate, which the node records as the requester of an operation. */
   readonly own: string | undefined;
   readonly get: (path: string) => Promise<Result<ApiAnswer, AppError>>;
   readonly post: (
@@ -45,11 +48,11 @@ export interface Client {
     body: unknown,
     headers?: Readonly<Record<string, string>>,
   ) => Promise<Result<ApiAnswer, AppError>>;
-  /** Bytes, not JSON; a few MiB at a time, since sending does not count as a sign of the node's life. */
+  /** Uploads raw bytes. Send a few MiB at a time, because sending data does not reset the idle timeout. */
   readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiAnswer, AppError>>;
-  /** GET of a file, as a stream. */
+  /** Downloads a file as a stream. */
   readonly download: (path: string, limitBytes: number) => ByteStream;
-  /** GET of NDJSON, line by line. After `idleTimeoutMs` without one the node counts as unreachable. */
+  /** Streams an NDJSON response line by line. The node counts as unreachable after `idleTimeoutMs` without a line. */
   readonly stream: (
     path: string,
     onLine: (line: string) => void,
@@ -58,8 +61,9 @@ export interface Client {
 }
 
 /**
- * Resolves the address or name, reads and checks the certificate. Nothing is sent yet. `isUpgrading`: the node may be of any
- * version, since that is what is to change, and one that answers a GET with 503 is booting, which counts as unreachable.
+ * Creates a client for a node name or address, and checks the operator's certificate. No request is sent yet. With
+ * `isUpgrading`, the version skew check is skipped, because the version is about to change, and a 503 response to a GET
+ * counts as unreachable, because the node is booting.
  */
 export async function clientFor(
   context: Context,
@@ -69,11 +73,11 @@ export async function clientFor(
   const target = await context.store.resolve(node);
   if (!target.ok) return target;
   const { pinned } = target.value;
-  const where = formatAddress(target.value.address);
+  const formattedAddress = formatAddress(target.value.address);
   if (pinned === undefined) {
     const known = await context.store.nodes();
     const hint = `cctl enroll ${node}; if it was claimed with this CA already: cctl trust ${node}`;
-    return known.ok ? err(notKnown(known.value, node, `${where} was not enrolled from here`, hint)) : known;
+    return known.ok ? err(notKnown(known.value, node, `${formattedAddress} was not enrolled from here`, hint)) : known;
   }
   const label = labelOf(pinned);
   const name = typedAs(pinned);
@@ -91,12 +95,12 @@ export async function clientFor(
       timeoutMs: connectTimeoutMs,
       signal: context.io.signal,
     });
-    if (!opened.ok) return { ok: false, error: withNewAddress(opened.error) };
-    const answer = await opened.value.call(request);
-    if (!answer.ok) return { ok: false, error: withWhatGoesOn(answer.error, request, name) };
-    const judged = judge(context, name, answer.value);
-    const isBooting = isUpgrading && request.method === "GET" && answer.value.status === 503;
-    return !judged.ok && isBooting ? { ok: false, error: { ...judged.error, code: "unreachable" } } : judged;
+    if (!opened.ok) return { ok: false, error: withAddressChangeHint(opened.error) };
+    const response = await opened.value.call(request);
+    if (!response.ok) return { ok: false, error: explainInterruptedWrite(response.error, request, name) };
+    const parsed = parseResponse(context, name, response.value);
+    const isBooting = isUpgrading && request.method === "GET" && response.value.status === 503;
+    return !parsed.ok && isBooting ? { ok: false, error: { ...parsed.error, code: "unreachable" } } : parsed;
   };
   const get: Client["get"] = (path) => call({ method: "GET", path, idleTimeoutMs: 60_000 });
   return ok({
@@ -113,21 +117,21 @@ export async function clientFor(
         idleTimeoutMs: answerTimeoutMs,
       }),
     download(path, limitBytes) {
-      // The node may have to fetch it first.
+      // The long timeout allows for the node having to fetch the file first.
       const body = streamResponse((onStream) =>
         call({ method: "GET", path, onStream, idleTimeoutMs: answerTimeoutMs }),
       );
       return capped(body, limitBytes, appError("protocol", `the file that ${label} sends is larger than it may be`));
     },
     stream(path, onLine, idleTimeoutMs = answerTimeoutMs) {
-      // A journal is shown as it was written.
+      // Journal lines are shown unmodified.
       const isVerbatim = context.output !== "text" || path.startsWith("/v1/logs");
       const named = (line: string): void => onLine(lineWithOwnName(line, name));
       return call({ method: "GET", path, onLine: isVerbatim ? onLine : named, idleTimeoutMs });
     },
     async post(path, body, headers = {}) {
       if (!isUpgrading) {
-        // What a node of another time makes of a write is anybody's guess; reading its version harms nothing.
+        // A node of an incompatible version could misread a write, so check its version first with a harmless read.
         const health = await get("/v1/health");
         if (!health.ok) return health;
         const { skewOf } = await import("./skew.ts");
@@ -139,15 +143,15 @@ export async function clientFor(
   });
 }
 
-/** Adds the hint for a node that has moved: it is known by the same fingerprint elsewhere. */
-function withNewAddress(error: AppError): AppError {
+/** Adds a hint to connection errors that the node may have a new address, where its fingerprint still identifies it. */
+function withAddressChangeHint(error: AppError): AppError {
   if (error.code !== "unreachable" && error.code !== "wrong-peer") return error;
   const moved = "if the node has another address now: cctl trust NEW-ADDRESS, and it keeps its name";
   return { ...error, hint: error.hint === undefined ? moved : `${error.hint}\n  ${moved}` };
 }
 
-/** Ctrl-C takes back no request that was sent. */
-function withWhatGoesOn(error: AppError, { method, path }: HttpCall, name: string): AppError {
+/** Explains that Ctrl-C does not cancel a write request that was already sent. */
+function explainInterruptedWrite(error: AppError, { method, path }: HttpCall, name: string): AppError {
   if (error.code !== "interrupted" || method === "GET" || path.includes("dryRun=true")) return error;
   return appError("interrupted", `no longer waiting; if ${name} has got the request, it goes on with it`, {
     hint: `cctl status ${name}`,
@@ -167,20 +171,23 @@ async function readCredentials(context: Context): Promise<Result<Credentials, Ap
       hint: "cctl pki init makes a CA and one; cctl pki issue makes one from the CA that is there",
     });
   }
-  const checked = checkLifetime(context, certificate.value);
+  const checked = checkCertificateExpiry(context, certificate.value);
   return checked.ok ? ok({ certificate: certificate.value, key: key.value }) : checked;
 }
 
-/** A node that refuses an expired certificate looks like a dead node; so it is said here, before. */
-function checkLifetime(context: Context, pem: string): Result<void, AppError> {
-  let endsAtMs: number;
+/**
+ * Checks the client certificate's expiry locally, because a node that rejects an expired certificate looks like a dead
+ * node.
+ */
+function checkCertificateExpiry(context: Context, pem: string): Result<void, AppError> {
+  let expiresAtMs: number;
   try {
-    endsAtMs = Date.parse(new X509Certificate(pem).validTo);
+    expiresAtMs = Date.parse(new X509Certificate(pem).validTo);
   } catch {
     return fail("store", `${context.store.path("certificate")} is no certificate`);
   }
-  const leftMs = endsAtMs - context.clock.nowMs();
-  const day = new Date(endsAtMs).toISOString().slice(0, 10);
+  const leftMs = expiresAtMs - context.clock.nowMs();
+  const day = new Date(expiresAtMs).toISOString().slice(0, 10);
   const hint = "cctl pki issue makes a new one, with the CA key; nodes need not be told";
   if (leftMs <= 0) {
     const now = new Date(context.clock.nowMs()).toISOString().slice(0, 10);
@@ -188,44 +195,45 @@ function checkLifetime(context: Context, pem: string): Result<void, AppError> {
       hint,
     });
   }
-  if (leftMs < warnBeforeMs)
+  if (leftMs < expiryWarningMs)
     context.io.err(`cctl: warning: your client certificate expires on ${day}\n  hint: ${hint}\n`);
   return ok(undefined);
 }
 
-function judge(
+function parseResponse(
   context: Context,
-  where: string,
-  answer: { status: number; headers: ReadonlyMap<string, string>; body: string },
+  nodeName: string,
+  response: { status: number; headers: ReadonlyMap<string, string>; body: string },
 ): Result<ApiAnswer, AppError> {
   let json: unknown;
   try {
-    json = answer.body === "" ? undefined : JSON.parse(answer.body);
+    json = response.body === "" ? undefined : JSON.parse(response.body);
   } catch {
-    if (/json/.test(answer.headers.get("content-type") ?? "")) {
-      return fail("protocol", `${where} answered something that is no JSON`);
+    if (/json/.test(response.headers.get("content-type") ?? "")) {
+      return fail("protocol", `${nodeName} answered something that is no JSON`);
     }
   }
-  const named = answer.body.includes("cctl ") ? answerWithOwnName(json, where) : json;
-  if (answer.status < 300) return ok({ ...answer, json: context.output === "text" ? named : json });
-  if (context.output === "json" && answer.body !== "") context.io.out(`${jsonPrintable(answer.body.trimEnd())}\n`);
-  const error = refusal(where, answer.status, named);
+  const named = response.body.includes("cctl ") ? answerWithOwnName(json, nodeName) : json;
+  if (response.status < 300) return ok({ ...response, json: context.output === "text" ? named : json });
+  if (context.output === "json" && response.body !== "") context.io.out(`${jsonPrintable(response.body.trimEnd())}\n`);
+  const error = refusal(nodeName, response.status, named);
   const reason = typeof json === "object" && json !== null && "reason" in json ? json.reason : undefined;
   if (reason !== "certificate-expired" && reason !== "ca-expired") return { ok: false, error };
-  // Here it is valid, or nothing would have been sent.
+  // The certificate is valid by the local clock, or the request would not have been sent. So one of the two clocks is
+  // wrong.
   const now = new Date(context.clock.nowMs()).toISOString();
   const hint = `this machine's clock says ${now}: unless that is wrong, the node's is`;
   return { ok: false, error: { ...error, hint } };
 }
 
-/** The node's own sentence behind its name, everything it refuses, and what to do. */
-export function refusal(where: string, status: number, json: unknown): AppError {
+/** Converts an error response to an AppError with the node's name, its message, each refused change and any hints. */
+export function refusal(nodeName: string, status: number, json: unknown): AppError {
   const body: Partial<ErrorBody> = typeof json === "object" && json !== null ? json : {};
   const code = status === 401 || status === 403 ? "not-authorised" : (body.reason ?? `http-${status}`);
   const problems = (body.problems ?? []).map((finding: Finding) => formatFinding(finding));
   const fields = (body.refused?.fields ?? []).map(
     ({ path, old, new: wanted, class: kind, hint }) =>
-      `${printable(path)}: ${shown(old)} → ${shown(wanted)} (${kind})${hint === undefined ? "" : `\n  hint: ${printable(hint)}`}`,
+      `${printable(path)}: ${formatFieldValue(old)} → ${formatFieldValue(wanted)} (${kind})${hint === undefined ? "" : `\n  hint: ${printable(hint)}`}`,
   );
   const removed = (body.refused?.removed ?? []).map(
     ({ path, hint }) => `${printable(path)}: is gone\n  hint: ${printable(hint)}`,
@@ -237,16 +245,16 @@ export function refusal(where: string, status: number, json: unknown): AppError 
   if (body.operation !== undefined) details.push(`operation: ${printable(body.operation)}`);
   return appError(
     code,
-    `${where}: ${indented(body.error ?? `it answers ${status}, and gives no reason`)}`,
+    `${nodeName}: ${indentMessage(body.error ?? `it answers ${status}, and gives no reason`)}`,
     details.length === 0 ? {} : { details },
   );
 }
 
-/** A node may say several lines (the end of a journal); they stay below its own words. */
-function indented(text: string): string {
+/** Indents the continuation lines of a node's message, which may span several lines (such as the end of a journal). */
+function indentMessage(text: string): string {
   return printable(text, "line-feeds").replaceAll("\n", "\n  ");
 }
 
-function shown(value: unknown): string {
+function formatFieldValue(value: unknown): string {
   return value === undefined ? "absent" : JSON.stringify(value);
 }

@@ -1,4 +1,4 @@
-/** Changes that wait to be confirmed: kept, or taken back. */
+/** Implements `cctl confirm` and `cctl cancel`, which keep or roll back a change that is awaiting confirmation. */
 import type { ApplyAnswer, OperationsAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -30,62 +30,68 @@ export const confirmCommands: readonly CctlCommand[] = [
 
 const pathOf = (id: string, verb: "confirm" | "cancel"): string => `/v1/operations/${encodeURIComponent(id)}/${verb}`;
 
-interface Waiting {
+interface PendingChange {
   readonly client: Client;
   readonly id: string;
 }
 
-/** Its id; undefined: none waits. There is at most one. */
-async function waitingOperation(client: Client): Promise<Result<string | undefined, AppError>> {
+/** Returns the ID of the operation awaiting confirmation, or undefined if there is none. A node has at most one. */
+async function findPendingOperationId(client: Client): Promise<Result<string | undefined, AppError>> {
   const answer = await client.get("/v1/operations");
   if (!answer.ok) return answer;
   const { operations } = answer.value.json as OperationsAnswer;
   return ok(operations.find(({ phase }) => phase === "awaiting-confirmation")?.id);
 }
 
-async function findWaiting(context: Context, { positionals }: Arguments): Promise<Result<Waiting, AppError>> {
-  const [node = "", given] = positionals;
+async function findPendingChange(
+  context: Context,
+  { positionals }: Arguments,
+): Promise<Result<PendingChange, AppError>> {
+  const [node = "", operationId] = positionals;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  if (given !== undefined) return ok({ client: client.value, id: given });
-  const waiting = await waitingOperation(client.value);
-  if (!waiting.ok) return waiting;
-  if (waiting.value !== undefined) return ok({ client: client.value, id: waiting.value });
+  if (operationId !== undefined) return ok({ client: client.value, id: operationId });
+  const pending = await findPendingOperationId(client.value);
+  if (!pending.ok) return pending;
+  if (pending.value !== undefined) return ok({ client: client.value, id: pending.value });
   const hint = `cctl operations ${node}`;
   return fail("nothing-waits", `nothing waits to be confirmed on ${client.value.label}`, { hint });
 }
 
 /**
- * A plan is against what is recorded. While a change waits the node runs that one, so that `unchanged` is not true of it:
- * whoever gives the old document means to have it back.
+ * Fails if a change is awaiting confirmation. A plan compares against the recorded document, but the node is running
+ * the pending one. Reporting `unchanged` would mislead an operator who applies the old document to get it back.
  */
 export async function refuseWhileWaiting(client: Client): Promise<Result<void, AppError>> {
-  const waiting = await waitingOperation(client);
-  if (!waiting.ok) return waiting;
-  const id = waiting.value;
+  const pending = await findPendingOperationId(client);
+  if (!pending.ok) return pending;
+  const id = pending.value;
   if (id === undefined) return ok(undefined);
   return fail("busy", `${client.label} runs a change that waits to be confirmed, operation ${printable(id)}`, {
     hint: `cctl cancel ${client.name} ${printable(id)} takes it back, cctl confirm ${client.name} ${printable(id)} keeps it`,
   });
 }
 
-async function confirm(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const waiting = await findWaiting(context, given);
-  return waiting.ok ? keep(context, waiting.value) : waiting;
+async function confirm(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const pending = await findPendingChange(context, args);
+  return pending.ok ? keep(context, pending.value) : pending;
 }
 
-/** Each call is a connection of its own, so that this one is younger than the change. */
-export async function keep(context: Context, { client, id }: Waiting): Promise<Result<number, AppError>> {
-  const kept = await runConfirm(context, client, id, () => client.post(pathOf(id, "confirm"), {}));
-  if (!kept.ok) return kept;
-  const answer = kept.value;
+/**
+ * Confirms a pending change. Every request opens a new connection, so success proves that the node is reachable after
+ * the change.
+ */
+export async function keep(context: Context, { client, id }: PendingChange): Promise<Result<number, AppError>> {
+  const confirmed = await runConfirm(context, client, id, () => client.post(pathOf(id, "confirm"), {}));
+  if (!confirmed.ok) return confirmed;
+  const answer = confirmed.value;
   if (context.output !== "text") {
     printValue(context, answer ?? { operation: id });
     return ok(exitStatus.done);
   }
   const restarted = answer?.restarted ?? [];
-  const what = restarted.length === 0 ? "nothing restarted" : `restarted ${printable(restarted.join(", "))}`;
-  context.io.out(`kept: ${what}\n`);
+  const restartSummary = restarted.length === 0 ? "nothing restarted" : `restarted ${printable(restarted.join(", "))}`;
+  context.io.out(`kept: ${restartSummary}\n`);
   if (isApiOff(answer)) context.io.out(`the API of ${client.label} is off now: only its console is left\n`);
   return ok(exitStatus.done);
 }
@@ -93,10 +99,10 @@ export async function keep(context: Context, { client, id }: Waiting): Promise<R
 const isApiOff = (answer: ApplyAnswer | undefined): boolean =>
   answer?.fields.some(({ path, new: wanted }) => path === "api.enabled" && wanted === false) === true;
 
-async function cancel(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const waiting = await findWaiting(context, given);
-  if (!waiting.ok) return waiting;
-  const { client, id } = waiting.value;
+async function cancel(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const pending = await findPendingChange(context, args);
+  if (!pending.ok) return pending;
+  const { client, id } = pending.value;
   if (!context.isAgreed) {
     const { ask } = context.io;
     if (ask === undefined) {
@@ -106,10 +112,10 @@ async function cancel(context: Context, given: Arguments): Promise<Result<number
       return fail("declined", "nothing was done");
     }
   }
-  return takeBack(context, waiting.value);
+  return takeBack(context, pending.value);
 }
 
-export async function takeBack(context: Context, { client, id }: Waiting): Promise<Result<number, AppError>> {
+export async function takeBack(context: Context, { client, id }: PendingChange): Promise<Result<number, AppError>> {
   const answer = await client.post(pathOf(id, "cancel"), {});
   if (!answer.ok) return answer;
   printAnswer(context, answer.value, () => "taken back: everything is as before\n");
@@ -117,27 +123,33 @@ export async function takeBack(context: Context, { client, id }: Waiting): Promi
 }
 
 /**
- * After an apply that waits: the person who is there is asked once the node has answered over a new connection; whoever
- * is not there is told how. `within` as it was asked for.
+ * Handles an apply that awaits confirmation. Prints how to confirm it and, on a terminal, prompts the operator once the
+ * node has responded over a new connection. `within` is the confirmation timeout as requested.
  */
 export async function askToKeep(
   context: Context,
-  waiting: Waiting & { readonly node: string; readonly answer: ApplyAnswer; readonly within: string },
+  pending: PendingChange & { readonly node: string; readonly answer: ApplyAnswer; readonly within: string },
 ): Promise<Result<number, AppError>> {
-  const { client, id, node, answer, within } = waiting;
+  const { client, id, node, answer, within } = pending;
   const isNewCa = answer.fields.some(({ path }) => path.startsWith("api.operatorCA"));
-  const folder = isNewCa ? " --dir FOLDER" : "";
-  const how = `cctl${folder} confirm ${node} ${printable(id)}`;
-  const say = context.output === "text" ? context.io.out : context.io.err;
-  say(`made on ${client.label}; in ${printable(within)} it is taken back, unless it is confirmed: ${how}\n`);
-  if (isNewCa) say("FOLDER is a store with the new CA and a certificate of it: the old ones can't confirm it\n");
+  const dirFlag = isNewCa ? " --dir FOLDER" : "";
+  const confirmCommand = `cctl${dirFlag} confirm ${node} ${printable(id)}`;
+  const print = context.output === "text" ? context.io.out : context.io.err;
+  print(
+    `made on ${client.label}; in ${printable(within)} it is taken back, unless it is confirmed: ${confirmCommand}\n`,
+  );
+  if (isNewCa) print("FOLDER is a store with the new CA and a certificate of it: the old ones can't confirm it\n");
   const { ask } = context.io;
   if (isNewCa || context.isAgreed || ask === undefined || context.output !== "text") return ok(exitStatus.done);
   const health = await client.get("/v1/health");
-  const left = fail("interrupted", `the change waits; ${client.name} takes it back unless it is confirmed`, {
-    hint: how,
-  });
-  if (context.io.signal.aborted) return left;
+  const interruptedError = fail(
+    "interrupted",
+    `the change waits; ${client.name} takes it back unless it is confirmed`,
+    {
+      hint: confirmCommand,
+    },
+  );
+  if (context.io.signal.aborted) return interruptedError;
   if (!health.ok) {
     const hint = "it is taken back by the node itself; nothing needs to be done";
     return fail(health.error.code, "the node can't be reached any more over a new connection", {
@@ -146,14 +158,14 @@ export async function askToKeep(
     });
   }
   if (isYes(await ask(`${client.label} answers over a new connection. Keep the change? [y/N] `))) {
-    return keep(context, waiting);
+    return keep(context, pending);
   }
-  if (context.io.signal.aborted) return left;
-  const undone = await takeBack(context, waiting);
-  return undone.ok ? fail("declined", "the change was not kept") : undone;
+  if (context.io.signal.aborted) return interruptedError;
+  const rolledBack = await takeBack(context, pending);
+  return rolledBack.ok ? fail("declined", "the change was not kept") : rolledBack;
 }
 
-/** The operation of an apply whose answer was lost, once it waits or is over. */
+/** Polls an apply whose response was lost, until its operation awaits confirmation or has finished. */
 export async function settledOperation(
   context: Context,
   client: Client,
@@ -172,14 +184,14 @@ export async function settledOperation(
 }
 
 export function waitingIn(
-  done: Answered,
+  outcome: Answered,
   plan: ApplyAnswer,
 ): { readonly id: string; readonly answer: ApplyAnswer } | undefined {
   const status = "awaiting-confirmation";
-  if (done.kind === "operation") {
-    const { id, phase } = done.operation;
+  if (outcome.kind === "operation") {
+    const { id, phase } = outcome.operation;
     return phase === status ? { id, answer: { ...plan, status, operation: id } } : undefined;
   }
-  const answer = done.answer.json as ApplyAnswer;
+  const answer = outcome.answer.json as ApplyAnswer;
   return answer.status === status && answer.operation !== undefined ? { id: answer.operation, answer } : undefined;
 }

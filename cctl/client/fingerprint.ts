@@ -1,4 +1,4 @@
-/** A person compares the fingerprint that a node shows with its console, before anything is sent to it. */
+/** Has the operator compare a node's fingerprint with the one on its console before cctl sends it anything. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { formatAddress } from "../../lib/core/node-address.ts";
@@ -9,28 +9,30 @@ import type { Target } from "../store/pins.ts";
 import { printable } from "../output/printable.ts";
 
 /**
- * Nothing has been written to the connection when this returns. Who shows one of the `known` fingerprints is that node,
- * at whatever address: nobody has to compare it again.
+ * Returns the node's fingerprint, prompting the operator to verify it if necessary. No data is sent over the
+ * connection. A fingerprint in `known` identifies a trusted node at any address, so it needs no prompt.
  */
 export async function learnFingerprint(
   context: Context,
   { address, pinned }: Target,
-  wanted: string | undefined,
+  expected: string | undefined,
   known: readonly string[] = [],
 ): Promise<Result<string, AppError>> {
-  if (wanted !== undefined) return ok(wanted);
+  if (expected !== undefined) return ok(expected);
   const { ask } = context.io;
-  if (ask === undefined && known.length === 0) return nobodyHere();
+  if (ask === undefined && known.length === 0) return noTerminalError();
   const opened = await openConnection({ address, timeoutMs: connectTimeoutMs, signal: context.io.signal });
   if (!opened.ok) return opened;
   opened.value.close();
   const { fingerprint } = opened.value;
   if (known.includes(fingerprint)) return ok(fingerprint);
-  if (ask === undefined) return nobodyHere();
+  if (ask === undefined) return noTerminalError();
   context.io.err(`${formatAddress(address)} shows the fingerprint\n\n  ${fingerprint}\n\n`);
   if (pinned !== undefined && pinned.fingerprint !== fingerprint) {
-    const was = printable(pinned.name ?? "the node at this address");
-    context.io.err(`That is ANOTHER one than ${was} had: it was reset or reinstalled, or somebody else answers.\n`);
+    const previousName = printable(pinned.name ?? "the node at this address");
+    context.io.err(
+      `That is ANOTHER one than ${previousName} had: it was reset or reinstalled, or somebody else answers.\n`,
+    );
   }
   const answer = await ask("Does its console show the same? [y/N] ");
   if (isYes(answer)) return ok(fingerprint);
@@ -39,7 +41,7 @@ export async function learnFingerprint(
   });
 }
 
-const nobodyHere = (): Result<never, AppError> =>
+const noTerminalError = (): Result<never, AppError> =>
   fail("usage", "nobody is here to compare the fingerprint, so nothing was sent", {
     hint: "give --fingerprint SHA256:… as the node's console shows it",
   });

@@ -1,4 +1,4 @@
-/** An operation, watched to its end: over restarts of the API and reboots of the node. */
+/** Follows an operation until it finishes, across API restarts and node reboots. */
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOver } from "../../state/model.ts";
@@ -11,7 +11,7 @@ import { parseJson } from "../../lib/core/json.ts";
 
 export { lostForMs, retryEveryMs };
 
-/** The operation at its end; one that failed or was undone is an error that says why. */
+/** Follows an operation until it finishes. Returns an error with the reason if it failed or was rolled back. */
 export async function followOperation(
   context: Context,
   client: Client,
@@ -23,15 +23,18 @@ export async function followOperation(
   });
 }
 
-/** The same for an operation that may be gone before it is over: `gone` says when what was seen of it is enough. */
+/**
+ * Follows an operation that may disappear before it finishes. Following stops early when the `gone` callback returns a
+ * value.
+ */
 export async function followAs<Gone = never>(
   context: Context,
   client: Client,
   id: string,
-  as: {
-    /** What it is called in messages. */
+  options: {
+    /** The operation's name in messages. */
     readonly name: string;
-    /** How whoever stops watching gets back to it. */
+    /** The hint that tells an interrupted user how to resume following. */
     readonly hint?: string;
     readonly gone?: (last: Operation | undefined, streamed: Result<unknown, AppError>) => Gone | undefined;
   },
@@ -41,10 +44,10 @@ export async function followAs<Gone = never>(
   let lostAtMs: number | undefined;
   const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true`;
   for (;;) {
-    let [hasMarks, hasLines] = [false, false];
+    let [hasHeartbeats, hasLines] = [false, false];
     const onLine = (line: string): void => {
       const operation = parseOperation(line);
-      if (operation === undefined) hasMarks = true;
+      if (operation === undefined) hasHeartbeats = true;
       else [last, hasLines] = [operation, true];
       lostAtMs = undefined;
       show(describe(last));
@@ -54,7 +57,7 @@ export async function followAs<Gone = never>(
       show(undefined);
       return judge(last);
     }
-    const gone = as.gone?.(last, streamed);
+    const gone = options.gone?.(last, streamed);
     if (gone !== undefined) {
       show(undefined);
       return ok(gone);
@@ -67,25 +70,26 @@ export async function followAs<Gone = never>(
     lostAtMs ??= nowMs;
     if (!streamed.ok && nowMs - lostAtMs > lostForMs) {
       show(undefined);
-      return fail("unreachable", `${as.name} can't be followed any more`, { cause: streamed.error });
+      return fail("unreachable", `${options.name} can't be followed any more`, { cause: streamed.error });
     }
-    // A node of the first release has no heartbeat: it is silent for as long as a step takes, and is asked anew.
-    show(streamed.ok || (hasLines && !hasMarks) ? describe(last) : `waiting for ${client.label} to answer again`);
+    // Nodes of the first release send no heartbeat and are silent during a long step, so reconnect without reporting
+    // them as unreachable.
+    show(streamed.ok || (hasLines && !hasHeartbeats) ? describe(last) : `waiting for ${client.label} to answer again`);
     await context.clock.sleep(retryEveryMs, context.io.signal);
     if (context.io.signal.aborted) {
       show(undefined);
-      const { hint } = as;
-      return fail("interrupted", `no longer watching; ${as.name} goes on`, hint === undefined ? {} : { hint });
+      const { hint } = options;
+      return fail("interrupted", `no longer watching; ${options.name} goes on`, hint === undefined ? {} : { hint });
     }
   }
 }
 
 export type Answered =
   | { readonly kind: "answer"; readonly answer: ApiAnswer }
-  /** The answer was lost on the way; the operation, which has not failed, says what came of it. */
+  /** The response was lost, so the outcome comes from the operation record. That operation has not failed. */
   | { readonly kind: "operation"; readonly operation: Operation };
 
-/** A write that the API answers when all of it is done. Meanwhile the running operation is shown. */
+/** Sends a write request that responds only on completion, and shows the running operation's progress meanwhile. */
 export async function runWrite(
   context: Context,
   client: Client,
@@ -96,36 +100,38 @@ export async function runWrite(
   }: {
     readonly kind: Operation["kind"];
     readonly write: () => Promise<Result<ApiAnswer, AppError>>;
-    /** When the answer was lost: until there is something to say of it. */
+    /** Follows the operation until it has an outcome, if the response was lost. */
     readonly follow?: typeof followOperation;
   },
 ): Promise<Result<Answered, AppError>> {
   const before = await listOperations(client);
   if (!before.ok) return before;
   const stop = new AbortController();
-  const shown = watch(context, client, kind, stop.signal);
+  const progressDone = showRunningOperation(context, client, kind, stop.signal);
   const answer = await write();
   stop.abort();
-  await shown;
+  await progressDone;
   if (answer.ok) return ok({ kind: "answer", answer: answer.value });
-  if (context.io.signal.aborted) return givenUp(client, kind);
+  if (context.io.signal.aborted) return interruptedError(client, kind);
   if (answer.error.code !== "unreachable") return answer;
-  const now = await listAgain(context, client);
-  if (context.io.signal.aborted) return givenUp(client, kind);
+  const now = await listOperationsWithRetry(context, client);
+  if (context.io.signal.aborted) return interruptedError(client, kind);
   if (!now.ok) return answer;
   const known = new Set(before.value.map(({ id }) => id));
-  // Where the request never arrived, what has begun meanwhile is another operator's.
+  // If the request never arrived, any operation that started meanwhile belongs to another operator.
   const isOwn = ({ requester }: Operation): boolean =>
     requester.kind === "operator" && requester.fingerprint === client.own;
-  const begun = now.value.find((operation) => operation.kind === kind && !known.has(operation.id) && isOwn(operation));
-  if (begun === undefined) return answer;
-  const followed = await follow(context, client, begun.id);
+  const started = now.value.find(
+    (operation) => operation.kind === kind && !known.has(operation.id) && isOwn(operation),
+  );
+  if (started === undefined) return answer;
+  const followed = await follow(context, client, started.id);
   return followed.ok ? ok({ kind: "operation", operation: followed.value }) : followed;
 }
 
 /**
- * Confirms an operation that waits, and shows what it does until the API answers. `undefined`: the answer was lost on the
- * way, and the operation has succeeded.
+ * Confirms a pending operation and shows its progress until the API responds. Returns undefined if the response was
+ * lost but the operation succeeded.
  */
 export async function runConfirm(
   context: Context,
@@ -134,10 +140,10 @@ export async function runConfirm(
   confirm: () => Promise<Result<ApiAnswer, AppError>>,
 ): Promise<Result<ApplyAnswer | undefined, AppError>> {
   const stop = new AbortController();
-  const shown = watch(context, client, "apply", stop.signal);
+  const progressDone = showRunningOperation(context, client, "apply", stop.signal);
   const answer = await confirm();
   stop.abort();
-  await shown;
+  await progressDone;
   if (answer.ok) return ok(answer.value.json as ApplyAnswer);
   if (answer.error.code !== "unreachable") return answer;
   const followed = await followOperation(context, client, id);
@@ -149,13 +155,16 @@ export async function listOperations(client: Client): Promise<Result<readonly Op
   return answer.ok ? ok((answer.value.json as OperationsAnswer).operations) : answer;
 }
 
-const givenUp = (client: Client, kind: Operation["kind"]): Result<never, AppError> =>
+const interruptedError = (client: Client, kind: Operation["kind"]): Result<never, AppError> =>
   fail("interrupted", `no longer watching; if ${client.label} has begun the ${kind} it goes on`, {
     hint: `cctl operations ${client.name} shows it, and cctl operations ${client.name} ID --follow goes on watching`,
   });
 
-/** The same of a node whose answer was lost: it may take a while until it can be asked what came of it. */
-async function listAgain(context: Context, client: Client): Promise<Result<readonly Operation[], AppError>> {
+/** Lists a node's operations after a lost response, and retries because the node may be unreachable for a while. */
+async function listOperationsWithRetry(
+  context: Context,
+  client: Client,
+): Promise<Result<readonly Operation[], AppError>> {
   const untilMs = context.clock.monotonicMs() + lostForMs;
   const show = progress(context);
   for (;;) {
@@ -170,9 +179,17 @@ async function listAgain(context: Context, client: Client): Promise<Result<reado
   }
 }
 
-/** For a person in front of a terminal only. Failures are the write's to tell. */
-async function watch(context: Context, client: Client, kind: Operation["kind"], signal: AbortSignal): Promise<void> {
-  if (!isWatched(context)) return;
+/**
+ * Polls the running operation and shows its progress, on a terminal only. Errors are ignored, because the write request
+ * reports them.
+ */
+async function showRunningOperation(
+  context: Context,
+  client: Client,
+  kind: Operation["kind"],
+  signal: AbortSignal,
+): Promise<void> {
+  if (!isInteractive(context)) return;
   const show = progress(context);
   for (;;) {
     await context.clock.sleep(retryEveryMs, signal);
@@ -192,10 +209,10 @@ export function parseOperation(line: string): Operation | undefined {
 
 export function judge(operation: Operation): Result<Operation, AppError> {
   if (operation.phase === "succeeded") return ok(operation);
-  const undone = operation.phase === "rolled-back" ? "failed and was undone" : operation.phase;
+  const outcome = operation.phase === "rolled-back" ? "failed and was undone" : operation.phase;
   const error = appError(
     operation.phase === "rolled-back" ? "rolled-back" : "operation",
-    `${operation.kind} ${operation.id} ${undone}: ${operation.failureReason ?? "no reason given"}`,
+    `${operation.kind} ${operation.id} ${outcome}: ${operation.failureReason ?? "no reason given"}`,
   );
   return { ok: false, error };
 }
@@ -205,18 +222,18 @@ export function describe(operation: Operation | undefined): string {
   const done = operation.steps.filter(({ state }) => state === "done" || state === "skipped").length;
   const running = operation.steps.find(({ state }) => state === "running");
   const count = operation.steps.length === 0 ? "" : ` ${done}/${operation.steps.length}`;
-  const what = operation.message ?? running?.title ?? operation.phase;
-  return `${operation.kind}${count}: ${what}`;
+  const activity = operation.message ?? running?.title ?? operation.phase;
+  return `${operation.kind}${count}: ${activity}`;
 }
 
-const isWatched = (context: Context): boolean => context.io.ask !== undefined && context.output === "text";
+const isInteractive = (context: Context): boolean => context.io.ask !== undefined && context.output === "text";
 
-/** One line that replaces itself, on a terminal only; `undefined` clears it. */
+/** Returns a function that redraws a single progress line, on a terminal only. Passing undefined clears the line. */
 export function progress(context: Context): (text: string | undefined) => void {
-  if (!isWatched(context)) return () => undefined;
-  const beganMs = context.clock.monotonicMs();
+  if (!isInteractive(context)) return () => undefined;
+  const startedAtMs = context.clock.monotonicMs();
   return (text) => {
-    const seconds = Math.round((context.clock.monotonicMs() - beganMs) / 1000);
+    const seconds = Math.round((context.clock.monotonicMs() - startedAtMs) / 1000);
     const line =
       text === undefined ? "" : printable(`${seconds}s  ${text}`).slice(0, Math.max(20, context.io.columns - 1));
     context.io.err(`\r\u001b[K${line}`);

@@ -1,4 +1,4 @@
-/** An upload that shows how far it is, and is taken up again when the node was away for a while. */
+/** Runs an upload with a progress line, and resumes it after the node was temporarily unreachable. */
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -8,23 +8,26 @@ import { lostForMs, progress, retryEveryMs } from "./follow.ts";
 
 export type OnTaken = (bytes: number, leftBytes: number) => void;
 
-/** `send` asks the node what it lacks, and sends that. Returns how many bytes the node took. */
+/**
+ * Calls `send` until the upload completes; `send` must query the node for the missing data and upload only that.
+ * Returns the number of bytes the node accepted.
+ */
 export async function keepSending(
   context: Context,
   client: Client,
-  send: (onTaken: OnTaken) => Promise<Result<void, AppError>>,
+  send: (onProgress: OnTaken) => Promise<Result<void, AppError>>,
 ): Promise<Result<number, AppError>> {
   const { clock, io } = context;
   const show = progress(context);
   let sentBytes = 0;
-  let takenAtMs = clock.monotonicMs();
+  let lastProgressAtMs = clock.monotonicMs();
   for (;;) {
-    const sent = await send((bytes, leftBytes) => {
+    const sent = await send((bytes, remainingBytes) => {
       sentBytes += bytes;
-      takenAtMs = clock.monotonicMs();
-      show(`sending to ${client.label}: ${formatSize(sentBytes)} of ${formatSize(sentBytes + leftBytes)}`);
+      lastProgressAtMs = clock.monotonicMs();
+      show(`sending to ${client.label}: ${formatSize(sentBytes)} of ${formatSize(sentBytes + remainingBytes)}`);
     });
-    const isLost = !sent.ok && sent.error.code === "unreachable" && clock.monotonicMs() - takenAtMs <= lostForMs;
+    const isLost = !sent.ok && sent.error.code === "unreachable" && clock.monotonicMs() - lastProgressAtMs <= lostForMs;
     if (isLost) {
       show(`waiting for ${client.label} to answer again`);
       await clock.sleep(retryEveryMs, io.signal);

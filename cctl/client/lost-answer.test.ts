@@ -1,4 +1,4 @@
-/** An answer to an apply that is lost on the way: the node is asked what came of it. */
+/** Tests that cctl queries the node for the outcome of an apply whose response was lost. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { Operation } from "../../state/model.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
@@ -13,48 +13,48 @@ import {
 } from "../../test/support/scripted-apply.ts";
 import type { Received, Scripted, ScriptedNode } from "../../test/support/scripted-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-async function enrolled(answer: (request: Received) => Scripted): Promise<Enrolled> {
-  const made = await enrollScripted(answer);
-  node = made.node;
-  return made;
+async function enrollNode(respond: (request: Received) => Scripted): Promise<Enrolled> {
+  const enrollment = await enrollScripted(respond);
+  node = enrollment.node;
+  return enrollment;
 }
 
-test("an answer that is lost on the way is not taken for a failure", async () => {
+test("reports success when the response is lost but the operation succeeded", async () => {
   let isApplied = false;
-  const { host } = await enrolled((request) => {
+  const { host } = await enrollNode((request) => {
     if (request.path === "/v1/operations") return { body: { operations: isApplied ? [operation("running")] : [] } };
     if (request.path !== "/v1/config") return applying([operation("succeeded")])(request);
     isApplied = true;
     return { body: "", breaksOff: true };
   });
-  const ran = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
-  expect(ran.err).toBe("cctl: the answer was lost on the way; the operation has succeeded\n");
-  expect(ran.out).toContain("phase      succeeded\n");
-  expect(ran.status).toBe(0);
+  const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
+  expect(result.err).toBe("cctl: the answer was lost on the way; the operation has succeeded\n");
+  expect(result.out).toContain("phase      succeeded\n");
+  expect(result.status).toBe(0);
 });
 
-test("what another operator applied meanwhile passed for one's own when the answer was lost", async () => {
+test("does not mistake another operator's apply for its own after a lost response", async () => {
   let isLost = false;
   let phase: Operation["phase"] = "succeeded";
-  const of = requesterWith("SHA256:another");
-  const { host, node: peer } = await enrolled((request) => {
-    const theirs = operation(phase, { id: "theirs", requester: of });
+  const otherOperator = requesterWith("SHA256:another");
+  const { host, node: peer } = await enrollNode((request) => {
+    const theirs = operation(phase, { id: "theirs", requester: otherOperator });
     if (request.path === "/v1/operations") return { body: { operations: isLost ? [theirs] : [] } };
     if (request.path !== "/v1/config") return applying([theirs])(request);
     isLost = true;
     return { body: "", breaksOff: true };
   });
-  const ran = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
-  expect([ran.status, ran.err.includes("was lost")]).toEqual([3, true]);
+  const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
+  expect([result.status, result.err.includes("was lost")]).toEqual([3, true]);
   isLost = false;
   phase = "awaiting-confirmation";
-  // What waits to be confirmed may be theirs as well: nobody else is asked whether it may stay.
+  // A pending change may also be the other operator's, so cctl must not offer to confirm it.
   const kept = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--confirm-within", "2m"], {
     answers: ["y", "y"],
   });
@@ -62,45 +62,45 @@ test("what another operator applied meanwhile passed for one's own when the answ
   expect(paths(peer).filter((line) => line.endsWith("/confirm"))).toEqual([]);
 });
 
-test("a connection that is lost for a while: the node is asked again what came of it", async () => {
+test("keeps querying for the outcome while the node is temporarily unreachable", async () => {
   let isApplied = false;
-  let lost = 5;
-  const { host } = await enrolled((request) => {
+  let failuresLeft = 5;
+  const { host } = await enrollNode((request) => {
     if (request.path === "/v1/config") {
       isApplied = true;
       return { body: "", breaksOff: true };
     }
-    if (isApplied && lost > 0) {
-      lost -= 1;
+    if (isApplied && failuresLeft > 0) {
+      failuresLeft -= 1;
       return { body: "", breaksOff: true };
     }
     if (request.path === "/v1/operations") return { body: { operations: isApplied ? [operation("running")] : [] } };
     return applying([operation("succeeded")])(request);
   });
-  const ran = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
-  expect([ran.status, ran.err, lost]).toEqual([
+  const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
+  expect([result.status, result.err, failuresLeft]).toEqual([
     0,
     "cctl: the answer was lost on the way; the operation has succeeded\n",
     0,
   ]);
 });
 
-test("an answer that is lost before anything was begun is a failure", async () => {
-  const { host } = await enrolled((request) =>
+test("fails when the response is lost and no operation was started", async () => {
+  const { host } = await enrollNode((request) =>
     request.path === "/v1/config" ? { body: "", breaksOff: true } : applying([])(request),
   );
   expect((await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"])).status).toBe(3);
 });
 
-test("the answer is lost while k0s restarts: once the change is made it can still be kept", async () => {
-  let isMade = false;
-  const { host, node: peer } = await enrolled((request) => {
-    const running = operation(isMade ? "awaiting-confirmation" : "running");
-    if (request.path === "/v1/operations") return { body: { operations: isMade ? [running] : [] } };
+test("can still confirm a change whose response was lost during the k0s restart", async () => {
+  let isChangeApplied = false;
+  const { host, node: peer } = await enrollNode((request) => {
+    const running = operation(isChangeApplied ? "awaiting-confirmation" : "running");
+    if (request.path === "/v1/operations") return { body: { operations: isChangeApplied ? [running] : [] } };
     if (request.path === "/v1/operations/op1") return { body: running };
     if (request.path.endsWith("/confirm")) return { body: plan };
     if (request.path !== "/v1/config") return applying([])(request);
-    isMade = true;
+    isChangeApplied = true;
     return { body: "", breaksOff: true };
   });
   const argv = ["apply", "node1", "-f", "/n.yaml", "--confirm-within", "2m"];

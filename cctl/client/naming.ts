@@ -1,4 +1,4 @@
-/** What a node is called once its fingerprint has been compared. A name never makes a fingerprint trusted. */
+/** Chooses a node's local name after its fingerprint has been verified. A name never makes a fingerprint trusted. */
 import { openConnection } from "../../lib/client/connection.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatAddress } from "../../lib/core/node-address.ts";
@@ -7,74 +7,88 @@ import type { Context } from "../cli/context.ts";
 import { NAME_WANTED, type PinnedNode, type Target, isCalled, isName } from "../store/pins.ts";
 import { printable } from "../output/printable.ts";
 
-const ANSWER_WITHIN_MS = 3_000;
+const PROBE_TIMEOUT_MS = 3_000;
 
 export interface Newcomer {
-  /** As the operator named it: an address, or the name of the node that it was before. */
+  /** The node as the operator typed it: an address, or the name it had before. */
   readonly typed: string;
   readonly target: Target;
   readonly fingerprint: string;
-  /** `--name` */
+  /** The value of `--name`. */
   readonly chosen: string | undefined;
-  /** The name in its document. */
+  /** The node name in the node's document. */
   readonly suggested?: string | undefined;
 }
 
-/** Pins it, and says on standard error what that took from the store. The value is what it is called now. */
+/**
+ * Pins the node's fingerprint in the cctl store and returns its local name. Reports on standard error any entry or name
+ * that this replaces.
+ */
 export async function pinWithName(context: Context, node: Newcomer): Promise<Result<string | undefined, AppError>> {
   const { store, clock } = context;
   const { fingerprint, target } = node;
   const known = await store.nodes();
   if (!known.ok) return known;
   const address = formatAddress(target.address);
-  const before = target.pinned;
-  const chosen = node.chosen ?? (before !== undefined && isCalled(before, node.typed) ? before.name : undefined);
-  const own = known.value.filter((each) => each.fingerprint === fingerprint);
-  const wanted = chosen ?? node.suggested ?? (own.length > 0 ? undefined : before?.name);
-  const holders = known.value.filter(
-    (each) => wanted !== undefined && each.name === wanted && each.address !== address && !own.includes(each),
+  const previousPin = target.pinned;
+  const chosen =
+    node.chosen ?? (previousPin !== undefined && isCalled(previousPin, node.typed) ? previousPin.name : undefined);
+  const sameNodePins = known.value.filter((each) => each.fingerprint === fingerprint);
+  const desiredName = chosen ?? node.suggested ?? (sameNodePins.length > 0 ? undefined : previousPin?.name);
+  const nameHolders = known.value.filter(
+    (each) =>
+      desiredName !== undefined &&
+      each.name === desiredName &&
+      each.address !== address &&
+      !sameNodePins.includes(each),
   );
-  const alive = chosen === undefined ? await answering(context, holders) : undefined;
-  const name = alive === undefined ? wanted : undefined;
+  const liveHolder = chosen === undefined ? await findLiveNode(context, nameHolders) : undefined;
+  const name = liveHolder === undefined ? desiredName : undefined;
   const pinned = await store.pin({ address, fingerprint, ...(name === undefined ? {} : { name }) }, clock);
   if (!pinned.ok) return pinned;
 
   const note = (text: string): void => context.io.err(`cctl: note: ${printable(text)}\n`);
-  if (before?.name !== undefined && before.fingerprint !== fingerprint) {
+  if (previousPin?.name !== undefined && previousPin.fingerprint !== fingerprint) {
     note(
-      before.name === pinned.value
-        ? `it keeps the name ${before.name}, which stood for ${before.fingerprint}; for another machine: cctl rename ${before.name} NAME`
-        : `${before.name} was known at this address; if it is elsewhere now: cctl trust ADDR --name ${before.name} --fingerprint ${before.fingerprint}`,
+      previousPin.name === pinned.value
+        ? `it keeps the name ${previousPin.name}, which stood for ${previousPin.fingerprint}; for another machine: cctl rename ${previousPin.name} NAME`
+        : `${previousPin.name} was known at this address; if it is elsewhere now: cctl trust ADDR --name ${previousPin.name} --fingerprint ${previousPin.fingerprint}`,
     );
   }
-  for (const { address: other, name: was } of own.filter((each) => each.address !== address)) {
-    if (was !== undefined && was === pinned.value) note(`${was} has moved from ${other} to ${address}`);
-    else if (was !== undefined || pinned.value === undefined)
+  for (const { address: other, name: previousName } of sameNodePins.filter((each) => each.address !== address)) {
+    if (previousName !== undefined && previousName === pinned.value)
+      note(`${previousName} has moved from ${other} to ${address}`);
+    else if (previousName !== undefined || pinned.value === undefined)
       note(`it is known at ${other} too; if it has left that address: cctl forget ${other}`);
   }
-  // The first release took any name, so it is not refused as `cctl rename` refuses it.
+  // The first release accepted any name, so this only warns about a name that `cctl rename` would refuse.
   if (node.chosen !== undefined && !isName(node.chosen)) {
     note(`'${node.chosen}' is hard to use as a name: wanted ${NAME_WANTED}; cctl rename ${address} NAME gives it one`);
   }
-  if (alive !== undefined) {
-    note(`${wanted} stays the node that answers at ${alive.address}; name this one: cctl rename ${address} NAME`);
+  if (liveHolder !== undefined) {
+    note(
+      `${desiredName} stays the node that answers at ${liveHolder.address}; name this one: cctl rename ${address} NAME`,
+    );
     return pinned;
   }
-  for (const holder of holders) {
+  for (const holder of nameHolders) {
     const unnamed = await store.rename(holder.address, undefined, clock);
     if (!unnamed.ok) return unnamed;
-    note(`${wanted} was the node at ${holder.address}; if that one is gone: cctl forget ${holder.address}`);
+    note(`${desiredName} was the node at ${holder.address}; if that one is gone: cctl forget ${holder.address}`);
   }
   return pinned;
 }
 
-/** The first of them that still shows its fingerprint: it was not reinstalled, and only has the same host name. */
-async function answering({ store, io }: Context, nodes: readonly PinnedNode[]): Promise<PinnedNode | undefined> {
+/**
+ * Returns the first node that still presents its pinned fingerprint. Such a node was not reinstalled; it merely shares
+ * a host name with the new one.
+ */
+async function findLiveNode({ store, io }: Context, nodes: readonly PinnedNode[]): Promise<PinnedNode | undefined> {
   for (const node of nodes) {
     const target = await store.resolve(node.address);
     if (!target.ok) continue;
     const { fingerprint } = node;
-    const options = { address: target.value.address, fingerprint, timeoutMs: ANSWER_WITHIN_MS, signal: io.signal };
+    const options = { address: target.value.address, fingerprint, timeoutMs: PROBE_TIMEOUT_MS, signal: io.signal };
     const opened = await openConnection(options);
     if (opened.ok) opened.value.close();
     if (opened.ok || io.signal.aborted) return node;

@@ -1,16 +1,16 @@
-/** What is said of a node names it once, and what is suggested can be pasted. */
+/** Tests that messages name a node only once, and that suggested commands can be pasted as they are. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { knowingOne } from "../../test/support/one-node.ts";
 import { answerWithOwnName, withOwnName } from "./own-name.ts";
 import { saidOf } from "../store/pins.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const SAID = "locked; `cctl luks unlock NODE vault` opens it";
-const NAMED = "locked; `cctl luks unlock n1 vault` opens it";
+const WITH_PLACEHOLDER = "locked; `cctl luks unlock NODE vault` opens it";
+const WITH_NAME = "locked; `cctl luks unlock n1 vault` opens it";
 
-test("hints said NODE where cctl knows the name; JSON and the journal stay as they are", async () => {
+test("replaces NODE with the node's name in hints, but not in JSON, YAML or journal output", async () => {
   const line = {
     seq: 1,
     at: "2026-01-31T12:00:00Z",
@@ -19,21 +19,23 @@ test("hints said NODE where cctl knows the name; JSON and the journal stay as th
     severity: "info",
     unit: "u",
     level: "info",
-    message: SAID,
+    message: WITH_PLACEHOLDER,
   };
   using site = await knowingOne(({ path }) => {
-    if (path.startsWith("/v1/health")) return { body: { status: "ok", verdict: "degraded", problems: [SAID] } };
-    return path === "/v1/disks" ? { status: 409, body: { error: SAID } } : { body: line };
+    if (path.startsWith("/v1/health"))
+      return { body: { status: "ok", verdict: "degraded", problems: [WITH_PLACEHOLDER] } };
+    return path === "/v1/disks" ? { status: 409, body: { error: WITH_PLACEHOLDER } } : { body: line };
   });
-  for (const typed of ["health n1", "disks n1", "events n1"]) expect((await site.cctl(typed)).all).toContain(NAMED);
-  for (const typed of ["health n1 -ojson", "health n1 -oyaml", "events n1 -ojson", "logs n1"])
-    expect((await site.cctl(typed)).out).toContain(SAID);
+  for (const commandLine of ["health n1", "disks n1", "events n1"])
+    expect((await site.cctl(commandLine)).all).toContain(WITH_NAME);
+  for (const commandLine of ["health n1 -ojson", "health n1 -oyaml", "events n1 -ojson", "logs n1"])
+    expect((await site.cctl(commandLine)).out).toContain(WITH_PLACEHOLDER);
 });
 
-test("a document, and a command that is meant for another node, do not get the name", () => {
-  expect(answerWithOwnName({ document: `# ${SAID}`, plan: { hint: SAID } }, "n1")).toEqual({
-    document: `# ${SAID}`,
-    plan: { hint: NAMED },
+test("does not insert the name into a document or into a command meant for another node", () => {
+  expect(answerWithOwnName({ document: `# ${WITH_PLACEHOLDER}`, plan: { hint: WITH_PLACEHOLDER } }, "n1")).toEqual({
+    document: `# ${WITH_PLACEHOLDER}`,
+    plan: { hint: WITH_NAME },
   });
   const other = "`cctl free-member CONTROLLER`, restart k0s on that controller (`cctl restart NODE k0scontroller`)";
   expect(withOwnName(`${other}, and \`cctl retry\` here`, "n1")).toBe(`${other}, and \`cctl retry n1\` here`);
@@ -45,15 +47,15 @@ test.each([
   ["a:1, b:1", "b:1: not for you", "not for you"],
   ["apply (a:1)", "apply op1 failed", "apply op1 failed"],
   ["n1 (a:1)", "n10: not for you", "n10: not for you"],
-])("the node was named twice: of %s, %s", (label, message, wanted) => {
-  expect(saidOf(label, { code: "x", message }).message).toBe(wanted);
+])("removes the repeated node name: label %s, message %s", (label, message, expected) => {
+  expect(saidOf(label, { code: "x", message }).message).toBe(expected);
 });
 
 test.each([
   [{}, "give it its document first: cctl apply n1 --file FILE"],
   [{ givenRole: "single" }, "its first boot has to end first: cctl status n1"],
-])("ca rotate asked for the document of a node that has one: %j", async (given, hint) => {
-  const config = { state: "unconfigured", ...given };
+])("ca rotate asks for a document only if the node has none: %j", async (configFields, hint) => {
+  const config = { state: "unconfigured", ...configFields };
   const body = { operations: [], bootstrapped: false, management: { claimedBy: "x" }, health: { checks: [] }, config };
   using site = await knowingOne(() => ({ body }));
   await site.cctl("--dir /new pki init");

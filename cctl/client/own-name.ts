@@ -1,29 +1,38 @@
-/** A node does not know what it is called here: in the commands that it suggests it is NODE or ADDR. */
+/**
+ * Inserts a node's local name into the cctl commands that it suggests. The node does not know that name, so it writes
+ * NODE or ADDR.
+ */
 import { parseJson } from "../../lib/core/json.ts";
 
-/** The lookbehind is for a sentence of the first release, in which NODE is another node. */
-const PLACE = /(?<!that controller \(`)\b(cctl (?:--dir FOLDER )?(?:[a-z-]+ ){1,2})(?:NODE|ADDR)\b/g;
-/** These can only be meant of the node that says them, and do not run without its name. */
-const BARE = /`(cctl (?:services|operations|disks|events|diff|retry))`/g;
+/** The lookbehind skips a message from the first release in which NODE means a different node. */
+const NODE_PLACEHOLDER = /(?<!that controller \(`)\b(cctl (?:--dir FOLDER )?(?:[a-z-]+ ){1,2})(?:NODE|ADDR)\b/g;
+/** These commands always refer to the node that suggests them, and need its name to run. */
+const COMMAND_WITHOUT_NODE = /`(cctl (?:services|operations|disks|events|diff|retry))`/g;
 
-/** `name` is as it is typed. Other nodes are CONTROLLER or WORKER, and stay so. */
+/**
+ * Replaces NODE or ADDR in suggested cctl commands with `name`. The placeholders CONTROLLER and WORKER mean other nodes
+ * and are kept.
+ */
 export const withOwnName = (text: string, name: string): string =>
   text
-    .replace(PLACE, (_, command: string) => `${command}${name}`)
-    .replace(BARE, (_, command: string) => `\`${command} ${name}\``);
+    .replace(NODE_PLACEHOLDER, (_, command: string) => `${command}${name}`)
+    .replace(COMMAND_WITHOUT_NODE, (_, command: string) => `\`${command} ${name}\``);
 
-/** The fields in which a node speaks. Documents, files and their differences are in others, and stay as they are. */
-const SENTENCES = /^(error|failureReason|hint|message|problems?|reasons|renewal|warnings?)$/;
+/**
+ * The response fields that hold human-readable messages. Documents, files and diffs are in other fields, which must
+ * stay unmodified.
+ */
+const MESSAGE_FIELDS = /^(error|failureReason|hint|message|problems?|reasons|renewal|warnings?)$/;
 
-/** The same in the sentences of an answer. */
+/** Inserts the node's name into the suggested commands in all message fields of a response. */
 export function answerWithOwnName(value: unknown, name: string, field = ""): unknown {
-  if (typeof value === "string") return SENTENCES.test(field) ? withOwnName(value, name) : value;
+  if (typeof value === "string") return MESSAGE_FIELDS.test(field) ? withOwnName(value, name) : value;
   if (Array.isArray(value)) return value.map((each) => answerWithOwnName(each, name, field));
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, answerWithOwnName(inner, name, key)]));
 }
 
-/** The same in a line of NDJSON. */
+/** Inserts the node's name into the suggested commands in one line of NDJSON. */
 export function lineWithOwnName(line: string, name: string): string {
   const value = line.includes("cctl ") ? parseJson(line) : undefined;
   return value === undefined ? line : JSON.stringify(answerWithOwnName(value, name));

@@ -1,4 +1,4 @@
-/** The reader against the real routes, over a connection that a test cuts where it likes. */
+/** Tests the stream reader against the real API routes, over a connection that each test can drop at any line. */
 import { describe, expect, test } from "bun:test";
 import { createApi } from "../../supervisor/server/app.ts";
 import { localCaller } from "../../supervisor/server/caller.ts";
@@ -10,10 +10,13 @@ import { fakeJournal } from "../../test/support/fake-journal.ts";
 import type { Client } from "./client.ts";
 import { readStream, silentForMs, type StreamOrder } from "./read-stream.ts";
 
-const ANSWERED = ok({ status: 200, headers: new Map<string, string>(), body: "", json: undefined });
+const OK_RESPONSE = ok({ status: 200, headers: new Map<string, string>(), body: "", json: undefined });
 
-/** `cutsAfter`: each connection breaks after that many lines, marks included; then `between` happens. */
-async function node(cutsAfter: number, between: () => void = () => undefined) {
+/**
+ * Creates a fake node whose connections drop after `dropAfterLines` lines, counting marks. `onDrop` runs after each
+ * drop.
+ */
+async function createFlakyNode(dropAfterLines: number, onDrop: () => void = () => undefined) {
   const journal = fakeJournal();
   const api = await fakeApi({ programs: { journalctl: journal.journalctl } });
   const stop = new AbortController();
@@ -27,30 +30,30 @@ async function node(cutsAfter: number, between: () => void = () => undefined) {
       signal: () => gone.signal,
     });
     let count = 0;
-    for await (const piece of new Response(body).body ?? []) {
-      for (const line of Buffer.from(piece).toString().trimEnd().split("\n")) {
+    for await (const chunk of new Response(body).body ?? []) {
+      for (const line of Buffer.from(chunk).toString().trimEnd().split("\n")) {
         onLine(line);
-        if ((count += 1) < cutsAfter && !stop.signal.aborted) continue;
+        if ((count += 1) < dropAfterLines && !stop.signal.aborted) continue;
         gone.abort();
-        between();
+        onDrop();
         return fail("unreachable", "lost");
       }
     }
-    return ANSWERED;
+    return OK_RESPONSE;
   };
-  /** Until it ends, or has had `enough` lines. */
-  async function read(order: Omit<StreamOrder, "onLine">, enough = Infinity): Promise<readonly string[]> {
+  /** Reads until the stream ends or `maxLines` lines have arrived. */
+  async function read(request: Omit<StreamOrder, "onLine">, maxLines = Infinity): Promise<readonly string[]> {
     const messages: string[] = [];
     const onLine = (line: string): void => {
-      if (messages.push((JSON.parse(line) as { message: string }).message) === enough) stop.abort();
+      if (messages.push((JSON.parse(line) as { message: string }).message) === maxLines) stop.abort();
     };
     const reading = { client: { label: "n1", stream }, clock: api.fake.clock, signal: stop.signal };
-    const ended = await readStream(reading, { ...order, onLine });
-    expect(ended.ok ? "done" : ended.error.code).toBe(enough === Infinity ? "done" : "interrupted");
+    const result = await readStream(reading, { ...request, onLine });
+    expect(result.ok ? "done" : result.error.code).toBe(maxLines === Infinity ? "done" : "interrupted");
     return messages;
   }
   let count = 0;
-  /** The next lines, into the journal and the events alike. */
+  /** Appends the next numbered lines to both the journal and the event log. */
   const happen = (lines: number): void => {
     for (const end = count + lines; count < end; count += 1) {
       journal.write({ message: `line ${count}`, atMs: api.fake.clock.nowMs() });
@@ -63,28 +66,31 @@ async function node(cutsAfter: number, between: () => void = () => undefined) {
 const numbered = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `line ${at}`);
 
 describe.each(["/v1/logs", "/v1/events"] as const)("%s", (path) => {
-  test("since gives all that it says, also over connections that break", async () => {
-    const { read, happen } = await node(1_700);
+  test("since returns every matching line, even across dropped connections", async () => {
+    const { read, happen } = await createFlakyNode(1_700);
     happen(4_100);
     expect(await read({ path, query: { since: "1h" }, isFollowing: false })).toEqual(numbered(4_100));
   });
 
-  test.each([2, 3, 4, 7])("followed and cut after each %d lines: nothing twice, nothing lost", async (cutsAfter) => {
-    const { read, happen } = await node(cutsAfter, () => happen(2));
-    happen(3);
-    expect(await read({ path, query: {}, isFollowing: true }, 20)).toEqual(numbered(20));
-  });
+  test.each([2, 3, 4, 7])(
+    "follows without duplicate or lost lines when the connection drops every %d lines",
+    async (dropAfterLines) => {
+      const { read, happen } = await createFlakyNode(dropAfterLines, () => happen(2));
+      happen(3);
+      expect(await read({ path, query: {}, isFollowing: true }, 20)).toEqual(numbered(20));
+    },
+  );
 
-  test("what happened while the node was away is not lost to an age that has moved on", async () => {
-    const { read, happen, fake } = await node(3, () => {
+  test("a relative since does not skip lines written while the node was unreachable", async () => {
+    const { read, happen, fake } = await createFlakyNode(3, () => {
       happen(1);
       fake.setNow(fake.clock.nowMs() + 60_000);
     });
     expect(await read({ path, query: { since: "5s" }, isFollowing: true }, 3)).toEqual(numbered(3));
   });
 
-  test("whoever does not ask for heartbeats gets none", async () => {
-    const { call, happen, fake } = await node(Infinity);
+  test("sends heartbeats only when they are requested", async () => {
+    const { call, happen, fake } = await createFlakyNode(Infinity);
     happen(1);
     for (const query of ["", "&heartbeat=true"]) {
       const gone = new AbortController();
@@ -98,8 +104,8 @@ describe.each(["/v1/logs", "/v1/events"] as const)("%s", (path) => {
   });
 });
 
-test("this boot, followed over a reboot, has the last words of the old one", async () => {
-  const { read, happen, journal } = await node(3, () => {
+test("following the current boot across a reboot includes the last lines of the old boot", async () => {
+  const { read, happen, journal } = await createFlakyNode(3, () => {
     happen(1);
     journal.reboot();
     happen(1);
@@ -108,68 +114,79 @@ test("this boot, followed over a reboot, has the last words of the old one", asy
   expect(await read({ path: "/v1/logs", query: { boot: "current" }, isFollowing: true }, 3)).toEqual(numbered(3));
 });
 
-describe("a node that", () => {
-  async function asked(
-    answer: (path: string, count: number) => readonly string[] | string,
-    order: Partial<StreamOrder>,
+describe("unreachable or older nodes", () => {
+  async function readFromScriptedNode(
+    respond: (path: string, count: number) => readonly string[] | string,
+    request: Partial<StreamOrder>,
   ) {
-    const told: string[] = [];
+    const events: string[] = [];
     let count = 0;
     const stream: Client["stream"] = async (path, onLine) => {
-      const lines = answer(path, (count += 1));
+      const lines = respond(path, (count += 1));
       if (typeof lines === "string") return fail(lines, lines);
       lines.forEach((line) => onLine(line));
-      return ANSWERED;
+      return OK_RESPONSE;
     };
-    const ended = await readStream(
+    const result = await readStream(
       { client: { label: "n1", stream }, clock: (await fakeApi()).fake.clock, signal: new AbortController().signal },
       {
         path: "/v1/logs",
         query: {},
         isFollowing: true,
-        onLine: (line) => told.push(line),
-        onContact: (lost) => told.push(lost?.code ?? "back"),
-        ...order,
+        onLine: (line) => events.push(line),
+        onContact: (lost) => events.push(lost?.code ?? "back"),
+        ...request,
       },
     );
-    return [...told, ended.ok ? "done" : ended.error.message];
+    return [...events, result.ok ? "done" : result.error.message];
   }
   const END = ['{"mark":"end","after":"@0"}'];
 
-  test("never answered is an error at once; one that stays away is given up; a refusal ends it", async () => {
-    expect(await asked(() => "unreachable", {})).toEqual(["unreachable"]);
-    expect(await asked((_, count) => (count === 1 ? END : "unreachable"), {})).toEqual([
+  test("fails at once if the node never responded, after 15 minutes if it stays down, and on a refusal", async () => {
+    expect(await readFromScriptedNode(() => "unreachable", {})).toEqual(["unreachable"]);
+    expect(await readFromScriptedNode((_, count) => (count === 1 ? END : "unreachable"), {})).toEqual([
       "unreachable",
       "n1 has not answered for 15 min",
     ]);
-    const answers = [END, "unreachable", "state", ['{"mark":"heartbeat","after":"@0"}'], "not-authorised"];
-    expect(await asked((_, count) => answers[count - 1] ?? [], {})).toEqual(["unreachable", "back", "not-authorised"]);
+    const responses = [END, "unreachable", "state", ['{"mark":"heartbeat","after":"@0"}'], "not-authorised"];
+    expect(await readFromScriptedNode((_, count) => responses[count - 1] ?? [], {})).toEqual([
+      "unreachable",
+      "back",
+      "not-authorised",
+    ]);
   });
 
-  const FIRST_BEAT = '{"mark":"heartbeat"}';
+  const FIRST_HEARTBEAT = '{"mark":"heartbeat"}';
 
-  test("is back was said to be so only with its second heartbeat, five seconds later", async () => {
-    const answers = [END, "unreachable", [FIRST_BEAT], "not-authorised"];
-    expect(await asked((_, count) => answers[count - 1] ?? [], {})).toEqual(["unreachable", "back", "not-authorised"]);
+  test("reports that the node is back on its first heartbeat", async () => {
+    const responses = [END, "unreachable", [FIRST_HEARTBEAT], "not-authorised"];
+    expect(await readFromScriptedNode((_, count) => responses[count - 1] ?? [], {})).toEqual([
+      "unreachable",
+      "back",
+      "not-authorised",
+    ]);
   });
 
-  test("is not followed was waited for a quarter of an hour", async () => {
+  test("gives up quickly on a lost node when not following", async () => {
     const line = '{"cursor":"c1"}';
-    for (const later of ["unreachable", [FIRST_BEAT]]) {
+    for (const later of ["unreachable", [FIRST_HEARTBEAT]]) {
       let tries = 0;
-      const told = await asked((_, count) => ((tries = count) === 1 ? [FIRST_BEAT, line] : later), {
-        isFollowing: false,
-      });
-      expect([told[0], told.at(-1)]).toEqual([line, "the output is not whole"]);
+      const events = await readFromScriptedNode(
+        (_, count) => ((tries = count) === 1 ? [FIRST_HEARTBEAT, line] : later),
+        {
+          isFollowing: false,
+        },
+      );
+      expect([events[0], events.at(-1)]).toEqual([line, "the output is not whole"]);
       expect(tries).toBeLessThan(20);
     }
   });
 
-  test("runs the first release is read and followed, and what it would pass over is refused", async () => {
-    const earlier = (path: string) => (path.includes("follow") ? ["{}", '{"new":1}'] : ["{}"]);
-    expect(await asked(earlier, { isFollowing: false })).toEqual(["{}", "done"]);
-    expect(await asked(earlier, {})).toEqual(["{}", '{"new":1}', "done"]);
-    expect(await asked(earlier, { query: { boot: "previous" } })).toEqual([
+  test("reads and follows a first-release node, and refuses filters that it would ignore", async () => {
+    const firstReleaseNode = (path: string) => (path.includes("follow") ? ["{}", '{"new":1}'] : ["{}"]);
+    expect(await readFromScriptedNode(firstReleaseNode, { isFollowing: false })).toEqual(["{}", "done"]);
+    expect(await readFromScriptedNode(firstReleaseNode, {})).toEqual(["{}", '{"new":1}', "done"]);
+    expect(await readFromScriptedNode(firstReleaseNode, { query: { boot: "previous" } })).toEqual([
       "n1 runs an earlier release, which can't select lines by boot",
     ]);
   });

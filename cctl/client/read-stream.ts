@@ -1,6 +1,6 @@
 /**
- * Logs, events or audit, read to their end or followed for good: over restarts of the API, reboots, and connections
- * that die without a word. Each line is handed over once, and nothing is printed here.
+ * Reads logs, events or audit records to their end, or follows them indefinitely, across API restarts, reboots and
+ * connections that die silently. Each line is delivered exactly once. This module prints nothing.
  */
 import type { StreamMark } from "../../api/wire.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
@@ -10,106 +10,118 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { Client } from "./client.ts";
 import { saidOf } from "../store/pins.ts";
 
-/** For how long a node that does not answer is waited for: a reboot with long firmware checks. */
+/** How long cctl waits for an unreachable node to come back. This covers a reboot with slow firmware checks. */
 export const lostForMs = 900_000;
-/** The same where nothing is followed: a restart of its API, and no reboot. */
-const CUT_FOR_MS = 10_000;
+/** How long to wait for an unreachable node when not following. This covers an API restart, but not a reboot. */
+const NON_FOLLOW_RECONNECT_TIMEOUT_MS = 10_000;
 export const retryEveryMs = 2_000;
-/** An API that restarts is back at once, so the first tries come sooner. */
+/** A restarted API is back almost at once, so the first retries come sooner. */
 const FIRST_RETRY_MS = 250;
-/** A node sends a heartbeat every 5 s, but none while it waits for its journal, which has 20 s. */
+/**
+ * How long a stream may be silent before the node counts as unreachable. A node sends a heartbeat every 5 s, except
+ * while it waits up to 20 s for its journal.
+ */
 export const silentForMs = 30_000;
 
 export interface StreamOrder {
   readonly path: "/v1/logs" | "/v1/events" | "/v1/audit";
-  /** As the route takes it, without `follow` and `heartbeat`. */
+  /** The route's query parameters, without `follow` and `heartbeat`. */
   readonly query: Readonly<Record<string, string>>;
   readonly isFollowing: boolean;
-  /** One line of NDJSON as the node sent it; never a heartbeat. */
+  /** Receives each NDJSON line as the node sent it. Heartbeats are not passed on. */
   readonly onLine: (line: string) => void;
-  /** The node was lost, and is waited for; without an error: it is back. */
+  /** Called with an error when contact with the node is lost, and without one when contact is restored. */
   readonly onContact?: (lost?: AppError) => void;
 }
 
-interface Reading {
+interface ReaderContext {
   readonly client: Pick<Client, "stream" | "label">;
   readonly clock: Pick<Clock, "sleep" | "monotonicMs">;
-  /** The one that the client was made with: it ends the reading, with the code `interrupted`. */
+  /** The signal that the client was created with. Aborting it ends the read with the code `interrupted`. */
   readonly signal: AbortSignal;
 }
 
-/** What a node of the first release takes; it would pass over anything else in silence. */
-const EARLIER_QUERY = ["unit", "lines", "since"];
+/** The query parameters that a first-release node supports. It would silently ignore any others. */
+const FIRST_RELEASE_QUERY_PARAMS = ["unit", "lines", "since"];
 
-/** What waiting does not mend. A node that boots refuses for other reasons for a while. */
-const LASTING = ["not-authorised", "wrong-peer", "protocol", "invalid-query", "unknown-unit", "no-boot"];
+/** Errors that retrying cannot fix. Other errors are retried, because a booting node refuses requests for a while. */
+const PERMANENT_ERROR_CODES = ["not-authorised", "wrong-peer", "protocol", "invalid-query", "unknown-unit", "no-boot"];
 
-/** A node that can't be reached at first is an error at once; one that has answered is waited for. */
-export async function readStream(reading: Reading, order: StreamOrder): Promise<Result<void, AppError>> {
-  const { client, clock, signal } = reading;
+/**
+ * Reads a log, event or audit stream, and reconnects where it left off. Fails at once if the first connection fails;
+ * only a node that has responded is waited for.
+ */
+export async function readStream(reader: ReaderContext, request: StreamOrder): Promise<Result<void, AppError>> {
+  const { client, clock, signal } = reader;
   const progress: Progress = { isCaughtUp: false };
   let isLost = false;
-  /** Since then it has come no further, whether it has answered or not. */
-  let stuckAtMs: number | undefined;
-  const onHeard = (isFurther: boolean): void => {
-    if (isLost) order.onContact?.();
+  /** The time since which the stream has made no progress, whether or not the node responded. */
+  let stalledSinceMs: number | undefined;
+  const onActivity = (hasAdvanced: boolean): void => {
+    if (isLost) request.onContact?.();
     isLost = false;
-    if (isFurther) stuckAtMs = undefined;
+    if (hasAdvanced) stalledSinceMs = undefined;
   };
   for (let isFirst = true; ; isFirst = false) {
-    const part = await readPart(client, order, progress, onHeard);
+    const part = await readOneConnection(client, request, progress, onActivity);
     if (signal.aborted) return fail("interrupted", "interrupted");
-    if (part.kind === "unmarked" && isFirst) return ofEarlierNode(client, order, part);
+    if (part.kind === "unmarked" && isFirst) return readFromFirstReleaseNode(client, request, part);
     if (part.kind === "unmarked") return fail("too-old", `${client.label} runs an earlier release now: ask it again`);
     if (part.kind === "ended") {
       progress.isCaughtUp = true;
-      if (!order.isFollowing) return ok(undefined);
+      if (!request.isFollowing) return ok(undefined);
       continue;
     }
-    if (part.kind === "closed" && order.isFollowing) {
+    if (part.kind === "closed" && request.isFollowing) {
       await clock.sleep(retryEveryMs, signal);
       continue;
     }
     const error =
       part.kind === "closed" ? appError("unreachable", `${client.label} ended its answer early`) : part.error;
     if (isFirst && part.kind === "unanswered") return err(error);
-    if (LASTING.includes(error.code)) return err(order.isFollowing ? error : notWhole(error.code, error));
-    stuckAtMs ??= clock.monotonicMs();
-    const stuckMs = clock.monotonicMs() - stuckAtMs;
-    if (!order.isFollowing && stuckMs > CUT_FOR_MS) return err(notWhole("unreachable", error));
-    if (stuckMs > lostForMs) {
+    if (PERMANENT_ERROR_CODES.includes(error.code))
+      return err(request.isFollowing ? error : incompleteOutputError(error.code, error));
+    stalledSinceMs ??= clock.monotonicMs();
+    const stalledMs = clock.monotonicMs() - stalledSinceMs;
+    if (!request.isFollowing && stalledMs > NON_FOLLOW_RECONNECT_TIMEOUT_MS)
+      return err(incompleteOutputError("unreachable", error));
+    if (stalledMs > lostForMs) {
       const cause = saidOf(client.label, error);
       return fail("unreachable", `${client.label} has not answered for ${lostForMs / 60_000} min`, { cause });
     }
-    if (!isLost) order.onContact?.(error);
+    if (!isLost) request.onContact?.(error);
     isLost = true;
-    await clock.sleep(Math.min(retryEveryMs, FIRST_RETRY_MS + stuckMs / 4), signal);
+    await clock.sleep(Math.min(retryEveryMs, FIRST_RETRY_MS + stalledMs / 4), signal);
   }
 }
 
-const notWhole = (code: string, cause: AppError): AppError => appError(code, "the output is not whole", { cause });
+const incompleteOutputError = (code: string, cause: AppError): AppError =>
+  appError(code, "the output is not whole", { cause });
 
 interface Progress {
-  /** The place of the last line or heartbeat. */
+  /** The stream position of the last line or heartbeat. */
   after?: string;
-  /** What there was has been read. Only then is the node asked to follow: an earlier one is known by then. */
+  /**
+   * True once all existing lines have been read. Only then is `follow` requested, because by then a first-release node
+   * has been detected.
+   */
   isCaughtUp: boolean;
 }
 
-type Part =
+type ConnectionOutcome =
   | { readonly kind: "ended" }
-  /** In good order, as a log that is followed is each hour. */
+  /** The node closed the stream cleanly, as it does every hour for a followed log. */
   | { readonly kind: "closed" }
   | { readonly kind: "cut" | "unanswered"; readonly error: AppError }
-  /** The answer of a node that knows no heartbeats; it is 10,000 lines at most. */
+  /** The response of a node that does not support heartbeats. It has at most 10,000 lines. */
   | { readonly kind: "unmarked"; readonly lines: readonly string[] };
 
-async function readPart(
-  client: Reading["client"],
-  order: StreamOrder,
+async function readOneConnection(
+  client: ReaderContext["client"],
+  request: StreamOrder,
   progress: Progress,
-  onHeard: (isFurther: boolean) => void,
-): Promise<Part> {
+  onActivity: (hasAdvanced: boolean) => void,
+): Promise<ConnectionOutcome> {
   const unmarked: string[] = [];
   let last: StreamMark["mark"] | undefined;
   const onLine = (line: string): void => {
@@ -117,20 +129,23 @@ async function readPart(
       StreamMark & { cursor: string; seq: number }
     >;
     if (mark === undefined && last === undefined) return void unmarked.push(line);
-    const place = after ?? cursor ?? seq;
-    if (place !== undefined) progress.after = String(place);
-    onHeard(place !== undefined);
-    if (mark === undefined) order.onLine(line);
+    const position = after ?? cursor ?? seq;
+    if (position !== undefined) progress.after = String(position);
+    onActivity(position !== undefined);
+    if (mark === undefined) request.onLine(line);
     else last = mark;
   };
-  const answer = await client.stream(pathOf(order, resumed(order, progress)), onLine, silentForMs);
+  const response = await client.stream(pathOf(request, buildResumeQuery(request, progress)), onLine, silentForMs);
   if (last === "end") return { kind: "ended" };
-  if (!answer.ok) return { kind: last === undefined ? "unanswered" : "cut", error: answer.error };
+  if (!response.ok) return { kind: last === undefined ? "unanswered" : "cut", error: response.error };
   return last === undefined ? { kind: "unmarked", lines: unmarked } : { kind: "closed" };
 }
 
-/** `since` and `lines` have said where it begins; from then on the place does. */
-function resumed({ query }: StreamOrder, { after, isCaughtUp }: Progress): StreamOrder["query"] {
+/**
+ * Builds the query for the next connection. `since` and `lines` only select the start; after that, the last position
+ * replaces them.
+ */
+function buildResumeQuery({ query }: StreamOrder, { after, isCaughtUp }: Progress): StreamOrder["query"] {
   const { since: _since, lines: _lines, limit: _limit, ...filters } = query;
   return {
     ...(after === undefined ? query : { ...filters, after }),
@@ -142,19 +157,19 @@ function resumed({ query }: StreamOrder, { after, isCaughtUp }: Progress): Strea
 const pathOf = ({ path }: StreamOrder, query: StreamOrder["query"]): string =>
   `${path}?${new URLSearchParams(query).toString()}`;
 
-/** Such a node is followed for as long as one connection lasts. */
-async function ofEarlierNode(
-  client: Reading["client"],
-  order: StreamOrder,
+/** Reads from a first-release node, which can be followed only for as long as one connection lasts. */
+async function readFromFirstReleaseNode(
+  client: ReaderContext["client"],
+  request: StreamOrder,
   { lines }: { readonly lines: readonly string[] },
 ): Promise<Result<void, AppError>> {
-  const unknown = Object.keys(order.query).find((name) => !EARLIER_QUERY.includes(name));
-  if (unknown !== undefined) {
-    return fail("too-old", `${client.label} runs an earlier release, which can't select lines by ${unknown}`, {
+  const unsupportedParam = Object.keys(request.query).find((name) => !FIRST_RELEASE_QUERY_PARAMS.includes(name));
+  if (unsupportedParam !== undefined) {
+    return fail("too-old", `${client.label} runs an earlier release, which can't select lines by ${unsupportedParam}`, {
       hint: "ask without it, or upgrade the node",
     });
   }
-  if (!order.isFollowing) return ok(lines.forEach((line) => order.onLine(line)));
-  const answer = await client.stream(pathOf(order, { ...order.query, follow: "true" }), order.onLine);
-  return answer.ok ? ok(undefined) : answer;
+  if (!request.isFollowing) return ok(lines.forEach((line) => request.onLine(line)));
+  const response = await client.stream(pathOf(request, { ...request.query, follow: "true" }), request.onLine);
+  return response.ok ? ok(undefined) : response;
 }

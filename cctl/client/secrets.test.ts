@@ -1,11 +1,11 @@
-/** Secrets that a document names as files, on their way from the operator's machine to the node. */
+/** Tests how cctl sends the secret files that a document references from the operator's machine to the node. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 import { enrollScripted, paths, plan } from "../../test/support/scripted-apply.ts";
 import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const document = `role: controller
@@ -24,14 +24,17 @@ const unknownField: Scripted = {
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-const bodies = (of: ScriptedNode, path: string): unknown[] =>
-  of.requests.filter((request) => request.path === path).map(({ body }) => JSON.parse(body) as unknown);
+const bodies = (peer: ScriptedNode, path: string): unknown[] =>
+  peer.requests.filter((request) => request.path === path).map(({ body }) => JSON.parse(body) as unknown);
 
 describe("enroll", () => {
   const claimed = { body: { enrolled: true, operatorCA: "SHA256:x" } };
 
-  async function unclaimed(answer: (request: Received) => Scripted, files: Readonly<Record<string, string>> = {}) {
-    const peer = (node = await scriptedNode(answer));
+  async function setUpUnclaimedNode(
+    respond: (request: Received) => Scripted,
+    files: Readonly<Record<string, string>> = {},
+  ) {
+    const peer = (node = await scriptedNode(respond));
     const host = fakeHost({ nowMs: Date.now(), files: { "/site/n.yaml": document, ...files } });
     await runCctl(host, ["pki", "init"]);
     const argv = ["enroll", peer.address, "--config", "/site/n.yaml", "--code", "C", "--fingerprint", peer.fingerprint];
@@ -40,18 +43,18 @@ describe("enroll", () => {
   const secretsOf = (peer: ScriptedNode): unknown[] =>
     bodies(peer, "/v1/enroll").map((body) => (body as { secrets?: unknown }).secrets);
 
-  test("a secret could be named in a document, but not be sent: --secret NAME=FILE sends it with the claim", async () => {
-    const { peer, host, argv } = await unclaimed(() => claimed, { "/safe/pass": "harbour1\n" });
-    const ran = await runCctl(host, [...argv, "--secret", "vrrp=/safe/pass"]);
-    expect([ran.status, secretsOf(peer)]).toEqual([0, [{ vrrp: "harbour1\n" }]]);
-    expect(ran.all).not.toContain("harbour1");
+  test("--secret NAME=FILE sends the secret with the claim and never prints it", async () => {
+    const { peer, host, argv } = await setUpUnclaimedNode(() => claimed, { "/safe/pass": "harbour1\n" });
+    const result = await runCctl(host, [...argv, "--secret", "vrrp=/safe/pass"]);
+    expect([result.status, secretsOf(peer)]).toEqual([0, [{ vrrp: "harbour1\n" }]]);
+    expect(result.all).not.toContain("harbour1");
   });
 
-  test("one that lies beside the document is sent after asking, and not without an answer", async () => {
+  test("sends a secret found next to the document only after confirmation", async () => {
     const beside = { "/site/secrets/vrrp": "harbour1", "/site/secrets/other": "x" };
-    const { peer, host, argv } = await unclaimed(() => claimed, beside);
-    const asked = await runCctl(host, argv, { answers: ["y"] });
-    expect(asked.err).toContain("The document wants secrets/vrrp, found beside it. Send along? [y/N]");
+    const { peer, host, argv } = await setUpUnclaimedNode(() => claimed, beside);
+    const prompted = await runCctl(host, argv, { answers: ["y"] });
+    expect(prompted.err).toContain("The document wants secrets/vrrp, found beside it. Send along? [y/N]");
     await runCctl(host, argv, { answers: ["n"] });
     expect((await runCctl(host, argv)).err).toContain("secrets/vrrp beside the document is not sent");
     await runCctl(host, [...argv, "--yes"]);
@@ -59,20 +62,20 @@ describe("enroll", () => {
     expect(secretsOf(peer)).toEqual([sent, undefined, undefined, sent]);
   });
 
-  test("one that is nowhere is told before the node misses it", async () => {
-    const { host, argv } = await unclaimed(() => claimed);
-    const ran = await runCctl(host, argv);
-    expect(ran.err).toContain("the document wants /etc/corium/secrets/vrrp, which is not on the node");
-    expect(ran.err).toContain("--secret vrrp=FILE");
-    expect(ran.status).toBe(0);
+  test("warns about a secret that the document references but nobody supplies", async () => {
+    const { host, argv } = await setUpUnclaimedNode(() => claimed);
+    const result = await runCctl(host, argv);
+    expect(result.err).toContain("the document wants /etc/corium/secrets/vrrp, which is not on the node");
+    expect(result.err).toContain("--secret vrrp=FILE");
+    expect(result.status).toBe(0);
   });
 
-  test("a node of an earlier release is claimed as before, unless a secret was asked for by name", async () => {
-    const old = ({ body }: Received): Scripted => (body.includes('"secrets"') ? unknownField : claimed);
-    const { peer, host, argv } = await unclaimed(old, { "/site/secrets/vrrp": "harbour1" });
-    const ran = await runCctl(host, [...argv, "--yes"]);
-    expect([ran.status, secretsOf(peer)]).toEqual([0, [{ vrrp: "harbour1" }, undefined]]);
-    expect(ran.err).toContain("it is claimed without vrrp");
+  test("claims an older node without secrets, unless one was passed with --secret", async () => {
+    const olderRelease = ({ body }: Received): Scripted => (body.includes('"secrets"') ? unknownField : claimed);
+    const { peer, host, argv } = await setUpUnclaimedNode(olderRelease, { "/site/secrets/vrrp": "harbour1" });
+    const result = await runCctl(host, [...argv, "--yes"]);
+    expect([result.status, secretsOf(peer)]).toEqual([0, [{ vrrp: "harbour1" }, undefined]]);
+    expect(result.err).toContain("it is claimed without vrrp");
     const named = await runCctl(host, [...argv, "--secret", "vrrp=/site/secrets/vrrp"]);
     expect([named.status, secretsOf(peer).length]).toEqual([1, 3]);
     expect(named.err).toContain("runs a release that takes no secrets");
@@ -86,76 +89,76 @@ describe("enroll", () => {
     ["vrrp=/safe/empty", "the secret vrrp is empty"],
     ["vrrp=/safe/big", "it is larger than 64 KiB"],
   ])(
-    "--secret %s is refused before anything is sent, and what was typed for a file is not shown",
-    async (value, why) => {
+    "refuses --secret %s before sending anything, without echoing the FILE argument",
+    async (value, expectedMessage) => {
       const files = { "/safe/pass": "hunter2", "/safe/empty": "\n", "/safe/big": "hunter2".repeat(10_000) };
-      const { peer, host, argv } = await unclaimed(() => claimed, files);
-      const ran = await runCctl(host, [...argv, "--secret", value]);
-      expect(ran.err).toContain(why);
-      expect(ran.all).not.toMatch(/hunter ?2/);
-      expect([ran.status === 0, peer.requests.length]).toEqual([false, 0]);
+      const { peer, host, argv } = await setUpUnclaimedNode(() => claimed, files);
+      const result = await runCctl(host, [...argv, "--secret", value]);
+      expect(result.err).toContain(expectedMessage);
+      expect(result.all).not.toMatch(/hunter ?2/);
+      expect([result.status === 0, peer.requests.length]).toEqual([false, 0]);
     },
   );
 });
 
 describe("apply", () => {
-  const enrolled = async (answer: (request: Received) => Scripted): Promise<FakeHost> => {
-    const made = await enrollScripted(answer);
-    node = made.node;
-    made.host.put("/site/n.yaml", document);
-    made.host.put("/site/secrets/vrrp", "harbour1");
-    return made.host;
+  const enrollNode = async (respond: (request: Received) => Scripted): Promise<FakeHost> => {
+    const enrollment = await enrollScripted(respond);
+    node = enrollment.node;
+    enrollment.host.put("/site/n.yaml", document);
+    enrollment.host.put("/site/secrets/vrrp", "harbour1");
+    return enrollment.host;
   };
-  const taking = (missing: readonly string[]) =>
+  const nodeMissingSecrets = (missing: readonly string[]) =>
     (({ path }) => {
       if (path === "/v1/operations") return { body: { operations: [] } };
       if (path === "/v1/config?dryRun=true") return { body: { ...plan, missingSecrets: missing } };
       return { body: { ...plan, status: "applied", secrets: ["vrrp"] } };
     }) satisfies (request: Received) => Scripted;
 
-  test("what the node misses is sent when the operator has agreed, with a second plan and with the document", async () => {
-    const host = await enrolled(taking(["vrrp"]));
-    const ran = await runCctl(host, ["apply", "node1", "--file", "/site/n.yaml"], { answers: ["y", "y"] });
-    expect(ran.err).toContain("Apply this, with the secrets vrrp, to node1");
-    expect(ran.out).toContain("secrets not on the node yet: vrrp");
-    expect(ran.out).toContain("secrets taken: vrrp");
+  test("after confirmation, sends missing secrets with a second dry run and with the document", async () => {
+    const host = await enrollNode(nodeMissingSecrets(["vrrp"]));
+    const result = await runCctl(host, ["apply", "node1", "--file", "/site/n.yaml"], { answers: ["y", "y"] });
+    expect(result.err).toContain("Apply this, with the secrets vrrp, to node1");
+    expect(result.out).toContain("secrets not on the node yet: vrrp");
+    expect(result.out).toContain("secrets taken: vrrp");
     expect(node && bodies(node, "/v1/config?dryRun=true")).toEqual([
       { document },
       { document, secrets: { vrrp: "harbour1" } },
     ]);
     expect(node && bodies(node, "/v1/config")).toEqual([{ document, secrets: { vrrp: "harbour1" } }]);
-    expect(ran.all).not.toContain("harbour1");
+    expect(result.all).not.toContain("harbour1");
   });
 
-  test("a node gets no file that the document does not name, whatever it says that it misses", async () => {
-    const host = await enrolled(taking(["../n.yaml", "other", "__proto__"]));
+  test("never sends a file that the document does not reference, even if the node reports it missing", async () => {
+    const host = await enrollNode(nodeMissingSecrets(["../n.yaml", "other", "__proto__"]));
     host.put("/site/secrets/other", "x");
     await runCctl(host, ["apply", "node1", "--file", "/site/n.yaml", "--yes"]);
     expect(node && bodies(node, "/v1/config")).toEqual([{ document }]);
   });
 
-  test("what the node has is not sent again, unless it is given", async () => {
-    const host = await enrolled(taking([]));
+  test("does not resend a secret that the node has, unless it is passed with --secret", async () => {
+    const host = await enrollNode(nodeMissingSecrets([]));
     const argv = ["apply", "node1", "--file", "/site/n.yaml", "--yes"];
     await runCctl(host, argv);
     await runCctl(host, [...argv, "--secret", "vrrp=/site/secrets/vrrp"]);
     expect(node && bodies(node, "/v1/config")).toEqual([{ document }, { document, secrets: { vrrp: "harbour1" } }]);
   });
 
-  test("without a document they go to a node that waits for one", async () => {
-    const host = await enrolled(taking([]));
+  test("sends secrets without a document to a node that is waiting for them", async () => {
+    const host = await enrollNode(nodeMissingSecrets([]));
     const argv = ["apply", "node1", "--secret", "vrrp=/site/secrets/vrrp", "--secret", "b=/site/secrets/vrrp"];
     expect((await runCctl(host, argv, { answers: ["n"] })).status).toBe(1);
     expect(node && paths(node)).not.toContain("POST /v1/config");
-    const ran = await runCctl(host, argv, { answers: ["y"] });
-    expect(ran.out).toBe("taken: vrrp, b; the node goes on with it\n");
+    const result = await runCctl(host, argv, { answers: ["y"] });
+    expect(result.out).toBe("taken: vrrp, b; the node goes on with it\n");
     expect(node && bodies(node, "/v1/config")).toEqual([{ secrets: { vrrp: "harbour1", b: "harbour1" } }]);
   });
 
-  test("a node of an earlier release says so before anybody agrees to a plan", async () => {
-    const host = await enrolled(({ body }) => (body.includes('"secrets"') ? unknownField : { body: plan }));
-    const ran = await runCctl(host, ["apply", "node1", "-f", "/site/n.yaml", "--secret", "vrrp=/site/secrets/vrrp"]);
-    expect(ran.err).toContain("runs a release that takes no secrets");
+  test("reports that an older node does not support secrets before asking for confirmation", async () => {
+    const host = await enrollNode(({ body }) => (body.includes('"secrets"') ? unknownField : { body: plan }));
+    const result = await runCctl(host, ["apply", "node1", "-f", "/site/n.yaml", "--secret", "vrrp=/site/secrets/vrrp"]);
+    expect(result.err).toContain("runs a release that takes no secrets");
     expect(node && paths(node)).not.toContain("POST /v1/config");
   });
 });

@@ -2,8 +2,8 @@ import semver from "semver";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 
 /**
- * Writes go to nodes at most one minor away, of the same major. Refused only on a positive finding: development
- * builds (a prerelease part) and versions that can't be read are let through.
+ * Returns an error unless cctl and the node have the same major version and are at most one minor version apart, as
+ * writes require. Development builds (with a prerelease part) and unparsable versions are allowed.
  */
 export function skewOf(own: string, node: string | undefined): AppError | undefined {
   const mine = semver.parse(own);

@@ -8,34 +8,34 @@ import { plain } from "../output/printable.ts";
 import { openStore } from "../store/store.ts";
 import { survey } from "./survey.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const closing: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(() => {
-  for (const close of closing.splice(0)) close();
+  for (const close of cleanups.splice(0)) close();
 });
 
-/** Two ports that take a call and say nothing, and hang up only when both are called. */
+/** Opens two ports that accept a connection, send nothing, and close only once both are connected. */
 async function silentPair(): Promise<readonly string[]> {
   const callers: Socket[] = [];
   const listen = async (): Promise<string> => {
     const server = createServer((socket) => {
       if (callers.push(socket) === 2) for (const caller of callers) caller.destroy();
     });
-    closing.push(() => server.close());
+    cleanups.push(() => server.close());
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     return `127.0.0.1:${(server.address() as { port: number }).port}`;
   };
   return [await listen(), await listen()];
 }
 
-test("all known nodes are asked at once, each is there once, and nothing is printed", async () => {
+test("queries all known nodes in parallel, lists each once and prints nothing", async () => {
   const { host, node } = await enrollScripted(
     () => ({ body: { hostname: "node1" } }),
     () => ({}),
   );
-  closing.push(() => node.close());
+  cleanups.push(() => node.close());
   const store = openStore(host.files, "/home/ann/.corium");
   const [first = "", second = ""] = await silentPair();
   const fingerprint = (letter: string): string => `SHA256:${letter.repeat(43)}`;
@@ -56,13 +56,13 @@ test("all known nodes are asked at once, each is there once, and nothing is prin
     isAgreed: false,
     paint: plain,
   };
-  const seen = await survey(context);
-  if (!seen.ok) throw new Error(seen.error.message);
-  const said = seen.value.map(({ name, status }) => [
+  const results = await survey(context);
+  if (!results.ok) throw new Error(results.error.message);
+  const summaries = results.value.map(({ name, status }) => [
     name,
     status.ok ? status.value.node.hostname : status.error.message,
   ]);
-  expect(said).toEqual([
+  expect(summaries).toEqual([
     ["node1", "node1"],
     ["node2", expect.stringContaining("closed the connection")],
     ["node10", expect.stringContaining("closed the connection")],

@@ -1,4 +1,6 @@
-/** A look at several nodes at once: for each its status, or the reason why there is none. Nothing is printed. */
+/**
+ * Queries the status of several nodes in parallel, and returns each node's status or error. This module prints nothing.
+ */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -7,27 +9,32 @@ import type { Context } from "../cli/context.ts";
 import { type PinnedNode, eachOnce } from "../store/pins.ts";
 
 export interface Sighting {
-  /** What it is called here, or else its address. */
+  /** The node's local name, or else its address. */
   readonly name: string;
-  /** Absent where the store does not know it. */
+  /** The node's entry in the cctl store. Absent if the store does not know the node. */
   readonly pinned?: PinnedNode;
   readonly status: Result<{ readonly node: NodeAnswer; readonly answer: ApiAnswer }, AppError>;
-  /** With `--output json`, the line that a command prints of a node that refuses. */
+  /** With `--output json`, the error body to print for a node that refused the request. */
   readonly refusal?: string;
 }
 
 export interface SurveyOptions {
-  /** Names or addresses; without any, all nodes that are known here. */
+  /** The node names or addresses to query. Defaults to all nodes in the cctl store. */
   readonly names?: readonly string[];
-  /** A node that takes longer counts as unreachable; default: as long as any other call may take. */
+  /** A node that takes longer than this counts as unreachable. Defaults to the usual request timeouts. */
   readonly withinMs?: number;
-  /** What a command would say on standard error, each text once: that the client certificate ends soon. */
+  /**
+   * Receives each distinct warning that would go to standard error, such as that the client certificate expires soon.
+   */
   readonly onWarning?: (text: string) => void;
-  /** Each in its turn, as soon as it and those before it are there. */
-  readonly onSighting?: (sighting: Sighting, at: number, count: number) => void;
+  /** Receives each result in order, as soon as it and all earlier ones are available. */
+  readonly onSighting?: (nodeResult: Sighting, at: number, count: number) => void;
 }
 
-/** In the order of the names; all known nodes come by name. Fails only where the store can't be read. */
+/**
+ * Returns the results in the order of `names`, or sorted by name when querying all known nodes. Fails only if the cctl
+ * store cannot be read.
+ */
 export async function survey(
   context: Context,
   { names = [], withinMs, onWarning, onSighting }: SurveyOptions = {},
@@ -39,32 +46,36 @@ export async function survey(
     if (!warnings.has(text)) onWarning?.(text);
     warnings.add(text);
   };
-  const wanted = names.length > 0 ? names : eachOnce(known.value).map(({ address }) => address);
-  const looks = wanted.map(async (text) => {
+  const targets = names.length > 0 ? names : eachOnce(known.value).map(({ address }) => address);
+  const queries = targets.map(async (text) => {
     let refusal = "";
     const io = { ...context.io, out: (line: string) => void (refusal += line), err: warn };
-    const sighting = await look({ ...context, io }, text, withinMs);
-    return refusal === "" ? sighting : { ...sighting, refusal };
+    const nodeResult = await queryNodeStatus({ ...context, io }, text, withinMs);
+    return refusal === "" ? nodeResult : { ...nodeResult, refusal };
   });
-  for (const [at, sighting] of looks.entries()) {
-    const seen = await sighting;
-    onSighting?.(seen, at, looks.length);
+  for (const [at, nodeResult] of queries.entries()) {
+    const result = await nodeResult;
+    onSighting?.(result, at, queries.length);
   }
-  return ok(await Promise.all(looks));
+  return ok(await Promise.all(queries));
 }
 
-async function look(context: Context, text: string, withinMs: number | undefined): Promise<Sighting> {
+async function queryNodeStatus(context: Context, text: string, withinMs: number | undefined): Promise<Sighting> {
   const target = await context.store.resolve(text);
   if (!target.ok) return { name: text, status: target };
   const { pinned } = target.value;
   const name = pinned?.name ?? pinned?.address ?? text;
-  const who = { name, ...(pinned === undefined ? {} : { pinned }) };
+  const identity = { name, ...(pinned === undefined ? {} : { pinned }) };
   const { io } = context;
   const signal = withinMs === undefined ? io.signal : AbortSignal.any([io.signal, AbortSignal.timeout(withinMs)]);
   const client = await clientFor({ ...context, io: { ...io, signal } }, text);
-  if (!client.ok) return { ...who, status: client };
-  const answer = await client.value.get("/v1/node");
-  if (answer.ok) return { ...who, status: ok({ node: answer.value.json as NodeAnswer, answer: answer.value }) };
-  const isLate = answer.error.code === "interrupted" && !io.signal.aborted;
-  return { ...who, status: isLate ? fail("unreachable", `${client.value.label} does not answer in time`) : answer };
+  if (!client.ok) return { ...identity, status: client };
+  const response = await client.value.get("/v1/node");
+  if (response.ok)
+    return { ...identity, status: ok({ node: response.value.json as NodeAnswer, answer: response.value }) };
+  const hasTimedOut = response.error.code === "interrupted" && !io.signal.aborted;
+  return {
+    ...identity,
+    status: hasTimedOut ? fail("unreachable", `${client.value.label} does not answer in time`) : response,
+  };
 }

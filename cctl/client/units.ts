@@ -1,4 +1,4 @@
-/** The units of a node as they are typed, and which one was probably meant. */
+/** Checks systemd unit names typed on the command line, and suggests the intended one after a typo. */
 import { nearest } from "../../config/names.ts";
 import type { ServiceAnswer, ServicesAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -6,21 +6,21 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { Client } from "./client.ts";
 
 export const K0S_UNITS = ["k0scontroller", "k0sworker"];
-/** What `cctl logs` takes on every node, beside those of k0s. */
+/** The log sources that `cctl logs` accepts on every node, besides the k0s units. */
 export const OTHER_LOGS = ["corium-apid", "corium-bootstrap", "kernel", "boot"];
 
-const short = (unit: string): string => unit.replace(/\.service$/, "");
+const withoutServiceSuffix = (unit: string): string => unit.replace(/\.service$/, "");
 
-async function servicesOf(client: Client): Promise<Result<readonly ServiceAnswer[], AppError>> {
-  const answer = await client.get("/v1/services");
-  return answer.ok ? ok((answer.value.json as ServicesAnswer).services) : answer;
+async function fetchServices(client: Client): Promise<Result<readonly ServiceAnswer[], AppError>> {
+  const response = await client.get("/v1/services");
+  return response.ok ? ok((response.value.json as ServicesAnswer).services) : response;
 }
 
-/** What the node would answer to a restart of it, with the same exit status. */
+/** Fails if the node would refuse to restart the unit, with the same exit status that the refusal would cause. */
 export async function checkRestartable(client: Client, unit: string): Promise<Result<void, AppError>> {
-  const services = await servicesOf(client);
+  const services = await fetchServices(client);
   if (!services.ok) return services;
-  const found = services.value.find((each) => short(each.unit) === short(unit));
+  const found = services.value.find((each) => withoutServiceSuffix(each.unit) === withoutServiceSuffix(unit));
   if (found?.isRestartable === true) return ok(undefined);
   const hint = restartHint(client, unit, services.value);
   return found === undefined
@@ -29,19 +29,23 @@ export async function checkRestartable(client: Client, unit: string): Promise<Re
 }
 
 function restartHint({ name }: Client, unit: string, services: readonly ServiceAnswer[]): string {
-  const possible = services.filter(({ isRestartable }) => isRestartable).map((each) => short(each.unit));
-  const near = nearest(short(unit), possible);
+  const restartable = services
+    .filter(({ isRestartable }) => isRestartable)
+    .map((each) => withoutServiceSuffix(each.unit));
+  const near = nearest(withoutServiceSuffix(unit), restartable);
   if (near !== undefined) return `did you mean ${near}?`;
-  const [own] = possible;
+  const [own] = restartable;
   return own === undefined
     ? `cctl services ${name} says which can be restarted`
     : `its k0s: cctl restart ${name} ${own}`;
 }
 
-/** Adds the journal that was probably meant to the node's refusal of this one. */
+/** Adds a "did you mean" hint to a node's error about an unknown log unit. */
 export async function withNearLog(client: Client, unit: string, error: AppError): Promise<AppError> {
-  const services = await servicesOf(client);
-  const own = services.ok ? services.value.map((each) => short(each.unit)) : [];
-  const near = nearest(short(unit), [...own, ...OTHER_LOGS]);
-  return near === undefined || near === short(unit) ? error : { ...error, hint: `did you mean ${near}?` };
+  const services = await fetchServices(client);
+  const own = services.ok ? services.value.map((each) => withoutServiceSuffix(each.unit)) : [];
+  const near = nearest(withoutServiceSuffix(unit), [...own, ...OTHER_LOGS]);
+  return near === undefined || near === withoutServiceSuffix(unit)
+    ? error
+    : { ...error, hint: `did you mean ${near}?` };
 }

@@ -1,6 +1,7 @@
 /**
- * Cluster content for every controller: dry runs of all, one plan, one question; then it is written everywhere, and
- * only then k0s restarts, one node at a time, the leader last. What stops in the middle is told node by node.
+ * Applies cluster-wide settings to all controllers. It dry-runs on each, shows one plan and prompts once. It then
+ * writes the files everywhere, and only after that restarts k0s one node at a time, the leader last. A failure midway
+ * reports the state of each node.
  */
 import { blocksOf } from "../../config/with-blocks.ts";
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
@@ -19,17 +20,17 @@ import { printable } from "../output/printable.ts";
 import { planText } from "../output/plan.ts";
 import { type Controller, checkMembers, checkRoles, isLeader, leaderLast, leaderOf } from "./controllers.ts";
 
-interface Node extends Controller {
+interface PlannedController extends Controller {
   readonly client: Client;
   readonly plan: ApplyAnswer;
 }
 
-export async function applyToSeveral(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const { flags, positionals } = given;
+export async function applyToSeveral(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const { flags, positionals } = args;
   const file = flags.get("file");
   if (file === undefined || ["previous", "if-match", "confirm-within", "secret"].some((flag) => flags.has(flag))) {
-    const not = "none of --previous, --if-match, --confirm-within and --secret";
-    return fail("usage", `apply of several controllers takes --file FILE, and ${not}`);
+    const excludedFlags = "none of --previous, --if-match, --confirm-within and --secret";
+    return fail("usage", `apply of several controllers takes --file FILE, and ${excludedFlags}`);
   }
   const document = await readDocument(context, file, "node in service");
   if (!document.ok) return document;
@@ -49,16 +50,16 @@ export async function applyToSeveral(context: Context, given: Arguments): Promis
   );
   if (!flags.has("dry-run") && changed.length === 0) {
     for (const { client } of nodes) {
-      const settled = await refuseWhileWaiting(client);
-      if (!settled.ok) return settled;
+      const noPendingChange = await refuseWhileWaiting(client);
+      if (!noPendingChange.ok) return noPendingChange;
     }
   }
   if (flags.has("dry-run") || changed.length === 0) {
-    show(context, nodes);
+    printPlans(context, nodes);
     return ok(exitStatus.done);
   }
-  if (context.output === "text") context.io.out(plansText(context, nodes));
-  else if (context.io.ask !== undefined && !context.isAgreed) context.io.err(plansText(context, nodes));
+  if (context.output === "text") context.io.out(formatPlans(context, nodes));
+  else if (context.io.ask !== undefined && !context.isAgreed) context.io.err(formatPlans(context, nodes));
   const names = changed.map(({ hostname }) => printable(hostname)).join(", ");
   const agreed = await agree(context, `Apply this to ${names}`);
   if (!agreed.ok) return agreed;
@@ -67,7 +68,7 @@ export async function applyToSeveral(context: Context, given: Arguments): Promis
   return restartAll(context, nodes, written.value);
 }
 
-/** Everything that can be refused is refused here, by all of them at once, before any is changed. */
+/** Dry-runs the change on every controller, so that any refusal comes before the first node is changed. */
 async function planAll(
   context: Context,
   {
@@ -75,7 +76,7 @@ async function planAll(
     body,
     document,
   }: { readonly addresses: readonly string[]; readonly body: ApplyBody; readonly document: DocumentFile },
-): Promise<Result<readonly Node[], AppError>> {
+): Promise<Result<readonly PlannedController[], AppError>> {
   const clients: Client[] = [];
   for (const address of addresses) {
     const client = await clientFor(context, address);
@@ -88,18 +89,18 @@ async function planAll(
   const found: { readonly label: string; readonly client: Client; readonly node: NodeAnswer }[] = [];
   for (const client of clients) {
     const answer = await client.get("/v1/node");
-    if (!answer.ok) return untouched(client, answer.error);
+    if (!answer.ok) return queryFailedError(client, answer.error);
     found.push({ label: client.label, client, node: answer.value.json as NodeAnswer });
   }
   const roles = checkRoles(found, document.cluster);
   if (!roles.ok) return roles;
 
-  const nodes: Node[] = [];
+  const nodes: PlannedController[] = [];
   const refusals: string[] = [];
   for (const { label, client, node } of found) {
     const planned = await client.post("/v1/config?dryRun=true", body);
     if (!planned.ok) {
-      if (planned.error.code === "unreachable") return untouched(client, planned.error);
+      if (planned.error.code === "unreachable") return queryFailedError(client, planned.error);
       refusals.push(...formatError(planned.error).split("\n"));
       continue;
     }
@@ -114,21 +115,25 @@ async function planAll(
     });
   }
   if (refusals.length > 0) {
-    const who = found.filter(({ client }) => !nodes.some((node) => node.client === client)).map(({ label }) => label);
-    return fail("refused", `refused by ${who.join(", ")}; nothing was changed on any node`, { details: refusals });
+    const refusingNodes = found
+      .filter(({ client }) => !nodes.some((node) => node.client === client))
+      .map(({ label }) => label);
+    return fail("refused", `refused by ${refusingNodes.join(", ")}; nothing was changed on any node`, {
+      details: refusals,
+    });
   }
   const members = checkMembers(nodes);
   return members.ok ? ok(nodes) : members;
 }
 
-const untouched = (client: Client, cause: AppError): Result<never, AppError> =>
+const queryFailedError = (client: Client, cause: AppError): Result<never, AppError> =>
   fail(cause.code, `${client.label} can't be asked; nothing was changed on any node`, {
     cause: saidOf(client.label, cause),
   });
 
-/** The same plan is shown once, with the names of all whose it is. */
-function plansText(context: Context, nodes: readonly Node[]): string {
-  const groups = new Map<string, Node[]>();
+/** Formats the plans. Identical plans are shown once, with the names of all nodes that share them. */
+function formatPlans(context: Context, nodes: readonly PlannedController[]): string {
+  const groups = new Map<string, PlannedController[]>();
   for (const node of nodes) {
     const { status, fields, restarted, files, consequences, warnings } = node.plan;
     const key = JSON.stringify([status, fields, restarted, files, consequences, warnings]);
@@ -148,8 +153,8 @@ function plansText(context: Context, nodes: readonly Node[]): string {
   return [...texts, ...last].join("");
 }
 
-function show(context: Context, nodes: readonly Node[]): void {
-  if (context.output === "text") context.io.out(plansText(context, nodes));
+function printPlans(context: Context, nodes: readonly PlannedController[]): void {
+  if (context.output === "text") context.io.out(formatPlans(context, nodes));
   else
     printValue(
       context,
@@ -157,15 +162,21 @@ function show(context: Context, nodes: readonly Node[]): void {
     );
 }
 
-/** Written, not yet read by its k0s. */
-interface Written {
-  readonly node: Node;
+/** A change whose files are written on a node, but which k0s has not read yet. */
+interface StagedChange {
+  readonly node: PlannedController;
   readonly operation: string;
 }
 
-/** In the order of restarts: an add-on's manifests are applied as soon as the leader has them. */
-async function writeAll(nodes: readonly Node[], body: ApplyBody): Promise<Result<readonly Written[], AppError>> {
-  const written: Written[] = [];
+/**
+ * Writes the files in restart order (the leader last), because an add-on's manifests take effect as soon as the leader
+ * has them.
+ */
+async function writeAll(
+  nodes: readonly PlannedController[],
+  body: ApplyBody,
+): Promise<Result<readonly StagedChange[], AppError>> {
+  const written: StagedChange[] = [];
   for (const node of nodes) {
     const { etag } = node.plan;
     const answer = await node.client.post("/v1/config", body, etag === undefined ? {} : { "If-Match": etag });
@@ -178,7 +189,7 @@ async function writeAll(nodes: readonly Node[], body: ApplyBody): Promise<Result
     const cause = answer.ok ? appError("protocol", `it answers ${status}`) : answer.error;
     const isUnknown = cause.code === "unreachable";
     const states = [
-      ...(await takeBack(written)),
+      ...(await rollBackStaged(written)),
       isUnknown
         ? `${node.label}: not known; if it was written, it is put back within the hour, or by cctl cancel`
         : `${node.label}: as before`,
@@ -193,8 +204,8 @@ async function writeAll(nodes: readonly Node[], body: ApplyBody): Promise<Result
   return ok(written);
 }
 
-/** What became of each of them, in a line. */
-async function takeBack(written: readonly Written[]): Promise<readonly string[]> {
+/** Cancels the staged changes, and returns one line per node that describes its resulting state. */
+async function rollBackStaged(written: readonly StagedChange[]): Promise<readonly string[]> {
   const lines: string[] = [];
   for (const { node, operation } of written) {
     const answer = await node.client.post(`/v1/operations/${encodeURIComponent(operation)}/cancel`, {});
@@ -207,46 +218,49 @@ async function takeBack(written: readonly Written[]): Promise<readonly string[]>
   return lines;
 }
 
-/** Failures that leave the document applied, by reason. */
-const NOT_IN_CLUSTER: Readonly<Record<string, string>> = {
+/** Messages for failures that leave the document applied, keyed by reason code. */
+const APPLIED_BUT_FAILED_MESSAGES: Readonly<Record<string, string>> = {
   "manifests-refused": "not all of its manifests are in the cluster",
   "chart-failed": "helm failed to release an add-on",
 };
 
 async function restartAll(
   context: Context,
-  nodes: readonly Node[],
-  written: readonly Written[],
+  nodes: readonly PlannedController[],
+  written: readonly StagedChange[],
 ): Promise<Result<number, AppError>> {
-  const done: { readonly node: Node; readonly answer: ApplyAnswer }[] = [];
-  /** The leader has it as the others do; what the cluster refuses of it is no reason to take it back. */
+  const done: { readonly node: PlannedController; readonly answer: ApplyAnswer }[] = [];
+  /**
+   * Set if the cluster rejects a manifest or chart. The leader then has the same document as the others, so this is no
+   * reason to roll back.
+   */
   let refused: AppError | undefined;
-  let left = written;
+  let remaining = written;
   let leader = leaderOf(nodes);
   for (;;) {
-    // Asked after each restart: an election may have come in between.
+    // The order is recomputed after each restart, because a new leader may have been elected.
     const [next] = leaderLast(
-      left.map((one) => ({ ...one, hostname: one.node.hostname })),
+      remaining.map((one) => ({ ...one, hostname: one.node.hostname })),
       leader,
     );
     if (next === undefined) break;
     const { node, operation } = next;
-    left = left.filter((one) => one.operation !== operation || one.node !== node);
+    remaining = remaining.filter((one) => one.operation !== operation || one.node !== node);
     if (context.output === "text") context.io.err(`${printable(node.label)}: k0s restarts\n`);
-    const path = `/v1/operations/${encodeURIComponent(operation)}/confirm${left.length === 0 ? "?last=true" : ""}`;
+    const path = `/v1/operations/${encodeURIComponent(operation)}/confirm${remaining.length === 0 ? "?last=true" : ""}`;
     const answer = await runConfirm(context, node.client, operation, () => node.client.post(path, {}));
-    if (!answer.ok && Object.hasOwn(NOT_IN_CLUSTER, answer.error.code)) {
+    if (!answer.ok && Object.hasOwn(APPLIED_BUT_FAILED_MESSAGES, answer.error.code)) {
       refused = answer.error;
       done.push({ node, answer: { ...node.plan, status: "reconciled", operation } });
       continue;
     }
-    if (!answer.ok) return stopped({ nodes, done, failed: { node, error: answer.error }, left });
+    if (!answer.ok) return rollBackRestAndFail({ nodes, done, failed: { node, error: answer.error }, left: remaining });
     const { value } = answer;
     done.push({ node, answer: value ?? { ...node.plan, status: "reconciled", operation } });
     leader = value?.controlPlane?.leader ?? leader;
   }
   if (refused !== undefined) {
-    return fail(refused.code, `all of them have it, but ${NOT_IN_CLUSTER[refused.code]}`, {
+    return fail(refused.code, `all of them have it, but ${APPLIED_BUT_FAILED_MESSAGES[refused.code]}`, {
       cause: refused,
     });
   }
@@ -265,30 +279,31 @@ async function restartAll(
   return ok(exitStatus.done);
 }
 
-const BECAME: Readonly<Record<string, string>> = {
+const NODE_STATE_BY_ERROR: Readonly<Record<string, string>> = {
   "rolled-back": "failed, and has its old files again",
   stuck: "failed, and could not be put back; its next start tries again",
   "not-waiting": "was put back before it could restart",
 };
 
-async function stopped({
+async function rollBackRestAndFail({
   nodes,
   done,
   failed,
   left,
 }: {
-  readonly nodes: readonly Node[];
-  readonly done: readonly { readonly node: Node }[];
-  readonly failed: { readonly node: Node; readonly error: AppError };
-  readonly left: readonly Written[];
+  readonly nodes: readonly PlannedController[];
+  readonly done: readonly { readonly node: PlannedController }[];
+  readonly failed: { readonly node: PlannedController; readonly error: AppError };
+  readonly left: readonly StagedChange[];
 }): Promise<Result<number, AppError>> {
   const { node, error } = failed;
-  const became = BECAME[error.code] ?? "does not answer, so what it has is not known; cctl operations says it later";
+  const failedState =
+    NODE_STATE_BY_ERROR[error.code] ?? "does not answer, so what it has is not known; cctl operations says it later";
   const states = [
     ...nodes.filter(({ plan }) => plan.status === "unchanged").map(({ label }) => `${label}: has it, as before`),
     ...done.map((one) => `${one.node.label}: has it`),
-    `${node.label}: ${became}`,
-    ...(await takeBack(left)),
+    `${node.label}: ${failedState}`,
+    ...(await rollBackStaged(left)),
   ];
   const isSplit = done.length > 0 || nodes.some(({ plan }) => plan.status === "unchanged");
   return fail(error.code, `${node.label} did not come back with it; the others were not restarted`, {

@@ -8,37 +8,39 @@ const controller = (hostname: string, more: Partial<Controller["controlPlane"] &
   hostname,
   controlPlane: { members: MEMBERS, self: hostname, leader: "n2", ...more },
 });
-const silent = (hostname: string): Controller => ({ label: hostname, hostname });
-const reason = (nodes: readonly Controller[]): string | undefined => {
+const controllerWithoutK0s = (hostname: string): Controller => ({ label: hostname, hostname });
+const memberErrorCode = (nodes: readonly Controller[]): string | undefined => {
   const checked = checkMembers(nodes);
   return checked.ok ? undefined : checked.error.code;
 };
 
-describe("the nodes that are named", () => {
-  test("are all controllers of one etcd", () => {
-    expect(reason(MEMBERS.map((name) => controller(name)))).toBeUndefined();
+describe("checkMembers", () => {
+  test("accepts all controllers of one etcd cluster", () => {
+    expect(memberErrorCode(MEMBERS.map((name) => controller(name)))).toBeUndefined();
   });
 
-  test("may be some that can't be asked, as long as one can", () => {
-    expect(reason([controller("n1"), silent("n2"), silent("n3")])).toBeUndefined();
-    expect(reason(MEMBERS.map(silent))).toBe("no-answer");
+  test("accepts controllers whose k0s is down, as long as one responds", () => {
+    expect(memberErrorCode([controller("n1"), controllerWithoutK0s("n2"), controllerWithoutK0s("n3")])).toBeUndefined();
+    expect(memberErrorCode(MEMBERS.map(controllerWithoutK0s))).toBe("no-answer");
   });
 
-  test("are named by what etcd calls them, where a patch gives other names", () => {
+  test("matches nodes by etcd member name when a patch overrides it", () => {
     const members = ["a", "b"];
     const own = [controller("n1", { members, self: "a" }), controller("n2", { members, self: "b" })];
-    expect(reason(own)).toBeUndefined();
-    expect(reason([controller("n1", { members, self: "a" }), silent("n2")])).toBe("other-cluster");
+    expect(memberErrorCode(own)).toBeUndefined();
+    expect(memberErrorCode([controller("n1", { members, self: "a" }), controllerWithoutK0s("n2")])).toBe(
+      "other-cluster",
+    );
   });
 
-  test("lack one, which is named", () => {
+  test("refuses an incomplete list and names the missing controller", () => {
     const checked = checkMembers([controller("n1"), controller("n3")]);
     expect(checked).toMatchObject({
       error: { code: "not-all", message: expect.stringContaining("n2 of this cluster's") },
     });
   });
 
-  test("hold one twice, under two names: it was written once, found busy, and all of it was taken back", () => {
+  test("refuses a controller that is listed twice under different names", () => {
     const twice = [...MEMBERS.map((name) => controller(name)), { ...controller("n2"), label: "192.0.2.2" }];
     const checked = checkMembers(twice);
     expect(checked).toMatchObject({
@@ -46,39 +48,48 @@ describe("the nodes that are named", () => {
     });
   });
 
-  test("are of two clusters, or hold one that is none of them", () => {
-    expect(reason([controller("n1"), controller("m1", { members: ["m1"], self: "m1" })])).toBe("other-cluster");
-    expect(reason([...MEMBERS.map((name) => controller(name)), silent("n4")])).toBe("other-cluster");
+  test("refuses nodes from two clusters, or a node that is not a member", () => {
+    expect(memberErrorCode([controller("n1"), controller("m1", { members: ["m1"], self: "m1" })])).toBe(
+      "other-cluster",
+    );
+    expect(memberErrorCode([...MEMBERS.map((name) => controller(name)), controllerWithoutK0s("n4")])).toBe(
+      "other-cluster",
+    );
   });
 });
 
-describe("roles", () => {
+describe("checkRoles", () => {
   const node = (role: NodeAnswer["role"], cluster = "shop"): Parameters<typeof checkRoles>[0][number] => ({
     label: "x",
     node: { hostname: "x", cluster, ...(role === undefined ? {} : { role }) },
   });
   test.each([
-    ["a worker", [node("controller"), node("worker")], undefined, "not-a-controller"],
-    ["a single node", [node("single"), node("controller")], undefined, "not-a-controller"],
-    ["a node that is nothing yet", [node("controller"), node(undefined)], undefined, "not-a-controller"],
-    ["another cluster", [node("controller"), node("controller", "ship")], undefined, "other-cluster"],
-    ["a file of another cluster", [node("controller"), node("controller")], "ship", "other-cluster"],
-    ["nothing wrong", [node("controller"), node("controller+worker")], "shop", undefined],
-    ["a file of add-ons alone", [node("controller"), node("controller")], undefined, undefined],
+    ["refuses a worker", [node("controller"), node("worker")], undefined, "not-a-controller"],
+    ["refuses a single node", [node("single"), node("controller")], undefined, "not-a-controller"],
+    ["refuses a node without a role", [node("controller"), node(undefined)], undefined, "not-a-controller"],
+    [
+      "refuses nodes of different clusters",
+      [node("controller"), node("controller", "ship")],
+      undefined,
+      "other-cluster",
+    ],
+    ["refuses a file for another cluster", [node("controller"), node("controller")], "ship", "other-cluster"],
+    ["accepts controllers of the file's cluster", [node("controller"), node("controller+worker")], "shop", undefined],
+    ["accepts a file with only add-ons", [node("controller"), node("controller")], undefined, undefined],
   ] as const)("%s", (_, nodes, cluster, code) => {
     const checked = checkRoles(nodes, cluster);
     expect(checked.ok ? undefined : checked.error.code).toBe(code);
   });
 });
 
-describe("the order", () => {
-  test("is as they were named, the leader last; Kubernetes knows it in lower case", () => {
+describe("restart order", () => {
+  test("keeps the given order with the leader last, matching its lower-case Kubernetes name", () => {
     const nodes = ["n1", "N2", "n3"].map((name) => controller(name));
     expect(leaderLast(nodes, leaderOf(nodes)).map(({ hostname }) => hostname)).toEqual(["n1", "n3", "N2"]);
   });
 
-  test("is as they were named between two elections", () => {
-    const nodes = MEMBERS.map(silent);
+  test("keeps the given order when there is no leader", () => {
+    const nodes = MEMBERS.map(controllerWithoutK0s);
     expect(leaderOf(nodes)).toBeUndefined();
     expect(leaderLast(nodes, undefined)).toEqual(nodes);
   });

@@ -1,17 +1,20 @@
-/** Whether the nodes that were named are the controllers of one cluster, all of them, and in which order they restart. */
+/** Checks that the listed nodes are exactly the controllers of one cluster, and determines their restart order. */
 import type { ControlPlaneAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 
 export interface Controller {
-  /** As it is shown. */
+  /** The node's display label. */
   readonly label: string;
   readonly hostname: string;
-  /** Absent where its k0s does not answer. */
+  /** Absent if k0s on this node does not respond. */
   readonly controlPlane?: ControlPlaneAnswer;
 }
 
-/** Before anything is asked of them. `cluster`: of the file, when it says one. */
+/**
+ * Checks, before any dry run, that all nodes are controllers of the same cluster. `cluster` is the cluster name in the
+ * document file, if it has one.
+ */
 export function checkRoles(
   nodes: readonly { readonly label: string; readonly node: Pick<NodeAnswer, "role" | "cluster" | "hostname"> }[],
   cluster: string | undefined,
@@ -19,8 +22,11 @@ export function checkRoles(
   const [first] = nodes;
   for (const { label, node } of nodes) {
     if (node.role !== "controller" && node.role !== "controller+worker") {
-      const is = node.role === undefined ? "not in service yet" : `a ${node.role}`;
-      return fail("not-a-controller", `${label} is ${is}; only controllers of one cluster are applied to together`);
+      const roleText = node.role === undefined ? "not in service yet" : `a ${node.role}`;
+      return fail(
+        "not-a-controller",
+        `${label} is ${roleText}; only controllers of one cluster are applied to together`,
+      );
     }
     if (node.cluster !== first?.node.cluster) {
       return fail(
@@ -35,10 +41,14 @@ export function checkRoles(
   return ok(undefined);
 }
 
-/** What one controller is not given would be undone, or come back, as soon as it leads. */
+/**
+ * Checks that the nodes are exactly the cluster's controllers. A controller that was left out would revert the change
+ * as soon as it became the leader.
+ */
 export function checkMembers(nodes: readonly Controller[]): Result<void, AppError> {
-  // Who can't say it is known by the host name, which is what etcd calls it unless a patch has it otherwise.
-  const named = nodes.map(({ hostname, controlPlane }) => controlPlane?.self ?? hostname);
+  // A node whose k0s is down is identified by its host name, which is its etcd member name unless a patch overrides
+  // that.
+  const memberNames = nodes.map(({ hostname, controlPlane }) => controlPlane?.self ?? hostname);
   const known = nodes.flatMap(({ controlPlane }) => (controlPlane === undefined ? [] : [controlPlane.members]));
   const [members] = known;
   if (members === undefined) {
@@ -51,22 +61,22 @@ export function checkMembers(nodes: readonly Controller[]): Result<void, AppErro
       details: nodes.map(({ label, controlPlane }) => `${label}: ${controlPlane?.members.join(", ") ?? "no answer"}`),
     });
   }
-  const twin = named.findIndex((name, at) => named.indexOf(name) < at);
-  const first = nodes[named.indexOf(named[twin] ?? "")];
-  if (twin !== -1 && first !== undefined) {
+  const duplicateIndex = memberNames.findIndex((name, at) => memberNames.indexOf(name) < at);
+  const first = nodes[memberNames.indexOf(memberNames[duplicateIndex] ?? "")];
+  if (duplicateIndex !== -1 && first !== undefined) {
     return fail(
       "usage",
-      `${first.label} and ${nodes[twin]?.label ?? "?"} are the same controller, ${named[twin] ?? "?"}`,
+      `${first.label} and ${nodes[duplicateIndex]?.label ?? "?"} are the same controller, ${memberNames[duplicateIndex] ?? "?"}`,
       {
         hint: "name each of them once",
       },
     );
   }
-  const strange = nodes.find((_, at) => !members.includes(named[at] ?? ""));
-  if (strange !== undefined) {
-    return fail("other-cluster", `${strange.label} is none of the controllers ${members.join(", ")}`);
+  const nonMember = nodes.find((_, at) => !members.includes(memberNames[at] ?? ""));
+  if (nonMember !== undefined) {
+    return fail("other-cluster", `${nonMember.label} is none of the controllers ${members.join(", ")}`);
   }
-  const missing = members.filter((member) => !named.includes(member));
+  const missing = members.filter((member) => !memberNames.includes(member));
   if (missing.length > 0) {
     return fail(
       "not-all",
@@ -82,10 +92,10 @@ export function checkMembers(nodes: readonly Controller[]): Result<void, AppErro
 export const leaderOf = (nodes: readonly Controller[]): string | undefined =>
   nodes.find(({ controlPlane }) => controlPlane?.leader !== undefined)?.controlPlane?.leader;
 
-/** Kubernetes has names in lower case only. */
+/** Compares in lower case, because Kubernetes names are always lower case. */
 export const isLeader = (hostname: string, leader: string | undefined): boolean => hostname.toLowerCase() === leader;
 
-/** As they were named, the leader last: whoever leads after it has the new content already. */
+/** Keeps the given order but moves the leader to the end, so that the next leader already has the new content. */
 export function leaderLast<T extends { readonly hostname: string }>(
   nodes: readonly T[],
   leader: string | undefined,

@@ -1,6 +1,6 @@
 /**
- * A change that each node makes by itself, and keeps whatever becomes of the others: all are asked, then one after another
- * has it. A node that is away holds nobody back, and the same command brings it there later.
+ * Applies a change that each node makes and keeps independently. All nodes are queried first, then changed one after
+ * another. An unreachable node does not block the rest, and rerunning the command updates it later.
  */
 import type { ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -13,7 +13,7 @@ import { forgetHint, type KnownNode, knownNodes, labelsOf, NONE_KNOWN, saidOf } 
 import { printable } from "../output/printable.ts";
 import { awaitsDocument } from "../output/status.ts";
 
-/** Those that are named, each once; without a name, all that are known here. */
+/** Resolves node names and removes duplicates. With no names, returns all nodes in the cctl store. */
 export async function nodesOf(
   context: Context,
   names: readonly string[],
@@ -29,7 +29,7 @@ export async function nodesOf(
     if (!target.ok) return target;
     const { pinned } = target.value;
     if (pinned === undefined) {
-      // For its words on a node that is not known.
+      // This call is made only to get the client's error message for an unknown node.
       const client = await clientFor(context, name);
       if (!client.ok) return client;
     } else for (const node of knownNodes([pinned])) nodes.set(node.fingerprint, node);
@@ -37,19 +37,22 @@ export async function nodesOf(
   return ok([...nodes.values()]);
 }
 
-/** Until the node itself has answered; the error is that of its first address otherwise. */
+/**
+ * Runs `work` against each of a node's addresses until the node itself responds. If none works, returns the first
+ * address's error.
+ */
 export async function atSomeAddress<T>(
   { addresses: [first = "", ...others] }: KnownNode,
   work: (address: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
-  const isElsewhere = (done: Result<T, AppError>): boolean =>
-    !done.ok && ["unreachable", "wrong-peer"].includes(done.error.code);
-  const done = await work(first);
-  for (const address of isElsewhere(done) ? others : []) {
-    const again = await work(address);
-    if (!isElsewhere(again)) return again;
+  const isAddressFailure = (result: Result<T, AppError>): boolean =>
+    !result.ok && ["unreachable", "wrong-peer"].includes(result.error.code);
+  const result = await work(first);
+  for (const address of isAddressFailure(result) ? others : []) {
+    const retried = await work(address);
+    if (!isAddressFailure(retried)) return retried;
   }
-  return done;
+  return result;
 }
 
 export interface Asked<T> {
@@ -57,37 +60,40 @@ export interface Asked<T> {
   readonly away: readonly { readonly node: KnownNode; readonly error: AppError }[];
 }
 
-/** All at once. An error when one of them refuses, or none is there. */
+/** Queries all nodes in parallel. Fails if any node refuses, or if none is reachable. */
 export async function askEach<T>(
   nodes: readonly KnownNode[],
-  ask: (address: string) => Promise<Result<T, AppError>>,
+  query: (address: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<Asked<T>, AppError>> {
-  const asked = await Promise.all(nodes.map(async (node) => ({ node, answer: await atSomeAddress(node, ask) })));
-  const there = asked.flatMap(({ node, answer }) => (answer.ok ? { node, found: answer.value } : []));
-  const away = asked.flatMap(({ node, answer }) => (answer.ok ? [] : { node, error: answer.error }));
+  const results = await Promise.all(nodes.map(async (node) => ({ node, answer: await atSomeAddress(node, query) })));
+  const there = results.flatMap(({ node, answer }) => (answer.ok ? { node, found: answer.value } : []));
+  const away = results.flatMap(({ node, answer }) => (answer.ok ? [] : { node, error: answer.error }));
   const refused = away.find(({ error }) => error.code !== "unreachable") ?? (there.length === 0 ? away[0] : undefined);
   if (refused === undefined) return ok({ there, away });
   if (nodes.length === 1) return { ok: false, error: refused.error };
   const { node, error } = refused;
-  const [why, cause] =
+  const [reason, cause] =
     error.code === "unreachable"
       ? ["none of the nodes answers", error]
       : [`${node.label} is in the way`, saidOf(node.label, error)];
-  return fail(error.code, `nothing was changed on any node; ${why}`, { cause });
+  return fail(error.code, `nothing was changed on any node; ${reason}`, { cause });
 }
 
-/** The document that a change starts from: that of a node in service on which nothing waits to be confirmed. */
+/**
+ * Fetches the document that a change starts from. Fails unless the node is in service and has no change awaiting
+ * confirmation.
+ */
 export async function runningDocument(client: Client): Promise<Result<ConfigAnswer, AppError>> {
-  const settled = await refuseWhileWaiting(client);
-  const status = settled.ok ? await client.get("/v1/node") : settled;
+  const noPendingChange = await refuseWhileWaiting(client);
+  const status = noPendingChange.ok ? await client.get("/v1/node") : noPendingChange;
   if (!status.ok) return status;
   const node = status.value.json as NodeAnswer;
   if (!node.bootstrapped) {
-    const cure = awaitsDocument(node)
+    const nextStep = awaitsDocument(node)
       ? `give it its document first: cctl apply ${client.name} --file FILE`
       : `its first boot has to end first: cctl status ${client.name} says how far it is`;
     return fail("not-in-service", `${client.label} is not in service yet`, {
-      hint: `${cure}; or name the other nodes`,
+      hint: `${nextStep}; or name the other nodes`,
     });
   }
   const config = await client.get("/v1/config");
@@ -96,31 +102,34 @@ export async function runningDocument(client: Client): Promise<Result<ConfigAnsw
 
 export interface NodeChange {
   readonly node: KnownNode;
-  /** Absent: it is so already. */
+  /** Makes the change. Absent if the node is already in the desired state. */
   readonly make?: () => Promise<Result<unknown, AppError>>;
 }
 
-/** `question` gets the nodes that would change. Stops at the first that fails, and says how it stands with each. */
+/**
+ * Prompts once, then changes the nodes in order. Stops at the first failure and reports each node's state. `question`
+ * receives the labels of the nodes that would change.
+ */
 export async function changeEach(
   context: Context,
   { changes, away }: { readonly changes: readonly NodeChange[]; readonly away: Asked<unknown>["away"] },
   question: (labels: string) => string,
 ): Promise<Result<void, AppError>> {
   for (const { node, error } of away) {
-    const why = saidOf(node.label, error).message;
-    context.io.err(`cctl: warning: ${printable(node.label)} is left out: ${printable(why)}\n`);
+    const reason = saidOf(node.label, error).message;
+    context.io.err(`cctl: warning: ${printable(node.label)} is left out: ${printable(reason)}\n`);
   }
-  const due = changes.filter(({ make }) => make !== undefined);
-  const agreed = due.length === 0 ? ok(undefined) : await agree(context, question(labelsOf(due)));
+  const pending = changes.filter(({ make }) => make !== undefined);
+  const agreed = pending.length === 0 ? ok(undefined) : await agree(context, question(labelsOf(pending)));
   if (!agreed.ok) return agreed;
   for (const [at, { node, make }] of changes.entries()) {
-    const made = (await make?.()) ?? ok(undefined);
-    if (made.ok) continue;
-    if (changes.length + away.length === 1) return made;
+    const result = (await make?.()) ?? ok(undefined);
+    if (result.ok) continue;
+    if (changes.length + away.length === 1) return result;
     const stateOf = (other: NodeChange, index: number): string =>
       index < at || other.make === undefined ? "has it" : index === at ? "failed" : "as before";
-    return fail(made.error.code, `stopped at ${node.label}`, {
-      cause: saidOf(node.label, made.error),
+    return fail(result.error.code, `stopped at ${node.label}`, {
+      cause: saidOf(node.label, result.error),
       details: [
         ...changes.map((other, index) => `${other.node.label}: ${stateOf(other, index)}`),
         ...away.map((other) => `${other.node.label}: away`),
@@ -131,10 +140,13 @@ export async function changeEach(
   return ok(undefined);
 }
 
-/** The end of a command that has done all it could. */
-export function unlessAway({ away }: Pick<Asked<unknown>, "away">, what: string): Result<void, AppError> {
+/**
+ * Returns an error that lists the unreachable nodes, if any. A command calls this last, after changing all reachable
+ * nodes.
+ */
+export function unlessAway({ away }: Pick<Asked<unknown>, "away">, consequence: string): Result<void, AppError> {
   if (away.length === 0) return ok(undefined);
-  return fail("unreachable", `away, and ${what}: ${labelsOf(away)}`, {
+  return fail("unreachable", `away, and ${consequence}: ${labelsOf(away)}`, {
     hint: `give the same command again when they are back; ${forgetHint(away)}`,
   });
 }

@@ -1,4 +1,7 @@
-/** Keys of an overlay, changed on all nodes that have them, and kept only if those who heard each other do so again. */
+/**
+ * Rotates WireGuard overlay keys on all nodes that use them. The change is kept only if peers that were connected
+ * complete a new handshake.
+ */
 import type { WireguardSpec } from "../../config/document.ts";
 import { withField } from "../../config/with-field.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
@@ -28,72 +31,77 @@ export const keyCommands: readonly CctlCommand[] = [
   },
 ];
 
-/** Longer than a session lasts: by then whoever has something to send has asked for a new one. */
-const HEARD_WITHIN_MS = 200_000;
-const LOOK_EVERY_MS = 5_000;
+/**
+ * This is longer than a WireGuard session lasts, so by then any peer with traffic to send has started a new handshake.
+ */
+const HANDSHAKE_TIMEOUT_MS = 200_000;
+const POLL_INTERVAL_MS = 5_000;
 
-/** One interface of one node. */
-interface End {
+/** One WireGuard interface on one node. */
+interface OverlayInterface {
   readonly member: Member;
   readonly spec: WireguardSpec;
-  /** Its place in the document. */
+  /** The interface's index in the document's `wireguard` list. */
   readonly at: number;
   readonly publicKey: string | undefined;
 }
 
-/** An end, and its entry for another one. */
-interface Link extends End {
+/** An interface together with its peer entry for another node. */
+interface PeerLink extends OverlayInterface {
   readonly peerAt: number;
   readonly wasUp: boolean;
 }
 
-const reportOf = (node: NodeAnswer, { name }: WireguardSpec) => node.overlay.find((one) => one.name === name);
+const overlayStatusOf = (node: NodeAnswer, { name }: WireguardSpec) => node.overlay.find((one) => one.name === name);
 
-const endsOf = (member: Member): readonly End[] =>
+const interfacesOf = (member: Member): readonly OverlayInterface[] =>
   member.document.wireguard.map((spec, at) => ({
     member,
     spec,
     at,
-    publicKey: reportOf(member.node, spec)?.publicKey,
+    publicKey: overlayStatusOf(member.node, spec)?.publicKey,
   }));
 
-/** The overlay of the first node that was named. */
-function ownEnd(member: Member, given: Arguments): Result<End, AppError> {
-  const chosen = chooseOverlay(member, given);
+/** Selects the overlay interface of the first node on the command line. The interface must be up. */
+function selectInterface(member: Member, args: Arguments): Result<OverlayInterface, AppError> {
+  const chosen = chooseOverlay(member, args);
   if (!chosen.ok) return chosen;
   const { spec } = chosen.value;
-  const publicKey = reportOf(member.node, spec)?.publicKey;
+  const publicKey = overlayStatusOf(member.node, spec)?.publicKey;
   if (publicKey === undefined) return fail("overlay-down", `${spec.name} of ${member.label} is not up`);
   return ok({ ...chosen.value, member, publicKey });
 }
 
-/** Where the member has one of these keys as a peer. */
-function linkTo(member: Member, keys: readonly (string | undefined)[]): Result<Link, AppError> {
-  for (const end of endsOf(member)) {
+/** Finds the node's interface that has one of these public keys as a peer. */
+function findPeerLink(member: Member, keys: readonly (string | undefined)[]): Result<PeerLink, AppError> {
+  for (const end of interfacesOf(member)) {
     const peerAt = end.spec.peers.findIndex(({ publicKey }) => keys.includes(publicKey));
-    const peer = reportOf(member.node, end.spec)?.peers.find(({ publicKey }) => keys.includes(publicKey));
+    const peer = overlayStatusOf(member.node, end.spec)?.peers.find(({ publicKey }) => keys.includes(publicKey));
     if (peerAt !== -1) return ok({ ...end, peerAt, wasUp: peer?.state === "up" || peer?.state === "narrow" });
   }
   return noPeer(member, keys[0]);
 }
 
-/** Asks until the node's overlay has something to say. */
-async function awaitReport<T>(
+/** Polls the node's overlay status until `find` returns a value or the handshake timeout passes. */
+async function pollOverlayStatus<T>(
   { clock, io }: Context,
-  { member, spec }: End,
-  find: (report: ReturnType<typeof reportOf>) => T | undefined,
+  { member, spec }: OverlayInterface,
+  find: (report: ReturnType<typeof overlayStatusOf>) => T | undefined,
 ): Promise<T | undefined> {
-  const untilMs = clock.monotonicMs() + HEARD_WITHIN_MS;
+  const untilMs = clock.monotonicMs() + HANDSHAKE_TIMEOUT_MS;
   for (;;) {
     const status = await member.client.get("/v1/node");
-    const found = status.ok ? find(reportOf(status.value.json as NodeAnswer, spec)) : undefined;
+    const found = status.ok ? find(overlayStatusOf(status.value.json as NodeAnswer, spec)) : undefined;
     if (found !== undefined || io.signal.aborted || clock.monotonicMs() >= untilMs) return found;
-    await clock.sleep(LOOK_EVERY_MS, io.signal);
+    await clock.sleep(POLL_INTERVAL_MS, io.signal);
   }
 }
 
-/** The change removes the peer from each of `links` and adds it anew, so any other handshake than the last is with the new key. */
-function keyCare(context: Context, links: readonly Link[], peerKey: () => string | undefined): Care {
+/**
+ * Returns rollout hooks that verify the new key by waiting for handshakes. The change removes and re-adds the peer on
+ * each link, so any handshake other than the last recorded one used the new key.
+ */
+function keyRotationHooks(context: Context, links: readonly PeerLink[], peerKey: () => string | undefined): Care {
   const unproven = links.filter(({ wasUp }) => !wasUp).map(({ member }) => member.label);
   return {
     notes: [
@@ -102,13 +110,13 @@ function keyCare(context: Context, links: readonly Link[], peerKey: () => string
     ],
     async prove() {
       for (const link of links.filter(({ wasUp }) => wasUp)) {
-        const handshakeIn = (report: ReturnType<typeof reportOf>): string | undefined =>
+        const handshakeIn = (report: ReturnType<typeof overlayStatusOf>): string | undefined =>
           report?.peers.find(({ publicKey }) => publicKey === peerKey())?.lastHandshake;
-        const old = handshakeIn(reportOf(link.member.node, link.spec));
-        const heard = await awaitReport(context, link, (now) =>
+        const old = handshakeIn(overlayStatusOf(link.member.node, link.spec));
+        const newHandshake = await pollOverlayStatus(context, link, (now) =>
           handshakeIn(now) === old ? undefined : handshakeIn(now),
         );
-        if (heard === undefined)
+        if (newHandshake === undefined)
           return fail("no-handshake", `${link.member.label} has had no handshake with the new key`);
       }
       return ok(undefined);
@@ -116,30 +124,30 @@ function keyCare(context: Context, links: readonly Link[], peerKey: () => string
   };
 }
 
-async function changePrivateKey(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const members = await openMembers(context, given.positionals);
+async function changePrivateKey(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const members = await openMembers(context, args.positionals);
   if (!members.ok) return members;
   const [member, ...peers] = members.value;
-  const end = member === undefined ? fail("usage", "name the node") : ownEnd(member, given);
+  const end = member === undefined ? fail("usage", "name the node") : selectInterface(member, args);
   if (!end.ok) return end;
-  const own = await ownKeyTurn(context, given, end.value);
+  const own = await buildPrivateKeyStep(context, args, end.value);
   if (!own.ok) return own;
   let { publicKey } = own.value;
-  const links: Link[] = [];
+  const links: PeerLink[] = [];
   for (const peer of peers) {
-    const link = linkTo(peer, [end.value.publicKey, publicKey]);
+    const link = findPeerLink(peer, [end.value.publicKey, publicKey]);
     if (!link.ok) return link;
     links.push(link.value);
   }
-  const unnamed = end.value.spec.peers.filter((peer) => !links.some((link) => link.publicKey === peer.publicKey));
-  if (unnamed.length > 0) {
+  const unlistedPeers = end.value.spec.peers.filter((peer) => !links.some((link) => link.publicKey === peer.publicKey));
+  if (unlistedPeers.length > 0) {
     return fail("not-all", `these peers of ${end.value.member.label} are not named, and would lose it`, {
-      details: unnamed.map((peer) => peer.publicKey),
+      details: unlistedPeers.map((peer) => peer.publicKey),
       hint: "name all of them; where one is no Corium node, apply the new key to each with --confirm-within",
     });
   }
-  const turns = [own.value.turn];
-  // For the plan, a key that the node has yet to make is stood in for by one that nobody has.
+  const steps = [own.value.turn];
+  // If the node has yet to generate its key, the dry run uses a random placeholder key.
   const planned = publicKey ?? publicKeyOf(privateKeyFrom(context.random.bytes(32)));
   for (const { member: peer, at, peerAt } of links) {
     const bodyWith = (key: string | undefined): Result<Turn["body"], AppError> => {
@@ -150,31 +158,34 @@ async function changePrivateKey(context: Context, given: Arguments): Promise<Res
     if (!body.ok) return body;
     const lateBody = async (): Promise<Result<Turn["body"], AppError>> => {
       const isNew = (key: string | undefined): boolean => key !== end.value.publicKey;
-      publicKey ??= await awaitReport(context, end.value, (now) =>
+      publicKey ??= await pollOverlayStatus(context, end.value, (now) =>
         isNew(now?.publicKey) ? now?.publicKey : undefined,
       );
       return publicKey === undefined ? fail("no-key", "the new public key can't be asked for") : bodyWith(publicKey);
     };
-    turns.push({ member: peer, body: body.value, lateBody });
+    steps.push({ member: peer, body: body.value, lateBody });
   }
-  const care = keyCare(context, links, () => publicKey);
-  const made =
+  const hooks = keyRotationHooks(context, links, () => publicKey);
+  const generatedKeyNotes =
     publicKey === undefined ? ["the node makes its key in its turn: the public key above stands in for it"] : [];
-  return takeTurns(context, given, turns, { ...care, notes: [...made, ...care.notes] });
+  return takeTurns(context, args, steps, { ...hooks, notes: [...generatedKeyNotes, ...hooks.notes] });
 }
 
-/** A key that the node made never leaves it, and neither does the next: its public half is not known before. */
-async function ownKeyTurn(
+/**
+ * Builds the rollout step that changes the node's own key. A generated key never leaves the node, so its new public key
+ * is not known in advance.
+ */
+async function buildPrivateKeyStep(
   context: Context,
-  given: Arguments,
-  { member, spec, at }: End,
+  args: Arguments,
+  { member, spec, at }: OverlayInterface,
 ): Promise<Result<{ readonly turn: Turn; readonly publicKey: string | undefined }, AppError>> {
   const field = `wireguard[${spec.name}].privateKey`;
   if (spec.generateKey) {
-    if (given.flags.has("file")) return fail("usage", `${member.label} makes its key itself: leave --file out`);
+    if (args.flags.has("file")) return fail("usage", `${member.label} makes its key itself: leave --file out`);
     return ok({ turn: { member, body: { document: member.text, rotate: { [field]: null } } }, publicKey: undefined });
   }
-  const key = await newSecretOf(context, given);
+  const key = await newSecretOf(context, args);
   if (!key.ok) return key;
   const publicKey = publicKeyOf(key.value);
   if (publicKey === undefined)
@@ -184,28 +195,28 @@ async function ownKeyTurn(
   return turn.ok ? ok({ turn: turn.value, publicKey }) : turn;
 }
 
-async function changePresharedKey(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const key = await newSecretOf(context, given);
+async function changePresharedKey(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const key = await newSecretOf(context, args);
   if (!key.ok) return key;
-  const members = await openMembers(context, given.positionals);
+  const members = await openMembers(context, args.positionals);
   if (!members.ok) return members;
   const [first, second] = members.value;
   if (first === undefined || second === undefined) return fail("usage", "name the two nodes that share it");
-  const end = ownEnd(first, given);
+  const end = selectInterface(first, args);
   if (!end.ok) return end;
-  const back = linkTo(second, [end.value.publicKey]);
-  if (!back.ok) return back;
-  const forth = linkTo(first, [back.value.publicKey]);
-  if (!forth.ok) return forth;
-  const turns: Turn[] = [];
-  for (const { member, spec, at, peerAt } of [forth.value, back.value]) {
+  const reverseLink = findPeerLink(second, [end.value.publicKey]);
+  if (!reverseLink.ok) return reverseLink;
+  const forwardLink = findPeerLink(first, [reverseLink.value.publicKey]);
+  if (!forwardLink.ok) return forwardLink;
+  const steps: Turn[] = [];
+  for (const { member, spec, at, peerAt } of [forwardLink.value, reverseLink.value]) {
     const isInline = spec.peers[peerAt]?.presharedKey !== undefined;
     const path = ["wireguard", at, "peers", peerAt, "presharedKey"];
     const field = `wireguard[${spec.name}].peers[${peerAt}].presharedKey`;
     const turn = secretTurn(member, key.value, [{ field, path, isInline }]);
     if (!turn.ok) return turn;
-    turns.push(turn.value);
+    steps.push(turn.value);
   }
-  const care = keyCare(context, [back.value], () => end.value.publicKey);
-  return takeTurns(context, given, turns, care);
+  const hooks = keyRotationHooks(context, [reverseLink.value], () => end.value.publicKey);
+  return takeTurns(context, args, steps, hooks);
 }

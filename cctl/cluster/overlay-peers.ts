@@ -1,4 +1,4 @@
-/** A peer comes into an overlay, gets another endpoint or leaves, on each node that talks to it. */
+/** Implements `cctl peer`, which adds, removes or changes the endpoint of a WireGuard peer on each listed node. */
 import { isSame } from "../../apply/canonical.ts";
 import type { WireguardSpec } from "../../config/document.ts";
 import type { Path } from "../../config/path.ts";
@@ -34,10 +34,10 @@ export const peerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "have these nodes call a peer of their overlay at another endpoint",
     flags: [keyFlag, endpointFlag, overlayFlag, ...TURN_FLAGS],
-    async run(context, given) {
-      const endpoint = given.flags.get("endpoint");
+    async run(context, args) {
+      const endpoint = args.flags.get("endpoint");
       if (endpoint === undefined) return fail("usage", "peer endpoint needs --endpoint HOST:PORT");
-      return changePeer(context, given, ({ member, key, path }) =>
+      return changePeer(context, args, ({ member, key, path }) =>
         path === undefined ? noPeer(member, key) : withField(member.text, [...path, "endpoint"], endpoint),
       );
     },
@@ -47,74 +47,77 @@ export const peerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "take a peer out of the overlay of these nodes",
     flags: [keyFlag, overlayFlag, ...TURN_FLAGS],
-    run: (context, given) =>
-      changePeer(context, given, ({ member, key, path }) =>
+    run: (context, args) =>
+      changePeer(context, args, ({ member, key, path }) =>
         path === undefined ? noPeer(member, key) : withField(member.text, path, undefined),
       ),
   },
 ];
 
-interface Overlay {
+interface SelectedOverlay {
   readonly spec: WireguardSpec;
-  /** Its place in the document. */
+  /** The overlay's index in the document's `wireguard` list. */
   readonly at: number;
 }
 
-export function chooseOverlay({ document, label }: Member, { flags }: Arguments): Result<Overlay, AppError> {
+export function chooseOverlay({ document, label }: Member, { flags }: Arguments): Result<SelectedOverlay, AppError> {
   const name = flags.get("overlay");
   const all = document.wireguard.map((spec, at) => ({ spec, at }));
   const [chosen, ...more] = all.filter(({ spec }) => name === undefined || spec.name === name);
   if (chosen !== undefined && more.length === 0) return ok(chosen);
-  const has = all.map(({ spec }) => spec.name).join(", ");
-  return fail("usage", has === "" ? `${label} has no overlay` : `--overlay names one of ${has}, on ${label}`);
+  const overlayNames = all.map(({ spec }) => spec.name).join(", ");
+  return fail(
+    "usage",
+    overlayNames === "" ? `${label} has no overlay` : `--overlay names one of ${overlayNames}, on ${label}`,
+  );
 }
 
 export const noPeer = ({ label }: Member, key: string | undefined): Result<never, AppError> =>
   fail("no-peer", `${label} has no peer with the key ${key}; nothing was changed on any node`);
 
-interface Place extends Overlay {
+interface PeerLocation extends SelectedOverlay {
   readonly member: Member;
   readonly key: string;
-  /** The place of the peer in the document, where the node has it. */
+  /** The peer's path in the document. Undefined if the node does not have this peer. */
   readonly path: Path | undefined;
 }
 
-/** `edit` gives a node's new document, which that node judges. */
+/** Rolls out a peer change. `edit` returns each node's new document, which that node then validates. */
 async function changePeer(
   context: Context,
-  given: Arguments,
-  edit: (place: Place) => Result<string, AppError>,
+  args: Arguments,
+  edit: (location: PeerLocation) => Result<string, AppError>,
 ): Promise<Result<number, AppError>> {
-  const key = given.flags.get("key") ?? "";
+  const key = args.flags.get("key") ?? "";
   if (!isKey32(key))
     return fail("usage", "--key takes the peer's public key, as `cctl status` or `wg pubkey` prints it");
-  const members = await openMembers(context, given.positionals);
+  const members = await openMembers(context, args.positionals);
   if (!members.ok) return members;
-  const turns: Turn[] = [];
+  const steps: Turn[] = [];
   for (const member of members.value) {
-    const overlay = chooseOverlay(member, given);
+    const overlay = chooseOverlay(member, args);
     if (!overlay.ok) return overlay;
     const peerAt = overlay.value.spec.peers.findIndex(({ publicKey }) => publicKey === key);
     const path = peerAt === -1 ? undefined : ["wireguard", overlay.value.at, "peers", peerAt];
     const text = edit({ ...overlay.value, member, key, path });
     if (!text.ok) return text;
-    turns.push({ member, body: { document: text.value } });
+    steps.push({ member, body: { document: text.value } });
   }
-  return takeTurns(context, given, turns, { notes: [] });
+  return takeTurns(context, args, steps, { notes: [] });
 }
 
-async function addPeer(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const allowedIPs = given.repeated?.get("allowed-ip") ?? [];
+async function addPeer(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const allowedIPs = args.repeated?.get("allowed-ip") ?? [];
   if (allowedIPs.length === 0) return fail("usage", "peer add needs --allowed-ip CIDR");
-  const [endpoint, keepalive] = [given.flags.get("endpoint"), given.flags.get("keepalive")];
+  const [endpoint, keepalive] = [args.flags.get("endpoint"), args.flags.get("keepalive")];
   const persistentKeepalive = /^\d+$/.test(keepalive ?? "") ? Number(keepalive) : keepalive;
-  return changePeer(context, given, ({ member, key, spec: { peers }, at }) => {
+  return changePeer(context, args, ({ member, key, spec: { peers }, at }) => {
     const peer = { publicKey: key, endpoint, allowedIPs, persistentKeepalive };
     const known = peers.find(({ publicKey }) => publicKey === key);
     const list = ["wireguard", at, "peers"];
     if (peers.length === 0) return withField(member.text, list, [peer]);
     if (known === undefined) return withField(member.text, [...list, peers.length], peer);
-    // So the same command goes on where it was cut off.
+    // An identical peer is accepted, so that rerunning an interrupted command resumes it.
     if (isSame(known, peer)) return ok(member.text);
     return fail(
       "peer-exists",

@@ -1,4 +1,4 @@
-/** The password of a registry, changed on all nodes that pull with it. */
+/** Rotates a container registry's password on all nodes that pull with it. */
 import type { LoginAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -25,35 +25,38 @@ export const registryCommand: CctlCommand = {
   run: changePassword,
 };
 
-async function changePassword(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const hosts = given.repeated?.get("registry") ?? [];
+async function changePassword(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const hosts = args.repeated?.get("registry") ?? [];
   if (hosts.length === 0) return fail("usage", "--registry HOST is needed");
-  const password = await newSecretOf(context, given);
+  const password = await newSecretOf(context, args);
   if (!password.ok) return password;
-  const members = await openMembers(context, given.positionals);
+  const members = await openMembers(context, args.positionals);
   if (!members.ok) return members;
-  const turns: Turn[] = [];
+  const steps: Turn[] = [];
   for (const member of members.value) {
     const { registries = [] } = member.document;
-    const places = [];
+    const fields = [];
     for (const host of hosts) {
       const at = registries.findIndex((one) => one.host === host && one.user !== undefined);
       if (at === -1)
         return fail("no-login", `${member.label} has no login for ${host}; nothing was changed on any node`);
       const isInline = registries[at]?.password !== undefined;
-      places.push({ field: `registries[${host}].password`, path: ["registries", at, "password"], isInline });
+      fields.push({ field: `registries[${host}].password`, path: ["registries", at, "password"], isInline });
     }
-    const turn = secretTurn(member, password.value, places);
+    const turn = secretTurn(member, password.value, fields);
     if (!turn.ok) return turn;
-    turns.push(turn.value);
+    steps.push(turn.value);
   }
-  return takeTurns(context, given, turns, {
+  return takeTurns(context, args, steps, {
     notes: ["each node then tries the new password, so the registry must take it already"],
     prove: () => tryLogins(context, members.value, hosts),
   });
 }
 
-/** Only a refusal fails: a node may pull from a mirror, and never reach the registry itself. */
+/**
+ * Has each node test the new password. Only a rejected login is an error, because a node may pull from a mirror and
+ * never reach the registry itself.
+ */
 async function tryLogins(
   { io, output }: Context,
   members: readonly Member[],
@@ -61,10 +64,10 @@ async function tryLogins(
 ): Promise<Result<void, AppError>> {
   for (const { client, label } of members) {
     for (const host of hosts) {
-      const asked = await client.post("/v1/registries/login", { host });
-      const login = asked.ok
-        ? (asked.value.json as LoginAnswer)
-        : ({ verdict: "unknown", why: asked.error.message } as const);
+      const response = await client.post("/v1/registries/login", { host });
+      const login = response.ok
+        ? (response.value.json as LoginAnswer)
+        : ({ verdict: "unknown", why: response.error.message } as const);
       if (login.verdict === "refused") {
         return fail("login-refused", `${host} refuses the new password from ${label}: ${login.why}`, {
           hint: "check the file, and give the registry the new password first",

@@ -1,4 +1,7 @@
-/** Another machine in the place of one that is gone for good: out of the cluster, a token, the join, and the VRRP peers. */
+/**
+ * Implements `cctl cluster replace`. It removes a dead node from the cluster, creates a join token, joins the new node
+ * and updates the VRRP peers.
+ */
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, JoinTokenAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -35,7 +38,7 @@ export const replaceCommand: CctlCommand = {
     secretFlag,
     ...TURN_FLAGS,
   ],
-  run: replace,
+  run: replaceNode,
 };
 
 interface Replacement {
@@ -44,37 +47,37 @@ interface Replacement {
   readonly via: Member;
   readonly document: DocumentFile;
   readonly secrets: Secrets;
-  /** The secret that the document reads its token from. */
+  /** The name of the secret from which the document reads its join token. */
   readonly tokenName: string;
   readonly role: "controller" | "worker";
   readonly hasPeers: boolean;
-  /** In words. */
+  /** The plan's steps as text for the operator. */
   readonly steps: readonly string[];
 }
 
-async function replace(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const planned = await plan(context, given);
+async function replaceNode(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const planned = await planReplacement(context, args);
   if (!planned.ok) return planned;
   const { old, client, steps, hasPeers } = planned.value;
-  const isDry = given.flags.has("dry-run");
+  const isDryRun = args.flags.has("dry-run");
   const text = `plan\n${steps.map((step) => `  ${printable(step)}\n`).join("")}`;
   if (context.output === "text") context.io.out(text);
-  else if (!isDry && !context.isAgreed) context.io.err(text);
-  if (!isDry) {
+  else if (!isDryRun && !context.isAgreed) context.io.err(text);
+  if (!isDryRun) {
     const agreed = await agree(context, `Replace ${old}, which must never start again as it is, by ${client.label}`);
-    const joined = agreed.ok ? await join(context, planned.value) : agreed;
+    const joined = agreed.ok ? await removeOldAndJoinNew(context, planned.value) : agreed;
     if (!joined.ok) return joined;
     if (context.output === "text") context.io.out(`${client.label} is in service\n`);
-    if (hasPeers) return mendPeers(context, given);
+    if (hasPeers) return updateUnicastPeers(context, args);
   }
-  if (context.output !== "text") printValue(context, { steps, status: isDry ? "planned" : "replaced" });
+  if (context.output !== "text") printValue(context, { steps, status: isDryRun ? "planned" : "replaced" });
   return ok(exitStatus.done);
 }
 
-/** All that can be refused is refused here, before the old one is taken out. */
-async function plan(context: Context, given: Arguments): Promise<Result<Replacement, AppError>> {
-  const [old = "", next = ""] = given.positionals;
-  const [file, addresses] = [given.flags.get("file"), given.repeated?.get("via") ?? []];
+/** Runs every check that could refuse the replacement, before the old node is removed. */
+async function planReplacement(context: Context, args: Arguments): Promise<Result<Replacement, AppError>> {
+  const [old = "", next = ""] = args.positionals;
+  const [file, addresses] = [args.flags.get("file"), args.repeated?.get("via") ?? []];
   if (file === undefined || addresses.length === 0) return fail("usage", "replace needs --file FILE and --via ADDR");
   const document = await readDocument(context, file, "new node");
   if (!document.ok) return document;
@@ -84,7 +87,7 @@ async function plan(context: Context, given: Arguments): Promise<Result<Replacem
       hint: "join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
     });
   }
-  const secrets = await givenSecrets(context, given, document.value);
+  const secrets = await givenSecrets(context, args, document.value);
   if (!secrets.ok) return secrets;
   const members = await openMembers(context, addresses);
   if (!members.ok) return members;
@@ -94,11 +97,11 @@ async function plan(context: Context, given: Arguments): Promise<Result<Replacem
   if (via === undefined) throw new Error("no controller was opened");
   const client = await clientFor(context, next);
   if (!client.ok) return client;
-  const role = await checkNew(client.value, document.value, [tokenName, ...Object.keys(secrets.value)]);
+  const role = await checkNewNode(client.value, document.value, [tokenName, ...Object.keys(secrets.value)]);
   if (!role.ok) return role;
-  const found = await via.client.post("/v1/lifecycle/remove-node?dryRun=true", { node: old });
-  if (!found.ok) return found;
-  const { isMember, hasNode, controllers } = found.value.json as RemoveNodeAnswer;
+  const removalPlan = await via.client.post("/v1/lifecycle/remove-node?dryRun=true", { node: old });
+  if (!removalPlan.ok) return removalPlan;
+  const { isMember, hasNode, controllers } = removalPlan.value.json as RemoveNodeAnswer;
   if ((isMember || hasNode) && isMember !== (role.value === "controller")) {
     return fail("other-role", `${old} was a ${isMember ? "controller" : "worker"}, and ${file} is of a ${role.value}`);
   }
@@ -125,11 +128,14 @@ async function plan(context: Context, given: Arguments): Promise<Result<Replacem
   return ok({ ...common, client: client.value, document: document.value, secrets: secrets.value, role: role.value });
 }
 
-/** The role of its token. `given`: names of the secrets that go along. */
-async function checkNew(
+/**
+ * Checks that the new node is ready to join, and returns the role for its join token. `suppliedSecrets` names the
+ * secrets that will be sent with the document.
+ */
+async function checkNewNode(
   client: Client,
   { text }: DocumentFile,
-  given: readonly string[],
+  suppliedSecrets: readonly string[],
 ): Promise<Result<Replacement["role"], AppError>> {
   const status = await client.get("/v1/node");
   if (!status.ok) return status;
@@ -142,63 +148,69 @@ async function checkNew(
   const planned = await client.post("/v1/config?dryRun=true", { document: text });
   if (!planned.ok) return planned;
   const { role, missingSecrets = [] } = planned.value.json as ApplyAnswer;
-  const missing = missingSecrets.filter((name) => !given.includes(name));
+  const missing = missingSecrets.filter((name) => !suppliedSecrets.includes(name));
   if (missing.length === 0) return ok(role === "worker" ? "worker" : "controller");
   return fail("secret", `${client.label} lacks the secrets ${missing.join(", ")}`, { hint: "--secret NAME=FILE" });
 }
 
-async function join(context: Context, replacement: Replacement): Promise<Result<unknown, AppError>> {
+async function removeOldAndJoinNew(context: Context, replacement: Replacement): Promise<Result<unknown, AppError>> {
   const { old, client, via, document, secrets, tokenName, role } = replacement;
   const removed = await via.client.post("/v1/lifecycle/remove-node", { node: old });
   if (!removed.ok) return removed;
-  const stopped = (cause: AppError): Result<never, AppError> =>
+  const partialFailure = (cause: AppError): Result<never, AppError> =>
     fail(cause.code, `${old} is out of the cluster, but ${client.label} is not in service`, {
       cause: saidOf(client.label, cause),
       hint: "the same command goes on from here",
     });
   const [minted, before] = [await via.client.post("/v1/join-token", { role }), await listOperations(client)];
-  if (!minted.ok) return stopped(minted.error);
-  if (!before.ok) return stopped(before.error);
+  if (!minted.ok) return partialFailure(minted.error);
+  if (!before.ok) return partialFailure(before.error);
   const { token } = minted.value.json as JoinTokenAnswer;
-  const taken = await client.post("/v1/config", {
+  const applied = await client.post("/v1/config", {
     document: document.text,
     secrets: { ...secrets, [tokenName]: token },
   });
-  const over = before.value.filter(({ phase }) => isOver(phase)).map(({ id }) => id);
-  const joined = taken.ok ? await followBootstrap(context, client, over) : taken;
-  return joined.ok ? joined : stopped(joined.error);
+  const finishedIds = before.value.filter(({ phase }) => isOver(phase)).map(({ id }) => id);
+  const joined = applied.ok ? await followBootstrap(context, client, finishedIds) : applied;
+  return joined.ok ? joined : partialFailure(joined.error);
 }
 
-/** `over`: operations that had ended before it was given its document. */
+/**
+ * Waits for the new node's bootstrap to start, then follows it. `finishedIds` are the operations that had finished
+ * before the node got its document.
+ */
 async function followBootstrap(
   context: Context,
   client: Client,
-  over: readonly string[],
+  finishedIds: readonly string[],
 ): Promise<Result<unknown, AppError>> {
   const { clock, io } = context;
   const untilMs = clock.monotonicMs() + lostForMs;
   while (clock.monotonicMs() < untilMs && !io.signal.aborted) {
     const listed = await listOperations(client);
-    const begun = listed.ok
-      ? listed.value.find(({ kind, id }) => kind === "bootstrap" && !over.includes(id))
+    const bootstrap = listed.ok
+      ? listed.value.find(({ kind, id }) => kind === "bootstrap" && !finishedIds.includes(id))
       : undefined;
-    if (begun !== undefined) return followOperation(context, client, begun.id);
+    if (bootstrap !== undefined) return followOperation(context, client, bootstrap.id);
     await clock.sleep(retryEveryMs, io.signal);
   }
   return fail("no-bootstrap", "it was not seen to begin its bootstrap", { hint: `cctl status ${client.name}` });
 }
 
-/** After the join: with three at work again, each restart leaves a quorum. */
-async function mendPeers(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const members = await openControllers(context, [...(given.repeated?.get("via") ?? []), given.positionals[1] ?? ""]);
+/**
+ * Updates the controllers' unicast peers. This runs after the join, because with three controllers running again each
+ * restart keeps quorum.
+ */
+async function updateUnicastPeers(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const members = await openControllers(context, [...(args.repeated?.get("via") ?? []), args.positionals[1] ?? ""]);
   const all = members.ok ? members.value : [];
   const add = all.flatMap(({ unicastSourceIp }) => unicastSourceIp ?? []);
   const listed = all.flatMap(({ document }) => document.ha.unicastPeers);
   const remove = listed.filter((peer) => !add.some((own) => isSameAddress(own, peer)));
-  const done = members.ok ? await givePeers(context, given, all, { add, remove }) : members;
-  if (done.ok) return done;
-  return fail(done.error.code, "the new controller is in service, but the others do not have it as a peer", {
-    cause: done.error,
+  const result = members.ok ? await givePeers(context, args, all, { add, remove }) : members;
+  if (result.ok) return result;
+  return fail(result.error.code, "the new controller is in service, but the others do not have it as a peer", {
+    cause: result.error,
     hint: "two may hold the shared address until `cctl cluster peers` adds its address and removes the old one",
   });
 }

@@ -1,4 +1,7 @@
-/** Turns in which controllers restart k0s: the cluster keeps its quorum, and clients of the shared address a holder. */
+/**
+ * Supports rollouts that restart k0s on the controllers, so that etcd keeps quorum and a controller always serves the
+ * virtual IP.
+ */
 import type { AnnounceAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -12,7 +15,9 @@ export interface ControllerMember extends Member {
   readonly unicastSourceIp: string | undefined;
 }
 
-/** All controllers of one cluster, or a single node, and nobody else. */
+/**
+ * Loads the listed nodes, and fails unless they are exactly the controllers of one cluster, or one single-node cluster.
+ */
 export async function openControllers(
   context: Context,
   addresses: readonly string[],
@@ -29,19 +34,22 @@ export async function openControllers(
     const { controlPlane, unicastSourceIp } = plan.value;
     found.push({ ...member, hostname: member.node.hostname, unicastSourceIp, ...(controlPlane && { controlPlane }) });
   }
-  // Without etcd there is nobody else, and nobody to ask.
+  // Without etcd there are no other controllers and no member list to check.
   const isAlone = isSingle || (found.length === 1 && found[0]?.document.storage.type !== "etcd");
   const all = isAlone ? ok(undefined) : checkMembers(found);
   return all.ok ? ok(found) : all;
 }
 
-/** Whoever holds the shared address is last, so that it moves once. */
+/**
+ * Returns rollout hooks for restarting controllers. The holder of the virtual IP goes last, so that the address moves
+ * only once.
+ */
 export function restartCare(all: readonly Member[]): Care {
   return {
     notes: all.length === 2 ? ["etcd needs both of two controllers: the cluster has no API during each restart"] : [],
     before: ({ client, node }) => client.post("/v1/upgrade/spare", { controller: node.hostname }),
-    async next(left) {
-      for (const member of left) {
+    async next(remaining) {
+      for (const member of remaining) {
         const status = await member.client.get("/v1/node");
         if (status.ok && (status.value.json as NodeAnswer).ha?.holder !== true) return member;
       }
@@ -50,40 +58,44 @@ export function restartCare(all: readonly Member[]): Care {
   };
 }
 
-/** False unless it holds the address, and has said so. */
+/**
+ * Asks a controller to announce the virtual IP on the network. Returns true only if it holds the address and announced
+ * it.
+ */
 export async function askToAnnounce({ client }: Member): Promise<boolean> {
-  const answer = await client.post("/v1/lifecycle/announce", {});
-  return answer.ok && (answer.value.json as AnnounceAnswer).announced;
+  const response = await client.post("/v1/lifecycle/announce", {});
+  return response.ok && (response.value.json as AnnounceAnswer).announced;
 }
 
 /**
- * keepalived drops what comes with another password, so the first controller that has the new one takes the address beside
- * its holder, and before its API server is up. During each restart another holder therefore keeps calling the clients to
- * itself: one that is through with it, where there is one, since that one stays.
+ * Returns a rollout hook that has another holder keep announcing the virtual IP while a controller restarts. keepalived
+ * drops packets with a different password, so the first controller with the new one also takes the address, before its
+ * API server is up. A controller that is already updated is preferred as the announcer, because it will not restart
+ * again.
  */
 export function announcing<M>(
   { clock }: Pick<Context, "clock">,
   all: readonly M[],
-  ask: (member: M) => Promise<boolean>,
+  requestAnnouncement: (member: M) => Promise<boolean>,
 ) {
-  return async <T>(member: M, left: readonly M[], work: () => Promise<T>): Promise<T> => {
-    const others = [...all.filter((one) => one !== member && !left.includes(one)), ...left];
+  return async <T>(member: M, remaining: readonly M[], work: () => Promise<T>): Promise<T> => {
+    const others = [...all.filter((one) => one !== member && !remaining.includes(one)), ...remaining];
     const announce = async (): Promise<void> => {
-      for (const other of others) if (await ask(other)) return;
+      for (const other of others) if (await requestAnnouncement(other)) return;
     };
     await announce();
-    const over = new AbortController();
-    const repeated = (async () => {
-      while (!over.signal.aborted) {
-        await clock.sleep(ANNOUNCE_EVERY_MS, over.signal);
+    const stop = new AbortController();
+    const announceLoop = (async () => {
+      while (!stop.signal.aborted) {
+        await clock.sleep(ANNOUNCE_EVERY_MS, stop.signal);
         await announce();
       }
     })();
     try {
       return await work();
     } finally {
-      over.abort();
-      await repeated;
+      stop.abort();
+      await announceLoop;
     }
   };
 }

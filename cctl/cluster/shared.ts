@@ -1,4 +1,7 @@
-/** What the controllers of a cluster share beside its content: names in the certificate, VRRP peers, the VRRP password. */
+/**
+ * Commands that change settings shared by all controllers: the API server certificate's names, the VRRP peers and the
+ * VRRP password.
+ */
 import { parseIp } from "../../config/ip.ts";
 import type { Path } from "../../config/path.ts";
 import { withField } from "../../config/with-field.ts";
@@ -46,86 +49,96 @@ interface ListChange {
   readonly remove: readonly string[];
 }
 
-/** The same for all spellings of an address or a name. */
-function meaningOf(entry: string): string {
+/** Normalizes an IP address or DNS name, so that different spellings compare equal. */
+function normalizeEntry(entry: string): string {
   const ip = parseIp(entry);
   return ip === undefined ? entry.toLowerCase() : `${ip.family} ${ip.value}`;
 }
 
-const has = (list: readonly string[], entry: string): boolean => list.map(meaningOf).includes(meaningOf(entry));
+const containsEntry = (list: readonly string[], entry: string): boolean =>
+  list.map(normalizeEntry).includes(normalizeEntry(entry));
 
-function listChangeOf({ repeated }: Arguments): Result<ListChange, AppError> {
+function parseListChange({ repeated }: Arguments): Result<ListChange, AppError> {
   const [add, remove] = [repeated?.get("add") ?? [], repeated?.get("remove") ?? []];
   if (add.length + remove.length === 0) return fail("usage", "say what changes: --add, --remove, or both");
-  const both = add.find((entry) => has(remove, entry));
+  const both = add.find((entry) => containsEntry(remove, entry));
   return both === undefined ? ok({ add, remove }) : fail("usage", `'${both}' is both added and removed`);
 }
 
-function listTurns(
+function buildListSteps(
   members: readonly ControllerMember[],
   path: Path,
   changeOf: (member: ControllerMember) => ListChange & { readonly list: readonly string[] },
 ): Result<readonly Turn[], AppError> {
-  const turns: Turn[] = [];
+  const steps: Turn[] = [];
   for (const member of members) {
     const { list, add, remove } = changeOf(member);
-    const next = list.filter((entry) => !has(remove, entry));
-    for (const entry of add) if (!has(next, entry)) next.push(entry);
+    const next = list.filter((entry) => !containsEntry(remove, entry));
+    for (const entry of add) if (!containsEntry(next, entry)) next.push(entry);
     const text = withField(member.text, path, next);
     if (!text.ok) return text;
-    turns.push({ member, body: { document: text.value } });
+    steps.push({ member, body: { document: text.value } });
   }
-  return ok(turns);
+  return ok(steps);
 }
 
-async function changeNames(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const change = listChangeOf(given);
+async function changeNames(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const change = parseListChange(args);
   if (!change.ok) return change;
-  const members = await openControllers(context, given.positionals);
+  const members = await openControllers(context, args.positionals);
   if (!members.ok) return members;
-  const turns = listTurns(members.value, ["cluster", "subjectAltNames"], ({ document }) => ({
+  const steps = buildListSteps(members.value, ["cluster", "subjectAltNames"], ({ document }) => ({
     ...change.value,
     list: document.cluster.subjectAltNames,
   }));
-  return turns.ok ? takeTurns(context, given, turns.value, restartCare(members.value)) : turns;
+  return steps.ok ? takeTurns(context, args, steps.value, restartCare(members.value)) : steps;
 }
 
-async function changePeers(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const change = listChangeOf(given);
+async function changePeers(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const change = parseListChange(args);
   if (!change.ok) return change;
-  const members = await openSharing(context, given);
-  return members.ok ? givePeers(context, given, members.value, change.value) : members;
+  const members = await loadVipControllers(context, args);
+  return members.ok ? givePeers(context, args, members.value, change.value) : members;
 }
 
-/** Nobody is its own peer. */
+/** Adds and removes VRRP unicast peers on all controllers. A controller is never added as its own peer. */
 export async function givePeers(
   context: Context,
-  given: Pick<Arguments, "flags">,
+  args: Pick<Arguments, "flags">,
   members: readonly ControllerMember[],
   { add, remove }: ListChange,
 ): Promise<Result<number, AppError>> {
-  const ownOf = ({ unicastSourceIp }: ControllerMember): string[] => (unicastSourceIp ? [unicastSourceIp] : []);
-  const atWork = members.find((member) => remove.some((entry) => has(ownOf(member), entry)));
-  if (atWork !== undefined) {
-    return fail("peer-at-work", `${atWork.unicastSourceIp} is ${atWork.label}, which would take the shared address`, {
-      hint: "remove a controller's address after it has left the cluster",
-    });
+  const ownAddressOf = ({ unicastSourceIp }: ControllerMember): string[] => (unicastSourceIp ? [unicastSourceIp] : []);
+  const activeController = members.find((member) => remove.some((entry) => containsEntry(ownAddressOf(member), entry)));
+  if (activeController !== undefined) {
+    return fail(
+      "peer-at-work",
+      `${activeController.unicastSourceIp} is ${activeController.label}, which would take the shared address`,
+      {
+        hint: "remove a controller's address after it has left the cluster",
+      },
+    );
   }
-  const turns = listTurns(members, ["ha", "unicastPeers"], (member) => ({
-    add: add.filter((entry) => !has(ownOf(member), entry)),
+  const steps = buildListSteps(members, ["ha", "unicastPeers"], (member) => ({
+    add: add.filter((entry) => !containsEntry(ownAddressOf(member), entry)),
     remove,
     list: member.document.ha.unicastPeers,
   }));
-  return turns.ok ? takeTurns(context, given, turns.value, restartCare(members)) : turns;
+  return steps.ok ? takeTurns(context, args, steps.value, restartCare(members)) : steps;
 }
 
-async function openSharing(context: Context, given: Arguments): Promise<Result<readonly ControllerMember[], AppError>> {
-  const members = await openControllers(context, given.positionals);
-  const without = members.ok ? members.value.find(({ document }) => !document.ha.enabled) : undefined;
-  return without === undefined ? members : fail("no-ha", `${without.label} shares no address: its ha.enabled is off`);
+async function loadVipControllers(
+  context: Context,
+  args: Arguments,
+): Promise<Result<readonly ControllerMember[], AppError>> {
+  const members = await openControllers(context, args.positionals);
+  const withoutHa = members.ok ? members.value.find(({ document }) => !document.ha.enabled) : undefined;
+  return withoutHa === undefined
+    ? members
+    : fail("no-ha", `${withoutHa.label} shares no address: its ha.enabled is off`);
 }
 
-/** The content of `--file`. */
+/** Reads the new secret from the file named by `--file`. */
 export async function newSecretOf(context: Context, { flags }: Arguments): Promise<Result<string, AppError>> {
   const file = flags.get("file");
   if (file === undefined) return fail("usage", "--file FILE is needed, which holds the new secret");
@@ -133,42 +146,45 @@ export async function newSecretOf(context: Context, { flags }: Arguments): Promi
   return text.ok ? ok(text.value.trim()) : text;
 }
 
-interface SecretPlace {
-  /** As a rotation names it: `ha.authPass`. */
+interface SecretField {
+  /** The field's name in a rotation request, such as `ha.authPass`. */
   readonly field: string;
   readonly path: Path;
   readonly isInline: boolean;
 }
 
-/** Into the document where that holds it; a file is written by the node. */
-export function secretTurn(member: Member, secret: string, places: readonly SecretPlace[]): Result<Turn, AppError> {
+/**
+ * Builds the rollout step that rotates a secret on one node. An inline secret is replaced in the document; a secret
+ * kept in a file is written by the node.
+ */
+export function secretTurn(member: Member, secret: string, fields: readonly SecretField[]): Result<Turn, AppError> {
   let document = member.text;
-  for (const { path } of places.filter(({ isInline }) => isInline)) {
+  for (const { path } of fields.filter(({ isInline }) => isInline)) {
     const text = withField(document, path, secret);
     if (!text.ok) return text;
     document = text.value;
   }
-  return ok({ member, body: { document, rotate: Object.fromEntries(places.map(({ field }) => [field, secret])) } });
+  return ok({ member, body: { document, rotate: Object.fromEntries(fields.map(({ field }) => [field, secret])) } });
 }
 
-async function changePassword(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const password = await newSecretOf(context, given);
+async function changePassword(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const password = await newSecretOf(context, args);
   if (!password.ok) return password;
-  const members = await openSharing(context, given);
+  const members = await loadVipControllers(context, args);
   if (!members.ok) return members;
-  const turns: Turn[] = [];
+  const steps: Turn[] = [];
   for (const member of members.value) {
     const isInline = member.document.ha.authPass !== undefined;
     const turn = secretTurn(member, password.value, [{ field: "ha.authPass", path: ["ha", "authPass"], isInline }]);
     if (!turn.ok) return turn;
-    turns.push(turn.value);
+    steps.push(turn.value);
   }
-  const care = restartCare(members.value);
-  const split =
+  const hooks = restartCare(members.value);
+  const twoHoldersNote =
     "until the last has it two controllers hold the shared address; connections to it may break and be made anew";
-  const notes = [...care.notes, ...(turns.length > 1 ? [split] : [])];
-  return takeTurns(context, given, turns, {
-    ...care,
+  const notes = [...hooks.notes, ...(steps.length > 1 ? [twoHoldersNote] : [])];
+  return takeTurns(context, args, steps, {
+    ...hooks,
     notes,
     during: announcing<Member>(context, members.value, askToAnnounce),
   });

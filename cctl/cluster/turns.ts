@@ -1,6 +1,6 @@
 /**
- * One change for the nodes that share it, one node after another. Each makes it as an apply that waits to be confirmed, and
- * none is confirmed before all have it: so all go back if one fails, and by themselves if cctl does.
+ * Rolls out one change to several nodes, one at a time. Each node applies it pending confirmation, and none is
+ * confirmed until all have it. So all nodes roll back if one fails, and they do so on their own if cctl dies.
  */
 import { ANY_TIME, parseDocument } from "../../config/load.ts";
 import type { Document } from "../../config/document.ts";
@@ -40,25 +40,28 @@ export interface Member {
 export interface Turn {
   readonly member: Member;
   readonly body: Pick<ApplyBody, "document" | "rotate">;
-  /** Where the body depends on what the turns before have made; it has then only been planned with `body`. */
+  /**
+   * Builds the request body at the time of the step, if it depends on the results of earlier steps. `body` is then used
+   * only for the dry run.
+   */
   readonly lateBody?: () => Promise<Result<Turn["body"], AppError>>;
 }
 
-/** What a kind of change needs around the turns, on the way there and on the way back. */
+/** Hooks that customize a rollout for one kind of change. They apply both when rolling out and when rolling back. */
 export interface Care {
-  /** For the plan. */
+  /** Notes that are printed with the plan. */
   readonly notes: readonly string[];
-  /** Whose turn it is; by default that of the first. */
-  readonly next?: (left: readonly Member[]) => Promise<Member | undefined>;
-  /** Only on the way there: an error keeps the node from its turn. */
+  /** Chooses the next node. The default is the first remaining one. */
+  readonly next?: (remaining: readonly Member[]) => Promise<Member | undefined>;
+  /** Runs before each node is changed, but not during a rollback. An error prevents that node's change. */
   readonly before?: (member: Member) => Promise<Result<unknown, AppError>>;
-  /** `left` are still to come. */
-  readonly during?: <T>(member: Member, left: readonly Member[], work: () => Promise<T>) => Promise<T>;
-  /** When all have it: an error takes it back. */
+  /** Wraps the change or rollback of one node. `remaining` lists the nodes that are still to come. */
+  readonly during?: <T>(member: Member, remaining: readonly Member[], work: () => Promise<T>) => Promise<T>;
+  /** Verifies the change once all nodes have it. An error rolls the change back. */
   readonly prove?: () => Promise<Result<unknown, AppError>>;
 }
 
-/** Each as it is now, with the document that it runs. */
+/** Fetches each node's current status and running document. */
 export async function openMembers(
   context: Context,
   addresses: readonly string[],
@@ -70,13 +73,13 @@ export async function openMembers(
     const client = opened.value;
     const { label } = client;
     const [status, config] = [await client.get("/v1/node"), await client.get("/v1/config")];
-    if (!status.ok) return untouched(label, "can't be asked", status.error);
-    if (!config.ok) return untouched(label, "can't be asked", config.error);
+    if (!status.ok) return nothingChangedError(label, "can't be asked", status.error);
+    if (!config.ok) return nothingChangedError(label, "can't be asked", config.error);
     const node = status.value.json as NodeAnswer;
     if (members.some((other) => other.node.hostname === node.hostname)) return fail("usage", `${label} is named twice`);
     if (!node.bootstrapped) return fail("not-in-service", `${label} is not in service yet`);
-    const settled = await refuseWhileWaiting(client);
-    if (!settled.ok) return settled;
+    const noPendingChange = await refuseWhileWaiting(client);
+    if (!noPendingChange.ok) return noPendingChange;
     const { document: text, etag } = config.value.json as ConfigAnswer;
     const { document } = parseDocument(text, { nowMs: ANY_TIME });
     if (document === undefined) {
@@ -89,51 +92,53 @@ export async function openMembers(
   return ok(members);
 }
 
-const untouched = (label: string, what: string, cause: AppError): Result<never, AppError> =>
+const nothingChangedError = (label: string, what: string, cause: AppError): Result<never, AppError> =>
   fail(cause.code, `${label} ${what}; nothing was changed on any node`, { cause: saidOf(label, cause) });
 
 export async function planTurn({ member, body }: Turn, confirmWithin?: string): Promise<Result<ApplyAnswer, AppError>> {
-  const asked = { ...body, inTurn: true, ...(confirmWithin === undefined ? {} : { confirmWithin }) };
-  const answer = await member.client.post("/v1/config?dryRun=true", asked);
-  return answer.ok ? ok(answer.value.json as ApplyAnswer) : untouched(member.label, "does not take it", answer.error);
+  const request = { ...body, inTurn: true, ...(confirmWithin === undefined ? {} : { confirmWithin }) };
+  const response = await member.client.post("/v1/config?dryRun=true", request);
+  return response.ok
+    ? ok(response.value.json as ApplyAnswer)
+    : nothingChangedError(member.label, "does not take it", response.error);
 }
 
-interface Planned extends Turn {
+interface PlannedStep extends Turn {
   readonly plan: ApplyAnswer;
 }
 
-interface Made {
+interface PendingStep {
   readonly member: Member;
   readonly id: string;
 }
 
-/** Plans, asks and carries out; a node that has it already is left alone. */
+/** Plans a rollout, prompts for confirmation and executes it. A node that already has the change is skipped. */
 export async function takeTurns(
   context: Context,
   { flags }: Pick<Arguments, "flags">,
-  turns: readonly Turn[],
-  care: Care,
+  steps: readonly Turn[],
+  hooks: Care,
 ): Promise<Result<number, AppError>> {
   const within = flags.get("confirm-within") ?? "30m";
-  const all: Planned[] = [];
-  for (const turn of turns) {
-    const plan = await planTurn(turn, within);
+  const all: PlannedStep[] = [];
+  for (const step of steps) {
+    const plan = await planTurn(step, within);
     if (!plan.ok) return plan;
-    all.push({ ...turn, plan: plan.value });
+    all.push({ ...step, plan: plan.value });
   }
   const changed = all.filter(({ plan }) => plan.status !== "unchanged");
-  const notes = [...care.notes, `one after another; unless all have it within ${within}, all go back`];
+  const notes = [...hooks.notes, `one after another; unless all have it within ${within}, all go back`];
   const text = [
     ...all.map(({ member, plan }) => planText(plan, member.label, context.paint)),
     ...(changed.length === 0 ? [] : notes.map((note) => `${printable(note)}\n`)),
   ].join("");
-  const isCarriedOut = !flags.has("dry-run") && changed.length > 0;
+  const shouldExecute = !flags.has("dry-run") && changed.length > 0;
   if (context.output === "text") context.io.out(text);
-  else if (isCarriedOut && context.io.ask !== undefined && !context.isAgreed) context.io.err(text);
-  if (isCarriedOut) {
+  else if (shouldExecute && context.io.ask !== undefined && !context.isAgreed) context.io.err(text);
+  if (shouldExecute) {
     const agreed = await agree(context, `Change ${changed.map(({ member }) => member.node.hostname).join(", ")}`);
-    const done = agreed.ok ? await carryOut(context, changed, care, within) : agreed;
-    if (!done.ok) return done;
+    const result = agreed.ok ? await executeRollout(context, changed, hooks, within) : agreed;
+    if (!result.ok) return result;
     if (context.output === "text") {
       context.io.out("all have it; change your own copies of their documents and secrets alike\n");
     }
@@ -141,65 +146,65 @@ export async function takeTurns(
   if (context.output !== "text") {
     const answers = all.map(({ member, plan }) => ({
       node: member.label,
-      answer: isCarriedOut && plan.status === "planned" ? { ...plan, status: "reconciled" } : plan,
+      answer: shouldExecute && plan.status === "planned" ? { ...plan, status: "reconciled" } : plan,
     }));
     printValue(context, answers);
   }
   return ok(exitStatus.done);
 }
 
-/** One after another, in the order of `care`, until `work` says false. */
-async function inOrder<T extends { readonly member: Member }>(
+/** Runs `work` for one node at a time, in the order that the hooks choose, until it returns false. */
+async function forEachInHookOrder<T extends { readonly member: Member }>(
   all: readonly T[],
   { next, during = (_member, _left, work) => work() }: Care,
   work: (one: T) => Promise<boolean>,
 ): Promise<void> {
-  let left = all;
+  let remaining = all;
   for (;;) {
-    const chosen = await next?.(left.map(({ member }) => member));
-    const one = left.find(({ member }) => member === chosen) ?? left[0];
+    const chosen = await next?.(remaining.map(({ member }) => member));
+    const one = remaining.find(({ member }) => member === chosen) ?? remaining[0];
     if (one === undefined) return;
-    left = left.filter((other) => other !== one);
-    const others = left.map(({ member }) => member);
+    remaining = remaining.filter((other) => other !== one);
+    const others = remaining.map(({ member }) => member);
     if (!(await during(one.member, others, () => work(one)))) return;
   }
 }
 
-async function carryOut(
+async function executeRollout(
   context: Context,
-  turns: readonly Planned[],
-  care: Care,
+  steps: readonly PlannedStep[],
+  hooks: Care,
   within: string,
 ): Promise<Result<void, AppError>> {
-  const made: Made[] = [];
+  const pending: PendingStep[] = [];
   let failed: { readonly member?: Member; readonly error: AppError } | undefined;
-  await inOrder(turns, care, async (turn) => {
-    const { member } = turn;
-    const ready = (await care.before?.(member)) ?? ok(undefined);
-    const id = ready.ok ? await make(context, turn, within) : ready;
-    if (id.ok) made.push({ member, id: id.value });
+  await forEachInHookOrder(steps, hooks, async (step) => {
+    const { member } = step;
+    const ready = (await hooks.before?.(member)) ?? ok(undefined);
+    const id = ready.ok ? await applyStep(context, step, within) : ready;
+    if (id.ok) pending.push({ member, id: id.value });
     else failed = { member, error: id.error };
     return id.ok;
   });
   if (failed === undefined) {
-    const proven = (await care.prove?.()) ?? ok(undefined);
-    failed = proven.ok ? await findLost(made) : { error: proven.error };
+    const verified = (await hooks.prove?.()) ?? ok(undefined);
+    failed = verified.ok ? await findRolledBackNode(pending) : { error: verified.error };
   }
-  if (failed === undefined) return confirmAll(context, made);
+  if (failed === undefined) return confirmAll(context, pending);
   const { member, error } = failed;
-  const states = new Map(turns.map((turn) => [turn.member, "as before"]));
+  const states = new Map(steps.map((step) => [step.member, "as before"]));
   if (member !== undefined && ["unreachable", "interrupted", "stuck"].includes(error.code)) {
     states.set(member, `not known; it goes back by itself within ${within}, or at its next start`);
   }
-  const others = made.filter((one) => one.member !== member);
-  await inOrder(others, care, async (one) => {
-    say(context, one.member, "goes back");
-    const back = await one.member.client.post(pathOf(one, "cancel"), {});
+  const others = pending.filter((one) => one.member !== member);
+  await forEachInHookOrder(others, hooks, async (one) => {
+    reportProgress(context, one.member, "goes back");
+    const rolledBack = await one.member.client.post(pathOf(one, "cancel"), {});
     states.set(
       one.member,
-      back.ok
+      rolledBack.ok
         ? "as before again"
-        : `goes back by itself within ${within} (${saidOf(one.member.label, back.error).message})`,
+        : `goes back by itself within ${within} (${saidOf(one.member.label, rolledBack.error).message})`,
     );
     return true;
   });
@@ -209,47 +214,59 @@ async function carryOut(
   });
 }
 
-const pathOf = ({ id }: Made, verb: "confirm" | "cancel"): string => `/v1/operations/${encodeURIComponent(id)}/${verb}`;
+const pathOf = ({ id }: PendingStep, verb: "confirm" | "cancel"): string =>
+  `/v1/operations/${encodeURIComponent(id)}/${verb}`;
 
-function say({ io, output }: Context, { label }: Member, what: string): void {
+function reportProgress({ io, output }: Context, { label }: Member, what: string): void {
   if (output === "text") io.err(`${printable(label)}: ${what}\n`);
 }
 
-/** The operation that has made it, and waits. */
-async function make(context: Context, turn: Planned, confirmWithin: string): Promise<Result<string, AppError>> {
-  const { member, plan } = turn;
+/** Applies a step on its node, and returns the ID of the operation that now awaits confirmation. */
+async function applyStep(
+  context: Context,
+  step: PlannedStep,
+  confirmWithin: string,
+): Promise<Result<string, AppError>> {
+  const { member, plan } = step;
   const { client } = member;
-  const body = (await turn.lateBody?.()) ?? ok(turn.body);
+  const body = (await step.lateBody?.()) ?? ok(step.body);
   if (!body.ok) return body;
-  say(context, member, plan.restarted.length === 0 ? "changes" : "k0s restarts");
+  reportProgress(context, member, plan.restarted.length === 0 ? "changes" : "k0s restarts");
   const write = () =>
     client.post("/v1/config", { ...body.value, inTurn: true, confirmWithin }, { "If-Match": member.etag });
-  const done = await runWrite(context, client, { kind: "apply", write, follow: settledOperation });
-  if (!done.ok) return done;
-  const id = waitingIn(done.value, plan)?.id;
+  const result = await runWrite(context, client, { kind: "apply", write, follow: settledOperation });
+  if (!result.ok) return result;
+  const id = waitingIn(result.value, plan)?.id;
   return id === undefined ? fail("protocol", "it does not wait to be confirmed") : ok(id);
 }
 
-/** One that has lost power since its turn, or whose time is over, has gone back already. */
-async function findLost(made: readonly Made[]): Promise<{ member: Member; error: AppError } | undefined> {
-  for (const { member, id } of made) {
+/**
+ * Finds a node that has already rolled back, because it lost power after its step or its confirmation timeout expired.
+ */
+async function findRolledBackNode(
+  pending: readonly PendingStep[],
+): Promise<{ member: Member; error: AppError } | undefined> {
+  for (const { member, id } of pending) {
     const listed = await listOperations(member.client);
     if (!listed.ok) return { member, error: listed.error };
     const operation = listed.value.find((one) => one.id === id);
     if (operation?.phase === "awaiting-confirmation") continue;
-    const why = operation?.failureReason ?? "it waits no longer";
-    return { member, error: { code: "rolled-back", message: `it has gone back meanwhile: ${why}` } };
+    const reason = operation?.failureReason ?? "it waits no longer";
+    return { member, error: { code: "rolled-back", message: `it has gone back meanwhile: ${reason}` } };
   }
   return undefined;
 }
 
-/** From the first confirmation on there is no way back, so a failure does not stop the others. */
-async function confirmAll(context: Context, made: readonly Made[]): Promise<Result<void, AppError>> {
+/**
+ * Confirms the change on all nodes. After the first confirmation a rollback is impossible, so one failure does not stop
+ * the rest.
+ */
+async function confirmAll(context: Context, pending: readonly PendingStep[]): Promise<Result<void, AppError>> {
   const details: string[] = [];
-  for (const one of made) {
+  for (const one of pending) {
     const { client, label } = one.member;
-    const kept = await runConfirm(context, client, one.id, () => client.post(pathOf(one, "confirm"), {}));
-    if (!kept.ok) details.push(`${label}: ${saidOf(label, kept.error).message}`);
+    const confirmed = await runConfirm(context, client, one.id, () => client.post(pathOf(one, "confirm"), {}));
+    if (!confirmed.ok) details.push(`${label}: ${saidOf(label, confirmed.error).message}`);
   }
   if (details.length === 0) return ok(undefined);
   return fail("not-all", "these could not be confirmed and go back, while the others keep it", {

@@ -15,7 +15,7 @@ const CONFIG = "apiVersion: v1\nkind: Config\nusers: []\n";
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-const controller =
+const fakeController =
   (document: string) =>
   (request: Received): Scripted => {
     if (request.path === "/v1/health") return { body: { status: "ok" } };
@@ -30,10 +30,13 @@ const controller =
     };
   };
 
-const usual = "role: controller\ncluster: {name: shop, endpoint: 192.0.2.10, subjectAltNames: [a.example.com]}\n";
+const defaultDocument =
+  "role: controller\ncluster: {name: shop, endpoint: 192.0.2.10, subjectAltNames: [a.example.com]}\n";
 
-async function enrolled(document = usual): Promise<{ host: FakeHost; cctl: (line: string) => Promise<Ran> }> {
-  node = await scriptedNode(controller(document));
+async function enrollController(
+  document = defaultDocument,
+): Promise<{ host: FakeHost; cctl: (line: string) => Promise<Ran> }> {
+  node = await scriptedNode(fakeController(document));
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
   const { address, fingerprint } = node;
@@ -41,47 +44,51 @@ async function enrolled(document = usual): Promise<{ host: FakeHost; cctl: (line
   return { host, cctl: (line) => runCctl(host, line.split(" ")) };
 }
 
-const asked = (): string[] =>
+const sentRequests = (): string[] =>
   (node?.requests ?? [])
     .map(({ method, path, body }) => `${method} ${path} ${body}`.trim())
     .filter((line) => !line.includes("health"));
 
-describe("standard output holds nothing but", () => {
-  test("the kubeconfig", async () => {
-    const { cctl } = await enrolled();
+describe("standard output", () => {
+  test("contains only the kubeconfig", async () => {
+    const { cctl } = await enrollController();
     expect(await cctl("kubeconfig n1")).toMatchObject({ status: 0, out: CONFIG, err: "" });
   });
 
-  test("the token; until when it is good stands on stderr", async () => {
-    const { cctl } = await enrolled();
-    const ran = await cctl("join-token n1 --role controller --expiry 30m");
-    expect(ran).toMatchObject({ status: 0, out: `${TOKEN}\n` });
-    expect(ran.err).toBe("token ab12cd lets a controller in until 2026-01-31T12:00:00Z\n");
-    expect(asked()).toEqual(['POST /v1/join-token {"role":"controller","expiry":"30m"}']);
+  test("contains only the token, and its expiry goes to stderr", async () => {
+    const { cctl } = await enrollController();
+    const result = await cctl("join-token n1 --role controller --expiry 30m");
+    expect(result).toMatchObject({ status: 0, out: `${TOKEN}\n` });
+    expect(result.err).toBe("token ab12cd lets a controller in until 2026-01-31T12:00:00Z\n");
+    expect(sentRequests()).toEqual(['POST /v1/join-token {"role":"controller","expiry":"30m"}']);
   });
 
-  test("the node's answer, as json", async () => {
-    const { cctl } = await enrolled();
+  test("contains only the node's response with -o json", async () => {
+    const { cctl } = await enrollController();
     expect(JSON.parse((await cctl("join-token n1 -o json")).out)).toMatchObject({ id: "ab12cd", token: TOKEN });
   });
 });
 
-test("a warning about the certificate is one: the kubeconfig is given all the same", async () => {
-  const { cctl } = await enrolled();
-  const ran = await cctl("kubeconfig n1 --server 163.0.0.1:6443");
-  expect([ran.status, ran.out, ran.err]).toEqual([0, CONFIG, "cctl: warning: the certificate does not name it\n"]);
-  expect(asked()).toEqual(["GET /v1/kubeconfig?server=163.0.0.1%3A6443"]);
+test("prints the kubeconfig even if the node warns about the certificate", async () => {
+  const { cctl } = await enrollController();
+  const result = await cctl("kubeconfig n1 --server 163.0.0.1:6443");
+  expect([result.status, result.out, result.err]).toEqual([
+    0,
+    CONFIG,
+    "cctl: warning: the certificate does not name it\n",
+  ]);
+  expect(sentRequests()).toEqual(["GET /v1/kubeconfig?server=163.0.0.1%3A6443"]);
 });
 
-test("into a file that only its owner may read; never over another, and then nothing is minted", async () => {
-  const { host, cctl } = await enrolled();
+test("writes a file with mode 0600, and refuses an existing file before creating a credential", async () => {
+  const { host, cctl } = await enrollController();
   for (const command of ["kubeconfig", "join-token", "worker-config"]) {
     const file = `/home/ann/${command}`;
-    const ran = await cctl(`${command} n1 --output-file ${file}`);
-    expect([ran.status, ran.out, host.node(file)?.mode]).toEqual([0, "", 0o600]);
-    const count = asked().length;
+    const result = await cctl(`${command} n1 --output-file ${file}`);
+    expect([result.status, result.out, host.node(file)?.mode]).toEqual([0, "", 0o600]);
+    const count = sentRequests().length;
     const again = await cctl(`${command} n1 --output-file ${file}`);
-    expect([again.status, again.err, asked().length]).toEqual([
+    expect([again.status, again.err, sentRequests().length]).toEqual([
       1,
       `cctl: ${file} is there already\n  hint: --force writes over it\n`,
       count,
@@ -93,56 +100,58 @@ test("into a file that only its owner may read; never over another, and then not
 });
 
 describe("worker-config", () => {
-  test("is a document that joins, valid by the node's own code, with nothing of the controller's in it", async () => {
-    const { cctl } = await enrolled(
-      `${usual}node: {name: n1, labels: {a: b}}\naddons: [{name: x, chart: "oci://r.example.com/x"}]\nha: {enabled: true, virtualIP: 192.0.2.10/24, interface: eth0, authPass: hunter2}\n`,
+  test("prints a valid worker document without the controller's own settings", async () => {
+    const { cctl } = await enrollController(
+      `${defaultDocument}node: {name: n1, labels: {a: b}}\naddons: [{name: x, chart: "oci://r.example.com/x"}]\nha: {enabled: true, virtualIP: 192.0.2.10/24, interface: eth0, authPass: hunter2}\n`,
     );
-    const ran = await cctl("worker-config n1 --name w1 --label rack=a,zone=");
-    expect([ran.status, ran.err]).toEqual([0, ""]);
-    expect(parse(ran.out)).toEqual({
+    const result = await cctl("worker-config n1 --name w1 --label rack=a,zone=");
+    expect([result.status, result.err]).toEqual([0, ""]);
+    expect(parse(result.out)).toEqual({
       role: "worker",
       cluster: { name: "shop", endpoint: "192.0.2.10" },
       node: { name: "w1", labels: { rack: "a", zone: "" } },
       join: { token: TOKEN },
     });
-    expect(parseDocument(ran.out, { nowMs: Date.now() }).document?.role).toBe("worker");
-    expect(ran.out).not.toContain("hunter2");
+    expect(parseDocument(result.out, { nowMs: Date.now() }).document?.role).toBe("worker");
+    expect(result.out).not.toContain("hunter2");
   });
 
-  test("could not be had from a controller that runs a document which only this release refuses", async () => {
-    const { cctl } = await enrolled(`${usual}install: {disk: {type: nvme, serial: }}\n`);
-    const ran = await cctl("worker-config n1");
-    expect([ran.status, ran.err]).toEqual([0, ""]);
-    expect(parse(ran.out)).toMatchObject({ role: "worker", join: { token: TOKEN } });
+  test("works when the controller runs a document that only this release rejects", async () => {
+    const { cctl } = await enrollController(`${defaultDocument}install: {disk: {type: nvme, serial: }}\n`);
+    const result = await cctl("worker-config n1");
+    expect([result.status, result.err]).toEqual([0, ""]);
+    expect(parse(result.out)).toMatchObject({ role: "worker", join: { token: TOKEN } });
   });
 
-  test("says the ranges where they are not the usual ones", async () => {
-    const { cctl } = await enrolled(`${usual}network: {podCIDR: 10.200.0.0/16, cni: calico}\n`);
+  test("includes network settings that differ from the defaults", async () => {
+    const { cctl } = await enrollController(`${defaultDocument}network: {podCIDR: 10.200.0.0/16, cni: calico}\n`);
     const { network } = parse((await cctl("worker-config n1")).out) as { readonly network: unknown };
     expect(network).toEqual({ podCIDR: "10.200.0.0/16", cni: "calico" });
   });
 
-  test("tells the worker of a cluster of two families so, or its kubelet would not start", async () => {
+  test("enables dual stack for a worker of a dual-stack cluster, which its kubelet needs to start", async () => {
     const network = "{dualStack: {enabled: true, IPv6podCIDR: 'fd00:2::/108', IPv6serviceCIDR: 'fd00:1::/108'}}";
-    const { cctl } = await enrolled(`${usual}k0s: {patch: {spec: {network: ${network}}}}\n`);
-    const ran = await cctl("worker-config n1");
-    expect([ran.status, ran.err]).toEqual([0, ""]);
-    expect(parse(ran.out)).toMatchObject({ k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } } });
+    const { cctl } = await enrollController(`${defaultDocument}k0s: {patch: {spec: {network: ${network}}}}\n`);
+    const result = await cctl("worker-config n1");
+    expect([result.status, result.err]).toEqual([0, ""]);
+    expect(parse(result.out)).toMatchObject({
+      k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } },
+    });
   });
 
-  test("a name or a label that is none prints no document, and no token was made that would let others in", async () => {
-    const { cctl } = await enrolled();
+  test("prints no document and creates no token for an invalid name or label", async () => {
+    const { cctl } = await enrollController();
     const named = await cctl("worker-config n1 --name under_score");
     expect([named.status, named.out]).toEqual([1, ""]);
     expect(named.err).toContain("node.name");
     expect(named.err).not.toContain(TOKEN);
-    expect(asked()).toEqual(["GET /v1/config"]);
+    expect(sentRequests()).toEqual(["GET /v1/config"]);
     expect((await cctl("worker-config n1 --label rack")).status).toBe(2);
   });
 });
 
-test("a role that no token has is a mistake of usage", async () => {
-  const { cctl } = await enrolled();
+test("an invalid token role is a usage error", async () => {
+  const { cctl } = await enrollController();
   expect((await cctl("join-token n1 --role admin")).status).toBe(2);
-  expect(asked()).toEqual([]);
+  expect(sentRequests()).toEqual([]);
 });

@@ -1,4 +1,7 @@
-/** What lets others into the cluster: to standard output alone, or into a file of one's own; reminders go to stderr. */
+/**
+ * Commands that produce cluster credentials: a kubeconfig, a join token or a worker document. The credential goes to
+ * standard output or a private file, and notices go to stderr.
+ */
 import { stringify } from "yaml";
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
@@ -23,7 +26,7 @@ const fileFlags: readonly FlagSpec[] = [
   { name: "to", value: "FILE", help: "the same" },
   { name: "force", help: "also over a file that is there" },
 ];
-const expiry: FlagSpec = {
+const expiryFlag: FlagSpec = {
   name: "expiry",
   value: "TIME",
   help: "how long the token lets anybody in, 1m to 24h; default 1h",
@@ -50,7 +53,7 @@ export const accessCommands: readonly CctlCommand[] = [
     summary: "a token with which a node joins the cluster, from a controller",
     flags: [
       { name: "role", value: "worker|controller", help: "of the node that joins; default worker" },
-      expiry,
+      expiryFlag,
       ...fileFlags,
     ],
     run: joinToken,
@@ -62,62 +65,67 @@ export const accessCommands: readonly CctlCommand[] = [
     flags: [
       { name: "name", value: "NAME", help: "node.name of the worker" },
       { name: "label", value: "KEY=VALUE,…", help: "labels of its Node object" },
-      expiry,
+      expiryFlag,
       ...fileFlags,
     ],
     run: workerConfig,
   },
 ];
 
-async function kubeconfig(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const begun = await begin(context, given);
-  if (!begun.ok) return begun;
-  const server = given.flags.get("server");
+async function kubeconfig(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const connected = await checkOutputFileAndConnect(context, args);
+  if (!connected.ok) return connected;
+  const server = args.flags.get("server");
   const query = server === undefined ? "" : `?server=${encodeURIComponent(server)}`;
-  const answer = await begun.value.get(`/v1/kubeconfig${query}`);
+  const answer = await connected.value.get(`/v1/kubeconfig${query}`);
   if (!answer.ok) return answer;
   const { kubeconfig: text, warnings } = answer.value.json as KubeconfigAnswer;
   for (const warning of warnings) context.io.err(`cctl: warning: ${printable(warning)}\n`);
-  return give(context, given, { text, answer: answer.value });
+  return writeCredential(context, args, { text, answer: answer.value });
 }
 
-async function joinToken(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const role = given.flags.get("role") ?? "worker";
+async function joinToken(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const role = args.flags.get("role") ?? "worker";
   if (role !== "worker" && role !== "controller") {
     return fail("usage", `'${role}' is no role of a token: wanted worker or controller`);
   }
-  const begun = await begin(context, given);
-  if (!begun.ok) return begun;
-  const answer = await mint(begun.value, given, role);
+  const connected = await checkOutputFileAndConnect(context, args);
+  if (!connected.ok) return connected;
+  const answer = await createJoinToken(connected.value, args, role);
   if (!answer.ok) return answer;
   const { token, id, expiresAt } = answer.value.json as JoinTokenAnswer;
   context.io.err(`token ${printable(id)} lets a ${role} in until ${printable(expiresAt)}\n`);
-  return give(context, given, { text: `${token}\n`, answer: answer.value });
+  return writeCredential(context, args, { text: `${token}\n`, answer: answer.value });
 }
 
-async function workerConfig(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const labels = parseLabels(given.flags.get("label"));
+async function workerConfig(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const labels = parseLabels(args.flags.get("label"));
   if (!labels.ok) return labels;
-  const begun = await begin(context, given);
-  if (!begun.ok) return begun;
-  const client = begun.value;
+  const connected = await checkOutputFileAndConnect(context, args);
+  if (!connected.ok) return connected;
+  const client = connected.value;
   const config = await client.get("/v1/config");
   if (!config.ok) return config;
   const nowMs = context.clock.nowMs();
   const running = (config.value.json as ConfigAnswer).document;
   const { document } = checkDocument(running, { file: client.label, nowMs: ANY_TIME });
   if (document === undefined) return fail("document", `the document of ${client.label} can't be read by this cctl`);
-  const name = given.flags.get("name");
-  const own = { labels: labels.value, ...(name === undefined ? {} : { name }) };
-  // Before anything lets anybody in: a token whose document is refused would be of use to others only.
-  const draft = checkWorker(stringify(workerOf(document, { ...own, join: { tokenFrom: { file: "/token" } } })), nowMs);
+  const name = args.flags.get("name");
+  const workerSettings = { labels: labels.value, ...(name === undefined ? {} : { name }) };
+  // Validate a draft before creating the token. If the document were refused later, the unused token would only be a
+  // security risk.
+  const draft = validateWorkerDocument(
+    stringify(buildWorkerDocument(document, { ...workerSettings, join: { tokenFrom: { file: "/token" } } })),
+    nowMs,
+  );
   if (!draft.ok) return draft;
-  const minted = await mint(client, given, "worker");
+  const minted = await createJoinToken(client, args, "worker");
   if (!minted.ok) return minted;
   const { token, expiresAt } = minted.value.json as JoinTokenAnswer;
-  const head = `# A worker of cluster ${document.cluster.name}. Its token lets anybody in until ${printable(expiresAt)}: keep it to yourself.\n`;
-  const text = head + stringify(workerOf(document, { ...own, join: { token } }), { lineWidth: 0 });
-  const checked = checkWorker(text, nowMs);
+  const header = `# A worker of cluster ${document.cluster.name}. Its token lets anybody in until ${printable(expiresAt)}: keep it to yourself.\n`;
+  const text =
+    header + stringify(buildWorkerDocument(document, { ...workerSettings, join: { token } }), { lineWidth: 0 });
+  const checked = validateWorkerDocument(text, nowMs);
   if (!checked.ok) return checked;
   for (const warning of checked.value) context.io.err(`${formatFinding(warning)}\n`);
   if (document.wireguard.some(({ nodeAddress }) => nodeAddress)) {
@@ -125,11 +133,11 @@ async function workerConfig(context: Context, given: Arguments): Promise<Result<
       "the controllers are reached over WireGuard: give the worker a wireguard block of its own, and a peer's on them\n",
     );
   }
-  return give(context, given, { text });
+  return writeCredential(context, args, { text });
 }
 
-/** Its warnings; or all that is wrong with it. */
-function checkWorker(text: string, nowMs: number): Result<readonly Finding[], AppError> {
+/** Validates the worker's document. Returns its warnings, or an error with all findings. */
+function validateWorkerDocument(text: string, nowMs: number): Result<readonly Finding[], AppError> {
   const { document, findings } = checkDocument(text, { file: "the worker's document", nowMs });
   if (document !== undefined && !hasErrors(findings)) return ok(findings);
   return fail("document", "the worker's document is not valid, so it was not written", {
@@ -137,25 +145,28 @@ function checkWorker(text: string, nowMs: number): Result<readonly Finding[], Ap
   });
 }
 
-/** What a worker has to have in common with the controllers; all else is its own. */
-function workerOf(
+/** Builds a worker's document from only the settings that it must share with the controllers. */
+function buildWorkerDocument(
   document: Document,
-  own: { readonly join: object; readonly name?: string; readonly labels: Readonly<Record<string, string>> },
+  workerSettings: { readonly join: object; readonly name?: string; readonly labels: Readonly<Record<string, string>> },
 ): unknown {
   const { cluster, network } = document;
-  const usual = checkDocument("role: controller\n", { file: "", nowMs: 0 }).document?.network;
-  const ranges = (["podCIDR", "serviceCIDR", "cni"] as const).filter((key) => network[key] !== usual?.[key]);
-  const hasLabels = Object.keys(own.labels).length > 0;
+  const defaults = checkDocument("role: controller\n", { file: "", nowMs: 0 }).document?.network;
+  const ranges = (["podCIDR", "serviceCIDR", "cni"] as const).filter((key) => network[key] !== defaults?.[key]);
+  const hasLabels = Object.keys(workerSettings.labels).length > 0;
   return {
     role: "worker",
     cluster: { name: cluster.name, ...(cluster.endpoint === undefined ? {} : { endpoint: cluster.endpoint }) },
     ...(ranges.length === 0 ? {} : { network: Object.fromEntries(ranges.map((key) => [key, network[key]])) }),
-    ...(own.name === undefined && !hasLabels
+    ...(workerSettings.name === undefined && !hasLabels
       ? {}
       : {
-          node: { ...(own.name === undefined ? {} : { name: own.name }), ...(hasLabels ? { labels: own.labels } : {}) },
+          node: {
+            ...(workerSettings.name === undefined ? {} : { name: workerSettings.name }),
+            ...(hasLabels ? { labels: workerSettings.labels } : {}),
+          },
         }),
-    join: own.join,
+    join: workerSettings.join,
     ...(isDualStack(document) ? { k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } } } : {}),
   };
 }
@@ -170,45 +181,48 @@ function parseLabels(text: string | undefined): Result<Readonly<Record<string, s
   return ok({ ...labels });
 }
 
-async function mint(
+async function createJoinToken(
   client: Client,
-  given: Arguments,
+  args: Arguments,
   role: JoinTokenBody["role"],
 ): Promise<Result<ApiAnswer, AppError>> {
-  const wanted = given.flags.get("expiry");
-  const body: JoinTokenBody = { role, ...(wanted === undefined ? {} : { expiry: wanted }) };
+  const requestedExpiry = args.flags.get("expiry");
+  const body: JoinTokenBody = { role, ...(requestedExpiry === undefined ? {} : { expiry: requestedExpiry }) };
   return client.post("/v1/join-token", body);
 }
 
-const fileOf = ({ flags }: Arguments): string | undefined => flags.get("output-file") ?? flags.get("to");
+const outputFileOf = ({ flags }: Arguments): string | undefined => flags.get("output-file") ?? flags.get("to");
 
-/** The file is looked at before anything is minted. */
-async function begin(context: Context, given: Arguments): Promise<Result<Client, AppError>> {
-  const file = fileOf(given);
-  const there = file === undefined ? ok(null) : await context.files.stat(file);
-  if (!there.ok) return there;
-  if (there.value !== null && !given.flags.has("force")) return taken(file ?? "");
-  return clientFor(context, given.positionals[0] ?? "");
+/** Checks the output file before any credential is created, then returns the node's client. */
+async function checkOutputFileAndConnect(context: Context, args: Arguments): Promise<Result<Client, AppError>> {
+  const file = outputFileOf(args);
+  const existing = file === undefined ? ok(null) : await context.files.stat(file);
+  if (!existing.ok) return existing;
+  if (existing.value !== null && !args.flags.has("force")) return fileExistsError(file ?? "");
+  return clientFor(context, args.positionals[0] ?? "");
 }
 
-const taken = (file: string): Result<never, AppError> =>
+const fileExistsError = (file: string): Result<never, AppError> =>
   fail("file", `${file} is there already`, { hint: "--force writes over it" });
 
-/** `answer`: what json and yaml show; a document of ours is the same in all of them. */
-async function give(
+/**
+ * Writes the credential to the output file or standard output. JSON and YAML output show `answer`; without it, `text`
+ * is printed in every format.
+ */
+async function writeCredential(
   context: Context,
-  given: Arguments,
+  args: Arguments,
   { text, answer }: { readonly text: string; readonly answer?: ApiAnswer },
 ): Promise<Result<number, AppError>> {
-  const file = fileOf(given);
+  const file = outputFileOf(args);
   if (file === undefined) {
     if (answer === undefined) context.io.out(printable(text, "line-feeds"));
     else printAnswer(context, answer, () => printable(text, "line-feeds"));
     return ok(exitStatus.done);
   }
-  const isOver = given.flags.has("force");
-  const written = await context.files.write(file, text, { mode: 0o600, ...(isOver ? {} : { isNew: true }) });
-  if (!written.ok) return written.error.code === "EEXIST" ? taken(file) : written;
+  const shouldOverwrite = args.flags.has("force");
+  const written = await context.files.write(file, text, { mode: 0o600, ...(shouldOverwrite ? {} : { isNew: true }) });
+  if (!written.ok) return written.error.code === "EEXIST" ? fileExistsError(file) : written;
   context.io.err(`written to ${file}\n`);
   return ok(exitStatus.done);
 }

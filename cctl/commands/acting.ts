@@ -1,4 +1,4 @@
-/** The commands that make a node do one thing. */
+/** Commands that trigger one action on a node, such as restart, reboot, cordon, drain or retry. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../../api/wire.ts";
@@ -31,28 +31,28 @@ export const actingCommands: readonly CctlCommand[] = [
     operands: "ADDR",
     summary: "reboot the node",
     flags: [],
-    run: (context, given) => act(context, given, "/v1/lifecycle/reboot", "reboot"),
+    run: (context, args) => runAction(context, args, "/v1/lifecycle/reboot", "reboot"),
   },
   {
     words: ["shutdown"],
     operands: "ADDR",
     summary: "switch the node off",
     flags: [],
-    run: (context, given) => act(context, given, "/v1/lifecycle/shutdown", "shut down"),
+    run: (context, args) => runAction(context, args, "/v1/lifecycle/shutdown", "shut down"),
   },
   {
     words: ["cordon"],
     operands: "ADDR",
     summary: "let no new pods come to a node, through a controller",
     flags: [{ name: "undo", help: "let them come again, as uncordon does" }, nodeFlag],
-    run: (context, given) => cordon(context, given, given.flags.has("undo")),
+    run: (context, args) => cordon(context, args, args.flags.has("undo")),
   },
   {
     words: ["uncordon"],
     operands: "ADDR",
     summary: "let new pods come again to a node that was cordoned so",
     flags: [nodeFlag],
-    run: (context, given) => cordon(context, given, true),
+    run: (context, args) => cordon(context, args, true),
   },
   {
     words: ["drain"],
@@ -89,9 +89,9 @@ export const actingCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function restart(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [node = "", operand] = given.positionals;
-  const unit = given.flags.get("unit") ?? operand ?? "";
+async function restart(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const [node = "", operand] = args.positionals;
+  const unit = args.flags.get("unit") ?? operand ?? "";
   if (unit === "") {
     const hint = `cctl restart ${node} k0scontroller, or k0sworker; the whole machine: cctl reboot ${node}`;
     return fail("usage", "restart needs a UNIT", { hint });
@@ -100,43 +100,44 @@ async function restart(context: Context, given: Arguments): Promise<Result<numbe
     return fail("usage", `restart takes one UNIT, got ${operand} and ${unit}`);
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  // Nobody is asked in vain; a script gets the node's own refusal.
-  const isAsking = !context.isAgreed && context.io.ask !== undefined;
-  const known = isAsking ? await checkRestartable(client.value, unit) : ok(undefined);
-  if (!known.ok) return known;
+  // Check the unit first, so the operator is not prompted for a restart that would be refused. A script gets the node's
+  // own refusal.
+  const willPrompt = !context.isAgreed && context.io.ask !== undefined;
+  const restartable = willPrompt ? await checkRestartable(client.value, unit) : ok(undefined);
+  if (!restartable.ok) return restartable;
   const path = `/v1/services/${encodeURIComponent(unit)}/restart`;
-  const asked = await actOn(context, client.value, path, `restart ${unit} on`);
-  if (asked.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(asked.error.code))
-    return asked;
-  const why = await checkRestartable(client.value, unit);
-  return why.ok || why.error.hint === undefined ? asked : err({ hint: why.error.hint, ...asked.error });
+  const result = await confirmAndPost(context, client.value, path, `restart ${unit} on`);
+  if (result.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(result.error.code))
+    return result;
+  const check = await checkRestartable(client.value, unit);
+  return check.ok || check.error.hint === undefined ? result : err({ hint: check.error.hint, ...result.error });
 }
 
-const nodeBody = (given: Arguments): object => {
-  const node = given.flags.get("node");
+const nodeBody = (args: Arguments): object => {
+  const node = args.flags.get("node");
   return node === undefined ? {} : { node };
 };
 
-/** A cordon takes nothing away from anybody, so nobody is asked. */
-async function cordon(context: Context, given: Arguments, isUndo: boolean): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
+/** Cordons or uncordons a node without a prompt, because this disrupts no running workload. */
+async function cordon(context: Context, args: Arguments, isUndo: boolean): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const answer = await client.value.post(`/v1/lifecycle/cordon${isUndo ? "?undo=true" : ""}`, nodeBody(given));
-  if (!answer.ok) return answer;
-  printAnswer<CordonAnswer>(context, answer.value, ({ node, cordoned, changed }) => {
-    const is = cordoned ? "cordoned" : "open to new pods";
-    return `${printable(node)} is ${is}${changed ? "" : ", as it was"}\n`;
+  const response = await client.value.post(`/v1/lifecycle/cordon${isUndo ? "?undo=true" : ""}`, nodeBody(args));
+  if (!response.ok) return response;
+  printAnswer<CordonAnswer>(context, response.value, ({ node, cordoned, changed }) => {
+    const stateText = cordoned ? "cordoned" : "open to new pods";
+    return `${printable(node)} is ${stateText}${changed ? "" : ", as it was"}\n`;
   });
   return ok(exitStatus.done);
 }
 
-/** Freeing never takes out a member that works, so nobody is asked. */
-async function freeMember(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
+/** Removes half-joined etcd members without a prompt, because a working member is never removed. */
+async function freeMember(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const answer = await client.value.post("/v1/lifecycle/free-member", {});
-  if (!answer.ok) return answer;
-  printAnswer<FreeMemberAnswer>(context, answer.value, ({ freed }) =>
+  const response = await client.value.post("/v1/lifecycle/free-member", {});
+  if (!response.ok) return response;
+  printAnswer<FreeMemberAnswer>(context, response.value, ({ freed }) =>
     freed.length === 0
       ? "etcd has no member that is not through with joining\n"
       : `etcd has let go of ${printable(freed.join(", "))}, which joins anew by itself\n`,
@@ -144,36 +145,43 @@ async function freeMember(context: Context, given: Arguments): Promise<Result<nu
   return ok(exitStatus.done);
 }
 
-async function drain(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
+async function drain(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const agreed = await agree(
     context,
-    `drain ${given.flags.get("node") ?? "the node itself"} through ${client.value.label}`,
+    `drain ${args.flags.get("node") ?? "the node itself"} through ${client.value.label}`,
   );
   if (!agreed.ok) return agreed;
-  const answer = await client.value.post("/v1/lifecycle/drain", nodeBody(given));
-  if (!answer.ok) return answer;
-  if (context.output === "json") context.io.out(`${jsonPrintable(answer.value.body.trimEnd())}\n`);
-  const operation = operationOf(answer.value.json);
-  return operation === undefined ? done(context, "asked for") : watch(context, client.value, operation);
+  const response = await client.value.post("/v1/lifecycle/drain", nodeBody(args));
+  if (!response.ok) return response;
+  if (context.output === "json") context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+  const operation = operationIdOf(response.value.json);
+  return operation === undefined
+    ? printOutcome(context, "asked for")
+    : followToCompletion(context, client.value, operation);
 }
 
-async function retry(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const node = given.positionals[0] ?? "";
-  const id = given.positionals[1] ?? (await newestFailed(context, node));
+async function retry(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const node = args.positionals[0] ?? "";
+  const id = args.positionals[1] ?? (await findNewestFailedOperation(context, node));
   if (typeof id !== "string") return id;
-  const isOwnLost = given.flags.has("wipe-own");
-  const path = `/v1/operations/${encodeURIComponent(id)}/retry${isOwnLost ? "?wipeOwn=true" : ""}`;
-  return act(context, given, path, `retry operation ${id}${isOwnLost ? ", losing what it made before," : ""} of`);
+  const shouldWipeOwn = args.flags.has("wipe-own");
+  const path = `/v1/operations/${encodeURIComponent(id)}/retry${shouldWipeOwn ? "?wipeOwn=true" : ""}`;
+  return runAction(
+    context,
+    args,
+    path,
+    `retry operation ${id}${shouldWipeOwn ? ", losing what it made before," : ""} of`,
+  );
 }
 
-async function newestFailed(context: Context, node: string): Promise<string | Result<number, AppError>> {
+async function findNewestFailedOperation(context: Context, node: string): Promise<string | Result<number, AppError>> {
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  const answer = await client.value.get("/v1/operations");
-  if (!answer.ok) return answer;
-  const { operations } = answer.value.json as OperationsAnswer;
+  const response = await client.value.get("/v1/operations");
+  if (!response.ok) return response;
+  const { operations } = response.value.json as OperationsAnswer;
   const failed = operations.find(({ kind }) => kind === "bootstrap" || kind === "install");
   if (failed?.phase === "failed") return failed.id;
   return fail("nothing-failed", `${client.value.label} has no failed installation or bootstrap`, {
@@ -181,17 +189,19 @@ async function newestFailed(context: Context, node: string): Promise<string | Re
   });
 }
 
-/** The plan first: what is lost on the new disk stands in it. */
-async function replaceDisk(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [node = "", array] = given.positionals;
-  const { flags } = given;
-  const [old, fresh] = [flags.get("old"), flags.get("new")];
-  if (old === undefined || fresh === undefined) {
+/**
+ * Replaces a disk of an array. The plan is shown first, because it lists the data that would be lost on the new disk.
+ */
+async function replaceDisk(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const [node = "", array] = args.positionals;
+  const { flags } = args;
+  const [old, replacement] = [flags.get("old"), flags.get("new")];
+  if (old === undefined || replacement === undefined) {
     return fail("usage", "disk replace needs --old and --new", { hint: "cctl disk replace --help" });
   }
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  const body = { array, old, new: fresh, ...(flags.has("wipe") ? { wipe: true } : {}) };
+  const body = { array, old, new: replacement, ...(flags.has("wipe") ? { wipe: true } : {}) };
   const planned = await client.value.post("/v1/disks/replace?dryRun=true", body);
   if (!planned.ok) return planned;
   const { steps, warnings } = planned.value.json as ReplaceAnswer;
@@ -206,24 +216,26 @@ async function replaceDisk(context: Context, given: Arguments): Promise<Result<n
   }
   const agreed = await agree(context, `replace the disk on ${client.value.label}`);
   if (!agreed.ok) return agreed;
-  const answer = await client.value.post("/v1/disks/replace", body);
-  if (!answer.ok) return answer;
-  if (!isText) context.io.out(`${jsonPrintable(answer.value.body.trimEnd())}\n`);
-  const operation = operationOf(answer.value.json);
-  return operation === undefined ? done(context, "asked for") : watch(context, client.value, operation);
+  const response = await client.value.post("/v1/disks/replace", body);
+  if (!response.ok) return response;
+  if (!isText) context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+  const operation = operationIdOf(response.value.json);
+  return operation === undefined
+    ? printOutcome(context, "asked for")
+    : followToCompletion(context, client.value, operation);
 }
 
-async function act(
+async function runAction(
   context: Context,
-  given: Arguments,
+  args: Arguments,
   path: string,
   question: string,
 ): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
-  return client.ok ? actOn(context, client.value, path, question) : client;
+  const client = await clientFor(context, args.positionals[0] ?? "");
+  return client.ok ? confirmAndPost(context, client.value, path, question) : client;
 }
 
-async function actOn(
+async function confirmAndPost(
   context: Context,
   client: Client,
   path: string,
@@ -231,27 +243,27 @@ async function actOn(
 ): Promise<Result<number, AppError>> {
   const agreed = await agree(context, `${question} ${client.label}`);
   if (!agreed.ok) return agreed;
-  const answer = await client.post(path, {});
-  if (!answer.ok) return answer;
-  if (context.output === "json" && answer.value.body !== "")
-    context.io.out(`${jsonPrintable(answer.value.body.trimEnd())}\n`);
-  const operation = operationOf(answer.value.json);
+  const response = await client.post(path, {});
+  if (!response.ok) return response;
+  if (context.output === "json" && response.value.body !== "")
+    context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+  const operation = operationIdOf(response.value.json);
   return operation === undefined || path.startsWith("/v1/lifecycle/")
-    ? done(context, "asked for")
-    : watch(context, client, operation);
+    ? printOutcome(context, "asked for")
+    : followToCompletion(context, client, operation);
 }
 
-async function watch(context: Context, client: Client, id: string): Promise<Result<number, AppError>> {
+async function followToCompletion(context: Context, client: Client, id: string): Promise<Result<number, AppError>> {
   const followed = await followOperation(context, client, id);
-  return followed.ok ? done(context, "done") : followed;
+  return followed.ok ? printOutcome(context, "done") : followed;
 }
 
-function done(context: Context, word: string): Result<number, AppError> {
+function printOutcome(context: Context, word: string): Result<number, AppError> {
   if (context.output === "text") context.io.out(`${word}\n`);
   return ok(exitStatus.done);
 }
 
-function operationOf(json: unknown): string | undefined {
+function operationIdOf(json: unknown): string | undefined {
   if (typeof json !== "object" || json === null || !("operation" in json)) return undefined;
   return typeof json.operation === "string" ? json.operation : undefined;
 }

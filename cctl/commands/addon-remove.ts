@@ -1,4 +1,4 @@
-/** Uninstalls an add-on, after saying what becomes of its volumes. */
+/** Implements `cctl addon remove`, which uninstalls an add-on after showing what happens to its volumes. */
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
 import { planFlags, runAgreedPlan } from "../client/agreed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
@@ -8,9 +8,9 @@ export const addonRemoveCommand: CctlCommand = {
   operands: "ADDR NAME",
   summary: "through a controller: uninstall an add-on, so that it may leave the document; names its volumes, and asks",
   flags: planFlags,
-  async run(context, given) {
-    const name = given.positionals[1] ?? "";
-    return runAgreedPlan<RemoveAddonAnswer>(context, given, {
+  async run(context, args) {
+    const name = args.positionals[1] ?? "";
+    return runAgreedPlan<RemoveAddonAnswer>(context, args, {
       path: `/v1/addons/${encodeURIComponent(name)}/remove`,
       body: {},
       question: `uninstall add-on ${name} through`,

@@ -1,4 +1,7 @@
-/** Day two: what an apply would do, asked for, done, and followed to its end. */
+/**
+ * Implements `cctl apply` and `cctl diff`, which plan a change to a running node, confirm it, apply it and follow it to
+ * the end.
+ */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../../api/wire.ts";
@@ -17,7 +20,7 @@ import { operationText } from "../output/lists.ts";
 import { appliedText, configStatusText, guardedPaths, planText, secretsLeftOut } from "../output/plan.ts";
 import { waitingIn } from "../client/confirm.ts";
 
-const ownPatch: FlagSpec = {
+const ownPatchFlag: FlagSpec = {
   name: "own-patch",
   help: "a k0s patch that overrides what Corium models is meant",
 };
@@ -38,63 +41,64 @@ export const applyCommands: readonly CctlCommand[] = [
         help: "from 5s to 1h: once it is made the node takes it back, unless it is confirmed in that time",
       },
       secretFlag,
-      ownPatch,
+      ownPatchFlag,
     ],
-    run: (context, given) => (given.positionals.length > 1 ? applyToSeveral(context, given) : apply(context, given)),
+    run: (context, args) => (args.positionals.length > 1 ? applyToSeveral(context, args) : apply(context, args)),
   },
   {
     words: ["diff"],
     operands: "ADDR",
     summary: "what an apply would do; without --file, whether the node is what was applied, and what differs",
-    flags: [{ name: "file", short: "f", value: "FILE", help: "the document; - is standard input" }, ownPatch],
+    flags: [{ name: "file", short: "f", value: "FILE", help: "the document; - is standard input" }, ownPatchFlag],
     run: diff,
   },
 ];
 
-async function apply(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const file = given.flags.get("file");
-  const isPrevious = given.flags.has("previous");
-  if (file === undefined && !isPrevious && given.flags.has("secret")) return applySecrets(context, given);
+async function apply(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const file = args.flags.get("file");
+  const isPrevious = args.flags.has("previous");
+  if (file === undefined && !isPrevious && args.flags.has("secret")) return applySecrets(context, args);
   if ((file === undefined) !== isPrevious) return fail("usage", "apply needs either --file FILE or --previous");
-  const own = file === undefined ? undefined : await readDocument(context, file, "node in service");
-  if (own !== undefined && !own.ok) return own;
-  const explicit = await givenSecrets(context, given, own?.value);
+  const localDocument = file === undefined ? undefined : await readDocument(context, file, "node in service");
+  if (localDocument !== undefined && !localDocument.ok) return localDocument;
+  const explicit = await givenSecrets(context, args, localDocument?.value);
   if (!explicit.ok) return explicit;
-  const client = await clientFor(context, given.positionals[0] ?? "");
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const text = own === undefined ? await previousText(client.value) : ok(own.value.text);
+  const text = localDocument === undefined ? await fetchPreviousDocument(client.value) : ok(localDocument.value.text);
   if (!text.ok) return text;
-  const confirmWithin = given.flags.get("confirm-within");
+  const confirmWithin = args.flags.get("confirm-within");
   const body: ApplyBody = {
     document: text.value,
     ...(confirmWithin === undefined ? {} : { confirmWithin }),
-    ...(given.flags.has("own-patch") ? { acknowledge: true } : {}),
+    ...(args.flags.has("own-patch") ? { acknowledge: true } : {}),
   };
   const { label } = client.value;
-  // The node plans as if it had the secrets, and keeps none of them.
+  // In a dry run the node plans as if it had the secrets, but does not store them.
   const withSecrets = (secrets: Secrets): ApplyBody =>
     Object.keys(secrets).length === 0 ? body : { ...body, secrets };
   const planWith = (secrets: Secrets) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
-  const first = await planWith(explicit.value);
-  if (!first.ok) return { ok: false, error: asTooOld(first.error, label) };
-  const { status, missingSecrets = [] } = first.value.json as ApplyAnswer;
-  const isDry = given.flags.has("dry-run");
-  if (!isDry && status === "unchanged") {
-    const settled = await refuseWhileWaiting(client.value);
-    if (!settled.ok) return settled;
+  const firstPlan = await planWith(explicit.value);
+  if (!firstPlan.ok) return { ok: false, error: asTooOld(firstPlan.error, label) };
+  const { status, missingSecrets = [] } = firstPlan.value.json as ApplyAnswer;
+  const isDryRun = args.flags.has("dry-run");
+  if (!isDryRun && status === "unchanged") {
+    const noPendingChange = await refuseWhileWaiting(client.value);
+    if (!noPendingChange.ok) return noPendingChange;
   }
-  // Only what the document here names: a node may not ask for any other file.
-  const missing = (own?.value.secretFiles ?? [])
+  // Only secrets that the local document references are sent, so a node cannot request any other file.
+  const missing = (localDocument?.value.secretFiles ?? [])
     .map(({ name }) => name)
     .filter((name) => missingSecrets.includes(name) && !Object.hasOwn(explicit.value, name));
-  const beside = own === undefined || isDry ? ok({}) : await secretsBeside(context, own.value, missing);
-  if (!beside.ok) return beside;
-  const secrets: Secrets = { ...explicit.value, ...beside.value };
+  const adjacentSecrets =
+    localDocument === undefined || isDryRun ? ok({}) : await secretsBeside(context, localDocument.value, missing);
+  if (!adjacentSecrets.ok) return adjacentSecrets;
+  const secrets: Secrets = { ...explicit.value, ...adjacentSecrets.value };
   const names = Object.keys(secrets);
-  const planned = Object.keys(beside.value).length === 0 ? first : await planWith(secrets);
+  const planned = Object.keys(adjacentSecrets.value).length === 0 ? firstPlan : await planWith(secrets);
   if (!planned.ok) return planned;
   const plan = planned.value.json as ApplyAnswer;
-  if (isDry || (plan.status === "unchanged" && names.length === 0)) {
+  if (isDryRun || (plan.status === "unchanged" && names.length === 0)) {
     printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, label, context.paint));
     return ok(exitStatus.done);
   }
@@ -106,32 +110,33 @@ async function apply(context: Context, given: Arguments): Promise<Result<number,
       hint,
     });
   }
-  // With json, standard output holds the one answer of the apply; the plan is for the person who is asked.
+  // With JSON or YAML output, standard output must hold only the apply's response, so the plan goes to stderr for the
+  // prompt.
   if (context.output === "text") context.io.out(planText(plan, label, context.paint));
   else if (context.io.ask !== undefined && !context.isAgreed) {
     context.io.err(planText(plan, label, context.paint));
   }
-  const along = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
-  const agreed = await agree(context, `Apply this${along} to ${label}`);
+  const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
+  const agreed = await agree(context, `Apply this${secretsNote} to ${label}`);
   if (!agreed.ok) return agreed;
-  const etag = quoted(given.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
+  const etag = quoteEtag(args.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
   const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
   const write = () => client.value.post("/v1/config", withSecrets(secrets), headers);
   const follow = confirmWithin === undefined ? followOperation : settledOperation;
-  const done = await runWrite(context, client.value, { kind: "apply", write, follow });
-  if (!done.ok) return done;
-  const waiting = waitingIn(done.value, plan);
-  if (waiting !== undefined && confirmWithin !== undefined) {
-    if (context.output !== "text") printValue(context, waiting.answer);
+  const result = await runWrite(context, client.value, { kind: "apply", write, follow });
+  if (!result.ok) return result;
+  const pending = waitingIn(result.value, plan);
+  if (pending !== undefined && confirmWithin !== undefined) {
+    if (context.output !== "text") printValue(context, pending.answer);
     return askToKeep(context, {
       client: client.value,
-      node: given.positionals[0] ?? "",
+      node: args.positionals[0] ?? "",
       within: confirmWithin,
-      ...waiting,
+      ...pending,
     });
   }
-  if (done.value.kind === "answer") return finish(context, client.value, done.value.answer);
-  const { operation } = done.value;
+  if (result.value.kind === "answer") return followAndPrintResult(context, client.value, result.value.answer);
+  const { operation } = result.value;
   context.io.err("cctl: the answer was lost on the way; the operation has succeeded\n");
   context.io.out(
     context.output === "text" ? operationText(operation) : `${jsonPrintable(JSON.stringify(operation))}\n`,
@@ -139,53 +144,57 @@ async function apply(context: Context, given: Arguments): Promise<Result<number,
   return ok(exitStatus.done);
 }
 
-/** A shell takes the double quotes of an ETag away. */
-const quoted = (etag: string | undefined): string | undefined =>
+/** Restores the double quotes around an ETag, which a shell strips. */
+const quoteEtag = (etag: string | undefined): string | undefined =>
   etag === undefined || etag === "*" || etag.includes('"') ? etag : `"${etag}"`;
 
-/** No document: the one that is there names them. */
-async function applySecrets(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const other = ["if-match", "confirm-within", "own-patch"].find((flag) => given.flags.has(flag));
+/** Sends secrets without a document, for the document that the node already has. */
+async function applySecrets(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const other = ["if-match", "confirm-within", "own-patch"].find((flag) => args.flags.has(flag));
   if (other !== undefined) return fail("usage", `--${other} is of a document: give --file FILE too`);
-  const secrets = await givenSecrets(context, given);
+  const secrets = await givenSecrets(context, args);
   if (!secrets.ok) return secrets;
-  const client = await clientFor(context, given.positionals[0] ?? "");
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const { label } = client.value;
   const names = Object.keys(secrets.value).join(", ");
-  if (given.flags.has("dry-run")) {
+  if (args.flags.has("dry-run")) {
     context.io.out(`${label} would get: ${names}\n`);
     return ok(exitStatus.done);
   }
   const agreed = await agree(context, `Give ${names} to ${label}`);
   if (!agreed.ok) return agreed;
   const body: ApplyBody = { secrets: secrets.value };
-  const done = await client.value.post("/v1/config", body);
-  if (!done.ok) return { ok: false, error: asTooOld(done.error, label) };
-  printAnswer<ApplyAnswer>(context, done.value, ({ status }) =>
+  const result = await client.value.post("/v1/config", body);
+  if (!result.ok) return { ok: false, error: asTooOld(result.error, label) };
+  printAnswer<ApplyAnswer>(context, result.value, ({ status }) =>
     status === "applied" ? `taken: ${names}; the node goes on with it\n` : `taken: ${names}\n`,
   );
   return ok(exitStatus.done);
 }
 
-async function previousText(client: Client): Promise<Result<string, AppError>> {
+async function fetchPreviousDocument(client: Client): Promise<Result<string, AppError>> {
   const answer = await client.get("/v1/config/previous");
   return answer.ok ? ok((answer.value.json as PreviousAnswer).document) : answer;
 }
 
-async function finish(context: Context, client: Client, done: ApiAnswer): Promise<Result<number, AppError>> {
-  const { operation } = done.json as ApplyAnswer;
+async function followAndPrintResult(
+  context: Context,
+  client: Client,
+  result: ApiAnswer,
+): Promise<Result<number, AppError>> {
+  const { operation } = result.json as ApplyAnswer;
   const outcome = operation === undefined ? undefined : await followOperation(context, client, operation);
   if (outcome !== undefined && !outcome.ok) return outcome;
-  printAnswer(context, done, appliedText);
+  printAnswer(context, result, appliedText);
   return ok(exitStatus.done);
 }
 
-async function diff(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const file = given.flags.get("file");
+async function diff(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const file = args.flags.get("file");
   const document = file === undefined ? undefined : await readDocument(context, file, "node in service");
   if (document !== undefined && !document.ok) return document;
-  const client = await clientFor(context, given.positionals[0] ?? "");
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   if (document === undefined) {
     const status = await client.value.get("/v1/config/status");
@@ -196,7 +205,7 @@ async function diff(context: Context, given: Arguments): Promise<Result<number, 
   }
   const body: ApplyBody = {
     document: document.value.text,
-    ...(given.flags.has("own-patch") ? { acknowledge: true } : {}),
+    ...(args.flags.has("own-patch") ? { acknowledge: true } : {}),
   };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
   if (!planned.ok) return planned;

@@ -1,4 +1,7 @@
-/** Starts a RAID 5 or 6 that the boot could not start, after saying what may be lost. */
+/**
+ * Implements `cctl array start`, which starts a RAID 5 or 6 array that failed to start at boot, after showing what data
+ * may be lost.
+ */
 import type { ArrayStartAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -14,12 +17,12 @@ export const arrayStartCommand: CctlCommand = {
   operands: "ADDR NAME",
   summary: "start a RAID 5 or 6 that lost power while degraded; says what may be lost, and asks",
   flags: [{ name: "dry-run", help: "only show the members, and what may be lost" }],
-  run: start,
+  run: startArray,
 };
 
-const asText = (lines: readonly string[]): string => lines.map((line) => `${printable(line)}\n`).join("");
+const formatLines = (lines: readonly string[]): string => lines.map((line) => `${printable(line)}\n`).join("");
 
-async function start(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+async function startArray(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
   const [node = "", name = ""] = positionals;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
@@ -30,7 +33,7 @@ async function start(context: Context, { positionals, flags }: Arguments): Promi
     const hint = `cctl status ${node} shows its arrays`;
     return fail("not-stopped", `${client.value.label} has no RAID 5 or 6 '${name}' that waits to be started`, { hint });
   }
-  (context.output === "text" ? context.io.out : context.io.err)(asText(array.explanation));
+  (context.output === "text" ? context.io.out : context.io.err)(formatLines(array.explanation));
   if (array.start === "impossible") return fail("too-few-members", `array ${name} can't be started`);
   if (flags.has("dry-run")) {
     if (context.output !== "text") printValue(context, array);
@@ -39,9 +42,9 @@ async function start(context: Context, { positionals, flags }: Arguments): Promi
   const agreed = await agree(context, `start array ${name} on ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const { confirmation } = array;
-  const answer = await client.value.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation });
-  if (!answer.ok) return answer;
-  const { message, next, problems } = answer.value.json as ArrayStartAnswer;
-  printAnswer(context, answer.value, () => asText([message, next, ...problems.map((text) => `but: ${text}`)]));
+  const response = await client.value.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation });
+  if (!response.ok) return response;
+  const { message, next, problems } = response.value.json as ArrayStartAnswer;
+  printAnswer(context, response.value, () => formatLines([message, next, ...problems.map((text) => `but: ${text}`)]));
   return ok(problems.length === 0 ? exitStatus.done : exitStatus.failed);
 }

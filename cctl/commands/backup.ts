@@ -1,4 +1,7 @@
-/** Backups: made on the node, encrypted there, and opened only here. */
+/**
+ * Implements the `cctl backup` commands. A backup is created and encrypted on the node, and decrypted only on the
+ * operator's machine.
+ */
 import { recipientsOf } from "../../lib/archive/age.ts";
 import { openBackup } from "../../lib/archive/archive.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
@@ -21,23 +24,28 @@ import { needFolderOf } from "../cli/new-file.ts";
 import { printable } from "../output/printable.ts";
 import { backupsText, manifestText } from "../output/backup.ts";
 
-type Ended = Promise<Result<number, AppError>>;
+type CommandResult = Promise<Result<number, AppError>>;
 
-const FILE = { name: "file", short: "f", value: "FILE", help: "where it is put; default: under its own name, here" };
-const KEY = { name: "key", value: "FILE", help: "the age key that opens it; default: the store's" };
-const SENDER = {
+const FILE_FLAG = {
+  name: "file",
+  short: "f",
+  value: "FILE",
+  help: "where it is put; default: under its own name, here",
+};
+const KEY_FLAG = { name: "key", value: "FILE", help: "the age key that opens it; default: the store's" };
+const SENDER_FLAG = {
   name: "sender",
   value: "NAME",
   help: "one that it keeps for this other node; default: one of its own",
 };
-const RECIPIENT = {
+const RECIPIENT_FLAG = {
   name: "recipient",
   value: "KEY",
   help: "another operator's public key that shall open it; may be repeated",
   isRepeatable: true,
 } as const;
 
-/** `backup` alone comes last: the first command whose words fit is taken. */
+/** The backup commands. Plain `backup` comes last, after the subcommands that begin with the same word. */
 export const backupCommands: readonly CctlCommand[] = [
   {
     words: ["backup", "key"],
@@ -58,35 +66,35 @@ export const backupCommands: readonly CctlCommand[] = [
     operands: "ADDR",
     summary: "the backups in a node's places, and those that it keeps for other nodes",
     flags: [],
-    run: list,
+    run: listBackups,
   },
   {
     words: ["backup", "fetch"],
     operands: "ADDR [NAME]",
     summary: "fetch one of those, by default the newest, and check it",
-    flags: [FILE, KEY, SENDER],
+    flags: [FILE_FLAG, KEY_FLAG, SENDER_FLAG],
     run: fetchStored,
   },
   {
     words: ["backup", "check"],
     operands: "FILE",
     summary: "open a backup, judge it and say what it holds, offline",
-    flags: [KEY],
+    flags: [KEY_FLAG],
     async run(context, { positionals: [file = ""], flags }) {
       const key = await readBackupKey(context, flags.get("key"));
-      return key.ok ? check(context, file, key.value) : key;
+      return key.ok ? verifyBackup(context, file, key.value) : key;
     },
   },
   {
     words: ["backup"],
     operands: "ADDR",
     summary: "make a backup of a controller, encrypted to your key, fetch it and check it",
-    flags: [FILE, RECIPIENT],
-    run: makeAndFetch,
+    flags: [FILE_FLAG, RECIPIENT_FLAG],
+    run: createAndFetch,
   },
 ];
 
-async function printKey(context: Context): Ended {
+async function printKey(context: Context): CommandResult {
   const key = await ownBackupKey(context);
   const recipients = key.ok ? await recipientsOf(key.value) : key;
   if (!recipients.ok) return recipients;
@@ -95,60 +103,63 @@ async function printKey(context: Context): Ended {
   return ok(exitStatus.done);
 }
 
-/** The value is its name. */
-async function make(context: Context, client: Client, body: BackupBody): Promise<Result<string, AppError>> {
-  const answer = await client.post("/v1/backup", body);
-  if (!answer.ok) return answer;
-  const { operation, name } = answer.value.json as BackupBegun;
-  const ended = await followOperation(context, client, operation);
-  return ended.ok ? ok(name) : ended;
+/** Creates a backup on the node, waits for it to finish and returns its name. */
+async function createBackup(context: Context, client: Client, body: BackupBody): Promise<Result<string, AppError>> {
+  const response = await client.post("/v1/backup", body);
+  if (!response.ok) return response;
+  const { operation, name } = response.value.json as BackupBegun;
+  const finished = await followOperation(context, client, operation);
+  return finished.ok ? ok(name) : finished;
 }
 
-async function runScheduled(context: Context, { positionals: [node = ""] }: Arguments): Ended {
+async function runScheduled(context: Context, { positionals: [node = ""] }: Arguments): CommandResult {
   const client = await clientFor(context, node);
-  const name = client.ok ? await make(context, client.value, { scheduled: true }) : client;
+  const name = client.ok ? await createBackup(context, client.value, { scheduled: true }) : client;
   if (!name.ok) return name;
   if (context.output === "text") context.io.out(`${printable(name.value)} is stored, and was read back\n`);
   else printValue(context, { name: name.value });
   return ok(exitStatus.done);
 }
 
-async function makeAndFetch(context: Context, { positionals: [node = ""], flags, repeated }: Arguments): Ended {
+async function createAndFetch(
+  context: Context,
+  { positionals: [node = ""], flags, repeated }: Arguments,
+): CommandResult {
   const others = repeated?.get("recipient") ?? [];
-  // Not quoted: it may be the private half.
+  // The error does not echo the value, because it may be a private key.
   if (!others.every(isRecipient))
     return fail("usage", "--recipient takes a public key, as `cctl backup key` prints it");
   const file = flags.get("file");
-  const free = file === undefined ? ok(undefined) : await refuseTaken(context, file);
-  if (!free.ok) return free;
+  const available = file === undefined ? ok(undefined) : await refuseExistingFile(context, file);
+  if (!available.ok) return available;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  // The node would refuse too, but by then a key would have been made.
+  // The node would also refuse a non-admin, but only after cctl had already created a backup key.
   const certificate = await context.store.readText("certificate");
   if (!certificate.ok) return certificate;
   if (certificate.value === undefined || claimedRole(certificate.value) !== "admin")
     return fail("not-authorised", "a backup needs the role admin, which your certificate does not have");
   const key = await ownBackupKey(context);
   if (!key.ok) return key;
-  const own = await recipientsOf(key.value);
-  if (!own.ok) return own;
-  const name = await make(context, client.value, { recipients: [...own.value, ...others] });
-  const saved = name.ok ? await save(context, client.value, name.value, file) : name;
-  return saved.ok ? check(context, saved.value, key.value) : saved;
+  const ownRecipients = await recipientsOf(key.value);
+  if (!ownRecipients.ok) return ownRecipients;
+  const name = await createBackup(context, client.value, { recipients: [...ownRecipients.value, ...others] });
+  const saved = name.ok ? await downloadBackup(context, client.value, name.value, file) : name;
+  return saved.ok ? verifyBackup(context, saved.value, key.value) : saved;
 }
 
-async function list(context: Context, { positionals: [node = ""] }: Arguments): Ended {
+async function listBackups(context: Context, { positionals: [node = ""] }: Arguments): CommandResult {
   const client = await clientFor(context, node);
-  const answer = client.ok ? await client.value.get("/v1/backup") : client;
-  if (!answer.ok) return answer;
-  printAnswer(context, answer.value, backupsText);
-  return ok((answer.value.json as BackupsAnswer).problems.length === 0 ? exitStatus.done : exitStatus.failed);
+  const response = client.ok ? await client.value.get("/v1/backup") : client;
+  if (!response.ok) return response;
+  printAnswer(context, response.value, backupsText);
+  return ok((response.value.json as BackupsAnswer).problems.length === 0 ? exitStatus.done : exitStatus.failed);
 }
 
-async function newest(client: Client, sender: string | undefined): Promise<Result<string, AppError>> {
-  const answer = await client.get("/v1/backup");
-  if (!answer.ok) return answer;
-  const { backups, problems } = answer.value.json as BackupsAnswer;
+async function findNewestBackup(client: Client, sender: string | undefined): Promise<Result<string, AppError>> {
+  const response = await client.get("/v1/backup");
+  if (!response.ok) return response;
+  const { backups, problems } = response.value.json as BackupsAnswer;
   const found = backups.find((each) => each.sender === sender);
   if (found !== undefined) return ok(found.name);
   const senders = [...new Set(backups.flatMap((each) => each.sender ?? []))].map((name) => printable(name));
@@ -158,46 +169,51 @@ async function newest(client: Client, sender: string | undefined): Promise<Resul
   });
 }
 
-/** A machine that only collects backups needs no key to them. */
-async function fetchStored(context: Context, { positionals: [node = "", wanted], flags }: Arguments): Ended {
+/**
+ * Downloads a stored backup, and verifies it if a key is available. A machine that only collects backups needs no key.
+ */
+async function fetchStored(
+  context: Context,
+  { positionals: [node = "", requestedName], flags }: Arguments,
+): CommandResult {
   const key = await readBackupKey(context, flags.get("key"));
   if (!key.ok && flags.has("key")) return key;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
   const sender = flags.get("sender");
-  const name = wanted === undefined ? await newest(client.value, sender) : ok(wanted);
-  const saved = name.ok ? await save(context, client.value, name.value, flags.get("file"), sender) : name;
+  const name = requestedName === undefined ? await findNewestBackup(client.value, sender) : ok(requestedName);
+  const saved = name.ok ? await downloadBackup(context, client.value, name.value, flags.get("file"), sender) : name;
   if (!saved.ok) return saved;
-  if (key.ok) return check(context, saved.value, key.value);
+  if (key.ok) return verifyBackup(context, saved.value, key.value);
   context.io.err(`cctl: warning: it was not checked: ${key.error.message}\n`);
   if (context.output === "text") context.io.out(`${saved.value}\n`);
   else printValue(context, { file: saved.value });
   return ok(exitStatus.done);
 }
 
-async function refuseTaken(context: Context, file: string): Promise<Result<void, AppError>> {
-  const folder = await needFolderOf(context, file);
-  if (!folder.ok) return folder;
-  const there = await context.files.stat(file, { noFollow: true });
-  if (!there.ok) return there;
-  return there.value === null
+async function refuseExistingFile(context: Context, file: string): Promise<Result<void, AppError>> {
+  const directory = await needFolderOf(context, file);
+  if (!directory.ok) return directory;
+  const existing = await context.files.stat(file, { noFollow: true });
+  if (!existing.ok) return existing;
+  return existing.value === null
     ? ok(undefined)
     : fail("exists", `${file} is there already`, { hint: "give another --file" });
 }
 
-/** The value is the file. */
-async function save(
+/** Downloads a backup and returns the path of the local file. */
+async function downloadBackup(
   context: Context,
   client: Client,
   name: string,
-  given?: string,
+  outputFile?: string,
   sender?: string,
 ): Promise<Result<string, AppError>> {
-  // A node's word becomes a path here.
+  // The name comes from the node and becomes a local path, so it must be validated.
   if (parseName(name) === undefined) return fail("no-backup", `'${name}' is not the name of a backup`);
-  const file = given ?? name;
-  const free = await refuseTaken(context, file);
-  if (!free.ok) return free;
+  const file = outputFile ?? name;
+  const available = await refuseExistingFile(context, file);
+  if (!available.ok) return available;
   const query = sender === undefined ? "" : `?sender=${encodeURIComponent(sender)}`;
   const chunks = client.download(`/v1/backup/${name}${query}`, MAX_BACKUP_BYTES);
   const written = await context.files.write(file, chunks, { mode: 0o600 });
@@ -206,7 +222,7 @@ async function save(
   return written.error.code === "unreachable" ? { ok: false, error: { ...written.error, hint } } : written;
 }
 
-async function check(context: Context, file: string, key: Secret): Ended {
+async function verifyBackup(context: Context, file: string, key: Secret): CommandResult {
   let sizeBytes = 0;
   const chunks = tap(context.files.readChunks(file), ({ length }) => (sizeBytes += length));
   const opened = await openBackup({ name: file, chunks }, key);

@@ -1,4 +1,7 @@
-/** A node that lost the record of what it runs: the document that was applied last is named for it. */
+/**
+ * Implements `cctl baseline adopt`, which gives a node that lost its applied-configuration record the document that was
+ * last applied.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -17,21 +20,21 @@ export const baselineCommand: CctlCommand = {
     { name: "file", short: "f", value: "FILE", help: "the document that was applied last; - is standard input" },
     { name: "dry-run", help: "compare and stop" },
   ],
-  run: adopt,
+  run: adoptBaseline,
 };
 
-async function adopt(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const file = given.flags.get("file");
+async function adoptBaseline(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const file = args.flags.get("file");
   if (file === undefined) return fail("usage", "baseline adopt needs --file FILE");
   const document = await readDocument(context, file, "node in service");
   if (!document.ok) return document;
-  const client = await clientFor(context, given.positionals[0] ?? "");
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const body: AdoptBody = { document: document.value.text };
-  const isDry = given.flags.has("dry-run");
-  const answer = await client.value.post(`/v1/baseline${isDry ? "?dryRun=true" : ""}`, body);
-  if (!answer.ok) return answer;
-  printAnswer<AdoptAnswer>(context, answer.value, ({ status }) =>
+  const isDryRun = args.flags.has("dry-run");
+  const response = await client.value.post(`/v1/baseline${isDryRun ? "?dryRun=true" : ""}`, body);
+  if (!response.ok) return response;
+  printAnswer<AdoptAnswer>(context, response.value, ({ status }) =>
     status === "planned" ? "the node runs this document\n" : "recorded: the node runs this document\n",
   );
   return ok(exitStatus.done);

@@ -1,4 +1,7 @@
-/** A new CA for nodes that are reached with the old one: proved, obeyed from the first connection on, or undone. */
+/**
+ * Implements `cctl ca rotate`, which switches nodes to a new operator CA. cctl proves that it holds a certificate of
+ * the new CA. The first connection with that certificate confirms the change; without one, the node rolls back.
+ */
 import { withOperatorCa } from "../../config/with-operator-ca.ts";
 import type { ApplyAnswer, ApplyBody, CaNonceAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -21,7 +24,7 @@ export const caCommand: CctlCommand = {
   operands: "[ADDR…]",
   summary: "have these nodes, or all known here, obey another operator CA; the old one's certificates end with it",
   flags: [{ name: "to", value: "FOLDER", help: "the store of the new CA, with an admin's certificate: cctl pki init" }],
-  run: rotate,
+  run: rotateCa,
 };
 
 interface NewCa {
@@ -31,8 +34,8 @@ interface NewCa {
   readonly privateKey: string;
 }
 
-async function readNewCa(context: Context, folder: string): Promise<Result<NewCa, AppError>> {
-  const store = openStore(context.files, folder);
+async function readNewCa(context: Context, directory: string): Promise<Result<NewCa, AppError>> {
+  const store = openStore(context.files, directory);
   const operatorCA = await store.readText("ca");
   if (!operatorCA.ok) return operatorCA;
   const certificate = await store.readText("certificate");
@@ -40,132 +43,145 @@ async function readNewCa(context: Context, folder: string): Promise<Result<NewCa
   const key = await store.readKey("key");
   if (!key.ok) return key;
   if (operatorCA.value === undefined || certificate.value === undefined || key.value === undefined) {
-    return fail("no-ca", `there is no CA with a certificate of its own in ${folder}`, {
-      hint: `cctl --dir ${folder} pki init makes both`,
+    return fail("no-ca", `there is no CA with a certificate of its own in ${directory}`, {
+      hint: `cctl --dir ${directory} pki init makes both`,
     });
   }
   const [ca, own] = [operatorCA.value, certificate.value];
   return ok({ store, operatorCA: ca, certificate: own, privateKey: key.value.reveal() });
 }
 
-async function rotate(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const folder = given.flags.get("to");
-  if (folder === undefined) return fail("usage", "ca rotate needs --to FOLDER, the store of the new CA");
-  const next = await readNewCa(context, folder);
-  if (!next.ok) return next;
-  const nodes = await nodesOf(context, given.positionals);
+async function rotateCa(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const directory = args.flags.get("to");
+  if (directory === undefined) return fail("usage", "ca rotate needs --to FOLDER, the store of the new CA");
+  const newCa = await readNewCa(context, directory);
+  if (!newCa.ok) return newCa;
+  const nodes = await nodesOf(context, args.positionals);
   if (!nodes.ok) return nodes;
-  // A refusal of the old CA is no news where the node has the new one, and must not be in the output.
+  // A node that already has the new CA rejects the old one. That is expected, so those errors are kept out of the
+  // output.
   const refusals: string[] = [];
-  const held = { ...context, io: { ...context.io, out: (text: string) => void refusals.push(text) } };
-  const asked = await askEach(nodes.value, (address) => ask(held, next.value, address));
-  if (!asked.ok) {
+  const bufferedContext = { ...context, io: { ...context.io, out: (text: string) => void refusals.push(text) } };
+  const queried = await askEach(nodes.value, (address) => checkRotationState(bufferedContext, newCa.value, address));
+  if (!queried.ok) {
     if (nodes.value.length === 1) context.io.out(refusals[0] ?? "");
-    return asked;
+    return queried;
   }
   const isText = context.output === "text";
-  const answers = new Map<KnownNode, ApiAnswer>();
-  const changes = asked.value.there.map(({ node, found: { address, isDone } }): NodeChange => {
-    const say = (when: string): void => {
-      if (isText) context.io.out(`${printable(node.label)} obeys the CA of ${folder} ${when}\n`);
+  const responses = new Map<KnownNode, ApiAnswer>();
+  const changes = queried.value.there.map(({ node, found: { address, isDone } }): NodeChange => {
+    const report = (when: string): void => {
+      if (isText) context.io.out(`${printable(node.label)} obeys the CA of ${directory} ${when}\n`);
     };
-    if (isDone) say("already");
+    if (isDone) report("already");
     const make = async (): Promise<Result<unknown, AppError>> => {
-      // Known there before anything is changed: who has the new certificate must not have to trust the node's first answer.
-      const known = await introduce(context, next.value, [node]);
-      const made = known.ok ? await rotateOne(context, next.value, address) : known;
-      if (!made.ok) return made;
-      answers.set(node, made.value);
-      return ok(say("now"));
+      // Pin the node in the new store first, so the holder of the new certificate never has to trust an unverified
+      // fingerprint.
+      const pinned = await copyPinsToNewStore(context, newCa.value, [node]);
+      const result = pinned.ok ? await rotateOne(context, newCa.value, address) : pinned;
+      if (!result.ok) return result;
+      responses.set(node, result.value);
+      return ok(report("now"));
     };
     return isDone ? { node } : { node, make };
   });
   const question = (labels: string): string =>
-    `Have ${labels} obey the CA of ${folder}, and no certificate of the old one`;
-  const changed = await changeEach(context, { changes, away: asked.value.away }, question);
-  const known = changed.ok ? await introduce(context, next.value, nodes.value) : changed;
-  if (!known.ok) return known;
-  if (!isText) printRotated(context, given.positionals.length === 1, changes, answers);
-  const all = unlessAway(asked.value, "still under the old CA, whose store you need for them");
-  if (!all.ok) return all;
-  if (isText) context.io.out(`Next: ${["cctl --dir", folder, "status", ...given.positionals].join(" ")}\n`);
+    `Have ${labels} obey the CA of ${directory}, and no certificate of the old one`;
+  const changed = await changeEach(context, { changes, away: queried.value.away }, question);
+  const pinned = changed.ok ? await copyPinsToNewStore(context, newCa.value, nodes.value) : changed;
+  if (!pinned.ok) return pinned;
+  if (!isText) printRotated(context, args.positionals.length === 1, changes, responses);
+  const allReached = unlessAway(queried.value, "still under the old CA, whose store you need for them");
+  if (!allReached.ok) return allReached;
+  if (isText) context.io.out(`Next: ${["cctl --dir", directory, "status", ...args.positionals].join(" ")}\n`);
   return ok(exitStatus.done);
 }
 
-/** For one node that was named, its answer alone. */
+/** Prints the results as JSON or YAML. If exactly one node was named, prints only its response. */
 function printRotated(
   context: Context,
-  isOne: boolean,
+  isSingleNode: boolean,
   changes: readonly NodeChange[],
-  answers: ReadonlyMap<KnownNode, ApiAnswer>,
+  responses: ReadonlyMap<KnownNode, ApiAnswer>,
 ): void {
   const rows = changes.map(({ node }) => ({
     node: node.label,
-    answer: answers.get(node)?.json ?? { status: "unchanged" },
+    answer: responses.get(node)?.json ?? { status: "unchanged" },
   }));
-  printValue(context, isOne ? rows[0]?.answer : rows);
+  printValue(context, isSingleNode ? rows[0]?.answer : rows);
 }
 
-/** The new store knows them as this one does. */
-async function introduce(context: Context, next: NewCa, nodes: readonly KnownNode[]): Promise<Result<void, AppError>> {
+/** Copies the nodes' pinned fingerprints and names to the new CA's store. */
+async function copyPinsToNewStore(
+  context: Context,
+  newCa: NewCa,
+  nodes: readonly KnownNode[],
+): Promise<Result<void, AppError>> {
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
-  const meant = pins.value.filter(({ address }) => nodes.some(({ addresses }) => addresses.includes(address)));
-  // Those with a name last: a name goes to the address that was pinned last.
-  for (const pin of namedFirst(meant).toReversed()) {
-    const known = await next.store.pin(pin, context.clock);
-    if (!known.ok) return known;
+  const selected = pins.value.filter(({ address }) => nodes.some(({ addresses }) => addresses.includes(address)));
+  // Named entries are pinned last, because a name moves to the most recently pinned address.
+  for (const pin of namedFirst(selected).toReversed()) {
+    const pinned = await newCa.store.pin(pin, context.clock);
+    if (!pinned.ok) return pinned;
   }
   return ok(undefined);
 }
 
-/** The new CA's certificate, with the nodes of this store. */
-const asNew = (context: Context, { store }: NewCa): Context => ({
+/** Returns a context that uses the new CA's certificate but resolves nodes from the current store. */
+const withNewCaCredentials = (context: Context, { store }: NewCa): Context => ({
   ...context,
   store: { ...store, resolve: context.store.resolve },
 });
 
-/** Whether the node would take the new CA, or has it. One that a cut-off cctl left waiting for it gets it here. */
-async function ask(
+/**
+ * Checks whether the node would accept the new CA or already has it. A rotation that an interrupted cctl left pending
+ * is confirmed by this check's connection.
+ */
+async function checkRotationState(
   context: Context,
-  next: NewCa,
+  newCa: NewCa,
   address: string,
 ): Promise<Result<{ readonly address: string; readonly isDone: boolean }, AppError>> {
-  const old = await clientFor(context, address);
-  const planned = old.ok ? await plan(old.value, next) : old;
+  const oldCaClient = await clientFor(context, address);
+  const planned = oldCaClient.ok ? await dryRunRotation(oldCaClient.value, newCa) : oldCaClient;
   if (planned.ok) return ok({ address, isDone: false });
   if (!["not-authorised", "busy"].includes(planned.error.code)) return planned;
-  const fresh = await clientFor(asNew(context, next), address);
-  return fresh.ok && (await refuseWhileWaiting(fresh.value)).ok ? ok({ address, isDone: true }) : planned;
+  const newCaClient = await clientFor(withNewCaCredentials(context, newCa), address);
+  return newCaClient.ok && (await refuseWhileWaiting(newCaClient.value)).ok ? ok({ address, isDone: true }) : planned;
 }
 
-/** The plan of the very apply that a rotation is. */
-async function plan(client: Client, { operatorCA }: NewCa): Promise<Result<unknown, AppError>> {
+/** Dry-runs the same apply that the rotation will perform. */
+async function dryRunRotation(client: Client, { operatorCA }: NewCa): Promise<Result<unknown, AppError>> {
   const own = await runningDocument(client);
   if (!own.ok) return own;
   const text = withOperatorCa(own.value.document, operatorCA);
   return text.ok ? client.post("/v1/config?dryRun=true", { document: text.value } satisfies ApplyBody) : text;
 }
 
-async function rotateOne(context: Context, next: NewCa, address: string): Promise<Result<ApiAnswer, AppError>> {
+async function rotateOne(context: Context, newCa: NewCa, address: string): Promise<Result<ApiAnswer, AppError>> {
   const client = await clientFor(context, address);
   if (!client.ok) return client;
   const challenge = await client.value.get("/v1/ca/rotate");
   if (!challenge.ok) return challenge;
-  const proof = signProof((challenge.value.json as CaNonceAnswer).nonce, next);
-  const made = await client.value.post("/v1/ca/rotate", { operatorCA: next.operatorCA, proof });
-  if (!made.ok) return made;
-  const { operation = "" } = made.value.json as ApplyAnswer;
-  const kept = await connect(asNew(context, next), address, operation);
-  if (kept.ok) return made;
-  return fail(kept.error.code, `${client.value.label} could not be reached with the new CA`, {
-    cause: saidOf(client.value.label, kept.error),
+  const proof = signProof((challenge.value.json as CaNonceAnswer).nonce, newCa);
+  const result = await client.value.post("/v1/ca/rotate", { operatorCA: newCa.operatorCA, proof });
+  if (!result.ok) return result;
+  const { operation = "" } = result.value.json as ApplyAnswer;
+  const confirmed = await confirmWithNewCa(withNewCaCredentials(context, newCa), address, operation);
+  if (confirmed.ok) return result;
+  return fail(confirmed.error.code, `${client.value.label} could not be reached with the new CA`, {
+    cause: saidOf(client.value.label, confirmed.error),
     hint: `it obeys the old one again within ten minutes; cctl cancel ${client.value.name} undoes it at once`,
   });
 }
 
-/** The first connection of the new CA's is what confirms it; the operation says so. */
-async function connect(context: Context, address: string, operation: string): Promise<Result<Operation, AppError>> {
+/** Connects with the new CA's certificate, which confirms the rotation, and checks that the operation succeeded. */
+async function confirmWithNewCa(
+  context: Context,
+  address: string,
+  operation: string,
+): Promise<Result<Operation, AppError>> {
   const client = await clientFor(context, address);
   if (!client.ok) return client;
   const answer = await client.value.get(`/v1/operations/${encodeURIComponent(operation)}`);

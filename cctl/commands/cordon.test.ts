@@ -8,8 +8,8 @@ afterEach(() => node?.close());
 
 type Cctl = (line: string, options?: RunOptions) => Promise<Ran>;
 
-async function enrolled(answer: (path: string) => Scripted): Promise<Cctl> {
-  node = await scriptedNode(({ path }) => (path === "/v1/health" ? { body: { status: "ok" } } : answer(path)));
+async function enrollNode(respond: (path: string) => Scripted): Promise<Cctl> {
+  node = await scriptedNode(({ path }) => (path === "/v1/health" ? { body: { status: "ok" } } : respond(path)));
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
   const { address, fingerprint } = node;
@@ -17,18 +17,18 @@ async function enrolled(answer: (path: string) => Scripted): Promise<Cctl> {
   return (line, options) => runCctl(host, line.split(" "), options);
 }
 
-const asked = (): string[] =>
+const sentPosts = (): string[] =>
   (node?.requests ?? []).flatMap(({ method, path, body }) => (method === "POST" ? [`${path} ${body}`] : []));
 
 describe("cctl cordon, uncordon, drain", () => {
-  test("ask the controller for its own node, or for the one that is named", async () => {
-    const cctl = await enrolled((path) => ({
+  test("target the controller itself, or the node named by --node", async () => {
+    const cctl = await enrollNode((path) => ({
       body: { node: "w1", cordoned: !path.includes("undo"), changed: !path.includes("undo") },
     }));
     expect((await cctl("cordon n1 --node w1")).out).toBe("w1 is cordoned\n");
     expect((await cctl("uncordon n1")).out).toBe("w1 is open to new pods, as it was\n");
     await cctl("cordon n1 --undo");
-    expect(asked()).toEqual([
+    expect(sentPosts()).toEqual([
       '/v1/lifecycle/cordon {"node":"w1"}',
       "/v1/lifecycle/cordon?undo=true {}",
       "/v1/lifecycle/cordon?undo=true {}",
@@ -37,26 +37,26 @@ describe("cctl cordon, uncordon, drain", () => {
 
   const operation = { id: "op1", kind: "drain", steps: [], requester: { kind: "local" }, version: "1", createdAtMs: 0 };
 
-  test("a drain is asked about, and followed to its end", async () => {
-    const cctl = await enrolled((path) =>
+  test("drain prompts for confirmation and follows the operation to the end", async () => {
+    const cctl = await enrollNode((path) =>
       path.startsWith("/v1/lifecycle/")
         ? { status: 202, body: { draining: "w1", operation: "op1" } }
         : { body: `${JSON.stringify({ ...operation, phase: "succeeded" })}\n` },
     );
     expect((await cctl("drain n1 --node w1", { answers: ["n"] })).status).toBe(1);
-    expect(asked()).toEqual([]);
-    const ran = await cctl("drain n1 --node w1", { answers: ["y"] });
-    expect([ran.status, ran.out, asked()]).toEqual([0, "done\n", ['/v1/lifecycle/drain {"node":"w1"}']]);
+    expect(sentPosts()).toEqual([]);
+    const result = await cctl("drain n1 --node w1", { answers: ["y"] });
+    expect([result.status, result.out, sentPosts()]).toEqual([0, "done\n", ['/v1/lifecycle/drain {"node":"w1"}']]);
   });
 
-  test("one that failed says what kept the pods", async () => {
+  test("a failed drain reports what blocked the pods", async () => {
     const failureReason = "w1 still has pods after 10 min\n  pod shop/web-1 is kept by budget shop/web";
-    const cctl = await enrolled((path) =>
+    const cctl = await enrollNode((path) =>
       path.startsWith("/v1/lifecycle/")
         ? { status: 202, body: { draining: "w1", operation: "op1" } }
         : { body: `${JSON.stringify({ ...operation, phase: "failed", failureReason })}\n` },
     );
-    const ran = await cctl("drain n1 --node w1 --yes");
-    expect([ran.status, ran.err]).toEqual([1, `cctl: drain op1 failed: ${failureReason}\n`]);
+    const result = await cctl("drain n1 --node w1 --yes");
+    expect([result.status, result.err]).toEqual([1, `cctl: drain op1 failed: ${failureReason}\n`]);
   });
 });

@@ -1,4 +1,7 @@
-/** Adds disks, arrays and volumes to a node in service, after saying what becomes of each disk. */
+/**
+ * Implements `cctl disk add`, which adds disks, arrays and volumes to a node in service after showing what happens to
+ * each disk.
+ */
 import type { AddStorageAnswer } from "../../api/arrays.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { planFlags, runAgreedPlan } from "../client/agreed-plan.ts";
@@ -14,14 +17,14 @@ export const diskAddCommand: CctlCommand = {
     ...planFlags,
     { name: "wipe-own", help: "what a Corium made on the new disks may be lost too, where their entry says wipe" },
   ],
-  async run(context, given) {
-    const file = given.flags.get("file");
+  async run(context, args) {
+    const file = args.flags.get("file");
     if (file === undefined) return fail("usage", "disk add needs --file FILE");
     const document = await readDocument(context, file, "node in service");
     if (!document.ok) return document;
-    return runAgreedPlan<AddStorageAnswer>(context, given, {
+    return runAgreedPlan<AddStorageAnswer>(context, args, {
       path: "/v1/disks/add",
-      body: { document: document.value.text, ...(given.flags.has("wipe-own") ? { wipeOwn: true } : {}) },
+      body: { document: document.value.text, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) },
       question: "add this storage to",
       head: ({ warnings, disks }) => [...warnings.map(({ path, message }) => `warning: ${path}: ${message}`), ...disks],
     });

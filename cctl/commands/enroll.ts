@@ -1,6 +1,6 @@
 /**
- * Claiming a node: its fingerprint is compared before the code, the CA or the document is sent, and they then go
- * over the very connection whose certificate was compared.
+ * Implements `cctl enroll`, which claims a node. The node's fingerprint is verified first, and the pairing code, CA and
+ * document are sent only over a connection that presents that fingerprint.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -41,8 +41,8 @@ export const enrollCommand: CctlCommand = {
   run: enroll,
 };
 
-async function enroll(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [typed = ""] = given.positionals;
+async function enroll(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const [typed = ""] = args.positionals;
   const target = await context.store.resolve(typed);
   if (!target.ok) return target;
   const { address } = target.value;
@@ -51,22 +51,22 @@ async function enroll(context: Context, given: Arguments): Promise<Result<number
   if (authority.value === undefined) {
     return fail("no-ca", `there is no operator CA in ${context.store.dir}`, { hint: "cctl pki init makes one" });
   }
-  if (given.flags.has("config") && given.flags.has("file")) return fail("usage", "--file and --config are one flag");
-  const file = given.flags.get("file") ?? given.flags.get("config");
+  if (args.flags.has("config") && args.flags.has("file")) return fail("usage", "--file and --config are one flag");
+  const file = args.flags.get("file") ?? args.flags.get("config");
   const document = file === undefined ? undefined : await readDocument(context, file, "new node");
   if (document !== undefined && !document.ok) return document;
-  const secrets = await newNodeSecrets(context, given, document?.value);
+  const secrets = await newNodeSecrets(context, args, document?.value);
   if (!secrets.ok) return secrets;
-  const wanted = given.flags.get("fingerprint");
-  if (wanted !== undefined && !isFingerprint(wanted)) {
-    return fail("usage", `'${wanted}' is no fingerprint: wanted SHA256: and 43 characters`);
+  const expectedFingerprint = args.flags.get("fingerprint");
+  if (expectedFingerprint !== undefined && !isFingerprint(expectedFingerprint)) {
+    return fail("usage", `'${expectedFingerprint}' is no fingerprint: wanted SHA256: and 43 characters`);
   }
 
-  const agreed = await confirmOwnLoss(context, given);
+  const agreed = await confirmWipeOwn(context, args);
   if (!agreed.ok) return agreed;
-  const fingerprint = await learnFingerprint(context, target.value, wanted);
+  const fingerprint = await learnFingerprint(context, target.value, expectedFingerprint);
   if (!fingerprint.ok) return fingerprint;
-  const code = await learnCode(context, given);
+  const code = await readPairingCode(context, args);
   if (!code.ok) return code;
 
   const names = Object.keys(secrets.value.all);
@@ -74,53 +74,71 @@ async function enroll(context: Context, given: Arguments): Promise<Result<number
     ...(code.value === undefined ? {} : { code: code.value }),
     operatorCA: authority.value,
     ...(document === undefined ? {} : { document: document.value.text }),
-    ...(given.flags.has("wipe-own") ? { wipeOwn: true } : {}),
+    ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}),
     ...(names.length === 0 ? {} : { secrets: secrets.value.all }),
   };
-  const isOwned = given.flags.has("own-patch");
-  let answer = await send(context, address, fingerprint.value, isOwned ? { ...body, acknowledge: true } : body);
-  if (!answer.ok) return answer;
-  const where = formatAddress(address);
-  if (answer.value.status === 400 && takesNoSecrets(parseJson(answer.value.body) ?? {})) {
-    const old = tooOldForSecrets(where);
-    if (secrets.value.isAskedFor) return { ok: false, error: old };
-    context.io.err(`cctl: warning: ${old.message}; it is claimed without ${names.join(", ")}\n`);
-    const { secrets: _, ...without } = body;
-    body = without;
-    answer = await send(context, address, fingerprint.value, isOwned ? { ...body, acknowledge: true } : body);
-    if (!answer.ok) return answer;
+  const isPatchAcknowledged = args.flags.has("own-patch");
+  let response = await postEnrollment(
+    context,
+    address,
+    fingerprint.value,
+    isPatchAcknowledged ? { ...body, acknowledge: true } : body,
+  );
+  if (!response.ok) return response;
+  const formattedAddress = formatAddress(address);
+  if (response.value.status === 400 && takesNoSecrets(parseJson(response.value.body) ?? {})) {
+    const unsupported = tooOldForSecrets(formattedAddress);
+    if (secrets.value.isAskedFor) return { ok: false, error: unsupported };
+    context.io.err(`cctl: warning: ${unsupported.message}; it is claimed without ${names.join(", ")}\n`);
+    const { secrets: _, ...bodyWithoutSecrets } = body;
+    body = bodyWithoutSecrets;
+    response = await postEnrollment(
+      context,
+      address,
+      fingerprint.value,
+      isPatchAcknowledged ? { ...body, acknowledge: true } : body,
+    );
+    if (!response.ok) return response;
   }
-  if (answer.value.status === 409 && reasonOf(answer.value) === "would-bootstrap" && !isOwned) {
-    const isMeant = await confirmBootstrap(context, answer.value);
-    if (!isMeant.ok) return isMeant;
-    answer = await send(context, address, fingerprint.value, { ...body, acknowledge: true });
-    if (!answer.ok) return answer;
+  if (response.value.status === 409 && reasonOf(response.value) === "would-bootstrap" && !isPatchAcknowledged) {
+    const confirmed = await confirmBootstrap(context, response.value);
+    if (!confirmed.ok) return confirmed;
+    response = await postEnrollment(context, address, fingerprint.value, { ...body, acknowledge: true });
+    if (!response.ok) return response;
   }
-  if (answer.value.status !== 200) {
-    if (context.output === "json") context.io.out(`${jsonPrintable(answer.value.body.trimEnd())}\n`);
-    return { ok: false, error: refusal(where, answer.value.status, parseJson(answer.value.body)) };
+  if (response.value.status !== 200) {
+    if (context.output === "json") context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+    return { ok: false, error: refusal(formattedAddress, response.value.status, parseJson(response.value.body)) };
   }
-  const pin = { address: where, fingerprint: fingerprint.value };
-  const called = { chosen: given.flags.get("name"), suggested: document?.value.name };
-  const pinned = await pinWithName(context, { typed, target: target.value, fingerprint: pin.fingerprint, ...called });
+  const pin = { address: formattedAddress, fingerprint: fingerprint.value };
+  const nameOptions = { chosen: args.flags.get("name"), suggested: document?.value.name };
+  const pinned = await pinWithName(context, {
+    typed,
+    target: target.value,
+    fingerprint: pin.fingerprint,
+    ...nameOptions,
+  });
   if (!pinned.ok) return pinned;
   const claimed = { ...pin, ...(pinned.value !== undefined && { name: pinned.value }) };
   await tellClaimed(context, claimed);
-  const result: ApiAnswer = { ...answer.value, json: parseJson(answer.value.body) };
+  const result: ApiAnswer = { ...response.value, json: parseJson(response.value.body) };
   printAnswer<EnrollAnswer>(context, result, ({ operation }) => {
     const node = typedAs(claimed);
     const next =
       operation === undefined ? `cctl status ${node}` : `cctl operations ${node} ${printable(operation)} --follow`;
     const sent =
       file === undefined ? "" : `it has taken the document of ${file === "-" ? "standard input" : printable(file)}\n`;
-    return `${where} is yours; it is known by ${fingerprint.value}\n${sent}Next: ${next}\n`;
+    return `${formattedAddress} is yours; it is known by ${fingerprint.value}\n${sent}Next: ${next}\n`;
   });
   return ok(exitStatus.done);
 }
 
-/** Absent when the node's document has `api.insecure`; the node says so when it wants one. */
-async function learnCode(context: Context, given: Arguments): Promise<Result<string | undefined, AppError>> {
-  const code = given.flags.get("code");
+/**
+ * Returns the pairing code from `--code` or a prompt. It may be absent if the node's document sets `api.insecure`; a
+ * node that needs one reports that.
+ */
+async function readPairingCode(context: Context, args: Arguments): Promise<Result<string | undefined, AppError>> {
+  const code = args.flags.get("code");
   if (code !== undefined) return ok(code);
   if (context.io.ask === undefined) return ok(undefined);
   const answer = await context.io.ask("The code on its console: ");
@@ -128,8 +146,8 @@ async function learnCode(context: Context, given: Arguments): Promise<Result<str
   return ok(answer.trim() === "" ? undefined : answer.trim());
 }
 
-/** Every call is a connection of its own, pinned to what was compared. */
-async function send(
+/** Sends the enrollment request over a new connection that is pinned to the verified fingerprint. */
+async function postEnrollment(
   context: Context,
   address: NodeAddress,
   fingerprint: string,
@@ -141,27 +159,29 @@ async function send(
   return opened.value.call({
     method: "POST",
     path: "/v1/enroll",
-    // A machine without a battery knows no time of its own.
+    // A machine without a clock battery does not know the time, so cctl sends its own.
     headers: { "Corium-Time": new Date(context.clock.nowMs()).toISOString() },
     body: JSON.stringify(body),
     idleTimeoutMs: answerTimeoutMs,
   });
 }
 
-async function confirmBootstrap(context: Context, answer: HttpAnswer): Promise<Result<void, AppError>> {
-  const { message } = refusal("the node", answer.status, parseJson(answer.body));
+async function confirmBootstrap(context: Context, response: HttpAnswer): Promise<Result<void, AppError>> {
+  const { message } = refusal("the node", response.status, parseJson(response.body));
   if (context.isAgreed) return ok(undefined);
   if (context.io.ask === undefined) {
     return fail("would-bootstrap", printable(message), { hint: "--yes claims it all the same" });
   }
   context.io.err(`${printable(message)}\n`);
-  const isMeant = isYes(await context.io.ask("Claim it, and let it become that? [y/N] "));
-  return isMeant ? ok(undefined) : fail("declined", "not claimed");
+  const confirmed = isYes(await context.io.ask("Claim it, and let it become that? [y/N] "));
+  return confirmed ? ok(undefined) : fail("declined", "not claimed");
 }
 
-/** Not undone by anything, so that a word is typed rather than a key pressed. */
-async function confirmOwnLoss(context: Context, given: Arguments): Promise<Result<void, AppError>> {
-  if (!given.flags.has("wipe-own") || context.isAgreed) return ok(undefined);
+/**
+ * Confirms `--wipe-own`. The data loss is irreversible, so the operator must type a word instead of pressing one key.
+ */
+async function confirmWipeOwn(context: Context, args: Arguments): Promise<Result<void, AppError>> {
+  if (!args.flags.has("wipe-own") || context.isAgreed) return ok(undefined);
   if (context.io.ask === undefined) {
     return fail("declined", "nobody is here to agree to --wipe-own, so nothing was sent", { hint: "--yes agrees" });
   }
@@ -171,7 +191,7 @@ async function confirmOwnLoss(context: Context, given: Arguments): Promise<Resul
   return answer?.trim() === "wipe-own" ? ok(undefined) : fail("declined", "nothing was sent");
 }
 
-function reasonOf(answer: HttpAnswer): unknown {
-  const body = parseJson(answer.body);
+function reasonOf(response: HttpAnswer): unknown {
+  const body = parseJson(response.body);
   return typeof body === "object" && body !== null && "reason" in body ? body.reason : undefined;
 }

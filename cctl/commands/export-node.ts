@@ -1,4 +1,7 @@
-/** A node's certificate as a file, so that programs which know no fingerprints can verify the node: docs/monitoring.md. */
+/**
+ * Implements `cctl pki export`, which writes a node's certificate to a file so that tools without fingerprint pinning
+ * can verify the node. See docs/monitoring.md.
+ */
 import { X509Certificate } from "node:crypto";
 import { stringify } from "yaml";
 import { openConnection } from "../../lib/client/connection.ts";
@@ -21,32 +24,32 @@ export const exportCommand: CctlCommand = {
   run: exportNodes,
 };
 
-interface Exported {
-  /** What it is called here, fit for a file and a job. */
+interface ExportedNode {
+  /** The node's local name, sanitized for use as a file name and a Prometheus job name. */
   readonly node: string;
   readonly address: string;
-  /** The name in its certificate. */
+  /** The DNS name in the node's certificate. */
   readonly serverName: string;
   readonly file: string;
 }
 
-async function exportNodes(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+async function exportNodes(context: Context, args: Arguments): Promise<Result<number, AppError>> {
   const { store, io } = context;
-  const own = await ownEntry(store);
-  if (!own.ok) return own;
-  const nodes = await nodesOf(context, given.positionals);
+  const ownCertificate = await ownEntry(store);
+  if (!ownCertificate.ok) return ownCertificate;
+  const nodes = await nodesOf(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const asked = await askEach(nodes.value, (address) => fetchCertificate(context, address));
-  if (!asked.ok) return asked;
-  const exported: Exported[] = [];
-  for (const { found } of asked.value.there) {
+  const queried = await askEach(nodes.value, (address) => fetchCertificate(context, address));
+  if (!queried.ok) return queried;
+  const exported: ExportedNode[] = [];
+  for (const { found } of queried.value.there) {
     const { pem, ...node } = found;
     const file = `${store.dir}/nodes/${node.node}.crt`;
     const written = await context.files.write(file, pem, { mode: 0o644 });
     if (!written.ok) return written;
     exported.push({ ...node, file });
   }
-  if (own.value.role !== "readonly") {
+  if (ownCertificate.value.role !== "readonly") {
     io.err(
       `cctl: warning: the certificate in ${store.dir} may do more than look\n` +
         "  hint: give Prometheus a store of its own: cctl pki issue --to FOLDER --name prometheus --role readonly\n",
@@ -59,15 +62,18 @@ async function exportNodes(context: Context, given: Arguments): Promise<Result<n
     const yaml = stringify(prometheus, { lineWidth: 0 });
     io.out(printable(`${files}\n# curl\n${curl.join("\n")}\n\n# Prometheus\n${yaml}`, "line-feeds"));
   } else printValue(context, { nodes: exported.map((node, at) => ({ ...node, curl: curl[at] })), prometheus });
-  const all = unlessAway(asked.value, "left out");
-  return all.ok ? ok(exitStatus.done) : all;
+  const allReached = unlessAway(queried.value, "left out");
+  return allReached.ok ? ok(exitStatus.done) : allReached;
 }
 
-/** Only the handshake: the certificate is the pinned one, or there is no connection. */
+/**
+ * Gets the node's certificate from a TLS handshake alone. The connection fails unless it matches the pinned
+ * fingerprint.
+ */
 async function fetchCertificate(
   { store, io, clock }: Context,
   at: string,
-): Promise<Result<Omit<Exported, "file"> & { readonly pem: string }, AppError>> {
+): Promise<Result<Omit<ExportedNode, "file"> & { readonly pem: string }, AppError>> {
   const [target, pins] = [await store.resolve(at), await store.nodes()];
   if (!target.ok) return target;
   if (!pins.ok) return pins;
@@ -87,23 +93,23 @@ async function fetchCertificate(
     const dates = `from ${from.toISOString()} to ${to.toISOString()}`;
     return fail("not-valid", `the certificate of ${at} was made by a wrong clock: it is valid ${dates}`, { hint });
   }
-  const isOwnName =
-    name !== undefined && pins.value.filter((pin) => plain(pin.name ?? "") === plain(name)).length === 1;
-  return ok({ node: plain(isOwnName ? name : at), address: at, serverName, pem: certificate.toString() });
+  const isUniqueName =
+    name !== undefined && pins.value.filter((pin) => sanitizeName(pin.name ?? "") === sanitizeName(name)).length === 1;
+  return ok({ node: sanitizeName(isUniqueName ? name : at), address: at, serverName, pem: certificate.toString() });
 }
 
-const plain = (text: string): string => text.replace(/^\.|[^\w.-]/g, "_");
+const sanitizeName = (text: string): string => text.replace(/^\.|[^\w.-]/g, "_");
 
-const quoted = (word: string): string => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+const shellQuote = (word: string): string => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
-function curlLine(store: Store, { file, address, serverName }: Exported): string {
+function curlLine(store: Store, { file, address, serverName }: ExportedNode): string {
   const identity = ["--cert", store.path("certificate"), "--key", store.path("key")];
-  const way = ["--connect-to", `::${address}`, `https://${serverName}/metrics`];
-  return ["curl", "--cacert", file, ...identity, ...way].map(quoted).join(" ");
+  const destination = ["--connect-to", `::${address}`, `https://${serverName}/metrics`];
+  return ["curl", "--cacert", file, ...identity, ...destination].map(shellQuote).join(" ");
 }
 
-/** One for each node: a job has one certificate to trust, and one name. */
-const scrapeJob = (store: Store, { node, file, address, serverName }: Exported): object => ({
+/** Builds one Prometheus scrape job per node, because a job has only one trusted certificate and one server name. */
+const scrapeJob = (store: Store, { node, file, address, serverName }: ExportedNode): object => ({
   job_name: `corium-${node}`,
   scheme: "https",
   tls_config: {

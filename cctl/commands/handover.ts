@@ -1,4 +1,7 @@
-/** Letting go of the bootstrap CNI: on one controller, or on all of a cluster, one after the other, the leader last. */
+/**
+ * Implements `cctl handover`, which stops Corium from managing the bootstrap CNI. In a cluster it runs on one
+ * controller at a time, the leader last.
+ */
 import type { HandoverAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -12,9 +15,9 @@ import { saidOf } from "../store/pins.ts";
 import { printable } from "../output/printable.ts";
 import { type Controller, checkMembers, leaderLast, leaderOf } from "../cluster/controllers.ts";
 
-const PATH = "/v1/handover";
+const HANDOVER_PATH = "/v1/handover";
 
-interface Node extends Controller {
+interface PlannedController extends Controller {
   readonly client: Client;
   readonly answer: HandoverAnswer;
 }
@@ -28,27 +31,30 @@ export const handoverCommand: CctlCommand = {
   run: handover,
 };
 
-async function handover(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const planned = await planAll(context, given.positionals);
+async function handover(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const planned = await planAll(context, args.positionals);
   if (!planned.ok) return planned;
   const nodes = planned.value;
-  const open = leaderLast(
+  const pending = leaderLast(
     nodes.filter(({ answer }) => answer.status !== "unchanged"),
     leaderOf(nodes),
   );
-  if (context.output === "text") context.io.out(nodes.map(planText).join(""));
-  if (given.flags.has("dry-run") || open.length === 0) {
-    show(context, nodes);
+  if (context.output === "text") context.io.out(nodes.map(formatHandoverPlan).join(""));
+  if (args.flags.has("dry-run") || pending.length === 0) {
+    printResults(context, nodes);
     return ok(exitStatus.done);
   }
-  const names = open.map(({ hostname }) => printable(hostname)).join(", then ");
+  const names = pending.map(({ hostname }) => printable(hostname)).join(", then ");
   const agreed = await agree(context, `Hand the CNI over on ${names}`);
-  return agreed.ok ? handOverAll(context, nodes, open) : agreed;
+  return agreed.ok ? handOverAll(context, nodes, pending) : agreed;
 }
 
-/** Everything that can be refused is refused here, before any k0s is stopped. */
-async function planAll(context: Context, addresses: readonly string[]): Promise<Result<readonly Node[], AppError>> {
-  const nodes: Node[] = [];
+/** Dry-runs the handover on every node, so that any refusal comes before k0s is stopped anywhere. */
+async function planAll(
+  context: Context,
+  addresses: readonly string[],
+): Promise<Result<readonly PlannedController[], AppError>> {
+  const nodes: PlannedController[] = [];
   for (const address of addresses) {
     const client = await clientFor(context, address);
     if (!client.ok) return client;
@@ -56,7 +62,7 @@ async function planAll(context: Context, addresses: readonly string[]): Promise<
     if (nodes.some((node) => node.label === label)) return fail("usage", `${label} is named twice`);
     const node = await client.value.get("/v1/node");
     if (!node.ok) return node;
-    const answer = await client.value.post(`${PATH}?dryRun=true`, {});
+    const answer = await client.value.post(`${HANDOVER_PATH}?dryRun=true`, {});
     if (!answer.ok) return answer;
     const planned = answer.value.json as HandoverAnswer;
     const { controlPlane } = planned;
@@ -69,13 +75,13 @@ async function planAll(context: Context, addresses: readonly string[]): Promise<
       ...(controlPlane === undefined ? {} : { controlPlane }),
     });
   }
-  // A node with a datastore of its own has nobody beside it.
+  // A single node with its own datastore has no other controllers to check.
   if (nodes.length === 1 && nodes[0]?.controlPlane === undefined) return ok(nodes);
   const members = checkMembers(nodes);
   return members.ok ? ok(nodes) : members;
 }
 
-function planText({ label, answer: { status, stack, keptAt } }: Node): string {
+function formatHandoverPlan({ label, answer: { status, stack, keptAt } }: PlannedController): string {
   const name = printable(label);
   if (status === "unchanged")
     return `${name}: ${printable(stack)} was handed over before; kept in ${printable(keptAt)}\n`;
@@ -84,50 +90,51 @@ function planText({ label, answer: { status, stack, keptAt } }: Node): string {
 
 async function handOverAll(
   context: Context,
-  nodes: readonly Node[],
-  open: readonly Node[],
+  nodes: readonly PlannedController[],
+  pending: readonly PlannedController[],
 ): Promise<Result<number, AppError>> {
-  const done: Node[] = [];
-  let left = open;
-  for (let next = left[0]; next !== undefined; next = left[0]) {
+  const done: PlannedController[] = [];
+  let remaining = pending;
+  for (let next = remaining[0]; next !== undefined; next = remaining[0]) {
     const node = next;
     if (context.output === "text") context.io.err(`${printable(node.label)}: k0s stops and starts\n`);
     const answer = await handOverOne(context, node);
-    left = left.filter((one) => one !== node);
-    if (!answer.ok) return stopped({ node, error: answer.error }, nodes, [...done, ...nodes.filter(isDone)], left);
+    remaining = remaining.filter((one) => one !== node);
+    if (!answer.ok)
+      return partialFailure({ node, error: answer.error }, nodes, [...done, ...nodes.filter(isDone)], remaining);
     done.push({ ...node, answer: answer.value });
     if (context.output === "text") context.io.out(`${printable(node.label)}: handed over\n`);
-    left = leaderLast(left, await askLeader(left));
+    remaining = leaderLast(remaining, await queryLeader(remaining));
   }
-  show(
+  printResults(
     context,
     nodes.map((node) => done.find(({ label }) => label === node.label) ?? node),
   );
   return ok(exitStatus.done);
 }
 
-const isDone = ({ answer }: Node): boolean => answer.status === "unchanged";
+const isDone = ({ answer }: PlannedController): boolean => answer.status === "unchanged";
 
-async function handOverOne(context: Context, { client }: Node): Promise<Result<HandoverAnswer, AppError>> {
-  const begun = await client.post(PATH, {});
-  if (!begun.ok) return begun;
-  const answer = begun.value.json as HandoverAnswer;
+async function handOverOne(context: Context, { client }: PlannedController): Promise<Result<HandoverAnswer, AppError>> {
+  const started = await client.post(HANDOVER_PATH, {});
+  if (!started.ok) return started;
+  const answer = started.value.json as HandoverAnswer;
   if (answer.operation === undefined) return ok(answer);
   const followed = await followOperation(context, client, answer.operation);
   return followed.ok ? ok(answer) : followed;
 }
 
-/** An election may have come with the restart. */
-async function askLeader([first]: readonly Node[]): Promise<string | undefined> {
-  const answer = await first?.client.post(`${PATH}?dryRun=true`, {});
+/** Queries the current leader, which may have changed with the restart. */
+async function queryLeader([first]: readonly PlannedController[]): Promise<string | undefined> {
+  const answer = await first?.client.post(`${HANDOVER_PATH}?dryRun=true`, {});
   return answer?.ok === true ? (answer.value.json as HandoverAnswer).controlPlane?.leader : undefined;
 }
 
-function stopped(
-  { node, error }: { readonly node: Node; readonly error: AppError },
-  nodes: readonly Node[],
-  done: readonly Node[],
-  left: readonly Node[],
+function partialFailure(
+  { node, error }: { readonly node: PlannedController; readonly error: AppError },
+  nodes: readonly PlannedController[],
+  done: readonly PlannedController[],
+  remaining: readonly PlannedController[],
 ): Result<never, AppError> {
   if (nodes.length === 1) return { ok: false, error };
   const cause = saidOf(node.label, error);
@@ -136,14 +143,14 @@ function stopped(
     details: [
       ...done.map(({ label }) => `${label}: handed over`),
       `${node.label}: ${formatError(cause).split("\n")[0] ?? cause.message}`,
-      ...left.map(({ label }) => `${label}: as before`),
+      ...remaining.map(({ label }) => `${label}: as before`),
     ],
     hint: "name all of them again when that is mended: what is handed over stays so",
   });
 }
 
-/** For programs: of one node its own answer, of several by node. */
-function show(context: Context, nodes: readonly Node[]): void {
+/** Prints JSON or YAML output: the response itself for one node, or a list by node for several. */
+function printResults(context: Context, nodes: readonly PlannedController[]): void {
   if (context.output === "text") return;
   printValue(
     context,

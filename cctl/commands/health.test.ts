@@ -4,13 +4,13 @@ import { runCctl } from "../../test/support/run-cctl.ts";
 import { enrollScripted } from "../../test/support/scripted-apply.ts";
 import type { ScriptedNode } from "../../test/support/scripted-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-test("cctl health said ok, with exit 0, of a node whose k0s was down", async () => {
+test("cctl health reports unhealthy and exits 5 when k0s is down", async () => {
   let body: HealthAnswer = { status: "ok", version: "1.2.3", verdict: "healthy", problems: [] };
   const { host, node: peer } = await enrollScripted(
     () => ({ body }),
@@ -25,7 +25,7 @@ test("cctl health said ok, with exit 0, of a node whose k0s was down", async () 
   body = { status: "degraded", version: "1.2.3", verdict: "unhealthy", problems };
   expect(await health()).toMatchObject({ status: 5, out: "unhealthy\n", err: `${problems[0]}\n` });
 
-  // The answer of releases that don't know the verdict.
+  // Older releases respond without a verdict.
   body = { status: "degraded", version: "1.2.2" };
   expect(await health()).toMatchObject({ status: 5, out: "degraded\n" });
   body = { status: "ok", version: "1.2.2" };

@@ -1,4 +1,4 @@
-/** Image bundles of a node: sent, listed, removed. */
+/** Implements `cctl images`, which uploads, lists and removes a node's container image bundles. */
 import { createHash } from "node:crypto";
 import { isLabel } from "../../config/names.ts";
 import type { ImagesAnswer, PushAnswer } from "../../api/images.ts";
@@ -38,7 +38,7 @@ interface BundleFile extends Bundle {
   readonly sizeBytes: number;
 }
 
-const nameAfter = (path: string): string =>
+const bundleNameFromPath = (path: string): string =>
   path
     .toLowerCase()
     .replace(/^.*\/|\.tar$/g, "")
@@ -46,7 +46,7 @@ const nameAfter = (path: string): string =>
 
 async function push(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
   const [node = "", path = ""] = positionals;
-  const name = flags.get("name") ?? nameAfter(path);
+  const name = flags.get("name") ?? bundleNameFromPath(path);
   if (!isLabel(name))
     return fail("usage", `'${name}' is no name for a bundle`, {
       hint: "--name NAME, of a-z, 0-9 and hyphens, at most 63",
@@ -57,16 +57,17 @@ async function push(context: Context, { positionals, flags }: Arguments): Promis
   if (!file.ok) return file;
   const { sha256, sizeBytes } = file.value;
   const last: { state?: PushAnswer["state"] } = {};
-  const sent = await keepSending(context, client.value, async (onTaken) => {
-    const done = await sendRest(context, client.value, file.value, onTaken);
-    if (done.ok) last.state = done.value;
-    return done.ok ? ok(undefined) : done;
+  const sent = await keepSending(context, client.value, async (onProgress) => {
+    const result = await uploadRemainder(context, client.value, file.value, onProgress);
+    if (result.ok) last.state = result.value;
+    return result.ok ? ok(undefined) : result;
   });
   if (!sent.ok) return sent;
   const { state } = last;
-  const now = state === "waiting" ? "it waits for a document that names it under images" : "it is where k0s imports it";
+  const stateText =
+    state === "waiting" ? "it waits for a document that names it under images" : "it is where k0s imports it";
   if (context.output === "text")
-    context.io.out(`${client.value.label} has the bundle ${name}; ${now}\nsha256: ${sha256}\n`);
+    context.io.out(`${client.value.label} has the bundle ${name}; ${stateText}\nsha256: ${sha256}\n`);
   else printValue(context, { name, sha256, sizeBytes, state, sentBytes: sent.value });
   return ok(exitStatus.done);
 }
@@ -74,28 +75,28 @@ async function push(context: Context, { positionals, flags }: Arguments): Promis
 async function hashFile({ largeFiles }: Context, name: string, path: string): Promise<Result<BundleFile, AppError>> {
   const hash = createHash("sha256");
   let sizeBytes = 0;
-  for (let isOver = false; !isOver && sizeBytes <= LARGEST_IMAGES_BYTES;) {
+  for (let isAtEnd = false; !isAtEnd && sizeBytes <= LARGEST_IMAGES_BYTES;) {
     const read = await largeFiles.readAt(path, sizeBytes, SLICE_BYTES);
     if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
     if (sizeBytes === 0 && !isTar(read.value)) return notTar(path);
     hash.update(read.value);
     sizeBytes += read.value.length;
-    isOver = read.value.length < SLICE_BYTES;
+    isAtEnd = read.value.length < SLICE_BYTES;
   }
   if (sizeBytes > LARGEST_IMAGES_BYTES)
     return fail("bundle", `${path} is larger than ${formatSize(LARGEST_IMAGES_BYTES)}`);
   return ok({ name, path, sizeBytes, sha256: hash.digest("hex") });
 }
 
-async function sendRest(
+async function uploadRemainder(
   context: Context,
   client: Client,
   { name, path, sha256, sizeBytes }: BundleFile,
-  onTaken: OnTaken,
+  onProgress: OnTaken,
 ): Promise<Result<PushAnswer["state"], AppError>> {
-  let answer = await client.post(`/v1/images/${name}/offer`, { sha256, sizeBytes });
-  for (let sentTo = 0; answer.ok;) {
-    const { reached, state } = answer.value.json as PushAnswer;
+  let response = await client.post(`/v1/images/${name}/offer`, { sha256, sizeBytes });
+  for (let sentTo = 0; response.ok;) {
+    const { reached, state } = response.value.json as PushAnswer;
     if (state !== "partial") return ok(state);
     if (!(reached >= sentTo && reached < sizeBytes))
       return fail("protocol", `${client.label} has lost what it was sent`, { hint: "send one bundle at a time" });
@@ -103,17 +104,17 @@ async function sendRest(
     const read = await context.largeFiles.readAt(path, reached, length);
     if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
     if (read.value.length < length) return fail("bundle", `${path} has become shorter while it was sent`);
-    answer = await client.put(
+    response = await client.put(
       `/v1/images/${name}?sha256=${sha256}&sizeBytes=${sizeBytes}&offset=${reached}`,
       read.value,
     );
     sentTo = reached + length;
-    if (answer.ok) onTaken(length, sizeBytes - sentTo);
+    if (response.ok) onProgress(length, sizeBytes - sentTo);
   }
-  return answer;
+  return response;
 }
 
-const bundlesText = ({ bundles }: ImagesAnswer): string =>
+const formatBundleTable = ({ bundles }: ImagesAnswer): string =>
   table(
     ["NAME", "SHA256", "SIZE", "STATE", "IN DOCUMENT"],
     bundles.map((each) => [
@@ -127,10 +128,10 @@ const bundlesText = ({ bundles }: ImagesAnswer): string =>
 
 async function list(context: Context, { positionals: [node = ""] }: Arguments): Promise<Result<number, AppError>> {
   const client = await clientFor(context, node);
-  const answer = client.ok ? await client.value.get("/v1/images") : client;
-  if (!answer.ok) return answer;
-  printAnswer<ImagesAnswer>(context, answer.value, (body) =>
-    body.bundles.length === 0 ? "no image bundles\n" : bundlesText(body),
+  const response = client.ok ? await client.value.get("/v1/images") : client;
+  if (!response.ok) return response;
+  printAnswer<ImagesAnswer>(context, response.value, (body) =>
+    body.bundles.length === 0 ? "no image bundles\n" : formatBundleTable(body),
   );
   return ok(exitStatus.done);
 }
@@ -142,8 +143,8 @@ async function remove(
   const client = await clientFor(context, node);
   if (!client.ok) return client;
   const agreed = await agree(context, `remove the image bundle ${name} from ${client.value.label}`);
-  const answer = agreed.ok ? await client.value.post(`/v1/images/${encodeURIComponent(name)}/remove`, {}) : agreed;
-  if (!answer.ok) return answer;
-  printAnswer<ImagesAnswer>(context, answer.value, (body) => `removed:\n${bundlesText(body)}`);
+  const response = agreed.ok ? await client.value.post(`/v1/images/${encodeURIComponent(name)}/remove`, {}) : agreed;
+  if (!response.ok) return response;
+  printAnswer<ImagesAnswer>(context, response.value, (body) => `removed:\n${formatBundleTable(body)}`);
   return ok(exitStatus.done);
 }

@@ -1,4 +1,4 @@
-/** The commands that read what a node wrote down, line by line: its events, its audit and its journal. */
+/** Implements the commands that stream a node's records line by line: `cctl events`, `cctl audit` and `cctl logs`. */
 import { LEVELS, levelNamed } from "../../k0s/fold-line.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
@@ -13,8 +13,12 @@ import { auditLine, eventLine } from "../output/lists.ts";
 import { foldedLine, rawLine } from "../output/log-line.ts";
 import { K0S_UNITS, OTHER_LOGS, withNearLog } from "../client/units.ts";
 
-const follow: FlagSpec = { name: "follow", short: "f", help: "go on as more comes, also over a restart of the node" };
-const since: FlagSpec = {
+const followFlag: FlagSpec = {
+  name: "follow",
+  short: "f",
+  help: "go on as more comes, also over a restart of the node",
+};
+const sinceFlag: FlagSpec = {
   name: "since",
   value: "WHEN",
   help: "all from then on: 15m, 2h, a time as 2026-01-31T12:00:00Z; for events and audit also the number of an entry",
@@ -25,15 +29,15 @@ export const logCommands: readonly CctlCommand[] = [
     words: ["events"],
     operands: "ADDR",
     summary: "what happened on the node",
-    flags: [follow, since],
-    run: (context, given) => lines<EventsLine>(context, given, { path: "/v1/events", query: {} }, eventLine),
+    flags: [followFlag, sinceFlag],
+    run: (context, args) => streamLines<EventsLine>(context, args, { path: "/v1/events", query: {} }, eventLine),
   },
   {
     words: ["audit"],
     operands: "ADDR",
     summary: "who did what",
-    flags: [follow, since],
-    run: (context, given) => lines<AuditLine>(context, given, { path: "/v1/audit", query: {} }, auditLine),
+    flags: [followFlag, sinceFlag],
+    run: (context, args) => streamLines<AuditLine>(context, args, { path: "/v1/audit", query: {} }, auditLine),
   },
   {
     words: ["logs"],
@@ -48,23 +52,24 @@ export const logCommands: readonly CctlCommand[] = [
       { name: "grep", value: "PATTERN", help: "only what matches; a pattern without capitals matches any case" },
       { name: "lines", short: "n", value: "N", help: "the last N that match; without --since 200" },
       { name: "raw", help: "the lines of k0s as it wrote them" },
-      since,
-      follow,
+      sinceFlag,
+      followFlag,
     ],
     values: () => ({ LEVEL: LEVELS, UNIT: [...K0S_UNITS, ...OTHER_LOGS] }),
     run: logs,
   },
 ];
 
-async function logs(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const query = logQuery(given);
+async function logs(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const query = logQuery(args);
   if (!query.ok) return query;
-  const toText = given.flags.has("raw") ? rawLine : (line: LogLine) => foldedLine(line, context.paint);
-  const read = await lines(context, given, { path: "/v1/logs", query: query.value }, toText);
+  const toText = args.flags.has("raw") ? rawLine : (line: LogLine) => foldedLine(line, context.paint);
+  const read = await streamLines(context, args, { path: "/v1/logs", query: query.value }, toText);
   if (read.ok) return read;
-  // A line that the first release took ends as it did there: `--lines 0` with 1.
-  if (read.error.code === "invalid-query" && given.flags.has("grep")) return err({ ...read.error, code: "usage" });
-  // The words of the first release.
+  // Command lines that the first release accepted keep their exit status (`--lines 0` exits 1), so only an invalid
+  // query with `--grep` is a usage error.
+  if (read.error.code === "invalid-query" && args.flags.has("grep")) return err({ ...read.error, code: "usage" });
+  // This matches the error text of a first-release node.
   if (!read.error.message.includes("is not one of this node's services")) return read;
   return {
     ok: false,
@@ -98,39 +103,42 @@ function logQuery({ positionals, flags }: Arguments): Result<StreamOrder["query"
   );
 }
 
-async function lines<T>(
+async function streamLines<T>(
   context: Context,
-  given: Arguments,
+  args: Arguments,
   { path, query }: Pick<StreamOrder, "path" | "query">,
   toText: (row: T) => string,
 ): Promise<Result<number, AppError>> {
-  const when = given.flags.get("since");
+  const when = args.flags.get("since");
   const at = when === undefined ? undefined : sinceQuery(when);
   if (when !== undefined && at === undefined) {
     return fail("usage", `'${when}' is no time: wanted 15m, 2h, or 2026-01-31T12:00:00Z`);
   }
-  const client = await clientFor(context, given.positionals[0] ?? "");
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const read = await readStream(
     { client: client.value, clock: context.clock, signal: context.io.signal },
     {
       path,
       query: { ...query, ...(at !== undefined && { since: at }) },
-      isFollowing: given.flags.has("follow"),
+      isFollowing: args.flags.has("follow"),
       onLine: (line) => printLine<T>(context, line, toText),
       onContact(lost) {
-        const said = lost === undefined ? `${client.value.label} answers again` : `${lost.message}; waiting for it`;
-        context.io.err(`cctl: ${printable(said)}\n`);
+        const message = lost === undefined ? `${client.value.label} answers again` : `${lost.message}; waiting for it`;
+        context.io.err(`cctl: ${printable(message)}\n`);
       },
     },
   );
   if (read.ok) return ok(exitStatus.done);
   if (read.error.code === "unknown-unit") return err(await withNearLog(client.value, query["unit"] ?? "", read.error));
-  // Ctrl-C is how one stops following.
+  // Ctrl-C is the normal way to stop following, so it is not an error.
   return read.error.code === "interrupted" ? ok(exitStatus.done) : read;
 }
 
-/** Ages are counted by the node's clock, which wrote the entries; times go as ISO 8601 in UTC. */
+/**
+ * Converts a `--since` value to the API's form, or returns undefined if it is invalid. Relative ages pass through, to
+ * be measured by the node's clock, which wrote the entries. Absolute times become ISO 8601 in UTC.
+ */
 export function sinceQuery(text: string): string | undefined {
   if (/^\d{1,6}[smhd]$/.test(text) || /^\d{1,15}$/.test(text)) return text;
   const at = /^\d{4}-\d{2}-\d{2}(T[\d:.]+(Z|[+-]\d{2}:\d{2}))?$/.test(text) ? Date.parse(text) : Number.NaN;

@@ -6,8 +6,8 @@ import { type Received, type Scripted, type ScriptedNode, scriptedNode } from ".
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-async function enrolled(answer: (request: Received) => Scripted): Promise<{ host: FakeHost; node: ScriptedNode }> {
-  node = await scriptedNode(answer);
+async function enrollNode(respond: (request: Received) => Scripted): Promise<{ host: FakeHost; node: ScriptedNode }> {
+  node = await scriptedNode(respond);
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
   const pin = `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n    name: node1\n`;
@@ -15,44 +15,45 @@ async function enrolled(answer: (request: Received) => Scripted): Promise<{ host
   return { host, node };
 }
 
-/** Without the question for the version that goes before each change. */
-const asked = ({ requests }: ScriptedNode): readonly Received[] => requests.filter(({ path }) => path !== "/v1/health");
+/** Returns the node's requests without the version check that precedes each write. */
+const sentRequests = ({ requests }: ScriptedNode): readonly Received[] =>
+  requests.filter(({ path }) => path !== "/v1/health");
 
 const key = "aaaaaaaa-bbbbbbbb";
 
-test("the recovery key alone is on stdout, so that it can go straight to where it is kept", async () => {
-  const { host, node: at } = await enrolled(() => ({ body: { volume: "vault", recoveryKey: key } }));
-  const ran = await runCctl(host, ["luks", "recovery", "node1", "vault"]);
-  expect([ran.status, ran.out]).toEqual([0, `${key}\n`]);
-  expect(ran.err).toContain("nobody can show it again");
+test("prints only the recovery key on stdout, so it can be piped to storage", async () => {
+  const { host, node: peer } = await enrollNode(() => ({ body: { volume: "vault", recoveryKey: key } }));
+  const result = await runCctl(host, ["luks", "recovery", "node1", "vault"]);
+  expect([result.status, result.out]).toEqual([0, `${key}\n`]);
+  expect(result.err).toContain("nobody can show it again");
   await runCctl(host, ["luks", "recovery", "node1", "vault", "--replace"]);
-  expect(asked(at).map(({ path, body }) => `${path} ${body}`)).toEqual([
+  expect(sentRequests(peer).map(({ path, body }) => `${path} ${body}`)).toEqual([
     "/v1/luks/vault/recovery {}",
     '/v1/luks/vault/recovery {"replace":true}',
   ]);
 });
 
-test("a key goes from stdin or a prompt that does not show it, trimmed, and never from an argument", async () => {
-  const { host, node: at } = await enrolled(() => ({ body: { volume: "vault", boundAnew: true, problems: [] } }));
-  const ran = await runCctl(host, ["luks", "unlock", "node1", "vault"], { stdin: `${key}\n` });
-  expect(ran.out).toBe("volume vault is open\nthe TPM opens it again from the next boot on\n");
+test("reads the key from stdin or a hidden prompt, trims it, and refuses it as an argument", async () => {
+  const { host, node: peer } = await enrollNode(() => ({ body: { volume: "vault", boundAnew: true, problems: [] } }));
+  const result = await runCctl(host, ["luks", "unlock", "node1", "vault"], { stdin: `${key}\n` });
+  expect(result.out).toBe("volume vault is open\nthe TPM opens it again from the next boot on\n");
   const typed = await runCctl(host, ["luks", "unlock", "node1", "vault"], { answers: [key] });
   expect([typed.status, typed.all.includes(key)]).toEqual([0, false]);
-  for (const { body } of asked(at)) expect(JSON.parse(body)).toEqual({ key });
+  for (const { body } of sentRequests(peer)) expect(JSON.parse(body)).toEqual({ key });
   const argument = await runCctl(host, ["luks", "unlock", "node1", "vault", key]);
   expect([
     argument.status,
     (await runCctl(host, ["luks", "unlock", "node1", "vault"], { stdin: " \n" })).status,
   ]).toEqual([2, 2]);
-  expect(asked(at)).toHaveLength(2);
+  expect(sentRequests(peer)).toHaveLength(2);
 });
 
-test("open, but something after that went wrong: said, and no success", async () => {
-  const { host } = await enrolled(() => ({
+test("reports a problem that follows a successful unlock and exits 1", async () => {
+  const { host } = await enrollNode(() => ({
     body: { volume: "vault", boundAnew: false, problems: ["the TPM is\u001b[2J gone"] },
   }));
-  const ran = await runCctl(host, ["luks", "unlock", "node1", "vault"], { stdin: key });
-  expect(ran.status).toBe(1);
-  expect(ran.out).toStartWith("volume vault is open\nbut: the TPM is");
-  expect(ran.out).not.toContain("\u001b");
+  const result = await runCctl(host, ["luks", "unlock", "node1", "vault"], { stdin: key });
+  expect(result.status).toBe(1);
+  expect(result.out).toStartWith("volume vault is open\nbut: the TPM is");
+  expect(result.out).not.toContain("\u001b");
 });

@@ -1,4 +1,7 @@
-/** A node moves to another address: an apply that cctl follows there, by the node's fingerprint, and confirms there. */
+/**
+ * Implements `cctl cluster move`, which changes a node's address. cctl finds the node at the new address by its
+ * fingerprint and confirms the change there.
+ */
 import { API_PORT, type ApplyAnswer, type ApplyBody, type ConfigAnswer } from "../../api/wire.ts";
 import { parseIp } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -50,27 +53,27 @@ async function move(
   if (!target.ok) return target;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  const document = await documentOf(context, client.value, flags.get("file"));
+  const document = await loadDocumentText(context, client.value, flags.get("file"));
   if (!document.ok) return document;
   const confirmWithin = flags.get("confirm-within") ?? "5m";
   const body: ApplyBody = { document: document.value, move: address === undefined ? {} : { address }, confirmWithin };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
   if (!planned.ok) return planned;
   const plan = planned.value.json as ApplyAnswer;
-  const place = named?.value ?? placeAfter(target.value.address, plan);
+  const place = named?.value ?? addressAfterMove(target.value.address, plan);
   const isChanged = plan.status !== "unchanged";
   const note = `it is confirmed at ${formatAddress(place)}; unless it answers there within ${confirmWithin}, the node goes back`;
   const text = planText({ ...plan, consequences: [...plan.consequences, note] }, client.value.label, context.paint);
-  const isCarriedOut = isChanged && !flags.has("dry-run");
+  const shouldExecute = isChanged && !flags.has("dry-run");
   if (context.output === "text") context.io.out(text);
-  else if (!isCarriedOut) printValue(context, plan);
+  else if (!shouldExecute) printValue(context, plan);
   else if (!context.isAgreed) context.io.err(text);
-  if (!isCarriedOut) return ok(exitStatus.done);
+  if (!shouldExecute) return ok(exitStatus.done);
   const agreed = await agree(context, `Move ${client.value.label} to ${plan.move?.to}`);
   if (!agreed.ok) return agreed;
-  const moved = await carryOut(context, { target: target.value, place, here: client.value, body, plan });
+  const moved = await executeMove(context, { target: target.value, place, here: client.value, body, plan });
   if (!moved.ok) return moved;
-  const name = await remember(context, target.value, place, plan);
+  const name = await updatePinnedAddress(context, target.value, place, plan);
   if (!name.ok) return name;
   const reached = `${name.value === undefined ? "it" : name.value} is reached at ${formatAddress(place)}`;
   if (context.output === "text") context.io.out(`${printable(`moved to ${plan.move?.to}; ${reached}`)}\n`);
@@ -78,9 +81,9 @@ async function move(
   return ok(exitStatus.done);
 }
 
-async function documentOf(context: Context, client: Client, file?: string): Promise<Result<string, AppError>> {
-  const settled = await refuseWhileWaiting(client);
-  if (!settled.ok) return settled;
+async function loadDocumentText(context: Context, client: Client, file?: string): Promise<Result<string, AppError>> {
+  const noPendingChange = await refuseWhileWaiting(client);
+  if (!noPendingChange.ok) return noPendingChange;
   if (file === undefined) {
     const config = await client.get("/v1/config");
     return config.ok ? ok((config.value.json as ConfigAnswer).document) : config;
@@ -92,12 +95,18 @@ async function documentOf(context: Context, client: Client, file?: string): Prom
 const isOldAddress = ({ host }: NodeAddress, { move }: ApplyAnswer): boolean =>
   move?.from !== undefined && parseIp(host) !== undefined && isSameAddress(host, move.from);
 
-/** A name, a forwarded port or another card is taken to lead to the node as before. */
-const placeAfter = (before: NodeAddress, plan: ApplyAnswer): NodeAddress =>
+/**
+ * Returns where the node is reached after the move. A DNS name, a forwarded port or another interface's address is
+ * assumed to still work.
+ */
+const addressAfterMove = (before: NodeAddress, plan: ApplyAnswer): NodeAddress =>
   isOldAddress(before, plan) ? { ...before, host: plan.move?.to ?? before.host } : before;
 
-/** The name goes with the fingerprint. The old address may be another machine's soon. */
-async function remember(
+/**
+ * Pins the node at its new address under the same name. The old address is forgotten, because another machine may get
+ * it soon.
+ */
+async function updatePinnedAddress(
   { store, clock }: Context,
   { address, pinned }: Target,
   place: NodeAddress,
@@ -110,7 +119,7 @@ async function remember(
   return forgotten.ok ? name : forgotten;
 }
 
-interface Order {
+interface MoveRequest {
   readonly target: Target;
   readonly place: NodeAddress;
   readonly here: Client;
@@ -118,19 +127,19 @@ interface Order {
   readonly plan: ApplyAnswer;
 }
 
-/** Nothing is stored until the move is confirmed. */
+/** Creates a client for an address without saving it, because the store must not change until the move is confirmed. */
 const clientAt = (context: Context, target: Target, signal = context.io.signal): Promise<Result<Client, AppError>> =>
   clientFor(
     { ...context, io: { ...context.io, signal }, store: { ...context.store, resolve: async () => ok(target) } },
     formatAddress(target.address),
   );
 
-/** The id of the operation. */
-async function carryOut(context: Context, order: Order): Promise<Result<string, AppError>> {
-  const { target, place, here, body, plan } = order;
-  // The request's connection goes with the old address and nobody says so, so its answer is not waited for.
-  const given = new AbortController();
-  const sender = await clientAt(context, target, AbortSignal.any([context.io.signal, given.signal]));
+/** Applies the move, confirms it at the new address and returns the operation's ID. */
+async function executeMove(context: Context, request: MoveRequest): Promise<Result<string, AppError>> {
+  const { target, place, here, body, plan } = request;
+  // The request's connection dies silently with the old address, so cctl does not wait for its response.
+  const abandon = new AbortController();
+  const sender = await clientAt(context, target, AbortSignal.any([context.io.signal, abandon.signal]));
   if (!sender.ok) return sender;
   const there = await clientAt(context, { ...target, address: place });
   if (!there.ok) return there;
@@ -145,51 +154,54 @@ async function carryOut(context: Context, order: Order): Promise<Result<string, 
   const sent = sender.value
     .post("/v1/config", body, { "If-Match": plan.etag ?? "*" })
     .then((result) => void (answer = result));
-  const id = await findAgain(context, { here, there: there.value, isOwn, answer: () => answer });
-  given.abort();
+  const id = await waitForMovePending(context, { here, there: there.value, isOwn, answer: () => answer });
+  abandon.abort();
   await sent;
   if (!id.ok) return id;
   const path = `/v1/operations/${encodeURIComponent(id.value)}/confirm`;
-  const kept = await runConfirm(context, there.value, id.value, () => there.value.post(path, {}));
-  if (kept.ok) return id;
+  const confirmed = await runConfirm(context, there.value, id.value, () => there.value.post(path, {}));
+  if (confirmed.ok) return id;
   const hint = `if it has moved all the same: cctl trust ${formatAddress(place)}`;
-  return { ok: false, error: { hint, ...kept.error } };
+  return { ok: false, error: { hint, ...confirmed.error } };
 }
 
-interface Search {
+interface MoveSearch {
   readonly here: Client;
   readonly there: Client;
   readonly isOwn: (operation: Operation) => boolean;
-  /** To the request, once there is one. */
+  /** Returns the response to the apply request, once it has arrived. */
   readonly answer: () => Result<ApiAnswer, AppError> | undefined;
 }
 
-/** Until the operation waits to be confirmed, and says so at the new place. At the old one only its failure can be learnt. */
-async function findAgain(context: Context, search: Search): Promise<Result<string, AppError>> {
+/**
+ * Polls until the node reports at its new address that the move awaits confirmation. The old address is polled only to
+ * learn of a failure.
+ */
+async function waitForMovePending(context: Context, search: MoveSearch): Promise<Result<string, AppError>> {
   const { here, there, isOwn } = search;
   const { clock, io } = context;
   const show = progress(context);
   const end = <T>(result: T): T => (show(undefined), result);
-  let heardMs = clock.monotonicMs();
+  let lastContactMs = clock.monotonicMs();
   for (;;) {
     const answer = search.answer();
     if (answer?.ok === false && answer.error.code !== "unreachable" && !io.signal.aborted) return end(answer);
     const atNew = await listOperations(there);
     const listed = atNew.ok ? atNew : await listOperations(here);
     const operation = listed.ok ? listed.value.find(isOwn) : undefined;
-    if (listed.ok) heardMs = clock.monotonicMs();
+    if (listed.ok) lastContactMs = clock.monotonicMs();
     if (listed.ok && operation === undefined && answer !== undefined) {
       return end(answer.ok ? fail("protocol", "the node has not begun the move") : answer);
     }
     if (operation !== undefined && isOver(operation.phase)) {
-      const judged = judge(operation);
-      if (judged.ok)
+      const outcome = judge(operation);
+      if (outcome.ok)
         return end(fail("protocol", "somebody else has confirmed the move", { hint: "cctl trust NEW-ADDRESS" }));
-      return end(atNew.ok ? judged : { ok: false, error: { ...judged.error, details: [atNew.error.message] } });
+      return end(atNew.ok ? outcome : { ok: false, error: { ...outcome.error, details: [atNew.error.message] } });
     }
     if (atNew.ok && operation?.phase === "awaiting-confirmation") return end(ok(operation.id));
     const hint = "unless it is confirmed it goes back by itself, at the latest at its next start";
-    if (!atNew.ok && clock.monotonicMs() - heardMs > lostForMs) {
+    if (!atNew.ok && clock.monotonicMs() - lastContactMs > lostForMs) {
       return end(fail("unreachable", "the node answers at neither address", { cause: atNew.error, hint }));
     }
     show(atNew.ok ? describe(operation) : `waiting for ${there.label} to answer`);

@@ -1,4 +1,7 @@
-/** `cctl moved`: a node that is held back on another board is the node itself, and no clone. */
+/**
+ * Implements `cctl moved`, which declares that a node held back on different hardware was moved there and is not a
+ * clone.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { agree } from "../client/agree.ts";
@@ -12,22 +15,22 @@ export const movedCommand: CctlCommand = {
   operands: "ADDR",
   summary: "say that a node held back on another board moved there and is no clone; it restarts",
   flags: [],
-  run: moved,
+  run: confirmHardwareMove,
 };
 
-async function moved(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
+async function confirmHardwareMove(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const agreed = await agree(
     context,
     `No other machine may ever run a copy of its disk. Restart ${client.value.label} as the node itself`,
   );
   if (!agreed.ok) return agreed;
-  const answer = await client.value.post("/v1/lifecycle/moved", {});
-  if (!answer.ok) return answer;
+  const response = await client.value.post("/v1/lifecycle/moved", {});
+  if (!response.ok) return response;
   printAnswer(
     context,
-    answer.value,
+    response.value,
     () => "moved: this board is recorded; the node restarts with k0s and the overlay\n",
   );
   return ok(exitStatus.done);

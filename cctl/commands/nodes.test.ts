@@ -1,10 +1,12 @@
-/** Several nodes by their names: status of all, `nodes`, `rename`, and who keeps a name. */
+/**
+ * Tests node names: the status of several nodes, `cctl nodes`, `cctl rename`, and which node keeps a contested name.
+ */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type RunOptions, runCctl } from "../../test/support/run-cctl.ts";
 import { type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const started: ScriptedNode[] = [];
@@ -25,7 +27,7 @@ const statusOf = (hostname: string) => ({
   config: { state: "in-sync", reasons: [] },
 });
 
-async function start(hostname: string, refusal?: object): Promise<ScriptedNode> {
+async function startNode(hostname: string, refusal?: object): Promise<ScriptedNode> {
   const node = await scriptedNode(({ path }) => {
     if (refusal !== undefined) return { status: 403, body: refusal };
     return { body: path === "/v1/node" ? statusOf(hostname) : {} };
@@ -35,10 +37,10 @@ async function start(hostname: string, refusal?: object): Promise<ScriptedNode> 
 }
 
 type Pin = Pick<ScriptedNode, "address" | "fingerprint">;
-const OLD = `SHA256:${"A".repeat(43)}`;
-const dead: Pin = { address: "127.0.0.1:1", fingerprint: OLD };
+const OLD_FINGERPRINT = `SHA256:${"A".repeat(43)}`;
+const dead: Pin = { address: "127.0.0.1:1", fingerprint: OLD_FINGERPRINT };
 
-async function knowing(nodes: Readonly<Record<string, Pin>>) {
+async function cctlWithNodes(nodes: Readonly<Record<string, Pin>>) {
   const host = fakeHost({ nowMs: Date.now() });
   const cctl = (line: string, options?: RunOptions) => runCctl(host, line.split(" "), options);
   await cctl("pki init");
@@ -52,11 +54,11 @@ async function knowing(nodes: Readonly<Record<string, Pin>>) {
 
 const pin = ({ address, fingerprint }: Pin, name?: string) => ({ address, fingerprint, ...(name && { name }) });
 
-describe("status of several", () => {
-  test("a dead node hid those behind it", async () => {
-    const { cctl } = await knowing({ n1: await start("n1"), n2: dead, n3: await start("shop-3") });
-    const ran = await cctl("status n1 n2 n3");
-    expect(ran.out.match(/^(node|health) .*/gm)).toEqual([
+describe("status of several nodes", () => {
+  test("an unreachable node does not hide the nodes after it", async () => {
+    const { cctl } = await cctlWithNodes({ n1: await startNode("n1"), n2: dead, n3: await startNode("shop-3") });
+    const result = await cctl("status n1 n2 n3");
+    expect(result.out.match(/^(node|health) .*/gm)).toEqual([
       "node         n1, worker, cluster shop, in-service",
       "health       healthy, up 1s",
       "node         n2",
@@ -64,21 +66,21 @@ describe("status of several", () => {
       "node         shop-3, called n3 here, worker, cluster shop, in-service",
       "health       healthy, up 1s",
     ]);
-    expect([ran.status, ran.err]).toEqual([3, "cctl: no status of n2 (1 of 3 nodes)\n"]);
-    expect(await cctl("status")).toEqual(ran);
+    expect([result.status, result.err]).toEqual([3, "cctl: no status of n2 (1 of 3 nodes)\n"]);
+    expect(await cctl("status")).toEqual(result);
     expect((await cctl("status n1 n3 --check")).status).toBe(0);
   });
 
-  test("JSON is each node's answer on a line, and the first without a status decides the exit status", async () => {
+  test("JSON output has one response per line, and the first failed node sets the exit status", async () => {
     const refusal = { error: "not for you" };
-    const { cctl } = await knowing({ n1: await start("n1", refusal), n2: dead, n3: await start("n3") });
-    const ran = await cctl("status -ojson");
-    expect(ran.out).toBe(`${JSON.stringify(refusal)}\n${JSON.stringify(statusOf("n3"))}\n`);
-    expect(ran.err).toContain("\n  n1: not for you\n  n2 (127.0.0.1:1) refuses the connection\n");
-    expect(ran.status).toBe(4);
+    const { cctl } = await cctlWithNodes({ n1: await startNode("n1", refusal), n2: dead, n3: await startNode("n3") });
+    const result = await cctl("status -ojson");
+    expect(result.out).toBe(`${JSON.stringify(refusal)}\n${JSON.stringify(statusOf("n3"))}\n`);
+    expect(result.err).toContain("\n  n1: not for you\n  n2 (127.0.0.1:1) refuses the connection\n");
+    expect(result.status).toBe(4);
   });
 
-  test("control characters in a node's role, phase and verdict reached the terminal", async () => {
+  test("escapes control characters in a node's role, phase and verdict", async () => {
     const red = "\u001b[31m";
     const { health, config, ...rest } = statusOf("n1");
     const body = {
@@ -90,22 +92,22 @@ describe("status of several", () => {
     };
     const node = await scriptedNode(() => ({ body }));
     started.push(node);
-    const { out } = await (await knowing({ n1: node })).cctl("status");
+    const { out } = await (await cctlWithNodes({ n1: node })).cctl("status");
     expect(out.match(/\\x1b\[31m/g)).toHaveLength(4);
   });
 
-  test("so did those in an event's severity, an audited status and the state of a diff", async () => {
+  test("escapes control characters in an event's severity, an audit status and a diff's state", async () => {
     const red = "\u001b[31m";
     const row = { seq: 1, atMs: 0, kind: "", message: "", route: "", outcome: "", requester: { kind: "local" } };
     const body = `${JSON.stringify({ ...row, severity: red, status: red, state: red, reasons: [] })}\n`;
     const node = await scriptedNode(() => ({ body }));
     started.push(node);
-    const { cctl } = await knowing({ n1: node });
+    const { cctl } = await cctlWithNodes({ n1: node });
     for (const verb of ["events", "audit", "diff"]) expect((await cctl(`${verb} n1`)).out).toContain("\\x1b[31m");
   });
 
-  test("YAML of two nodes was one document with every key twice", async () => {
-    const { cctl } = await knowing({ n1: await start("n1"), n2: await start("n2") });
+  test("YAML output has one document per node", async () => {
+    const { cctl } = await cctlWithNodes({ n1: await startNode("n1"), n2: await startNode("n2") });
     expect((await cctl("status -oyaml")).out.match(/^(---|hostname.*)/gm)).toEqual([
       "hostname: n1",
       "---",
@@ -113,82 +115,87 @@ describe("status of several", () => {
     ]);
   });
 
-  test("--watch goes on past a dead one until Ctrl-C", async () => {
+  test("--watch continues despite an unreachable node until Ctrl-C", async () => {
     const stop = new AbortController();
-    let asked = 0;
+    let requestCount = 0;
     const node = await scriptedNode(() => {
-      if ((asked += 1) === 3) stop.abort();
+      if ((requestCount += 1) === 3) stop.abort();
       return { body: statusOf("n1") };
     });
     started.push(node);
-    const ran = await (await knowing({ n1: node, n2: dead })).cctl("status -w", { signal: stop.signal });
-    expect([ran.status, ran.out.match(/not known: n2/g)?.length]).toEqual([130, 2]);
+    const result = await (await cctlWithNodes({ n1: node, n2: dead })).cctl("status -w", { signal: stop.signal });
+    expect([result.status, result.out.match(/not known: n2/g)?.length]).toEqual([130, 2]);
   });
 });
 
 describe("names", () => {
-  test("nodes has a line for each, a dead one with its reason", async () => {
-    const n1 = await start("n1");
-    const { cctl } = await knowing({ n1, n2: dead });
-    const ran = await cctl("nodes");
-    expect([ran.status, ...ran.out.replace(/ +/g, " ").split("\n")]).toEqual([
+  test("nodes prints one line per node, and the reason for an unreachable one", async () => {
+    const n1 = await startNode("n1");
+    const { cctl } = await cctlWithNodes({ n1, n2: dead });
+    const result = await cctl("nodes");
+    expect([result.status, ...result.out.replace(/ +/g, " ").split("\n")]).toEqual([
       0,
       "NAME ADDRESS ROLE CLUSTER PHASE RELEASE CONFIG HEALTH",
       `n1 ${n1.address} worker shop in-service 0.1.0 in-sync healthy`,
       "n2 127.0.0.1:1 - - - - - unreachable",
       "",
     ]);
-    expect(ran.err).toBe("cctl: n2 (127.0.0.1:1) refuses the connection\n");
+    expect(result.err).toBe("cctl: n2 (127.0.0.1:1) refuses the connection\n");
     expect(JSON.parse((await cctl("nodes -ojson")).out).nodes).toMatchObject([
       { ...pin(n1, "n1"), status: statusOf("n1") },
       { ...pin(dead, "n2"), error: { code: "unreachable" } },
     ]);
   });
 
-  test("a whole refusal stood in the column HEALTH", async () => {
-    const { cctl } = await knowing({ n1: await start("n1", { error: "the client certificate was revoked" }) });
-    const ran = await cctl("nodes");
-    expect([ran.out, ran.err]).toEqual([
+  test("the HEALTH column shows a short code for a refusal, and the message goes to stderr", async () => {
+    const { cctl } = await cctlWithNodes({
+      n1: await startNode("n1", { error: "the client certificate was revoked" }),
+    });
+    const result = await cctl("nodes");
+    expect([result.out, result.err]).toEqual([
       expect.stringMatching(/- +not-authorised\n$/),
       "cctl: n1: the client certificate was revoked\n",
     ]);
   });
 
-  test("trust did not say that a known node has moved", async () => {
-    const n1 = await start("n1");
-    const { cctl } = await knowing({ n1: { ...n1, address: dead.address } });
+  test("trust reports that a known node has moved", async () => {
+    const n1 = await startNode("n1");
+    const { cctl } = await cctlWithNodes({ n1: { ...n1, address: dead.address } });
     expect((await cctl(`trust ${n1.address}`)).err).toBe(
       `cctl: note: n1 has moved from ${dead.address} to ${n1.address}\n`,
     );
     expect((await cctl(`trust ${n1.address}`)).err).toBe("");
   });
 
-  test("enroll took a name that rename refuses in silence, and did not say that it sent the document", async () => {
-    const { address, fingerprint } = await start("n1");
-    const { cctl } = await knowing({});
-    const ran = await cctl(`enroll ${address} --fingerprint ${fingerprint} --name a;b -f /n1.yaml`);
-    expect([ran.status, ran.err]).toEqual([0, expect.stringContaining("'a;b' is hard to use as a name")]);
-    expect(ran.out).toEndWith(`it has taken the document of /n1.yaml\nNext: cctl status ${address}\n`);
+  test("enroll warns about a name that rename would refuse, and reports that it sent the document", async () => {
+    const { address, fingerprint } = await startNode("n1");
+    const { cctl } = await cctlWithNodes({});
+    const result = await cctl(`enroll ${address} --fingerprint ${fingerprint} --name a;b -f /n1.yaml`);
+    expect([result.status, result.err]).toEqual([0, expect.stringContaining("'a;b' is hard to use as a name")]);
+    expect(result.out).toEndWith(`it has taken the document of /n1.yaml\nNext: cctl status ${address}\n`);
   });
 
-  test.each(["status", "pki export", "access ssh list"])("%s had its own words for no node known", async (line) => {
-    const { cctl } = await knowing({});
-    expect(await cctl(line)).toMatchObject({ status: 2, err: expect.stringContaining("no node is known here yet") });
-  });
+  test.each(["status", "pki export", "access ssh list"])(
+    "%s prints the common error when no node is known",
+    async (line) => {
+      const { cctl } = await cctlWithNodes({});
+      expect(await cctl(line)).toMatchObject({ status: 2, err: expect.stringContaining("no node is known here yet") });
+    },
+  );
 
-  test("a mistyped name was taken for an address to enroll", async () => {
-    const { cctl } = await knowing({ harbour: await start("n1") });
+  test("suggests the nearest node name for a mistyped one", async () => {
+    const { cctl } = await cctlWithNodes({ harbour: await startNode("n1") });
     for (const line of ["status harbor", "reboot harbor -y", "forget harbor", "rename harbor x"]) {
       expect(await cctl(line)).toMatchObject({ status: 1, err: expect.stringContaining("did you mean harbour?") });
     }
-    const numbered = await knowing({ n1: dead, n2: await start("n2") });
+    const numbered = await cctlWithNodes({ n1: dead, n2: await startNode("n2") });
     expect((await numbered.cctl("status n4")).err).toContain("did you mean n1 or n2?");
     expect((await cctl("status Harbour")).status).toBe(0);
   });
 
-  test("rename refuses a name that is taken, or is none", async () => {
+  test("rename refuses a name that is taken or invalid", async () => {
     const other = { address: "127.0.0.1:2", fingerprint: `SHA256:${"B".repeat(43)}` };
-    const { cctl, pins } = await knowing({ n1: dead, n2: other });
+    const { cctl, pins } = await cctlWithNodes({ n1: dead, n2: other });
     expect(await cctl("rename n1 n2")).toMatchObject({ status: 1, err: expect.stringContaining("is called n2") });
     for (const name of ["10.0.0.5", "a;b", "a:1", ""]) expect((await cctl(`rename n1 ${name}`)).status).toBe(2);
     expect((await cctl("rename n1 n3")).out).toBe("n1 (127.0.0.1:1) is called n3 now\n");
@@ -196,74 +203,74 @@ describe("names", () => {
   });
 
   test.each(["enroll", "trust"])(
-    "a reinstalled node lost its name by %s; its fingerprint is compared anew",
+    "a reinstalled node keeps its name after %s, once its new fingerprint is verified",
     async (verb) => {
-      const anew = await start("corium");
-      const before = { address: anew.address, fingerprint: OLD };
-      const { cctl, pins } = await knowing({ n1: dead });
-      await cctl(`trust ${anew.address} --fingerprint ${OLD}`);
-      expect((await cctl("status n1")).err).toContain(`n1 (${anew.address}) shows another fingerprint`);
+      const reinstalled = await startNode("corium");
+      const before = { address: reinstalled.address, fingerprint: OLD_FINGERPRINT };
+      const { cctl, pins } = await cctlWithNodes({ n1: dead });
+      await cctl(`trust ${reinstalled.address} --fingerprint ${OLD_FINGERPRINT}`);
+      expect((await cctl("status n1")).err).toContain(`n1 (${reinstalled.address}) shows another fingerprint`);
       expect((await cctl(`${verb} n1 --yes`)).status).toBe(2);
       const declined = await cctl(`${verb} n1`, { answers: ["n"] });
       expect([declined.status, declined.err]).toEqual([1, expect.stringContaining("ANOTHER one than n1 had")]);
-      expect([await pins(), anew.requests]).toEqual([[pin(before, "n1")], []]);
+      expect([await pins(), reinstalled.requests]).toEqual([[pin(before, "n1")], []]);
 
-      const ran = await cctl(`${verb} ${anew.address}`, { answers: ["y", "CODE"] });
-      expect([ran.status, ran.err]).toEqual([0, expect.stringContaining("it keeps the name n1")]);
-      expect(await pins()).toEqual([pin(anew, "n1")]);
+      const result = await cctl(`${verb} ${reinstalled.address}`, { answers: ["y", "CODE"] });
+      expect([result.status, result.err]).toEqual([0, expect.stringContaining("it keeps the name n1")]);
+      expect(await pins()).toEqual([pin(reinstalled, "n1")]);
     },
   );
 
-  test("reinstalled at another address it was a second node of its name, which then named neither", async () => {
-    const anew = await start("n1");
-    const { cctl, pins } = await knowing({ n1: dead });
-    const ran = await cctl(`enroll ${anew.address} --fingerprint ${anew.fingerprint} -f /n1.yaml`);
-    expect(ran.err).toContain("if that one is gone: cctl forget 127.0.0.1:1\n");
-    expect(await pins()).toEqual([pin(dead), pin(anew, "n1")]);
+  test("a node reinstalled at another address takes over its name from the unreachable entry", async () => {
+    const reinstalled = await startNode("n1");
+    const { cctl, pins } = await cctlWithNodes({ n1: dead });
+    const result = await cctl(`enroll ${reinstalled.address} --fingerprint ${reinstalled.fingerprint} -f /n1.yaml`);
+    expect(result.err).toContain("if that one is gone: cctl forget 127.0.0.1:1\n");
+    expect(await pins()).toEqual([pin(dead), pin(reinstalled, "n1")]);
   });
 
-  test("a document takes no name from a node that answers", async () => {
-    const [first, second] = [await start("n1"), await start("n1")];
-    const { cctl, pins } = await knowing({ n1: first });
-    const ran = await cctl(`enroll ${second.address} --fingerprint ${second.fingerprint} -f /n1.yaml`);
-    expect(ran.err).toContain(`n1 stays the node that answers at ${first.address}`);
+  test("a document's node name is not taken from a node that still responds", async () => {
+    const [first, second] = [await startNode("n1"), await startNode("n1")];
+    const { cctl, pins } = await cctlWithNodes({ n1: first });
+    const result = await cctl(`enroll ${second.address} --fingerprint ${second.fingerprint} -f /n1.yaml`);
+    expect(result.err).toContain(`n1 stays the node that answers at ${first.address}`);
     expect(await pins()).toEqual([pin(second), pin(first, "n1")]);
   });
 
-  test("another machine at the address of a node does not get its name where its document has one", async () => {
-    const other = await start("n1");
-    const { cctl, pins } = await knowing({ vault: { address: other.address, fingerprint: OLD } });
-    const ran = await cctl(`enroll ${other.address} --fingerprint ${other.fingerprint} -f /n1.yaml`);
-    expect(ran.err).toContain(`cctl trust ADDR --name vault --fingerprint ${OLD}\n`);
+  test("a different machine at a known address gets the name from its own document", async () => {
+    const other = await startNode("n1");
+    const { cctl, pins } = await cctlWithNodes({ vault: { address: other.address, fingerprint: OLD_FINGERPRINT } });
+    const result = await cctl(`enroll ${other.address} --fingerprint ${other.fingerprint} -f /n1.yaml`);
+    expect(result.err).toContain(`cctl trust ADDR --name vault --fingerprint ${OLD_FINGERPRINT}\n`);
     expect(await pins()).toEqual([pin(other, "n1")]);
   });
 
-  test("trust of a name gave it, unasked, to another known node that had got its address", async () => {
-    const other = await start("other");
-    const { cctl, pins } = await knowing({ n1: { address: other.address, fingerprint: OLD } });
+  test("trust NAME prompts before giving the name to another known node at that address", async () => {
+    const other = await startNode("other");
+    const { cctl, pins } = await cctlWithNodes({ n1: { address: other.address, fingerprint: OLD_FINGERPRINT } });
     await cctl(`trust ${dead.address} --fingerprint ${other.fingerprint}`);
     const before = await pins();
     expect((await cctl("trust n1 --yes")).status).toBe(2);
     expect((await cctl("trust n1", { answers: ["n"] })).err).toContain("ANOTHER one than n1 had");
     expect(await pins()).toEqual(before);
-    // By the address it is the node that has moved, and that one was never n1.
-    expect((await cctl(`trust ${other.address}`)).err).toContain(`--name n1 --fingerprint ${OLD}\n`);
+    // Trusting by address treats it as the other node having moved, so it does not get the name n1.
+    expect((await cctl(`trust ${other.address}`)).err).toContain(`--name n1 --fingerprint ${OLD_FINGERPRINT}\n`);
     expect((await cctl("reboot n1 --yes")).status).toBe(1);
     expect(other.requests).toEqual([]);
   });
 
-  test("rename made another node's host name, or its name in capitals, lead here", async () => {
+  test("rename refuses another node's host name, or its name in a different case", async () => {
     const host = { address: "db.example.net:7443", fingerprint: `SHA256:${"B".repeat(43)}` };
-    const { cctl } = await knowing({ n1: dead, n2: host });
+    const { cctl } = await cctlWithNodes({ n1: dead, n2: host });
     for (const name of ["DB.example.net", "N2"]) {
       expect(await cctl(`rename n1 ${name}`)).toMatchObject({ status: 1, err: expect.stringContaining(host.address) });
     }
     for (const line of ["n2 db.example.net", "n1 N1"]) expect((await cctl(`rename ${line}`)).status).toBe(0);
   });
 
-  test("a node without a name that had moved was dead at its old address, and nothing said why", async () => {
-    const moved = await start("moved");
-    const { cctl } = await knowing({});
+  test("trust suggests forgetting the old address of an unnamed node that has moved", async () => {
+    const moved = await startNode("moved");
+    const { cctl } = await cctlWithNodes({});
     await cctl(`trust ${dead.address} --fingerprint ${moved.fingerprint}`);
     expect((await cctl(`trust ${moved.address}`)).err).toContain(`cctl forget ${dead.address}\n`);
     await cctl(`forget ${dead.address}`);
@@ -271,8 +278,8 @@ describe("names", () => {
   });
 
   test("restart takes its unit as an operand or as a flag", async () => {
-    const n1 = await start("n1");
-    const { cctl } = await knowing({ n1 });
+    const n1 = await startNode("n1");
+    const { cctl } = await cctlWithNodes({ n1 });
     for (const unit of ["k0sworker", "--unit k0sworker"]) expect((await cctl(`restart n1 ${unit} -y`)).status).toBe(0);
     const posted = n1.requests.filter(({ method }) => method === "POST").map(({ path }) => path);
     expect(posted).toEqual(["/v1/services/k0sworker/restart", "/v1/services/k0sworker/restart"]);

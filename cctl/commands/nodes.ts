@@ -1,4 +1,4 @@
-/** The nodes that are known here: listing, renaming and forgetting them. No node is changed by it. */
+/** Commands that list, rename and forget the nodes in the local cctl store. They never change a node. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { printValue } from "../client/answers.ts";
@@ -8,7 +8,7 @@ import { NAME_WANTED, NONE_KNOWN, type PinnedNode, eachOnce, isName, labelOf, no
 import { printable, table } from "../output/printable.ts";
 import { type Sighting, survey } from "../client/survey.ts";
 
-const ANSWER_WITHIN_MS = 5_000;
+const STATUS_TIMEOUT_MS = 5_000;
 
 export const nodeCommands: readonly CctlCommand[] = [
   {
@@ -16,7 +16,7 @@ export const nodeCommands: readonly CctlCommand[] = [
     operands: "",
     summary: "the nodes that are known here, a line each",
     flags: [{ name: "offline", help: "ask none of them: names, addresses and fingerprints" }],
-    run: (context, given) => (given.flags.has("offline") ? listPins(context) : list(context)),
+    run: (context, args) => (args.flags.has("offline") ? listPins(context) : list(context)),
   },
   {
     words: ["rename"],
@@ -39,52 +39,56 @@ async function listPins(context: Context): Promise<Result<number, AppError>> {
   if (!known.ok) return known;
   const nodes = eachOnce(known.value);
   const rows = nodes.map(({ name = "-", address, fingerprint }) => [name, address, fingerprint]);
-  return show(context, nodes, ["NAME", "ADDRESS", "FINGERPRINT"], rows);
+  return printNodeTable(context, nodes, ["NAME", "ADDRESS", "FINGERPRINT"], rows);
 }
 
 async function list(context: Context): Promise<Result<number, AppError>> {
-  const seen = await survey(context, { withinMs: ANSWER_WITHIN_MS, onWarning: context.io.err });
-  if (!seen.ok) return seen;
+  const results = await survey(context, { withinMs: STATUS_TIMEOUT_MS, onWarning: context.io.err });
+  if (!results.ok) return results;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
-  const nodes = seen.value.map(({ pinned, status }) => ({
+  const nodes = results.value.map(({ pinned, status }) => ({
     ...pinned,
     ...(status.ok ? { status: status.value.node } : { error: status.error }),
   }));
-  const head = ["NAME", "ADDRESS", "ROLE", "CLUSTER", "PHASE", "RELEASE", "CONFIG", "HEALTH"];
-  const shown = show(context, nodes, head, seen.value.map(rowOf));
-  for (const { status } of context.output === "text" ? seen.value : []) {
+  const headers = ["NAME", "ADDRESS", "ROLE", "CLUSTER", "PHASE", "RELEASE", "CONFIG", "HEALTH"];
+  const shown = printNodeTable(context, nodes, headers, results.value.map(rowOf));
+  for (const { status } of context.output === "text" ? results.value : []) {
     if (!status.ok) context.io.err(`cctl: ${printable(status.error.message, "line-feeds")}\n`);
   }
   return shown;
 }
 
-/** By the code of its error, in place of a node's health. The sentence follows the table. */
-const ABSENCES: ReadonlyMap<string, string> = new Map([
+/**
+ * Labels for the HEALTH column of a node without a status, keyed by error code. The full message is printed after the
+ * table.
+ */
+const HEALTH_LABEL_BY_ERROR: ReadonlyMap<string, string> = new Map([
   ["unreachable", "unreachable"],
   ["not-authorised", "not-authorised"],
   ["wrong-peer", "other-fingerprint"],
 ]);
 
 function rowOf({ pinned, status }: Sighting): readonly string[] {
-  const who = [pinned?.name ?? "-", pinned?.address ?? "-"];
-  if (!status.ok) return [...who, "-", "-", "-", "-", "-", ABSENCES.get(status.error.code) ?? "unknown"];
+  const identity = [pinned?.name ?? "-", pinned?.address ?? "-"];
+  if (!status.ok)
+    return [...identity, "-", "-", "-", "-", "-", HEALTH_LABEL_BY_ERROR.get(status.error.code) ?? "unknown"];
   const { role = "-", cluster = "-", phase, os, config, health } = status.value.node;
-  return [...who, role, cluster, phase, os.booted.version, config.state, health.verdict];
+  return [...identity, role, cluster, phase, os.booted.version, config.state, health.verdict];
 }
 
-function show(
+function printNodeTable(
   context: Context,
   nodes: readonly object[],
-  head: readonly string[],
+  headers: readonly string[],
   rows: readonly (readonly string[])[],
 ): Result<number, AppError> {
   if (context.output !== "text") printValue(context, { nodes });
-  else if (rows.length > 0) context.io.out(table(head, rows));
+  else if (rows.length > 0) context.io.out(table(headers, rows));
   else context.io.err(`${NONE_KNOWN.message}; ${NONE_KNOWN.hint}\n`);
   return ok(exitStatus.done);
 }
 
-async function find({ store }: Context, text: string): Promise<Result<PinnedNode, AppError>> {
+async function findPinnedNode({ store }: Context, text: string): Promise<Result<PinnedNode, AppError>> {
   const target = await store.resolve(text);
   if (!target.ok) return target;
   if (target.value.pinned !== undefined) return ok(target.value.pinned);
@@ -92,12 +96,12 @@ async function find({ store }: Context, text: string): Promise<Result<PinnedNode
   return known.ok ? err(notKnown(known.value, text, `'${text}' is not known here`, "cctl nodes lists them")) : known;
 }
 
-async function rename(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [text = "", name = ""] = given.positionals;
+async function rename(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const [text = "", name = ""] = args.positionals;
   if (!isName(name)) {
     return fail("usage", `'${name}' is no name: wanted ${NAME_WANTED}`);
   }
-  const node = await find(context, text);
+  const node = await findPinnedNode(context, text);
   if (!node.ok) return node;
   const { address, fingerprint } = node.value;
   const renamed = await context.store.rename(address, name, context.clock);
@@ -107,16 +111,16 @@ async function rename(context: Context, given: Arguments): Promise<Result<number
   return ok(exitStatus.done);
 }
 
-async function forget(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [text = ""] = given.positionals;
-  const node = await find(context, text);
+async function forget(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const [text = ""] = args.positionals;
+  const node = await findPinnedNode(context, text);
   if (!node.ok) return node;
   const forgotten = await context.store.forget(text, context.clock);
   if (!forgotten.ok) return forgotten;
   const { address, name, fingerprint } = node.value;
-  const named = name !== undefined && isName(name) ? ` --name ${name}` : "";
-  // The way back needs no look at its console.
-  const back = `cctl trust ${address} --fingerprint ${fingerprint}${named}`;
-  context.io.out(`${printable(labelOf(node.value))} is forgotten\nBack: ${printable(back)}\n`);
+  const nameFlag = name !== undefined && isName(name) ? ` --name ${name}` : "";
+  // The undo command includes the fingerprint, so the operator does not need the node's console again.
+  const undoCommand = `cctl trust ${address} --fingerprint ${fingerprint}${nameFlag}`;
+  context.io.out(`${printable(labelOf(node.value))} is forgotten\nBack: ${printable(undoCommand)}\n`);
   return ok(exitStatus.done);
 }

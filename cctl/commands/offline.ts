@@ -1,8 +1,11 @@
-/** The node's own code, under the same names; it needs neither the store nor a node. */
+/**
+ * The offline commands, which run the node's own code under the same names. They need neither the cctl store nor a
+ * node.
+ */
 import type { Command, CommandIo } from "../../lib/core/command.ts";
 import type { Usage } from "../cli/context.ts";
 
-const offline: Readonly<Record<string, () => Promise<Command>>> = {
+const offlineLoaders: Readonly<Record<string, () => Promise<Command>>> = {
   validate: async () => (await import("../../supervisor/offline/offline.main.ts")).validateCommand,
   render: async () => (await import("../../supervisor/offline/render.main.ts")).renderCommand,
   schema: async () => (await import("../../supervisor/offline/offline.main.ts")).schemaCommand,
@@ -29,19 +32,19 @@ export const offlineUsages: readonly Usage[] = [
   },
 ];
 
-/** The exit status; undefined for a line that asks for another command. */
+/** Runs an offline command and returns its exit status. Returns undefined if argv names any other command. */
 export async function runOffline(argv: readonly string[], io: CommandIo): Promise<number | undefined> {
-  const word = argv.findIndex((text) => Object.hasOwn(offline, text));
-  const load = word === -1 ? undefined : offline[argv[word] ?? ""];
-  const isHelp = word === 1 && argv[0] === "help";
-  const isFirst = argv.slice(0, word).every((text) => text.startsWith("-") || isValue(argv, text));
+  const commandIndex = argv.findIndex((text) => Object.hasOwn(offlineLoaders, text));
+  const load = commandIndex === -1 ? undefined : offlineLoaders[argv[commandIndex] ?? ""];
+  const isHelp = commandIndex === 1 && argv[0] === "help";
+  const isFirst = argv.slice(0, commandIndex).every((text) => text.startsWith("-") || isGlobalFlagValue(argv, text));
   if (load === undefined || !(isHelp || isFirst)) return undefined;
-  // No copy: that would ask `io` about the terminal, which takes time.
+  // Inherit from `io` instead of copying it, because a copy would trigger its slow terminal queries.
   const asCctl = Object.create(io, { program: { value: "cctl" } }) as CommandIo;
-  return (await load())(isHelp ? ["--help"] : argv.toSpliced(word, 1), asCctl);
+  return (await load())(isHelp ? ["--help"] : argv.toSpliced(commandIndex, 1), asCctl);
 }
 
-const isValue = (argv: readonly string[], text: string): boolean => {
+const isGlobalFlagValue = (argv: readonly string[], text: string): boolean => {
   const before = argv[argv.indexOf(text) - 1];
   return before === "--output" || before === "-o" || before === "--dir";
 };

@@ -1,4 +1,7 @@
-/** `cctl overrule`: a controller that stood down for a restore elsewhere goes on with its own data. */
+/**
+ * Implements `cctl overrule`, which unfences a controller that was fenced by a restore elsewhere, so that it continues
+ * with its own data.
+ */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { agree } from "../client/agree.ts";
@@ -15,16 +18,16 @@ export const overruleCommand: CctlCommand = {
   run: overrule,
 };
 
-async function overrule(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
+async function overrule(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const agreed = await agree(
     context,
     `Unless the restored cluster is off for good there will be two. Start ${client.value.label} with its old data`,
   );
   if (!agreed.ok) return agreed;
-  const answer = await client.value.post("/v1/restore/overrule", {});
-  if (!answer.ok) return answer;
-  printAnswer(context, answer.value, () => "overruled: k0s starts; its cluster answers once most controllers run\n");
+  const response = await client.value.post("/v1/restore/overrule", {});
+  if (!response.ok) return response;
+  printAnswer(context, response.value, () => "overruled: k0s starts; its cluster answers once most controllers run\n");
   return ok(exitStatus.done);
 }

@@ -1,4 +1,7 @@
-/** The operators' CA and their certificates. The CA key never leaves this machine and is never overwritten. */
+/**
+ * Implements `cctl pki`, which manages the operator CA and client certificates. The CA key never leaves this machine
+ * and is never overwritten.
+ */
 import { X509Certificate } from "node:crypto";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -48,25 +51,25 @@ export const pkiCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function init(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+async function init(context: Context, args: Arguments): Promise<Result<number, AppError>> {
   const { store } = context;
-  const known = await store.readText("ca");
-  if (!known.ok) return known;
+  const existingCa = await store.readText("ca");
+  if (!existingCa.ok) return existingCa;
   const key = await store.readKey("caKey");
   if (!key.ok) return key;
   const refuse = (): Result<never, AppError> =>
     fail("exists", `there is an operator CA in ${store.dir} already`, {
       hint: "it is never overwritten, nodes obey it; another one goes into another --dir",
     });
-  if (known.value !== undefined || key.value !== undefined) return refuse();
-  const request = readRequest(context, given);
+  if (existingCa.value !== undefined || key.value !== undefined) return refuse();
+  const request = readRequest(context, args);
   if (!request.ok) return request;
   const authority = await mintAuthority({
     commonName: "Corium operators",
     nowMs: context.clock.nowMs(),
     random: context.random,
   });
-  // The key first: a CA whose key was lost would be in the way of the next try.
+  // Write the key first, because a CA certificate without its key would block the next attempt.
   const written = await writeAll([
     () => store.write("caKey", authority.privateKey, { isNew: true }),
     () => store.write("ca", authority.certificate),
@@ -85,7 +88,7 @@ async function init(context: Context, given: Arguments): Promise<Result<number, 
   return ok(exitStatus.done);
 }
 
-async function issue(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+async function issue(context: Context, args: Arguments): Promise<Result<number, AppError>> {
   const { store } = context;
   const certificate = await store.readText("ca");
   if (!certificate.ok) return certificate;
@@ -99,20 +102,20 @@ async function issue(context: Context, given: Arguments): Promise<Result<number,
           : "whoever made this store has the key, and issues certificates for it",
     });
   }
-  const request = readRequest(context, given);
+  const request = readRequest(context, args);
   if (!request.ok) return request;
-  if (given.flags.has("to") && !given.flags.has("role")) {
+  if (args.flags.has("to") && !args.flags.has("role")) {
     return fail("usage", "what may the other one do?", { hint: `give --role ${OPERATOR_ROLES.join("|")}` });
   }
   const authority = { certificate: certificate.value, privateKey: key.value.reveal() };
-  const folder = given.flags.get("to");
-  if (folder === undefined) {
+  const directory = args.flags.get("to");
+  if (directory === undefined) {
     const issued = await issueInto(context, store, authority, request.value);
     if (!issued.ok) return issued;
     context.io.out(`certificate   ${request.value.name} (${request.value.role}), until ${issued.value}\n`);
     return ok(exitStatus.done);
   }
-  const other = openStore(context.files, folder);
+  const other = openStore(context.files, directory);
   for (const file of ["certificate", "key", "ca", "caKey"] as const) {
     const found = await context.files.stat(other.path(file));
     if (!found.ok) return found;
@@ -126,9 +129,9 @@ async function issue(context: Context, given: Arguments): Promise<Result<number,
   const revoked = revokedIn(ledger.value);
   const copied = await writeAll([
     () => other.write("ca", authority.certificate),
-    // Who gets the folder must not have to trust the first answer of a node.
+    // Copy the pinned fingerprints, so the recipient never has to trust an unverified node.
     ...(nodes.value === undefined ? [] : [() => other.write("config", nodes.value ?? "")]),
-    // A node that another admin claims hears from that admin who is shut out.
+    // Copy the revocations to another admin's store, so the nodes that this admin claims receive them.
     ...(request.value.role === "admin" && revoked.length > 0
       ? [() => updateLedger({ ...context, store: other }, () => ({ isWhole: false, certificates: revoked }))]
       : []),
@@ -138,7 +141,7 @@ async function issue(context: Context, given: Arguments): Promise<Result<number,
   if (!issued.ok) return issued;
   context.io.out(
     `certificate   ${request.value.name} (${request.value.role}), until ${issued.value}\n` +
-      `kept in       ${folder}\n\nHand it over whole, by a safe way: it holds the private key.\n`,
+      `kept in       ${directory}\n\nHand it over whole, by a safe way: it holds the private key.\n`,
   );
   return ok(exitStatus.done);
 }
@@ -147,8 +150,8 @@ async function show(context: Context): Promise<Result<number, AppError>> {
   const { store } = context;
   const ca = await store.readText("ca");
   if (!ca.ok) return ca;
-  const own = await store.readText("certificate");
-  if (!own.ok) return own;
+  const ownCertificate = await store.readText("certificate");
+  if (!ownCertificate.ok) return ownCertificate;
   const nodes = await store.nodes();
   if (!nodes.ok) return nodes;
   const ledger = await readLedger(store);
@@ -156,8 +159,8 @@ async function show(context: Context): Promise<Result<number, AppError>> {
   const listed = reportOf(ledger.value, nodes.value, context.clock.nowMs());
   const report = {
     store: store.dir,
-    ...(ca.value === undefined ? {} : { ca: describe(ca.value) }),
-    ...(own.value === undefined ? {} : { certificate: describe(own.value) }),
+    ...(ca.value === undefined ? {} : { ca: describeCertificate(ca.value) }),
+    ...(ownCertificate.value === undefined ? {} : { certificate: describeCertificate(ownCertificate.value) }),
     nodes: nodes.value,
     ...listed,
   };
@@ -165,48 +168,48 @@ async function show(context: Context): Promise<Result<number, AppError>> {
   else {
     const line = (label: string, pem: string | undefined): string => {
       if (pem === undefined) return `${label.padEnd(14)}none\n`;
-      const { subject, fingerprint, expires } = describe(pem);
+      const { subject, fingerprint, expires } = describeCertificate(pem);
       return `${label.padEnd(14)}${fingerprint}\n${" ".repeat(14)}${subject}, until ${expires}\n`;
     };
     const pins = nodes.value.map(({ address, fingerprint, name }) =>
       `${fingerprint}  ${address}  ${name ?? ""}`.trimEnd(),
     );
     context.io.out(
-      `store         ${store.dir}\n${line("operator CA", ca.value)}${line("certificate", own.value)}` +
+      `store         ${store.dir}\n${line("operator CA", ca.value)}${line("certificate", ownCertificate.value)}` +
         `nodes         ${pins.length === 0 ? "none" : pins.join(`\n${" ".repeat(14)}`)}\n${reportText(listed)}`,
     );
   }
   return ok(exitStatus.done);
 }
 
-interface Request {
+interface CertificateRequest {
   readonly name: string;
   readonly role: OperatorRole;
   readonly lifetimeMs: number;
 }
 
-function readRequest(context: Context, given: Arguments): Result<Request, AppError> {
-  const name = given.flags.get("name") ?? context.io.env["USER"] ?? "operator";
+function readRequest(context: Context, args: Arguments): Result<CertificateRequest, AppError> {
+  const name = args.flags.get("name") ?? context.io.env["USER"] ?? "operator";
   if (!/^[\w.@ -]{1,64}$/.test(name)) return fail("usage", `'${name}' is no name for a certificate`);
-  const role = OPERATOR_ROLES.find((known) => known === (given.flags.get("role") ?? "admin"));
+  const role = OPERATOR_ROLES.find((known) => known === (args.flags.get("role") ?? "admin"));
   if (role === undefined)
-    return fail("usage", `'${given.flags.get("role") ?? ""}' is no role: wanted ${OPERATOR_ROLES.join(", ")}`);
-  const text = given.flags.get("lifetime");
+    return fail("usage", `'${args.flags.get("role") ?? ""}' is no role: wanted ${OPERATOR_ROLES.join(", ")}`);
+  const text = args.flags.get("lifetime");
   if (text === undefined) return ok({ name, role, lifetimeMs: CLIENT_LIFETIME_MS });
   const lifetime = /^([1-9]\d{0,4})([dh])$/.exec(text);
   if (lifetime === null) return fail("usage", `'${text}' is no lifetime: wanted days or hours, as 90d or 12h`);
   return ok({ name, role, lifetimeMs: Number(lifetime[1]) * (lifetime[2] === "d" ? 86_400_000 : 3_600_000) });
 }
 
-/** The day it ends. */
+/** Issues a client certificate into a store, and returns its expiry date. */
 async function issueInto(
   context: Context,
   store: Context["store"],
   authority: KeyPair,
-  request: Request,
+  request: CertificateRequest,
 ): Promise<Result<string, AppError>> {
   const pair = await issueClient({ authority, nowMs: context.clock.nowMs(), random: context.random, ...request });
-  // An earlier cctl has not listed the one that is written over.
+  // Also record the certificate that is being overwritten, because an older cctl did not list it in the ledger.
   const before = await store.readText("certificate");
   if (!before.ok) return before;
   const entries = [before.value ?? "", pair.certificate].flatMap((pem) => {
@@ -214,12 +217,12 @@ async function issueInto(
     return entry.ok ? entry.value : [];
   });
   const written = await writeAll([
-    // The list first: a certificate that it lacks could not be revoked by its name.
+    // Update the ledger first, because a certificate missing from it could not be revoked by name.
     () => updateLedger(context, (ledger) => withListed(ledger, entries)),
     () => store.write("key", pair.privateKey),
     () => store.write("certificate", pair.certificate),
   ]);
-  return written.ok ? ok(describe(pair.certificate).expires) : written;
+  return written.ok ? ok(describeCertificate(pair.certificate).expires) : written;
 }
 
 async function writeAll(writes: readonly (() => Promise<Result<void, AppError>>)[]): Promise<Result<void, AppError>> {
@@ -230,7 +233,7 @@ async function writeAll(writes: readonly (() => Promise<Result<void, AppError>>)
   return ok(undefined);
 }
 
-function describe(pem: string): { subject: string; fingerprint: string; expires: string } {
+function describeCertificate(pem: string): { subject: string; fingerprint: string; expires: string } {
   const certificate = new X509Certificate(pem);
   return {
     subject: certificate.subject.split("\n").reverse().join(", "),

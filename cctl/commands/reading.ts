@@ -1,4 +1,4 @@
-/** The commands that only look. */
+/** The simple read-only commands: `cctl health`, `cctl services` and `cctl disks`. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { DiskAnswer, HealthAnswer, ServiceAnswer } from "../../api/wire.ts";
@@ -22,8 +22,8 @@ export const readingCommands: readonly CctlCommand[] = [
     operands: "ADDR",
     summary: "the units that matter",
     flags: [],
-    run: (context, given) =>
-      show<{ readonly services: readonly ServiceAnswer[] }>(context, given, "/v1/services", ({ services }) =>
+    run: (context, args) =>
+      fetchAndPrint<{ readonly services: readonly ServiceAnswer[] }>(context, args, "/v1/services", ({ services }) =>
         servicesText(services),
       ),
   },
@@ -32,33 +32,39 @@ export const readingCommands: readonly CctlCommand[] = [
     operands: "ADDR",
     summary: "every disk, and why it could or couldn't be used",
     flags: [],
-    run: (context, given) =>
-      show<{ readonly disks: readonly DiskAnswer[] }>(context, given, "/v1/disks", ({ disks }) => disksText(disks)),
+    run: (context, args) =>
+      fetchAndPrint<{ readonly disks: readonly DiskAnswer[] }>(context, args, "/v1/disks", ({ disks }) =>
+        disksText(disks),
+      ),
   },
 ];
 
-async function show<T>(
+async function fetchAndPrint<T>(
   context: Context,
-  given: Arguments,
+  args: Arguments,
   path: string,
   toText: (body: T) => string,
 ): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const answer = await client.value.get(path);
-  if (!answer.ok) return answer;
-  printAnswer(context, answer.value, toText);
+  const response = await client.value.get(path);
+  if (!response.ok) return response;
+  printAnswer(context, response.value, toText);
   return ok(exitStatus.done);
 }
 
 /** Shows the node's verdict, or its status where its release has no verdict. */
-async function health(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
+async function health(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const answer = await client.value.get("/v1/health?verdict=true");
-  if (!answer.ok) return answer;
-  const { status: word, verdict = "healthy", problems = [] } = answer.value.json as HealthAnswer;
-  printAnswer<HealthAnswer>(context, answer.value, () => `${printable(verdict === "healthy" ? word : verdict)}\n`);
+  const response = await client.value.get("/v1/health?verdict=true");
+  if (!response.ok) return response;
+  const { status: apiStatus, verdict = "healthy", problems = [] } = response.value.json as HealthAnswer;
+  printAnswer<HealthAnswer>(
+    context,
+    response.value,
+    () => `${printable(verdict === "healthy" ? apiStatus : verdict)}\n`,
+  );
   if (context.output === "text") for (const problem of problems) context.io.err(`${printable(problem)}\n`);
-  return ok(verdict === "healthy" && word !== "degraded" ? exitStatus.done : exitStatus.notWished);
+  return ok(verdict === "healthy" && apiStatus !== "degraded" ? exitStatus.done : exitStatus.notWished);
 }

@@ -1,4 +1,7 @@
-/** `cctl reset`: says what is lost, has the node's name typed, and follows until the node is nobody's. */
+/**
+ * Implements `cctl reset`. It shows what will be lost, has the operator type the host name, and follows the reset until
+ * the node is unclaimed.
+ */
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
@@ -23,15 +26,15 @@ export const resetCommand: CctlCommand = {
   run: reset,
 };
 
-async function reset(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const { flags } = given;
-  const isDry = flags.has("dry-run");
+async function reset(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const { flags } = args;
+  const isDryRun = flags.has("dry-run");
   const confirmed = flags.get("confirm");
-  if (context.isAgreed && confirmed === undefined && !isDry)
+  if (context.isAgreed && confirmed === undefined && !isDryRun)
     return fail("usage", "--yes is not enough for a reset", {
       hint: "--confirm HOSTNAME names the node that is erased",
     });
-  const client = await clientFor(context, given.positionals[0] ?? "");
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const body: ResetBody = {
     ...(flags.has("wipe-disks") ? { wipeDisks: true } : {}),
@@ -40,13 +43,13 @@ async function reset(context: Context, given: Arguments): Promise<Result<number,
   };
   const planned = await client.value.post("/v1/lifecycle/reset?dryRun=true", body);
   if (!planned.ok) {
-    if (isDry && context.output === "text") await showAllTheSame(context, client.value, body, planned.error);
-    return isDry ? { ok: false, error: wouldBeRefused(planned.error) } : planned;
+    if (isDryRun && context.output === "text") await printPlanWithOverrides(context, client.value, body, planned.error);
+    return isDryRun ? { ok: false, error: wouldBeRefused(planned.error) } : planned;
   }
   const plan = planned.value.json as ResetAnswer;
   const isText = context.output === "text";
   if (isText) context.io.out(formatPlan(client.value.label, plan));
-  if (isDry) {
+  if (isDryRun) {
     if (!isText) context.io.out(`${jsonPrintable(planned.value.body.trimEnd())}\n`);
     return ok(exitStatus.done);
   }
@@ -56,10 +59,10 @@ async function reset(context: Context, given: Arguments): Promise<Result<number,
     return fail("declined", "nobody is here to confirm, so nothing was done", { hint: "--confirm HOSTNAME confirms" });
   if (typed.trim() !== plan.hostname)
     return fail("declined", `that is not ${printable(plan.hostname)}, so nothing was done`);
-  const answer = await client.value.post("/v1/lifecycle/reset", { ...body, confirm: typed.trim() });
-  if (!answer.ok) return answer;
-  if (!isText) context.io.out(`${jsonPrintable(answer.value.body.trimEnd())}\n`);
-  const { operation } = answer.value.json as ResetAnswer;
+  const response = await client.value.post("/v1/lifecycle/reset", { ...body, confirm: typed.trim() });
+  if (!response.ok) return response;
+  if (!isText) context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+  const { operation } = response.value.json as ResetAnswer;
   const followed = operation === undefined ? ok(undefined) : await followReset(context, client.value, operation);
   if (!followed.ok) return followed;
   if (isText)
@@ -69,8 +72,8 @@ async function reset(context: Context, given: Arguments): Promise<Result<number,
   return ok(exitStatus.done);
 }
 
-/** By the reason of a refusal: what would have to be asked instead, and how that is typed. */
-const WAYS_PAST: ReadonlyMap<string, readonly [ResetBody, string]> = new Map([
+/** Maps a refusal's reason code to the request options that override it, and the matching command-line wording. */
+const OVERRIDE_BY_REFUSAL: ReadonlyMap<string, readonly [ResetBody, string]> = new Map([
   ["last-controller", [{ destroyCluster: true }, "with --destroy-cluster"]],
   ["quorum", [{ destroyCluster: true }, "with --destroy-cluster"]],
   ["other-board", [{ clone: true }, "with --clone"]],
@@ -79,23 +82,34 @@ const WAYS_PAST: ReadonlyMap<string, readonly [ResetBody, string]> = new Map([
 ]);
 
 const wouldBeRefused = (error: AppError): AppError =>
-  WAYS_PAST.has(error.code)
+  OVERRIDE_BY_REFUSAL.has(error.code)
     ? appError(error.code, "as it was asked for, it would be refused", { cause: error })
     : error;
 
-/** Whoever is to consent to a loss must be able to see it first. Only plans are asked for. */
-async function showAllTheSame(context: Context, client: Client, asked: ResetBody, refusal: AppError): Promise<void> {
-  let body = asked;
+/**
+ * Prints the plan that the override flags would give, so the operator can see the loss before consenting to it. Only
+ * dry runs are sent.
+ */
+async function printPlanWithOverrides(
+  context: Context,
+  client: Client,
+  requested: ResetBody,
+  refusal: AppError,
+): Promise<void> {
+  let body = requested;
   const changes: string[] = [];
-  for (let way = WAYS_PAST.get(refusal.code); way !== undefined && !changes.includes(way[1]);) {
-    body = { ...body, ...way[0] };
-    changes.push(way[1]);
+  for (
+    let override = OVERRIDE_BY_REFUSAL.get(refusal.code);
+    override !== undefined && !changes.includes(override[1]);
+  ) {
+    body = { ...body, ...override[0] };
+    changes.push(override[1]);
     const planned = await client.post("/v1/lifecycle/reset?dryRun=true", body);
     if (planned.ok) {
       context.io.out(formatPlan(`${client.label}, ${changes.join(" and ")}`, planned.value.json as ResetAnswer));
       return;
     }
-    way = WAYS_PAST.get(planned.error.code);
+    override = OVERRIDE_BY_REFUSAL.get(planned.error.code);
   }
 }
 
@@ -110,16 +124,19 @@ export function formatPlan(label: string, { erased, kept, left, skipped }: Reset
   ].join("\n");
 }
 
-/** Its operation is erased with all else: whoever saw the last steps begin has seen it succeed. */
+/**
+ * Follows a reset. The reset erases its own operation record, so it counts as successful once its last steps have
+ * started.
+ */
 async function followReset(context: Context, client: Client, id: string): Promise<Result<unknown, AppError>> {
   return followAs(context, client, id, {
     name: `the reset of ${client.label}`,
     gone(last, streamed) {
-      const isForgetting =
+      const isErasingFiles =
         last?.steps.some(({ id: step, state }) => step === "reset:files" && state !== "pending") ?? false;
-      // Another key: it is back already, and nobody's.
-      const isAnother = !streamed.ok && streamed.error.code === "wrong-peer";
-      return isForgetting || isAnother ? "gone" : undefined;
+      // A different fingerprint means that the node has already restarted unclaimed.
+      const hasNewFingerprint = !streamed.ok && streamed.error.code === "wrong-peer";
+      return isErasingFiles || hasNewFingerprint ? "gone" : undefined;
     },
   });
 }

@@ -1,4 +1,4 @@
-/** `cctl status`: of one node, of several, or of all that are known here; once, or again and again. */
+/** Implements `cctl status` for one, several or all known nodes, either once or repeatedly with `--watch`. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
@@ -10,7 +10,7 @@ import { printable } from "../output/printable.ts";
 import { type Sighting, survey } from "../client/survey.ts";
 import { absenceText, clusterDifferences, isAsWished, statusText } from "../output/status.ts";
 
-const everyMs = 2_000;
+const watchIntervalMs = 2_000;
 
 export const statusCommand: CctlCommand = {
   words: ["status"],
@@ -20,78 +20,83 @@ export const statusCommand: CctlCommand = {
     { name: "check", help: "exit 5 unless it is in service, healthy and in-sync; and of several, all of them alike" },
     { name: "watch", short: "w", help: "show it again every 2 s" },
   ],
-  run: (context, given) => (given.flags.has("watch") ? watch(context, given) : once(context, given)),
+  run: (context, args) => (args.flags.has("watch") ? watch(context, args) : showOnce(context, args)),
 };
 
-async function once(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const seen = await survey(context, {
-    names: given.positionals,
+async function showOnce(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const results = await survey(context, {
+    names: args.positionals,
     onWarning: context.io.err,
-    onSighting: (sighting, at, count) => show(context, sighting, at, count),
+    onSighting: (nodeResult, at, count) => printNodeStatus(context, nodeResult, at, count),
   });
-  if (!seen.ok) return seen;
+  if (!results.ok) return results;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
-  if (seen.value.length === 0) return err(NONE_KNOWN);
-  const differing = showDifferences(context, seen.value);
-  const failure = failureOf(context, seen.value);
+  if (results.value.length === 0) return err(NONE_KNOWN);
+  const differences = showDifferences(context, results.value);
+  const failure = summarizeFailures(context, results.value);
   if (failure !== undefined) return err(failure);
-  const isGood = !given.flags.has("check") || (differing.length === 0 && nodesOf(seen.value).every(isAsWished));
+  const isGood =
+    !args.flags.has("check") || (differences.length === 0 && reachableNodes(results.value).every(isAsWished));
   return ok(isGood ? exitStatus.done : exitStatus.notWished);
 }
 
-/** Goes on as long as any of them answers, or may come back. */
-async function watch(context: Context, given: Arguments): Promise<Result<number, AppError>> {
+/** Repeats the status for as long as any node responds or may become reachable again. */
+async function watch(context: Context, args: Arguments): Promise<Result<number, AppError>> {
   const { io, clock } = context;
   for (let round = 0; !io.signal.aborted; round += 1) {
-    const seen = await survey(context, { names: given.positionals, ...(round === 0 && { onWarning: io.err }) });
-    if (!seen.ok) return seen;
+    const results = await survey(context, { names: args.positionals, ...(round === 0 && { onWarning: io.err }) });
+    if (!results.ok) return results;
     if (io.signal.aborted) break;
-    if (seen.value.length === 0) return err(NONE_KNOWN);
+    if (results.value.length === 0) return err(NONE_KNOWN);
     if (io.isTerminal) io.out("\u001b[H\u001b[2J");
-    else if (round > 0) separate(context);
-    for (const [at, sighting] of seen.value.entries()) show(context, sighting, at, seen.value.length);
-    showDifferences(context, seen.value);
-    const failure = failureOf(context, seen.value);
+    else if (round > 0) printSeparator(context);
+    for (const [at, nodeResult] of results.value.entries())
+      printNodeStatus(context, nodeResult, at, results.value.length);
+    showDifferences(context, results.value);
+    const failure = summarizeFailures(context, results.value);
     if (failure !== undefined) {
-      if (seen.value.every(({ status }) => !status.ok && status.error.code !== "unreachable")) return err(failure);
+      if (results.value.every(({ status }) => !status.ok && status.error.code !== "unreachable")) return err(failure);
       (context.output === "text" ? io.out : io.err)(`${printable(failure.message)}\n`);
     }
-    await clock.sleep(everyMs, io.signal);
+    await clock.sleep(watchIntervalMs, io.signal);
   }
   return ok(exitStatus.done);
 }
 
-/** Why a node that stands alone gave no status is the command's error, and is not shown here. */
-function show(context: Context, { name, status, refusal }: Sighting, at: number, count: number): void {
+/**
+ * Prints one node's status. If only one node was queried, its failure becomes the command's error and is not printed
+ * here.
+ */
+function printNodeStatus(context: Context, { name, status, refusal }: Sighting, at: number, count: number): void {
   const { io, output, paint } = context;
   if (io.signal.aborted) return;
-  if (at > 0 && (status.ok || output === "text")) separate(context);
+  if (at > 0 && (status.ok || output === "text")) printSeparator(context);
   if (status.ok) {
     printAnswer<NodeAnswer>(context, status.value.answer, (node) => statusText(node, paint, name, count > 1));
   } else if (output === "text" && count > 1) io.out(absenceText(name, status.error, paint));
   else if (refusal !== undefined) io.out(refusal);
 }
 
-const separate = ({ io, output }: Context): void => io.out({ text: "\n", yaml: "---\n", json: "" }[output]);
+const printSeparator = ({ io, output }: Context): void => io.out({ text: "\n", yaml: "---\n", json: "" }[output]);
 
-const nodesOf = (seen: readonly Sighting[]): readonly NodeAnswer[] =>
-  seen.flatMap(({ status }) => (status.ok ? [status.value.node] : []));
+const reachableNodes = (results: readonly Sighting[]): readonly NodeAnswer[] =>
+  results.flatMap(({ status }) => (status.ok ? [status.value.node] : []));
 
-/** What only shows when they are seen together. */
-function showDifferences(context: Context, seen: readonly Sighting[]): readonly string[] {
-  const differing = clusterDifferences(nodesOf(seen));
-  if (context.output === "text") for (const line of differing) context.io.out(`\n${line}\n`);
-  return differing;
+/** Prints and returns the differences that appear only when the nodes are compared with each other. */
+function showDifferences(context: Context, results: readonly Sighting[]): readonly string[] {
+  const differences = clusterDifferences(reachableNodes(results));
+  if (context.output === "text") for (const line of differences) context.io.out(`\n${line}\n`);
+  return differences;
 }
 
-/** The first of them that gave no status decides the exit status. */
-function failureOf({ output }: Context, seen: readonly Sighting[]): AppError | undefined {
-  const absent = seen.flatMap(({ name, status }) => (status.ok ? [] : [{ name, error: status.error }]));
-  const [first] = absent;
-  if (first === undefined || seen.length === 1) return first?.error;
+/** Returns an error if any node gave no status. The first such node determines the exit status. */
+function summarizeFailures({ output }: Context, results: readonly Sighting[]): AppError | undefined {
+  const failed = results.flatMap(({ name, status }) => (status.ok ? [] : [{ name, error: status.error }]));
+  const [first] = failed;
+  if (first === undefined || results.length === 1) return first?.error;
   return {
     code: first.error.code,
-    message: `no status of ${absent.map(({ name }) => name).join(", ")} (${absent.length} of ${seen.length} nodes)`,
-    details: output === "text" ? [] : absent.flatMap(({ error }) => formatError(error).split("\n")),
+    message: `no status of ${failed.map(({ name }) => name).join(", ")} (${failed.length} of ${results.length} nodes)`,
+    details: output === "text" ? [] : failed.flatMap(({ error }) => formatError(error).split("\n")),
   };
 }

@@ -1,4 +1,4 @@
-/** One file with all that a supporter needs to know of a node. */
+/** Implements `cctl support`, which downloads one archive with the diagnostics needed to troubleshoot a node. */
 import { collect } from "../../lib/archive/stream.ts";
 import { streamFailure } from "../../lib/core/byte-stream.ts";
 import { formatSize } from "../../disks/describe.ts";
@@ -12,7 +12,7 @@ import { progress } from "../client/follow.ts";
 import { needFolderOf } from "../cli/new-file.ts";
 import { printable } from "../output/printable.ts";
 
-/** Twice what a node puts into one before it is compressed. */
+/** The download limit: twice the maximum that a node puts into the archive before compression. */
 const MAX_BYTES = 64 * 1024 * 1024;
 
 export const supportCommand: CctlCommand = {
@@ -34,16 +34,18 @@ async function support(
   const time = new Date(clock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, "");
   const file = flags.get("file") ?? `support-${node.replace(/[^\w.-]+/g, "_")}-${time}.tar.zst`;
   if (file === "" || file === "-") return fail("usage", "--file needs the name of a file");
-  const folder = await needFolderOf(context, file);
-  if (!folder.ok) return folder;
+  const directory = await needFolderOf(context, file);
+  if (!directory.ok) return directory;
   const isForced = flags.has("force");
-  const taken = fail("exists", `${file} is there already`, { hint: "give another --file, or --force to replace it" });
-  const there = await files.stat(file, { noFollow: true });
-  if (!there.ok) return there;
-  if (there.value !== null && there.value.kind !== "file") {
+  const existsError = fail("exists", `${file} is there already`, {
+    hint: "give another --file, or --force to replace it",
+  });
+  const existing = await files.stat(file, { noFollow: true });
+  if (!existing.ok) return existing;
+  if (existing.value !== null && existing.value.kind !== "file") {
     return fail("exists", `${file} is there, and is no plain file`, { hint: "give --file the name of a new one" });
   }
-  if (there.value !== null && !isForced) return taken;
+  if (existing.value !== null && !isForced) return existsError;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
   const show = progress(context);
@@ -57,7 +59,7 @@ async function support(
   }
   if (!bytes.ok) return bytes;
   const written = await files.write(file, bytes.value, { mode: 0o600, ...(!isForced && { isNew: true }) });
-  if (!written.ok) return written.error.code === "EEXIST" ? taken : written;
+  if (!written.ok) return written.error.code === "EEXIST" ? existsError : written;
   const sizeBytes = bytes.value.length;
   if (context.output !== "text") printValue(context, { file, sizeBytes });
   else {

@@ -1,4 +1,7 @@
-/** The node's clock beside one's own, and setting it where no time server does. */
+/**
+ * Implements `cctl time`, which compares a node's clock with the local one, and sets it on a node without an NTP
+ * server.
+ */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { TimeAnswer } from "../../api/wire.ts";
@@ -28,22 +31,22 @@ export const timeCommands: readonly CctlCommand[] = [
 
 const iso = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
 
-async function showTime(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, given.positionals[0] ?? "");
+async function showTime(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const client = await clientFor(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const answer = await client.value.get("/v1/time");
-  if (!answer.ok) return answer;
-  printAnswer<TimeAnswer>(context, answer.value, ({ now, synchronized }) => {
-    const keeper = synchronized ? "kept by a time server" : "no time server keeps it";
-    return `node  ${printable(now).replace(/\.\d+Z$/, "Z")}, ${keeper}\nhere  ${iso(context.clock.nowMs())}\n`;
+  const response = await client.value.get("/v1/time");
+  if (!response.ok) return response;
+  printAnswer<TimeAnswer>(context, response.value, ({ now, synchronized }) => {
+    const syncText = synchronized ? "kept by a time server" : "no time server keeps it";
+    return `node  ${printable(now).replace(/\.\d+Z$/, "Z")}, ${syncText}\nhere  ${iso(context.clock.nowMs())}\n`;
   });
   return ok(exitStatus.done);
 }
 
-async function setTime(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [node = "", text] = given.positionals;
-  const wanted = text === undefined ? undefined : timeOf(text);
-  if (text !== undefined && wanted === undefined) {
+async function setTime(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const [node = "", text] = args.positionals;
+  const requestedMs = text === undefined ? undefined : parseZonedTime(text);
+  if (text !== undefined && requestedMs === undefined) {
     return fail("usage", `'${text}' is no time: wanted 2026-01-31T12:00:00Z, or none for this machine's`);
   }
   const client = await clientFor(context, node);
@@ -51,17 +54,17 @@ async function setTime(context: Context, given: Arguments): Promise<Result<numbe
   const before = await client.value.get("/v1/time");
   if (!before.ok) return before;
   const { now } = before.value.json as TimeAnswer;
-  const to = (): string => iso(wanted ?? context.clock.nowMs());
-  const agreed = await agree(context, `Set the clock of ${client.value.label} from ${now} to ${to()}`);
+  const targetTime = (): string => iso(requestedMs ?? context.clock.nowMs());
+  const agreed = await agree(context, `Set the clock of ${client.value.label} from ${now} to ${targetTime()}`);
   if (!agreed.ok) return agreed;
-  const answer = await client.value.post("/v1/time", { time: to() });
-  if (!answer.ok) return answer;
-  printAnswer<TimeAnswer>(context, answer.value, (set) => `its clock says ${printable(set.now)}\n`);
+  const response = await client.value.post("/v1/time", { time: targetTime() });
+  if (!response.ok) return response;
+  printAnswer<TimeAnswer>(context, response.value, (set) => `its clock says ${printable(set.now)}\n`);
   return ok(exitStatus.done);
 }
 
-/** With its zone: whoever types a time has his own in mind, and the node has another. */
-function timeOf(text: string): number | undefined {
+/** Parses an ISO 8601 time. The zone is required, because the operator's and the node's may differ. */
+function parseZonedTime(text: string): number | undefined {
   const at = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}(:\d{2}(\.\d+)?)?(Z|[+-]\d{2}:\d{2})$/.test(text)
     ? Date.parse(text)
     : Number.NaN;

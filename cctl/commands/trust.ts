@@ -1,6 +1,6 @@
 /**
- * Knowing a node that somebody else claimed: whose store was made before, or who lost it, compares the fingerprint too.
- * A node that is known already is known at its new address by the same fingerprint, and keeps its name.
+ * Implements `cctl trust`, which pins an already claimed node that this cctl store does not know, after verifying its
+ * fingerprint. A known node at a new address is recognized by its fingerprint and keeps its name.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -22,27 +22,28 @@ export const trustCommand: CctlCommand = {
   run: trust,
 };
 
-async function trust(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const [typed = ""] = given.positionals;
+async function trust(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const [typed = ""] = args.positionals;
   const target = await context.store.resolve(typed);
   if (!target.ok) return target;
-  const wanted = given.flags.get("fingerprint");
-  if (wanted !== undefined && !isFingerprint(wanted)) {
-    return fail("usage", `'${wanted}' is no fingerprint: wanted SHA256: and 43 characters`);
+  const expectedFingerprint = args.flags.get("fingerprint");
+  if (expectedFingerprint !== undefined && !isFingerprint(expectedFingerprint)) {
+    return fail("usage", `'${expectedFingerprint}' is no fingerprint: wanted SHA256: and 43 characters`);
   }
   const known = await context.store.nodes();
   if (!known.ok) return known;
   const { pinned: before } = target.value;
-  // A name means its own node: another known one at that address is not let into its place unasked.
-  const meant = before !== undefined && isCalled(before, typed) ? [before] : known.value;
-  const fingerprints = meant.map((node) => node.fingerprint);
-  const fingerprint = await learnFingerprint(context, target.value, wanted, fingerprints);
+  // If the operator typed a name, only that node's fingerprint is accepted without a prompt, so another known node
+  // cannot silently take its place.
+  const candidates = before !== undefined && isCalled(before, typed) ? [before] : known.value;
+  const fingerprints = candidates.map((node) => node.fingerprint);
+  const fingerprint = await learnFingerprint(context, target.value, expectedFingerprint, fingerprints);
   if (!fingerprint.ok) return fingerprint;
-  const where = formatAddress(target.value.address);
-  const chosen = given.flags.get("name");
+  const formattedAddress = formatAddress(target.value.address);
+  const chosen = args.flags.get("name");
   const pinned = await pinWithName(context, { typed, target: target.value, fingerprint: fingerprint.value, chosen });
   if (!pinned.ok) return pinned;
-  const called = typedAs({ address: where, ...(pinned.value !== undefined && { name: pinned.value }) });
-  context.io.out(`${where} is known by ${fingerprint.value}\nNext: cctl status ${called}\n`);
+  const displayName = typedAs({ address: formattedAddress, ...(pinned.value !== undefined && { name: pinned.value }) });
+  context.io.out(`${formattedAddress} is known by ${fingerprint.value}\nNext: cctl status ${displayName}\n`);
   return ok(exitStatus.done);
 }

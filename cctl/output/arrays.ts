@@ -1,4 +1,4 @@
-/** What `cctl status` says of an array: how far it is, the members that do not serve, and the cure. */
+/** Formats a RAID array for `cctl status`: its progress, its inactive members and how to repair it. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { printable } from "./printable.ts";
 
@@ -12,7 +12,10 @@ export const memberLines = ({ members = [] }: ArrayAnswer): readonly string[] =>
       return printable(`${name || "a disk"}: ${state}`);
     });
 
-/** `node`: what it is called here. One that awaits a start says its cure itself. */
+/**
+ * Returns advice on repairing an array; `node` is the node's local name. Returns undefined for an array that awaits a
+ * start, because the node's message already has the advice.
+ */
 export function cureOf({ name, state, awaitsStart, members = [] }: ArrayAnswer, node: string): string | undefined {
   if (awaitsStart !== undefined) return undefined;
   if (state === "rebuilding") return "it mends itself, and stays in use meanwhile";
@@ -26,8 +29,11 @@ export function cureOf({ name, state, awaitsStart, members = [] }: ArrayAnswer, 
 
 export const percent = (done: number | undefined): string => (done === undefined ? "" : `${done.toFixed(0)} %`);
 
-/** The node's sentence about it, with its level and progress before the advice that may follow a semicolon. */
-export function withLevel(said: string, { level, progressPercent }: ArrayAnswer): string {
-  const [state = "", ...advice] = said.split("; ");
+/**
+ * Inserts the RAID level and progress into the node's message about an array, before any advice that follows a
+ * semicolon.
+ */
+export function withLevel(message: string, { level, progressPercent }: ArrayAnswer): string {
+  const [state = "", ...advice] = message.split("; ");
   return [[state, level, percent(progressPercent)].filter((part) => part !== "").join(", "), ...advice].join("; ");
 }

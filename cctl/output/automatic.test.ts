@@ -1,4 +1,4 @@
-/** From the timer's run to what a person and Prometheus read of it. */
+/** Tests the path from an automatic-upgrade timer run to the status text and the Prometheus metrics. */
 import { expect, test } from "bun:test";
 import { metricsOf } from "../../supervisor/server/metrics.ts";
 import { RELEASE_FILE } from "../../lib/bundle/model.ts";
@@ -9,7 +9,7 @@ import { documentWith, timerNode, whenWaiting } from "../../test/support/timer-n
 import { plain } from "./printable.ts";
 import { statusText } from "./status.ts";
 
-test("the status says what was seen, what is available, what is not taken and why the node waits", async () => {
+test("the status shows the last index, the available and withheld releases, and why the upgrade is postponed", async () => {
   const releases = [listed("1.1.0"), listed("2.0.0", { minFrom: "1.1.0" })];
   const node = timerNode(documentWith("automatic: download"), releases);
   const { running, upgrades } = node.automatic;

@@ -1,18 +1,22 @@
-/** The rows of `cctl status` about automatic upgrades. */
+/** Formats the rows of `cctl status` about automatic upgrades. */
 import type { AutomaticAnswer } from "../../api/automatic.ts";
 import { type Paint, printable } from "./printable.ts";
 
-const DUTIES = { look: "only when told (external)", download: "staged by itself", apply: "started by itself" } as const;
+const MODE_LABELS = {
+  look: "only when told (external)",
+  download: "staged by itself",
+  apply: "started by itself",
+} as const;
 
-const time = (at: string): string => printable(at.replace(/\.\d+Z$/, "Z"));
+const formatTime = (at: string): string => printable(at.replace(/\.\d+Z$/, "Z"));
 
 export function automaticRows(automatic: AutomaticAnswer | undefined, paint: Paint): [label: string, text: string][] {
   if (automatic === undefined) return [];
   const { duty, index, available, withheld, postponed } = automatic;
-  const looked =
+  const indexText =
     index === undefined
       ? "no index seen yet"
-      : `index fetched ${time(index.fetchedAt)}, good until ${time(index.expiresAt)}`;
+      : `index fetched ${formatTime(index.fetchedAt)}, good until ${formatTime(index.expiresAt)}`;
   const lines: string[] = [];
   if (available !== undefined) {
     const { version, k0sVersion, url } = available;
@@ -21,8 +25,8 @@ export function automaticRows(automatic: AutomaticAnswer | undefined, paint: Pai
   if (withheld !== undefined) lines.push(printable(`not by itself: ${withheld.reason}`));
   if (postponed !== undefined) {
     const { message, since, retryAt } = postponed;
-    const when = [since && ` since ${time(since)}`, retryAt && `, next try ${time(retryAt)}`].join("");
+    const when = [since && ` since ${formatTime(since)}`, retryAt && `, next try ${formatTime(retryAt)}`].join("");
     lines.push(paint(printable(`postponed${when}: ${message}`), "yellow"));
   }
-  return [["upgrades", `${DUTIES[duty]}, ${looked}`], ...lines.map((line): [string, string] => ["", line])];
+  return [["upgrades", `${MODE_LABELS[duty]}, ${indexText}`], ...lines.map((line): [string, string] => ["", line])];
 }

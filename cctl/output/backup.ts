@@ -1,4 +1,4 @@
-/** Backups as text. Everything in it came from a node. */
+/** Formats backups as text. All values come from a node, so they must be escaped. */
 import type { Manifest } from "../../lib/archive/model.ts";
 import type { BackupsAnswer, BackupStanding } from "../../api/backup.ts";
 import { formatSize } from "../../disks/describe.ts";
@@ -27,7 +27,7 @@ export function manifestText(manifest: Manifest): string {
   return rows.map(([label, text]) => `  ${label.padEnd(13)}${printable(text)}\n`).join("");
 }
 
-/** A row of the status; what is wrong stands among the checks. */
+/** Formats the backup row of `cctl status`. Backup problems appear among the health checks instead. */
 export function standingText({ schedule, good, due }: BackupStanding): string {
   const last = good === undefined ? "none yet" : `last ${time(Date.parse(good.at))} (${formatSize(good.sizeBytes)})`;
   return printable([schedule, last, ...(due === undefined ? [] : [`next ${due}`])].join(", "));

@@ -1,22 +1,22 @@
-/** The rows of `cctl status` about scrubs, trims and the health of disks. */
+/** Formats the rows of `cctl status` about RAID scrubs, trims and disk health. */
 import type { CareAnswer, ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/care.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type Paint, printable } from "./printable.ts";
 
 type Parts = readonly (string | undefined | false)[];
 
-export function careRows(care: CareAnswer | undefined, paint: Paint): [label: string, text: string][] {
-  if (care === undefined) return [];
+export function careRows(diskHealth: CareAnswer | undefined, paint: Paint): [label: string, text: string][] {
+  if (diskHealth === undefined) return [];
   const row = (label: string, parts: Parts, isNotable: boolean): [string, string] => {
     const text = printable(parts.filter((part) => typeof part === "string").join(", "));
     return [label, isNotable ? paint(text, "yellow") : text];
   };
   return [
-    ...care.scrubs.map((each) =>
+    ...diskHealth.scrubs.map((each) =>
       row("scrub", scrubParts(each), each.problem !== undefined || (each.last?.unreadableSectors ?? 0) > 0),
     ),
-    ...care.trims.map((each) => row("trim", trimParts(each), each.state === "failed")),
-    ...care.disks.map((each) => row("disk", diskParts(each), (each.last?.health ?? "passed") !== "passed")),
+    ...diskHealth.trims.map((each) => row("trim", trimParts(each), each.state === "failed")),
+    ...diskHealth.disks.map((each) => row("disk", diskParts(each), (each.last?.health ?? "passed") !== "passed")),
   ];
 }
 
@@ -43,8 +43,9 @@ function trimParts({ mount, state, last, dueAt, problem }: TrimAnswer): Parts {
 
 function diskParts({ device, serial, last, silence }: SmartAnswer): Parts {
   const name = serial === undefined ? device : `serial ${serial} ${device}`;
-  const why = silence && { unsupported: "no SMART", asleep: "asleep", "no-answer": "SMART does not answer" }[silence];
-  if (last === undefined) return [name, why];
+  const noDataReason =
+    silence && { unsupported: "no SMART", asleep: "asleep", "no-answer": "SMART does not answer" }[silence];
+  if (last === undefined) return [name, noDataReason];
   const counted = (count: number | undefined, what: string): string | false => (count ?? 0) > 0 && `${count} ${what}`;
   return [
     name,
@@ -55,6 +56,6 @@ function diskParts({ device, serial, last, silence }: SmartAnswer): Parts {
     counted(last.reallocatedSectors, "reallocated sectors"),
     counted(last.mediaErrors, "media errors"),
     counted(last.wearPercent, "% worn"),
-    why && `${why} (last read ${day(last.at)})`,
+    noDataReason && `${noDataReason} (last read ${day(last.at)})`,
   ];
 }

@@ -1,5 +1,5 @@
 import { printable } from "./printable.ts";
 
-/** One part of a plan; nothing where it has no lines. */
+/** Formats a titled, bulleted section of a plan. Returns no lines if the section is empty. */
 export const listed = (title: string, lines: readonly string[]): readonly string[] =>
   lines.length === 0 ? [] : [`  ${title}:`, ...lines.map((line) => `    - ${printable(line)}`)];

@@ -16,7 +16,7 @@ const operation: Operation = {
   createdAtMs: Date.UTC(2026, 0, 31, 12),
 };
 
-test("an operation shows who asked, each step and why it failed", () => {
+test("an operation shows its requester, each step and why it failed", () => {
   expect(operationText(operation)).toBe(`operation  op1
 kind       apply
 phase      failed
@@ -30,12 +30,12 @@ version    0.1.0
 `);
 });
 
-test("a clock that was set back made a step last -3569.9 s", () => {
+test("omits a step's duration if the clock was set back during it", () => {
   const steps = [{ id: "a", title: "wait", state: "done", startedAtMs: 3_600_000, endedAtMs: 30_100 }] as const;
   expect(operationText({ ...operation, steps })).toEndWith("\n  + wait\n");
 });
 
-test("a listing keeps to one line each, and says all that the newest failure said", () => {
+test("the list has one line per operation, plus the full failure reason of the newest", () => {
   const row = "2026-01-31T12:00:00Z  apply  failed  ann (admin, 10.0.0.9)  it loops:";
   expect(
     operationsText({ operations: [operation, { ...operation, id: "op0" }] })

@@ -1,4 +1,7 @@
-/** The listings as text. Everything in them came from a node. */
+/**
+ * Formats services, disks, operations, events and audit records as text. All values come from a node, so they must be
+ * escaped.
+ */
 import type { AuditLine, DiskAnswer, EventsLine, OperationsAnswer, ServiceAnswer } from "../../api/wire.ts";
 import type { Operation, Requester } from "../../state/model.ts";
 import { formatSize } from "../../disks/describe.ts";
@@ -8,7 +11,7 @@ export const time = (atMs: number): string => new Date(atMs).toISOString().repla
 
 export function requesterText(requester: Requester): string {
   if (requester.kind !== "operator") return requester.kind;
-  // Who claims has no certificate yet: the address is all there is.
+  // A client that is claiming the node has no certificate yet, so only its address is known.
   const who = requester.name === "" ? "somebody" : requester.name;
   return `${who} (${requester.role}, ${requester.address})`;
 }
@@ -37,7 +40,10 @@ export const diskCells = (disk: DiskAnswer): readonly string[] => [
 
 export const disksText = (disks: readonly DiskAnswer[]): string => table(DISK_COLUMNS, disks.map(diskCells));
 
-/** A failure has many lines, e.g. one per disk: below its row those of the newest operation, of others the first. */
+/**
+ * Formats the operations list. A failure reason can span many lines (such as one per disk), so only the newest
+ * operation shows all of them; the others show the first.
+ */
 export function operationsText({ operations }: OperationsAnswer): string {
   const [newest] = operations;
   const rows = operations.map((operation) => [
@@ -72,12 +78,12 @@ export function operationText(operation: Operation): string {
   );
   const marks = { pending: " ", running: ">", done: "+", skipped: "=", failed: "!" } as const;
   for (const step of operation.steps) {
-    const took =
-      // A clock that was set back in between measures nothing.
+    const elapsed =
+      // The duration is meaningless if the clock was set back during the step.
       step.startedAtMs === undefined || step.endedAtMs === undefined || step.endedAtMs < step.startedAtMs
         ? ""
         : `  ${((step.endedAtMs - step.startedAtMs) / 1000).toFixed(1)} s`;
-    lines.push(`  ${marks[step.state]} ${printable(step.title)}${took}`);
+    lines.push(`  ${marks[step.state]} ${printable(step.title)}${elapsed}`);
   }
   return `${lines.join("\n")}\n`;
 }

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { plain } from "./printable.ts";
 import { planText } from "./plan.ts";
 
-test("a changed map or list was shown as an arrow from nothing to nothing", () => {
+test("shows a changed map or list without values, and a changed scalar with both", () => {
   const fields = [
     { path: "node.sysctls", class: "guarded", old: { "vm.a": "1" }, new: { "vm.a": "2" } },
     { path: "api.enabled", class: "guarded", old: true, new: false },

@@ -1,9 +1,9 @@
-/** Plans and their state as text. Everything in them came from a node. */
+/** Formats apply plans and configuration status as text. All values come from a node, so they must be escaped. */
 import type { ApplyAnswer, ConfigStatusAnswer, FieldChange } from "../../api/wire.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { type Paint, printable } from "./printable.ts";
 
-/** Changed files that this apply does not take. */
+/** Returns the warnings about secret files that have changed but that this apply does not pick up. */
 export const secretsLeftOut = ({ warnings }: ApplyAnswer): readonly Finding[] =>
   warnings.filter(({ code }) => code === "secret-changed");
 
@@ -29,7 +29,7 @@ export function planText(answer: ApplyAnswer, label: string, paint: Paint): stri
   return `${lines.join("\n")}\n`;
 }
 
-/** What could lock its operator out, and is taken only with a time to confirm within. */
+/** Returns the changed fields that could lock the operator out, and therefore require `--confirm-within`. */
 export const guardedPaths = ({ fields }: ApplyAnswer): readonly string[] =>
   fields.filter((field) => field.class === "guarded").map(({ path }) => printable(path));
 
@@ -37,24 +37,30 @@ export function appliedText(answer: ApplyAnswer): string {
   const restarted =
     answer.restarted.length === 0 ? "nothing restarted" : `restarted ${printable(answer.restarted.join(", "))}`;
   const { secrets = [] } = answer;
-  const taken = secrets.length === 0 ? "" : `secrets taken: ${printable(secrets.join(", "))}\n`;
-  if (answer.status === "applied") return `${taken}taken: the node bootstraps with this document\n`;
-  if (answer.status !== "unchanged") return `${taken}applied: ${restarted}\n`;
-  return taken === "" ? "unchanged: nothing was written\n" : `${taken}unchanged otherwise\n`;
+  const secretsLine = secrets.length === 0 ? "" : `secrets taken: ${printable(secrets.join(", "))}\n`;
+  if (answer.status === "applied") return `${secretsLine}taken: the node bootstraps with this document\n`;
+  if (answer.status !== "unchanged") return `${secretsLine}applied: ${restarted}\n`;
+  return secretsLine === "" ? "unchanged: nothing was written\n" : `${secretsLine}unchanged otherwise\n`;
 }
 
-function fieldLine({ path, class: kind, old, new: wanted }: FieldChange, paint: Paint): string {
+function fieldLine({ path, class: kind, old, new: newValue }: FieldChange, paint: Paint): string {
   const shown = printable(path);
-  if (old === undefined) return paint(`  + ${shown}`, "green") + ` (${printable(kind)})${value(wanted)}`;
-  if (wanted === undefined) return paint(`  - ${shown}`, "red") + ` (${printable(kind)})${value(old)}`;
-  const values = value(old) + value(wanted) === "" ? "" : `${value(old)} →${value(wanted)}`;
+  if (old === undefined) return paint(`  + ${shown}`, "green") + ` (${printable(kind)})${formatScalar(newValue)}`;
+  if (newValue === undefined) return paint(`  - ${shown}`, "red") + ` (${printable(kind)})${formatScalar(old)}`;
+  const values =
+    formatScalar(old) + formatScalar(newValue) === "" ? "" : `${formatScalar(old)} →${formatScalar(newValue)}`;
   return paint(`  ~ ${shown}`, "yellow") + ` (${printable(kind)})${values}`;
 }
 
-/** Large values are in the files' diffs, and certificates nobody reads; here a scalar says enough. */
-function value(of: unknown): string {
-  if (of === undefined || typeof of === "object" || (typeof of === "string" && of.includes("\n"))) return "";
-  return ` ${printable(String(JSON.stringify(of)))}`;
+/** Formats only single-line scalars. Large values appear in the file diffs, and certificates are not worth reading. */
+function formatScalar(fieldValue: unknown): string {
+  if (
+    fieldValue === undefined ||
+    typeof fieldValue === "object" ||
+    (typeof fieldValue === "string" && fieldValue.includes("\n"))
+  )
+    return "";
+  return ` ${printable(String(JSON.stringify(fieldValue)))}`;
 }
 
 const diffLines = (diff: string, paint: Paint): readonly string[] =>

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { jsonPrintable, duration, printable, printableValue, table } from "./printable.ts";
 
-test("a node can't drive the operator's terminal", () => {
+test("escapes control characters so that a node cannot control the operator's terminal", () => {
   expect(printable("a\u001b]0;owned\u0007b")).toBe("a\\x1b]0;owned\\x07b");
   expect(printable("one\ntwo\r\t")).toBe("one\\ntwo\\r\\t");
   expect(printable("one\ntwo\r", "line-feeds")).toBe("one\ntwo\\r");
@@ -21,11 +21,11 @@ test("columns line up whatever the cells hold", () => {
   expect(rows).toEqual(["NAME    X", "東京    1", "ab\\x1b  2", ""]);
 });
 
-test("times are short", () => {
+test("formats durations compactly", () => {
   expect([5, 65, 7265, 90_000].map(duration)).toEqual(["5s", "1m5s", "2h1m", "1d1h"]);
 });
 
-test("--output json passed on what a terminal obeys", () => {
+test("JSON output escapes terminal control characters and keeps its value", () => {
   const value = { name: "a\u009b2J\u202eb\u007f", text: "x\ny" };
   const shown = jsonPrintable(JSON.stringify(value));
   expect(shown).not.toMatch(/[\u007f-\u009f\u202e]/);

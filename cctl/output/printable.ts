@@ -1,7 +1,13 @@
-/** What a node sends is shown, never obeyed: a terminal acts on control characters, so they are made visible. */
+/**
+ * Escapes text from a node before printing, because a terminal would act on its control characters. Also formats
+ * colors, tables and durations.
+ */
 import type * as width from "string-width";
 
-/** Escapes C0, DEL, C1, and the characters that reorder or hide text. Line feeds and tabs stay when asked. */
+/**
+ * Escapes C0 and C1 controls, DEL, and the characters that reorder or hide text. With `"line-feeds"`, line feeds and
+ * tabs are kept.
+ */
 export function printable(text: string, keep: "line-feeds" | "nothing" = "nothing"): string {
   // oxlint-disable-next-line no-control-regex
   return text.replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (character) => {
@@ -14,17 +20,17 @@ export function printable(text: string, keep: "line-feeds" | "nothing" = "nothin
   });
 }
 
-/** JSON as it came, and of the same meaning: what a terminal would obey is written as the escapes that JSON has. */
+/** Replaces terminal control characters in JSON text with JSON escapes, which leaves its meaning unchanged. */
 export function jsonPrintable(text: string): string {
   // oxlint-disable-next-line no-control-regex
-  const obeyed = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
-  return text.replace(obeyed, (character) =>
-    // The one of them that JSON allows between its tokens.
+  const controlChars = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
+  return text.replace(controlChars, (character) =>
+    // A carriage return is the only one of these that JSON allows between tokens, so it becomes a space.
     character === "\r" ? " " : `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
 }
 
-/** The same for a value that was parsed from JSON, keys included. */
+/** Escapes control characters in all strings and keys of a parsed JSON value. */
 export function printableValue(value: unknown): unknown {
   if (typeof value === "string") return printable(value, "line-feeds");
   if (Array.isArray(value)) return value.map(printableValue);
@@ -39,11 +45,14 @@ const codes = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 } as const;
 export const plain: Paint = (text) => text;
 export const coloured: Paint = (text, colour) => `\u001b[${codes[colour]}m${text}\u001b[0m`;
 
-/** In columns of a terminal. The library takes milliseconds to load, and most tables are plain ASCII. */
+/**
+ * Returns the text's width in terminal columns. The library is loaded lazily, because that takes milliseconds and most
+ * tables are plain ASCII.
+ */
 const widthOf = (text: string): number =>
   /^[ -~]*$/.test(text) ? text.length : (require("string-width") as typeof width).default(text);
 
-/** Columns as wide as their widest cell; the last one is not padded. */
+/** Formats a table whose columns are as wide as their widest cell. The last column is not padded. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const cells = [head, ...rows.map((row) => row.map((cell) => printable(cell)))];
   const widths = head.map((_, column) => Math.max(...cells.map((row) => widthOf(row[column] ?? ""))));
@@ -55,6 +64,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return cells.map((row) => `${line(row)}\n`).join("");
 }
 
+/** Formats a number of seconds with its two largest units, such as `2h1m`. */
 export function duration(seconds: number): string {
   const parts = [Math.floor(seconds / 86400), Math.floor(seconds / 3600) % 24, Math.floor(seconds / 60) % 60];
   const [days = 0, hours = 0, minutes = 0] = parts;

@@ -41,8 +41,8 @@ const node: NodeAnswer = {
   config: { state: "in-sync", reasons: [] },
 };
 
-describe("statusText", () => {
-  test("a healthy node", () => {
+describe("status text", () => {
+  test("formats a healthy node", () => {
     expect(statusText(node, plain)).toBe(`node         node1, single, cluster shop, in-service
 health       healthy, up 2h1m
 kubernetes   v1.36.4+k0s.1, k0scontroller active, node ready
@@ -57,7 +57,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 `);
   });
 
-  test("a node that starts for the first time is starting, not degraded; one with more than that is", () => {
+  test("shows a node on its first start as starting, and as degraded if another check fails", () => {
     const message = "starting for the first time: waiting for the network plug-in";
     const starting = {
       version: "v1",
@@ -75,7 +75,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
     expect(statusText({ ...node, kubernetes: starting, health: more }, plain)).toContain("health       degraded");
   });
 
-  test("a peer that is not heard: why, as far as the node can tell", () => {
+  test("shows why an overlay peer is silent, as far as the node knows", () => {
     const silent = { publicKey: "PEER=", endpoint: "1.2.3.4:51820", receivedBytes: 0, sentBytes: 296 } as const;
     const peers = [{ ...silent, state: "silent", cause: "no handshake ever with 1.2.3.4:51820" } as const];
     const text = statusText({ ...node, overlay: node.overlay.map((link) => ({ ...link, peers })) }, plain);
@@ -85,12 +85,12 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 `);
   });
 
-  test("a stand-in for k0s is never taken for Kubernetes", () => {
+  test("labels the simulator so that it is not mistaken for Kubernetes", () => {
     const kubernetes = { version: "v1.36.4+k0s.1-sim", service: "k0scontroller", active: true, standIn: true } as const;
     expect(statusText({ ...node, kubernetes }, plain)).toContain("active, STAND-IN for tests, not Kubernetes\n");
   });
 
-  test("what is wrong is said where it is", () => {
+  test("shows each problem in the row that it belongs to", () => {
     const text = statusText(
       {
         ...node,
@@ -143,21 +143,21 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
     }
   });
 
-  test("colour changes nothing but colour", () => {
+  test("color adds only escape codes and does not change the text", () => {
     // oxlint-disable-next-line no-control-regex
     expect(statusText(node, coloured).replace(/\u001b\[\d+m/g, "")).toBe(statusText(node, plain));
     expect(statusText(node, coloured)).not.toBe(statusText(node, plain));
   });
 });
 
-test("--check wants a node in service, healthy and in-sync", () => {
+test("--check passes only for a node that is in service, healthy and in sync", () => {
   expect(isAsWished(node)).toBe(true);
   expect(isAsWished({ ...node, phase: "maintenance" })).toBe(false);
   expect(isAsWished({ ...node, health: { ...node.health, verdict: "degraded" } })).toBe(false);
   expect(isAsWished({ ...node, config: { state: "pending", reasons: [] } })).toBe(false);
 });
 
-test("the running, previous and failed releases are shown, and a reason is not obeyed", () => {
+test("shows the running, previous and failed releases, and escapes the failure reason", () => {
   const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
   const failed = [{ ...release("1.2.0"), at: "TIME", reason: "k0s\u001b[2J looped" }];
   const upgrade = { running: release("1.1.0"), previous: release("1.0.0"), failed, snapshots: [] };
@@ -167,7 +167,7 @@ failed       1.2.0 (01234567), TIME: k0s\\x1b[2J looped
 `);
 });
 
-describe("what is to be done", () => {
+describe("next-step hints", () => {
   const members = [
     { device: "/dev/vdb", serial: "A", state: "active" },
     { device: "/dev/vdc", serial: "B", state: "failed" },
@@ -180,7 +180,7 @@ describe("what is to be done", () => {
     return statusText({ ...node, health, config, storage: { arrays: [array], mounts: [] } }, plain, "n1");
   };
 
-  test("a degraded array was said three times, and its cure never", () => {
+  test("reports a degraded array once, with the command to repair it", () => {
     const text = withArray({}, "degraded, 1 of 2 members");
     expect(text).toContain(
       "health       degraded, up 1s\n" +
@@ -192,7 +192,7 @@ describe("what is to be done", () => {
     expect(text).toContain("config       drifted, see health\n");
   });
 
-  test("no disk is to be replaced while an array rebuilds, or waits for its start", () => {
+  test("does not suggest replacing a disk while an array rebuilds or awaits its start", () => {
     const rebuilding = withArray({ state: "rebuilding", progressPercent: 41.6 }, "rebuilding, 1 of 2 members");
     expect(rebuilding).toContain("array data: rebuilding, 1 of 2 members, raid1, 42 %\n");
     const waiting = withArray({ state: "inactive", awaitsStart: "safe" }, "inactive, no active member; start it");
@@ -200,7 +200,7 @@ describe("what is to be done", () => {
     expect(rebuilding + waiting).not.toContain("cctl disk");
   });
 
-  test("a claimed node without a document did not say what comes next", () => {
+  test("tells the operator to apply a document to a claimed node that has none", () => {
     const { role: _, ...rest } = node;
     const empty: NodeAnswer = { ...rest, phase: "provisioning", config: { state: "unconfigured", reasons: [] } };
     expect(statusText(empty, plain, "n1")).toEndWith(

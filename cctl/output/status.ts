@@ -1,4 +1,4 @@
-/** `cctl status` for people: what it is, how it is, what it is doing. Everything in it came from a node. */
+/** Formats the text output of `cctl status`. All values come from a node, so they must be escaped. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
@@ -16,42 +16,50 @@ const indent = 13;
 
 type Row = readonly [label: string, text: string];
 
-const rowsText = (rows: readonly Row[]): string =>
+const formatRows = (rows: readonly Row[]): string =>
   rows.map(([label, text]) => `${label.padEnd(indent)}${text}\n`).join("");
 
-/** In place of the status of one among several. */
-export function absenceText(called: string, error: AppError, paint: Paint): string {
-  const [why = "", ...more] = printable(formatError(error), "line-feeds").split("\n");
-  return rowsText([
-    ["node", paint(printable(called), "bold")],
-    ["health", paint(`not known: ${why}`, "red")],
+/** Formats the placeholder shown for a node that gave no status, when several nodes are listed. */
+export function absenceText(localName: string, error: AppError, paint: Paint): string {
+  const [reason = "", ...more] = printable(formatError(error), "line-feeds").split("\n");
+  return formatRows([
+    ["node", paint(printable(localName), "bold")],
+    ["health", paint(`not known: ${reason}`, "red")],
     ...more.map((line): Row => ["", line.trim()]),
   ]);
 }
 
-/** `called`: its name here, for the commands that are suggested. Among several it is said where the host name is another. */
-export const statusText = (node: NodeAnswer, paint: Paint, called?: string, isAmongSeveral?: boolean): string =>
-  rowsText(statusRows(printableValue(node) as NodeAnswer, paint, called, isAmongSeveral));
+/**
+ * Formats a node's status. `localName` is used in suggested commands, and is also shown when several nodes are listed
+ * and it differs from the host name.
+ */
+export const statusText = (node: NodeAnswer, paint: Paint, localName?: string, isAmongSeveral?: boolean): string =>
+  formatRows(statusRows(printableValue(node) as NodeAnswer, paint, localName, isAmongSeveral));
 
-/** A row without a label goes on with the one before it. */
-export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAmongSeveral = false): readonly Row[] {
+/** Builds the label and text rows of a node's status. A row with an empty label continues the previous one. */
+export function statusRows(node: NodeAnswer, paint: Paint, localName = "NODE", isAmongSeveral = false): readonly Row[] {
   const rows: Row[] = [];
   const add = (label: string, ...parts: readonly (string | undefined | false)[]): void => {
     const text = parts.filter((part) => typeof part === "string" && part !== "").join(", ");
     if (text !== "") rows.push([label, text]);
   };
-  const is = [node.role, node.cluster === undefined ? undefined : `cluster ${printable(node.cluster)}`, node.phase];
-  const here = isAmongSeveral && called !== node.hostname && `called ${printable(called)} here`;
-  add("node", paint(printable(node.hostname), "bold"), here, ...is);
-  add("health", verdict(node, paint), `up ${duration(node.health.uptimeSeconds)}`);
+  const identity = [
+    node.role,
+    node.cluster === undefined ? undefined : `cluster ${printable(node.cluster)}`,
+    node.phase,
+  ];
+  const localNameNote = isAmongSeveral && localName !== node.hostname && `called ${printable(localName)} here`;
+  add("node", paint(printable(node.hostname), "bold"), localNameNote, ...identity);
+  add("health", formatVerdict(node, paint), `up ${duration(node.health.uptimeSeconds)}`);
   const failed = node.health.checks.filter(({ ok }) => !ok);
   for (const check of failed) {
     const colour = check.name === "node" && node.kubernetes?.nodeStarting === true ? "yellow" : "red";
     const array = node.storage.arrays.find(({ name }) => check.name === `array ${name}`);
-    const said = `${check.name}: ${check.message ?? "not ok"}`;
-    add("", paint(printable(array === undefined ? said : withLevel(said, array)), colour));
+    const message = `${check.name}: ${check.message ?? "not ok"}`;
+    add("", paint(printable(array === undefined ? message : withLevel(message, array)), colour));
     if (array === undefined) continue;
-    for (const line of [...memberLines(array), cureOf(array, called)]) add("", line === undefined ? "" : `  ${line}`);
+    for (const line of [...memberLines(array), cureOf(array, localName)])
+      add("", line === undefined ? "" : `  ${line}`);
   }
   const { kubernetes } = node;
   if (kubernetes !== undefined) {
@@ -59,7 +67,7 @@ export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAm
       "kubernetes",
       printable(kubernetes.version),
       `${printable(kubernetes.service)} ${kubernetes.active ? "active" : paint("not active", "red")}`,
-      nodeStanding(kubernetes, paint),
+      formatNodeReadiness(kubernetes, paint),
       kubernetes.standIn === true && paint("STAND-IN for tests, not Kubernetes", "yellow"),
     );
   }
@@ -78,10 +86,10 @@ export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAm
     claimedBy === undefined ? paint("nobody yet", "yellow") : printable(claimedBy),
     unauthenticated === true && paint("claimed without a code", "yellow"),
   );
-  const unsaid = unsaidReasons(node);
-  const standing = node.config.state === "in-sync" ? "in-sync" : paint(node.config.state, "yellow");
-  add("config", standing, unsaid.length < node.config.reasons.length && "see health");
-  for (const reason of unsaid) add("", printable(reason));
+  const driftReasons = unsaidReasons(node);
+  const configState = node.config.state === "in-sync" ? "in-sync" : paint(node.config.state, "yellow");
+  add("config", configState, driftReasons.length < node.config.reasons.length && "see health");
+  for (const reason of driftReasons) add("", printable(reason));
   add("backup", node.backup !== undefined && standingText(node.backup));
   const { handover } = node;
   if (handover !== undefined) {
@@ -90,22 +98,22 @@ export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAm
   }
   for (const { name: addon, state, namespace, version, problem } of node.addons ?? []) {
     const what = [printable(addon), printable(version ?? "")].join(" ").trim();
-    // What is wrong with it stands among the checks.
-    const is = problem === undefined && state === "released" ? state : paint(printable(state), "yellow");
-    add("add-on", what, namespace === undefined ? undefined : `in ${printable(namespace)}`, is);
+    // The add-on's problem itself is shown among the health checks.
+    const stateText = problem === undefined && state === "released" ? state : paint(printable(state), "yellow");
+    add("add-on", what, namespace === undefined ? undefined : `in ${printable(namespace)}`, stateText);
   }
   const { operation } = node;
   if (operation !== undefined) {
-    const doing = operation.message ?? operation.step;
+    const activity = operation.message ?? operation.step;
     add(
       "operation",
       printable(operation.kind),
-      doing === undefined ? undefined : printable(doing),
+      activity === undefined ? undefined : printable(activity),
       printable(operation.id),
     );
   }
   for (const array of node.storage.arrays) {
-    // All that is to say of it stands among the checks.
+    // A failed array is fully described among the health checks.
     if (failed.some((check) => check.name === `array ${array.name}`)) continue;
     const members = countMembers(array);
     add(
@@ -127,7 +135,7 @@ export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAm
   for (const { path, source, filesystem, mounted, sizeBytes, availableBytes } of node.storage.mounts) {
     add(
       "mount",
-      // What is not mounted may come from nowhere yet.
+      // An unmounted filesystem may not have a source yet.
       [printable(path), source === "" ? "" : `from ${printable(source)}`, printable(filesystem)]
         .join(" ")
         .replace(/ +/g, " ")
@@ -148,13 +156,14 @@ export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAm
       publicKey === undefined ? undefined : `key ${printable(publicKey)}`,
     );
     for (const peer of peers) {
-      const seen = peer.lastHandshake === undefined ? "no handshake yet" : `handshake ${printable(peer.lastHandshake)}`;
+      const handshakeText =
+        peer.lastHandshake === undefined ? "no handshake yet" : `handshake ${printable(peer.lastHandshake)}`;
       const at = peer.endpoint === undefined ? undefined : `at ${printable(peer.endpoint)}`;
       const traffic =
         peer.receivedBytes === undefined || peer.sentBytes === undefined
           ? undefined
           : `received ${formatSize(peer.receivedBytes)}, sent ${formatSize(peer.sentBytes)}`;
-      add("", `peer ${printable(peer.publicKey)}`, at, seen, traffic);
+      add("", `peer ${printable(peer.publicKey)}`, at, handshakeText, traffic);
       if (peer.cause !== undefined) {
         const text = `${printable(peer.state ?? "not heard")}: ${printable(peer.cause)}`;
         add("", `  ${isQuiet(peer.state) ? text : paint(text, "red")}`);
@@ -162,22 +171,28 @@ export function statusRows(node: NodeAnswer, paint: Paint, called = "NODE", isAm
     }
   }
   if (node.ha !== undefined) {
-    add("address", `${printable(node.ha.vip)}`, holding(node.ha, paint));
+    add("address", `${printable(node.ha.vip)}`, formatVipHolder(node.ha, paint));
   }
-  for (const text of endingCertificates(node)) add("certificate", paint(text, "yellow"));
-  add("next", awaitsDocument(node) && `it has no document yet: cctl apply ${printable(called)} --file FILE`);
+  for (const text of formatExpiringCertificates(node)) add("certificate", paint(text, "yellow"));
+  add("next", awaitsDocument(node) && `it has no document yet: cctl apply ${printable(localName)} --file FILE`);
   return rows;
 }
 
-/** An array, mount or overlay that has failed its check is drift too, and is said once. */
+/**
+ * Returns the drift reasons that no failed health check already shows. A failed array, mount or overlay also counts as
+ * drift, but is reported only once.
+ */
 export function unsaidReasons({ config, health }: NodeAnswer): readonly string[] {
-  const said = health.checks.filter(({ ok, name }) => !ok && /^(array|mount|overlay) /.test(name));
+  const failedChecks = health.checks.filter(({ ok, name }) => !ok && /^(array|mount|overlay) /.test(name));
   return config.reasons.filter(
-    (reason) => !said.some(({ name }) => reason.startsWith(`${name.replace(/^mount /, "")} `)),
+    (reason) => !failedChecks.some(({ name }) => reason.startsWith(`${name.replace(/^mount /, "")} `)),
   );
 }
 
-/** A document without a role only says how the node is claimed. */
+/**
+ * Checks whether a claimed node is still waiting for its document. A document without a role does not count, because it
+ * only configures how the node is claimed.
+ */
 export const awaitsDocument = ({ management, role, config, operation, health, phase }: NodeAnswer): boolean =>
   management.claimedBy !== undefined &&
   role === undefined &&
@@ -187,13 +202,16 @@ export const awaitsDocument = ({ management, role, config, operation, health, ph
   operation === undefined &&
   !health.checks.some(({ name, ok }) => name === "bootstrap" && !ok);
 
-const SOON_DAYS = 60;
+const EXPIRY_WARNING_DAYS = 60;
 
-/** Those that are alike, in one line: k0s makes a dozen in one go. A pinned one does not matter. */
-function endingCertificates({ certificates = [] }: NodeAnswer): readonly string[] {
+/**
+ * Lists the certificates that expire soon. Those with the same expiry share a line, because k0s creates a dozen at
+ * once. The API certificate is skipped, because it is pinned.
+ */
+function formatExpiringCertificates({ certificates = [] }: NodeAnswer): readonly string[] {
   const groups = new Map<string, string[]>();
   for (const { name, notAfter, daysLeft, renewal } of certificates) {
-    if (daysLeft >= SOON_DAYS || name === "api") continue;
+    if (daysLeft >= EXPIRY_WARNING_DAYS || name === "api") continue;
     const when = daysLeft < 0 ? "ended" : `in ${daysLeft} days`;
     const key = `${when} (${printable(notAfter.slice(0, 10))}): ${printable(renewal)}`;
     groups.set(key, [...(groups.get(key) ?? []), printable(name)]);
@@ -201,7 +219,7 @@ function endingCertificates({ certificates = [] }: NodeAnswer): readonly string[
   return [...groups].map(([end, names]) => `${names.join(", ")} ${end}`);
 }
 
-function holding({ holder, others, state }: NonNullable<NodeAnswer["ha"]>, paint: Paint): string | undefined {
+function formatVipHolder({ holder, others, state }: NonNullable<NodeAnswer["ha"]>, paint: Paint): string | undefined {
   const machines = (others ?? []).map((mac) => printable(mac)).join(" and ");
   if (state === "contested") {
     return paint(`MORE THAN ONE HOLDER: ${holder === true ? `this node and ${machines}` : machines}`, "red");
@@ -212,10 +230,13 @@ function holding({ holder, others, state }: NonNullable<NodeAnswer["ha"]>, paint
   return machines === "" ? "not held here" : `held by ${machines}`;
 }
 
-/** Nothing is wrong with a peer that nobody sends to, or that has to call. */
+/**
+ * Checks whether a WireGuard peer's silence is expected: there is no traffic for it, or it has to initiate the
+ * connection.
+ */
 export const isQuiet = (state: string | undefined): boolean => state === "idle" || state === "waiting";
 
-function nodeStanding(
+function formatNodeReadiness(
   { nodeReady, nodeStarting }: NonNullable<NodeAnswer["kubernetes"]>,
   paint: Paint,
 ): string | undefined {
@@ -224,7 +245,7 @@ function nodeStanding(
   return nodeReady ? "node ready" : paint("node not ready", "red");
 }
 
-function verdict(node: NodeAnswer, paint: Paint): string {
+function formatVerdict(node: NodeAnswer, paint: Paint): string {
   const colours = { healthy: "green", degraded: "yellow", unhealthy: "red" } as const;
   const failed = node.health.checks.filter(({ ok }) => !ok);
   const isStarting = node.kubernetes?.nodeStarting === true && failed.every(({ name }) => name === "node");
@@ -235,12 +256,12 @@ function slot(name: string | undefined): string | undefined {
   return name === undefined ? undefined : `slot ${printable(name)}`;
 }
 
-/** In service, healthy, and what was applied: what `status --check` waits for. */
+/** Checks that a node is in service, healthy and in sync with its document, as `cctl status --check` requires. */
 export function isAsWished(node: NodeAnswer): boolean {
   return node.phase === "in-service" && node.health.verdict === "healthy" && node.config.state === "in-sync";
 }
 
-/** In words, for each cluster whose controllers do not all say the same of it. */
+/** Returns a message for each cluster whose controllers have different cluster-wide settings. */
 export function clusterDifferences(nodes: readonly NodeAnswer[]): readonly string[] {
   const byCluster = new Map<string, Map<string, string[]>>();
   for (const { cluster = "", hostname, config } of nodes) {

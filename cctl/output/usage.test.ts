@@ -5,7 +5,7 @@ import { usageRows } from "./usage.ts";
 
 const paint: Paint = (text) => `<${text}>`;
 
-test("what is nearly full or nearly too warm stands out, and an earlier node has no rows", () => {
+test("highlights nearly full or nearly overheated resources, and shows no rows for an older node", () => {
   const usage = {
     overSeconds: 5,
     processor: { count: 8, busyPercent: 12.4, busySeconds: 9, load: [0.5, 1, 2] },

@@ -1,19 +1,19 @@
-/** The rows of `cctl status` about how busy, how full and how warm the machine is. */
+/** Formats the rows of `cctl status` about CPU load, memory, disk space and temperatures. */
 import type { UsageAnswer } from "../../api/usage.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type Paint, duration, printable } from "./printable.ts";
 
-/** With less than this part free, memory and filesystems stand out. */
-const LOW = 0.1;
-/** So does a sensor this close to what its maker calls critical. */
-const NEAR_CELSIUS = 10;
+/** Memory and filesystems are highlighted when less than this fraction is free. */
+const LOW_FREE_FRACTION = 0.1;
+/** A sensor is highlighted when it is this close to its manufacturer's critical temperature. */
+const CRITICAL_MARGIN_CELSIUS = 10;
 
 export function usageRows(usage: UsageAnswer | undefined, paint: Paint): [label: string, text: string][] {
   const { overSeconds, processor, memory, filesystems = [], disks = [], temperatures = [] } = usage ?? {};
   const mark = (text: string, isNotable: boolean): string =>
     isNotable ? paint(printable(text), "yellow") : printable(text);
   const free = (what: string, available: number, size: number): string =>
-    mark(`${what}${formatSize(available)} of ${formatSize(size)} free`, available < size * LOW);
+    mark(`${what}${formatSize(available)} of ${formatSize(size)} free`, available < size * LOW_FREE_FRACTION);
   const percent = (value: number): string => `${Math.round(value)} % busy`;
   const rows: [string, readonly (string | undefined | false)[]][] = [
     [
@@ -36,7 +36,7 @@ export function usageRows(usage: UsageAnswer | undefined, paint: Paint): [label:
     [
       "temperature",
       temperatures.map(({ sensor, celsius, criticalCelsius = Number.POSITIVE_INFINITY }) => {
-        const isNear = celsius >= criticalCelsius - NEAR_CELSIUS;
+        const isNear = celsius >= criticalCelsius - CRITICAL_MARGIN_CELSIUS;
         return mark(`${sensor} ${Math.round(celsius)} °C${isNear ? ` (critical at ${criticalCelsius})` : ""}`, isNear);
       }),
     ],

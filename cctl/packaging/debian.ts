@@ -1,4 +1,4 @@
-/** The single file as a Debian package, with the completions where the shells look for them. */
+/** Builds a Debian package that contains the single-file cctl binary and its shell completions. */
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { run } from "../../iso/build/run.ts";
@@ -29,7 +29,7 @@ export function debianPackage({ program, architecture, notices }: Contents, buil
   for (const [shell, path] of Object.entries(COMPLETIONS)) {
     put(path, run([process.execPath, ENTRY, "completion", shell], { env: { CORIUM_DIR: build.work } }));
   }
-  // To dpkg 1.0~dev comes before 1.0, and 1.0-dev after it.
+  // dpkg sorts 1.0~dev before 1.0, but 1.0-dev after it.
   const version = build.version.replace("-", "~");
   const control = {
     Package: "cctl",
@@ -48,7 +48,7 @@ export function debianPackage({ program, architecture, notices }: Contents, buil
       .map(([field, value]) => `${field}: ${value}\n`)
       .join(""),
   );
-  // Whatever the umask is.
+  // Set the permissions explicitly, so that they do not depend on the umask.
   run(["chmod", "-R", "u=rwX,go=rX", root]);
   const path = join(build.out, `cctl_${version}_${architecture}.deb`);
   run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", root, path]);

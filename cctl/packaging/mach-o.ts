@@ -1,4 +1,7 @@
-/** The little of the Mach-O format (Apple's <mach-o/loader.h>) that it takes to remove a signature. Pure. */
+/**
+ * Implements just enough of the Mach-O format (Apple's <mach-o/loader.h>) to remove a code signature. This module has
+ * no side effects.
+ */
 
 const MAGIC_64 = 0xfeed_facf;
 const HEADER_BYTES = 32;
@@ -6,7 +9,10 @@ const [COUNT_AT, COMMANDS_BYTES_AT] = [16, 20];
 const LC_SEGMENT_64 = 0x19;
 const LC_CODE_SIGNATURE = 0x1d;
 
-/** As `codesign --remove-signature` does it. Undefined for a file that does not end with its signature, or is no Mach-O. */
+/**
+ * Returns a copy of the file without its signature, like `codesign --remove-signature`. Returns undefined if the file
+ * is not Mach-O or the signature is not at its end.
+ */
 export function withoutSignature(file: Uint8Array): Buffer | undefined {
   const bytes = Buffer.from(file);
   if (bytes.length < HEADER_BYTES || bytes.readUInt32LE(0) !== MAGIC_64) return undefined;
@@ -21,7 +27,7 @@ export function withoutSignature(file: Uint8Array): Buffer | undefined {
   if (signature === undefined) return bytes;
   const [length = 0, dataAt = 0, dataBytes = 0] = [4, 8, 12].map((field) => bytes.readUInt32LE(signature + field));
   if (linkEdit === undefined || dataAt + dataBytes !== bytes.length) return undefined;
-  // The segment's `filesize`, which follows its `fileoff`.
+  // Update the segment's `filesize` field, which follows `fileoff`.
   bytes.writeBigUInt64LE(BigInt(dataAt) - bytes.readBigUInt64LE(linkEdit + 40), linkEdit + 48);
   bytes.copyWithin(signature, signature + length, end).fill(0, end - length, end);
   bytes.writeUInt32LE(bytes.readUInt32LE(COUNT_AT) - 1, COUNT_AT);

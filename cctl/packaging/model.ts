@@ -2,14 +2,16 @@ import { join } from "node:path";
 
 export const REPOSITORY = join(import.meta.dir, "../..");
 
-/** cctl without the commands of a node. */
+/** The entry point of the standalone cctl, which leaves out the commands that run on a node. */
 export const ENTRY = join(REPOSITORY, "cctl/standalone.main.ts");
 
 export const SUMMARY = "The operator's client for Corium nodes";
 
 export type Platform = "linux-x64" | "linux-arm64" | "darwin-x64" | "darwin-arm64";
 
-/** Each with the npm package that holds Bun for it, and Debian's name of the processor. */
+/**
+ * The platforms that cctl is built for, each with the npm package of its Bun runtime and its Debian architecture name.
+ */
 export const PLATFORMS: Readonly<Record<Platform, { readonly runtime: string; readonly debian?: string }>> = {
   "linux-x64": { runtime: "@oven/bun-linux-x64", debian: "amd64" },
   "linux-arm64": { runtime: "@oven/bun-linux-aarch64", debian: "arm64" },
@@ -21,8 +23,8 @@ export const isPlatform = (name: string): name is Platform => Object.hasOwn(PLAT
 
 export interface Build {
   readonly version: string;
-  /** The folder for what is made. */
+  /** The output directory for the built packages. */
   readonly out: string;
-  /** An empty folder that is removed afterwards. */
+  /** An empty temporary directory that is removed after the build. */
   readonly work: string;
 }

@@ -1,4 +1,6 @@
-/** cctl as JavaScript for Node, with all its libraries in it: nothing to install beside it and nothing to compile. */
+/**
+ * Bundles cctl as JavaScript for Node.js with all its libraries, so that users have nothing else to install or compile.
+ */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { BuildError, run } from "../../iso/build/run.ts";
@@ -8,7 +10,10 @@ import { ENTRY, REPOSITORY } from "./model.ts";
 
 const OLDEST_NODE = own.engines.node.replace(">=", "");
 
-/** Apart from the bundle, whose syntax an old Node would stumble over before it could say why. */
+/**
+ * The launcher is a separate file, because an old Node.js would fail on the bundle's syntax before it could print the
+ * version error.
+ */
 const LAUNCHER = `#!/usr/bin/env node
 if (process.versions.node.localeCompare("${OLDEST_NODE}", "en", { numeric: true }) >= 0) import("./standalone.main.js");
 else {
@@ -18,38 +23,41 @@ else {
 }
 `;
 
-/** Fills the folder anew; `cctl.js` in it is the program. Returns the licences of all that is in it. */
-export function writeNodeBundle(folder: string, version: string): string {
-  rmSync(folder, { recursive: true, force: true });
-  const metafile = join(folder, "meta.json");
-  const flags = ["--target=node", "--splitting", "--minify-syntax", `--outdir=${folder}`, `--metafile=${metafile}`];
+/**
+ * Recreates the directory with the bundle, whose entry point is `cctl.js`. Returns the license texts of everything in
+ * it.
+ */
+export function writeNodeBundle(directory: string, version: string): string {
+  rmSync(directory, { recursive: true, force: true });
+  const metafile = join(directory, "meta.json");
+  const flags = ["--target=node", "--splitting", "--minify-syntax", `--outdir=${directory}`, `--metafile=${metafile}`];
   run([process.execPath, "build", ...flags, "--define", `CORIUM_VERSION=${JSON.stringify(version)}`, ENTRY], {
     cwd: REPOSITORY,
   });
   const { inputs } = JSON.parse(readFileSync(metafile, "utf8")) as { inputs: object };
   rmSync(metafile);
-  const other = readdirSync(folder).find((name) => !name.endsWith(".js"));
+  const other = readdirSync(directory).find((name) => !name.endsWith(".js"));
   if (other !== undefined) throw new BuildError(`cctl imports ${other}, which is no JavaScript`);
-  writeFileSync(join(folder, "cctl.js"), LAUNCHER, { mode: 0o755 });
-  // The page of `cctl ui` is bundled apart, and is a text in this bundle.
-  const notices = licencesOf([...Object.keys(inputs), "node_modules/preact"]);
-  writeFileSync(join(folder, "LICENSES"), notices);
+  writeFileSync(join(directory, "cctl.js"), LAUNCHER, { mode: 0o755 });
+  // Preact is added by hand, because the `cctl ui` page is bundled separately and embedded here as a string.
+  const notices = collectLicenses([...Object.keys(inputs), "node_modules/preact"]);
+  writeFileSync(join(directory, "LICENSES"), notices);
   return notices;
 }
 
-/** Corium's own, then that of each package that one of these files is of. */
-function licencesOf(files: readonly string[]): string {
-  const folders = new Set(files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []));
-  return [".", ...[...folders].toSorted()]
-    .map((folder) => {
-      const read = (name: string): string => readFileSync(join(REPOSITORY, folder, name), "utf8").trim();
+/** Returns Corium's license, followed by that of each package that these files belong to. */
+function collectLicenses(files: readonly string[]): string {
+  const packageDirectories = new Set(files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []));
+  return [".", ...[...packageDirectories].toSorted()]
+    .map((directory) => {
+      const read = (name: string): string => readFileSync(join(REPOSITORY, directory, name), "utf8").trim();
       const { name, version, license } = JSON.parse(read("package.json")) as Record<string, string>;
-      const texts = readdirSync(join(REPOSITORY, folder)).filter((file) => /^(licen[cs]e|notice)/i.test(file));
+      const texts = readdirSync(join(REPOSITORY, directory)).filter((file) => /^(licen[cs]e|notice)/i.test(file));
       return [`== ${name} ${version} (${license})`, ...texts.toSorted().map(read)].join("\n\n");
     })
     .join("\n\n\n")
     .concat("\n");
 }
 
-// For an installation from git: `bin` of package.json points there.
+// This supports installing from git: `bin` in package.json points to this directory.
 if (import.meta.main) writeNodeBundle(join(REPOSITORY, "out/npm"), await versionOf(false));

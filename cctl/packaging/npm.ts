@@ -1,4 +1,4 @@
-/** The bundle for Node as a file for `npm install -g`: no dependencies and no scripts. */
+/** Packs the Node.js bundle as a tarball for `npm install -g`, with no dependencies and no install scripts. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { run } from "../../iso/build/run.ts";
@@ -6,7 +6,7 @@ import own from "../../package.json" with { type: "json" };
 import { type Build, SUMMARY } from "./model.ts";
 
 export function npmPackage(bundle: string, { version, out }: Build): string {
-  // Called as the repository is, so that this and an installation from git replace each other.
+  // The package has the repository's name, so that it and an installation from git replace each other.
   const { name, license, type, engines } = own;
   const manifest = {
     name,

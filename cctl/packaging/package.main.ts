@@ -1,4 +1,4 @@
-/** `./dev package`: cctl for the operator's machine, in every form that docs/install.md names. */
+/** Implements `./dev package`, which builds cctl in every form that docs/install.md lists. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
@@ -20,26 +20,29 @@ const USAGE = `usage: ./dev package [--release] [--out FOLDER] [KIND…]
   --out FOLDER   default: out/package
 `;
 
-function make(kinds: readonly string[], build: Build): void {
+function buildPackages(kinds: readonly string[], build: Build): void {
   const bundle = join(build.work, "npm");
   const notices = writeNodeBundle(bundle, build.version);
-  const made: string[] = [];
-  const keep = (path: string): string => {
+  const artifacts: string[] = [];
+  const recordArtifact = (path: string): string => {
     say(path);
-    made.push(path);
+    artifacts.push(path);
     return path;
   };
-  if (kinds.includes("npm")) keep(npmPackage(bundle, build));
+  if (kinds.includes("npm")) recordArtifact(npmPackage(bundle, build));
   for (const platform of kinds.filter(isPlatform)) {
-    const program = keep(singleFile(platform, build));
+    const program = recordArtifact(singleFile(platform, build));
     const { debian } = PLATFORMS[platform];
     if (debian === undefined) continue;
     if (Bun.which("dpkg-deb") === null) say(`no Debian package for ${debian}: dpkg-deb is not installed`);
-    else keep(debianPackage({ program, architecture: debian, notices }, build));
+    else recordArtifact(debianPackage({ program, architecture: debian, notices }, build));
   }
   writeFileSync(join(build.out, "LICENSES"), notices);
-  keep(join(build.out, "LICENSES"));
-  writeFileSync(join(build.out, "SHA256SUMS"), made.map((path) => `${sha256File(path)}  ${basename(path)}\n`).join(""));
+  recordArtifact(join(build.out, "LICENSES"));
+  writeFileSync(
+    join(build.out, "SHA256SUMS"),
+    artifacts.map((path) => `${sha256File(path)}  ${basename(path)}\n`).join(""),
+  );
   say(join(build.out, "SHA256SUMS"));
 }
 
@@ -60,20 +63,20 @@ function readArguments(args: readonly string[]) {
 }
 
 async function main(args: readonly string[]): Promise<number> {
-  const given = readArguments(args);
-  if (typeof given === "string") {
-    process.stderr.write(`package: ${given}\n${USAGE}`);
+  const parsed = readArguments(args);
+  if (typeof parsed === "string") {
+    process.stderr.write(`package: ${parsed}\n${USAGE}`);
     return 2;
   }
-  if (given.help === true) {
+  if (parsed.help === true) {
     process.stdout.write(USAGE);
     return 0;
   }
-  const out = resolve(given.out ?? join(REPOSITORY, "out/package"));
+  const out = resolve(parsed.out ?? join(REPOSITORY, "out/package"));
   const work = mkdtempSync(join(tmpdir(), "corium-package-"));
   try {
     mkdirSync(out, { recursive: true });
-    make(given.kinds, { version: await versionOf(given.release === true), out, work });
+    buildPackages(parsed.kinds, { version: await versionOf(parsed.release === true), out, work });
     return 0;
   } catch (error) {
     if (!(error instanceof BuildError || (error instanceof Error && "syscall" in error))) throw error;

@@ -1,4 +1,4 @@
-/** cctl as one file with Bun in it, for any platform from any other. */
+/** Builds cctl as one executable with Bun embedded. Any platform can cross-compile for any other. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { BuildError, cached, keyOf, run } from "../../iso/build/run.ts";
@@ -12,15 +12,16 @@ export function singleFile(platform: Platform, { version, out }: Build): string 
   compile(ENTRY, path, version, [
     `--compile-jit-policy=${PATIENT_JIT_POLICY}`,
     `--target=bun-${platform}`,
-    `--compile-executable-path=${runtimeFor(platform)}`,
+    `--compile-executable-path=${fetchBunRuntime(platform)}`,
   ]);
   if (platform === "darwin-x64") unsign(path);
   return path;
 }
 
 /**
- * Bun signs the file for Apple's processors anew. In that for Intel it leaves its makers' signature, which no longer fits: macOS
- * may end such a program, and runs one without any.
+ * Removes the signature from the Intel macOS binary. Bun re-signs the Apple silicon build, but leaves its own
+ * signature, now invalid, on the Intel one. macOS may kill a program with an invalid signature, but runs an unsigned
+ * one.
  */
 function unsign(path: string): void {
   const unsigned = withoutSignature(readFileSync(path));
@@ -28,14 +29,17 @@ function unsign(path: string): void {
   writeFileSync(path, unsigned);
 }
 
-/** Through npm, which knows the site's registry and checks what it gets; Bun would go to the public registry by itself. */
-function runtimeFor(platform: Platform): string {
+/**
+ * Downloads the Bun runtime through npm, which uses the site's registry and verifies the download. Bun itself would use
+ * the public registry.
+ */
+function fetchBunRuntime(platform: Platform): string {
   if (platform === `${process.platform}-${process.arch}`) return process.execPath;
-  const wanted = `${PLATFORMS[platform].runtime}@${Bun.version}`;
-  const folder = cached(join(REPOSITORY, "out/cache"), `bun-${platform}`, keyOf(wanted), (path) => {
+  const packageSpec = `${PLATFORMS[platform].runtime}@${Bun.version}`;
+  const directory = cached(join(REPOSITORY, "out/cache"), `bun-${platform}`, keyOf(packageSpec), (path) => {
     mkdirSync(path);
-    const archive = run(["npm", "pack", "--loglevel=error", wanted], { cwd: path }).trim();
+    const archive = run(["npm", "pack", "--loglevel=error", packageSpec], { cwd: path }).trim();
     run(["tar", "-xzf", archive, "package/bin/bun"], { cwd: path });
   });
-  return join(folder, "package/bin/bun");
+  return join(directory, "package/bin/bun");
 }

@@ -1,4 +1,4 @@
-/** The nodes that are known here, and which of them a name or an address means. */
+/** Manages the list of nodes pinned in the cctl store, and resolves a name or address to one of them. */
 import { isIP } from "node:net";
 import { nearest } from "../../config/names.ts";
 import { API_PORT } from "../../api/wire.ts";
@@ -7,13 +7,13 @@ import { type NodeAddress, formatAddress, parseAddress } from "../../lib/core/no
 import { type Result, ok } from "../../lib/core/result.ts";
 
 export interface PinnedNode {
-  /** `host:port`, as formatAddress writes it. */
+  /** The node's `host:port`, in the form that formatAddress returns. */
   readonly address: string;
   readonly fingerprint: string;
   readonly name?: string;
 }
 
-/** What needs no quotes in a shell, and is neither a flag nor an IP address. */
+/** Checks that a local node name needs no shell quoting and cannot be mistaken for a flag or an IP address. */
 export const isName = (text: string): boolean => /^[A-Za-z0-9][\w.-]{0,252}$/.test(text) && isIP(text) === 0;
 
 export const NAME_WANTED = "letters, digits, '-', '_' and '.', and no IP address";
@@ -26,16 +26,20 @@ export interface Target {
 export const labelOf = ({ name, address }: PinnedNode): string =>
   name === undefined ? address : `${name} (${address})`;
 
-/** What stands for it in a command that is suggested. */
+/**
+ * Returns the argument that selects a node in a suggested command: its name if that is valid, otherwise its address.
+ */
 export const typedAs = ({ name, address }: Pick<PinnedNode, "name" | "address">): string =>
   name !== undefined && isName(name) ? name : address;
 
-/** An error of the node with this label, for a sentence that has named it already. */
+/**
+ * Removes the node's name from the start of an error message, for use in a sentence that has already named the node.
+ */
 export function saidOf(label: string, error: AppError): AppError {
   for (const each of label.split(", ")) {
-    // A refusal begins with its name or address, what cctl says of it with both.
-    const beginnings = [`${each} `, ...each.split(/ \(|\)$/).map((part) => `${part}: `)];
-    const found = beginnings.find((beginning) => error.message.startsWith(beginning));
+    // A node's refusal starts with its name or its address. cctl's own errors start with both.
+    const prefixes = [`${each} `, ...each.split(/ \(|\)$/).map((part) => `${part}: `)];
+    const found = prefixes.find((prefix) => error.message.startsWith(prefix));
     if (found === undefined) continue;
     return { ...error, message: `${found.endsWith(": ") ? "" : "it "}${error.message.slice(found.length)}` };
   }
@@ -44,14 +48,17 @@ export function saidOf(label: string, error: AppError): AppError {
 
 export const NONE_KNOWN = appError("usage", "no node is known here yet", { hint: "cctl enroll ADDR claims one" });
 
-/** A name goes with the fingerprint: one node has it at its latest address, and another node may have it too. */
+/**
+ * Returns the pins with this node added or updated. A name follows the fingerprint to the node's latest address. A
+ * different node may still have the same name.
+ */
 export function withPinned(known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] {
   const own = known.filter(({ fingerprint }) => fingerprint === node.fingerprint);
   const here = own.find(({ address }) => address === node.address);
   const name = node.name ?? here?.name ?? own.find((each) => each.name !== undefined)?.name;
-  // Nobody shows a reinstalled node's old fingerprint any more, at whatever address.
-  const was = known.find((each) => each.address === node.address && each.name === name && !own.includes(each));
-  const others = (was === undefined ? known : without(known, was))
+  // A reinstalled node's old fingerprint is gone for good, so drop it at every address.
+  const replaced = known.find((each) => each.address === node.address && each.name === name && !own.includes(each));
+  const others = (replaced === undefined ? known : without(known, replaced))
     .filter(({ address }) => address !== node.address)
     .map((each) =>
       each.fingerprint === node.fingerprint && each.name === name
@@ -65,22 +72,22 @@ export function withPinned(known: readonly PinnedNode[], node: PinnedNode): read
 export const namedFirst = (pins: readonly PinnedNode[]): readonly PinnedNode[] =>
   pins.toSorted((a, b) => Number(a.name === undefined) - Number(b.name === undefined));
 
-const inOrder = <T>(all: readonly T[], called: (each: T) => string): readonly T[] =>
-  all.toSorted((a, b) => called(a).localeCompare(called(b), "en", { numeric: true }));
+const sortNaturally = <T>(all: readonly T[], keyOf: (each: T) => string): readonly T[] =>
+  all.toSorted((a, b) => keyOf(a).localeCompare(keyOf(b), "en", { numeric: true }));
 
-/** What is listed, by name: all but the addresses that a named node had before. */
+/** Returns the pins to display, sorted by name, without the former addresses of named nodes. */
 export const eachOnce = (known: readonly PinnedNode[]): readonly PinnedNode[] =>
-  inOrder(
-    known.filter((node) => !known.some((other) => isFormer(node, other))),
+  sortNaturally(
+    known.filter((node) => !known.some((other) => isFormerAddress(node, other))),
     ({ name, address }) => name ?? address,
   );
 
-/** What is changed: a node, with every address at which it may answer. */
+/** One node in the cctl store, with every address at which it may respond. */
 export interface KnownNode {
   readonly fingerprint: string;
-  /** As it is shown. */
+  /** The node's display label. */
   readonly label: string;
-  /** The one that has its name first. */
+  /** The node's addresses, starting with the one that carries its name. */
   readonly addresses: readonly string[];
 }
 
@@ -90,13 +97,13 @@ export function knownNodes(known: readonly PinnedNode[]): readonly KnownNode[] {
     label: eachOnce(own).map(labelOf).join(", "),
     addresses: own.map(({ address }) => address),
   }));
-  return inOrder(nodes, ({ label }) => label);
+  return sortNaturally(nodes, ({ label }) => label);
 }
 
 export const labelsOf = (rows: readonly { readonly node: KnownNode }[]): string =>
   rows.map(({ node }) => node.label).join(", ");
 
-/** For whoever waits for these nodes in vain. */
+/** Formats a hint to run `cctl forget` for unreachable nodes that are gone for good. */
 export function forgetHint(rows: readonly { readonly node: KnownNode }[]): string {
   const [first, second] = rows;
   return first === undefined || second !== undefined
@@ -104,17 +111,17 @@ export function forgetHint(rows: readonly { readonly node: KnownNode }[]): strin
     : `cctl forget ${first.node.addresses[0]}, if it is gone for good`;
 }
 
-const isFormer = (entry: PinnedNode, node: PinnedNode): boolean =>
+const isFormerAddress = (entry: PinnedNode, node: PinnedNode): boolean =>
   entry.name === undefined && node.name !== undefined && entry.fingerprint === node.fingerprint;
 
-/** Host names know no letter case. */
+/** Compares in lower case, because host names are case-insensitive. */
 const isAtHost = ({ address }: PinnedNode, host: string): boolean => address === `${host.toLowerCase()}:${API_PORT}`;
 
 export const isCalled = ({ name }: PinnedNode, text: string): boolean => name?.toLowerCase() === text.toLowerCase();
 
 export function resolveIn(known: readonly PinnedNode[], text: string): Result<Target, AppError> {
   const exact = known.filter(({ name }) => name === text);
-  // One that is known as an address stays that.
+  // Text that is a pinned host name keeps that meaning, and is not matched against names that differ in case.
   const isHost = known.some((node) => isAtHost(node, text));
   const named = exact.length > 0 || isHost ? exact : known.filter((node) => isCalled(node, text));
   if (named.length > 1) {
@@ -132,7 +139,9 @@ export function resolveIn(known: readonly PinnedNode[], text: string): Result<Ta
   return ok({ address: parsed.value, ...(pinned === undefined ? {} : { pinned }) });
 }
 
-/** A name leads to one node, so one that another has is refused. */
+/**
+ * Returns the pins with one node renamed. Refuses a name that another node uses, because a name must identify one node.
+ */
 export function withName(
   known: readonly PinnedNode[],
   address: string,
@@ -161,17 +170,19 @@ export function withName(
   );
 }
 
-/** With its name go the addresses that it had before. */
+/** Returns the pins without this node. Removing a named entry also removes the node's former addresses. */
 export const without = (known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] => {
-  const left = known.filter(({ address }) => address !== node.address);
-  const isStillNamed = left.some(({ fingerprint, name }) => fingerprint === node.fingerprint && name !== undefined);
-  return isStillNamed ? left : left.filter((each) => !isFormer(each, node));
+  const remaining = known.filter(({ address }) => address !== node.address);
+  const isStillNamed = remaining.some(
+    ({ fingerprint, name }) => fingerprint === node.fingerprint && name !== undefined,
+  );
+  return isStillNamed ? remaining : remaining.filter((each) => !isFormerAddress(each, node));
 };
 
-/** `text` means none of them: the names that are near it, or else the `hint`. */
+/** Builds the error for text that matches no pinned node. It suggests similar names, or else gives `hint`. */
 export function notKnown(known: readonly PinnedNode[], text: string, message: string, hint: string): AppError {
   const names = eachOnce(known).flatMap(({ name }) => name ?? []);
-  // All that are near: n4 is no more n1 than it is n2.
+  // Suggest all similar names, because n4 is as close to n1 as it is to n2.
   const near = isName(text) ? names.filter((name) => nearest(text, [name]) !== undefined) : [];
   if (near.length === 0) return appError("not-enrolled", message, { hint });
   return appError("not-enrolled", `no node is called '${text}' here`, {

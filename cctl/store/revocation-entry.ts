@@ -1,4 +1,7 @@
-/** A certificate as the list has it, read as a node reads it. Pure. */
+/**
+ * Builds a certificate ledger entry from a PEM certificate, parsing it the same way as a node does. This has no side
+ * effects.
+ */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { parseAuthority } from "../../lib/pki/authority.ts";

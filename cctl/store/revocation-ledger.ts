@@ -1,4 +1,4 @@
-/** The store's list of certificates, as a file. */
+/** Reads and writes the certificate ledger, the cctl store's file of issued and revoked certificates. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -7,7 +7,7 @@ import { type Store, takeLock } from "./store.ts";
 import { entryOf } from "./revocation-entry.ts";
 import type { Entry, Ledger } from "./revocation-model.ts";
 
-/** A store of an earlier cctl has none. */
+/** Reads the certificate ledger. A store created by an older cctl has none, which gives an empty, incomplete ledger. */
 export async function readLedger(store: Store): Promise<Result<Ledger, AppError>> {
   const text = await store.readText("ledger");
   if (!text.ok) return text;
@@ -19,7 +19,7 @@ export async function readLedger(store: Store): Promise<Result<Ledger, AppError>
   });
 }
 
-/** The certificate that this store comes with. */
+/** Returns the ledger entry for this cctl store's own client certificate. */
 export async function ownEntry(store: Store): Promise<Result<Entry, AppError>> {
   const [ca, certificate] = [await store.readText("ca"), await store.readText("certificate")];
   if (!ca.ok) return ca;
@@ -31,14 +31,14 @@ export async function ownEntry(store: Store): Promise<Result<Entry, AppError>> {
   });
 }
 
-/** One cctl at a time, so that none loses what another has revoked. */
+/** Updates the ledger under a lock, so that concurrent cctl processes do not lose each other's revocations. */
 export async function updateLedger(
   { store, files, clock }: { readonly store: Store } & Pick<Host, "files" | "clock">,
   change: (ledger: Ledger) => Ledger,
 ): Promise<Result<void, AppError>> {
   const lock = `${store.path("ledger")}.lock`;
-  const taken = await takeLock(files, lock, clock);
-  if (!taken.ok) return taken;
+  const locked = await takeLock(files, lock, clock);
+  if (!locked.ok) return locked;
   try {
     const ledger = await readLedger(store);
     return ledger.ok ? await store.write("ledger", `${JSON.stringify(change(ledger.value), undefined, 2)}\n`) : ledger;

@@ -1,20 +1,26 @@
-/** What a store knows of its CA's certificates: which were issued, which revoked, and which nodes have heard. Pure. */
+/**
+ * Models the certificate ledger: which certificates the CA issued, which are revoked, and which nodes have received
+ * each revocation. This module has no side effects.
+ */
 
 export interface Entry {
   readonly issuer: string;
   readonly serial: string;
-  /** These three are absent where only the serial number is known. */
+  /** `name`, `role` and `expires` are absent if only the serial number is known. */
   readonly name?: string;
   readonly role?: string;
   readonly expires?: string;
-  /** When. */
+  /** The time at which the certificate was revoked. */
   readonly revoked?: string;
-  /** Fingerprints of nodes: one that was reset has another, and so has not heard. */
+  /**
+   * The fingerprints of the nodes that have received this revocation. A node that was reset has a new fingerprint, so
+   * it counts as not notified.
+   */
   readonly heardBy?: readonly string[];
 }
 
 export interface Ledger {
-  /** The list is as old as the CA, so that no certificate of cctl's making is missing from it. */
+  /** True if the ledger was started together with the CA, so that it lists every certificate that cctl issued. */
   readonly isWhole: boolean;
   readonly certificates: readonly Entry[];
 }
@@ -29,7 +35,7 @@ export const revokedIn = ({ certificates }: Ledger): readonly Entry[] =>
 export const unheardBy = (ledger: Ledger, node: string): readonly Entry[] =>
   revokedIn(ledger).filter(({ heardBy = [] }) => !heardBy.includes(node));
 
-const changed = (ledger: Ledger, entries: readonly Entry[], change: (entry: Entry) => Entry): Ledger => ({
+const mapEntries = (ledger: Ledger, entries: readonly Entry[], change: (entry: Entry) => Entry): Ledger => ({
   ...ledger,
   certificates: ledger.certificates.map((entry) => (isAmong(entries, entry) ? change(entry) : entry)),
 });
@@ -40,17 +46,17 @@ export const withListed = (ledger: Ledger, entries: readonly Entry[]): Ledger =>
 });
 
 export const withRevoked = (ledger: Ledger, entries: readonly Entry[], at: string): Ledger =>
-  changed(withListed(ledger, entries), entries, (entry) => ({ ...entry, revoked: entry.revoked ?? at }));
+  mapEntries(withListed(ledger, entries), entries, (entry) => ({ ...entry, revoked: entry.revoked ?? at }));
 
 export const withHeard = (ledger: Ledger, entries: readonly Entry[], nodes: readonly string[]): Ledger =>
-  changed(ledger, entries, (entry) => ({ ...entry, heardBy: [...new Set([...(entry.heardBy ?? []), ...nodes])] }));
+  mapEntries(ledger, entries, (entry) => ({ ...entry, heardBy: [...new Set([...(entry.heardBy ?? []), ...nodes])] }));
 
 export const withoutHeard = (ledger: Ledger, node: string): Ledger =>
-  changed(ledger, revokedIn(ledger), (entry) => ({
+  mapEntries(ledger, revokedIn(ledger), (entry) => ({
     ...entry,
     heardBy: (entry.heardBy ?? []).filter((one) => one !== node),
   }));
 
-/** Their names, or the serial numbers of those without one. */
+/** Joins the names on the certificates, using the serial number for one that has no name. */
 export const whoseText = (entries: readonly Entry[]): string =>
   [...new Set(entries.map(({ name, serial }) => name ?? serial))].join(", ");

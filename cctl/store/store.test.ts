@@ -23,7 +23,7 @@ describe("the store", () => {
     expect(other).toEqual({ ok: true, value: { address: { host: "10.0.0.6", port: 7443 } } });
   });
 
-  test("a name that two nodes carry names neither", async () => {
+  test("a name shared by two nodes resolves to neither", async () => {
     const store = openStore(fakeHost().files, "/s");
     await store.pin({ address: "10.0.0.5:7443", fingerprint, name: "node1" }, clock);
     await store.pin({ address: "10.0.0.6:7443", fingerprint: otherFingerprint, name: "node1" }, clock);
@@ -35,7 +35,7 @@ describe("the store", () => {
     expect(left.ok && left.value.address.host).toBe("10.0.0.6");
   });
 
-  test("a node that got another address lost its name, or was two nodes of that name", async () => {
+  test("a node pinned at a new address keeps its name and remains one node", async () => {
     const store = openStore(fakeHost().files, "/s");
     await store.pin({ address: "10.0.0.5:7443", fingerprint, name: "node1" }, clock);
     await store.pin({ address: "10.0.0.7:7443", fingerprint: otherFingerprint, name: "node2" }, clock);
@@ -50,7 +50,7 @@ describe("the store", () => {
     }
     const other = await store.resolve("node2");
     expect(other.ok && other.value.address.host).toBe("10.0.0.7");
-    // The node may still answer at its old address as well.
+    // The node may still respond at its old address too.
     const old = await store.resolve("10.0.0.5");
     expect(old.ok && old.value.pinned?.fingerprint).toBe(fingerprint);
   });
@@ -65,7 +65,7 @@ describe("the store", () => {
     );
   });
 
-  test("keys are 0600, in a folder of 0700, and refused when others may read them", async () => {
+  test("keys have mode 0600 in a 0700 directory, and are refused if others can read them", async () => {
     const host = fakeHost();
     const store = openStore(host.files, "/s");
     await store.write("key", "PRIVATE");
@@ -79,7 +79,7 @@ describe("the store", () => {
   });
 
   test.each(["nodes: [", "nodes: 1\n", "- x\n", "nodes:\n  a:1:\n    fingerprint: SHA256:short\n"])(
-    "a damaged config says so: %j",
+    "reports a damaged config file: %j",
     async (text) => {
       const host = fakeHost();
       host.put("/s/config.yaml", text);
@@ -89,26 +89,26 @@ describe("the store", () => {
   );
 });
 
-test("pki init started twice at once made two CAs, and the one that nodes may obey already was overwritten", async () => {
+test("concurrent runs of pki init create exactly one CA", async () => {
   const host = fakeHost();
-  const ran = await Promise.all([1, 2, 3].map(() => runCctl(host, ["pki", "init"])));
-  expect(ran.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([0, 1, 1]);
-  const first = ran.find(({ status }) => status === 0);
+  const results = await Promise.all([1, 2, 3].map(() => runCctl(host, ["pki", "init"])));
+  expect(results.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([0, 1, 1]);
+  const first = results.find(({ status }) => status === 0);
   expect(first?.out).toContain(fingerprintOfPem(host.text("/home/ann/.corium/operator-ca.pem") ?? "") ?? "no CA");
-  expect(ran.filter(({ err }) => err.includes("there is an operator CA"))).toHaveLength(2);
+  expect(results.filter(({ err }) => err.includes("there is an operator CA"))).toHaveLength(2);
 });
 
-test("of nodes enrolled at the same time the store knew only the last", async () => {
+test("keeps all nodes that are pinned concurrently", async () => {
   const host = fakeHost();
   const addresses = Array.from({ length: 12 }, (_, at) => `10.0.0.${at + 1}:7443`);
-  // Each as a program of its own.
+  // Each pin opens its own store, as separate cctl processes would.
   await Promise.all(addresses.map((address) => openStore(host.files, "/s").pin({ address, fingerprint }, host.clock)));
   const known = await openStore(host.files, "/s").nodes();
   expect(known.ok && known.value.map(({ address }) => address).toSorted()).toEqual(addresses.toSorted());
   expect(host.text("/s/config.yaml.lock")).toBeUndefined();
 });
 
-test("a cctl that was killed while it wrote the store locked it for good", async () => {
+test("removes a stale lock left by a killed cctl", async () => {
   const host = fakeHost();
   host.put("/s/config.yaml.lock", "");
   const store = openStore(host.files, "/s");

@@ -1,6 +1,6 @@
 /**
- * What the operator's machine keeps: the CA and its key, one client certificate, the key to backups, and the
- * fingerprint of each enrolled node. One folder, 0700; keys 0600.
+ * The cctl store: the directory on the operator's machine that holds the CA and its key, one client certificate, the
+ * backup key and each enrolled node's fingerprint. The directory has mode 0700 and the keys 0600.
  */
 import { parseDocument, stringify } from "yaml";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -22,7 +22,7 @@ export const storeFiles = {
 export interface Store {
   readonly dir: string;
   readonly path: (file: keyof typeof storeFiles) => string;
-  /** Absent files are `undefined`. */
+  /** Reads a store file, or returns undefined if it does not exist. */
   readonly readText: (file: keyof typeof storeFiles) => Promise<Result<string | undefined, AppError>>;
   /** Refuses a key that other users of the machine may read. */
   readonly readKey: (file: "caKey" | "key" | "backupKey") => Promise<Result<Secret | undefined, AppError>>;
@@ -33,19 +33,19 @@ export interface Store {
   ) => Promise<Result<void, AppError>>;
   readonly nodes: () => Promise<Result<readonly PinnedNode[], AppError>>;
   /**
-   * Replaces what was known under that address; one cctl at a time, so that none loses what another pinned. A node that
-   * is known at another address takes its name along. The value is what it is called now.
+   * Pins a node, replacing any entry at that address, and returns its current name. A node known at another address
+   * keeps its name. The write is locked, so concurrent cctl processes do not lose each other's pins.
    */
   readonly pin: (node: PinnedNode, clock: Pick<Clock, "sleep">) => Promise<Result<string | undefined, AppError>>;
-  /** `undefined` leaves it without a name. */
+  /** Renames the node at an address. Passing undefined removes its name. */
   readonly rename: (
     address: string,
     name: string | undefined,
     clock: Pick<Clock, "sleep">,
   ) => Promise<Result<void, AppError>>;
-  /** Absent: it was not known. */
+  /** Removes a node and returns its entry, or undefined if it was not known. */
   readonly forget: (text: string, clock: Pick<Clock, "sleep">) => Promise<Result<PinnedNode | undefined, AppError>>;
-  /** An address, or the name of an enrolled node. */
+  /** Resolves an address or the name of an enrolled node. */
   readonly resolve: (text: string) => Promise<Result<Target, AppError>>;
 }
 
@@ -57,8 +57,8 @@ export function openStore(files: Files, dir: string): Store {
     return read;
   };
   const write: Store["write"] = async (file, content, options) => {
-    const made = await files.mkdir(dir, { mode: 0o700 });
-    if (!made.ok) return made;
+    const created = await files.mkdir(dir, { mode: 0o700 });
+    if (!created.ok) return created;
     const isSecret = storeFiles[file].endsWith(".key");
     return files.write(path(file), content, { mode: isSecret ? 0o600 : 0o644, ...options });
   };
@@ -67,16 +67,16 @@ export function openStore(files: Files, dir: string): Store {
     if (!text.ok) return text;
     return text.value === undefined ? ok([]) : parseNodes(text.value, path("config"));
   };
-  /** `change` gets what is known now, and says what shall be. */
+  /** Updates the node list under a lock. `change` receives the current list and returns the new one. */
   const update = async <T>(
     clock: Pick<Clock, "sleep">,
     change: (known: readonly PinnedNode[]) => { readonly nodes: readonly PinnedNode[]; readonly value: T },
   ): Promise<Result<T, AppError>> => {
-    const made = await files.mkdir(dir, { mode: 0o700 });
-    if (!made.ok) return made;
+    const created = await files.mkdir(dir, { mode: 0o700 });
+    if (!created.ok) return created;
     const lock = `${path("config")}.lock`;
-    const taken = await takeLock(files, lock, clock);
-    if (!taken.ok) return taken;
+    const locked = await takeLock(files, lock, clock);
+    if (!locked.ok) return locked;
     try {
       const known = await nodes();
       if (!known.ok) return known;
@@ -133,20 +133,23 @@ export function openStore(files: Files, dir: string): Store {
   };
 }
 
-/** Held for as long as it takes to write one small file: one that stays for ten seconds is of a cctl that was killed. */
+/**
+ * Creates a lock file, waiting while another process holds it. A lock is held only to write one small file, so one that
+ * is unchanged for ten seconds belongs to a killed cctl and is removed.
+ */
 export async function takeLock(
   files: Files,
   path: string,
   clock: Pick<Clock, "sleep">,
 ): Promise<Result<void, AppError>> {
-  let madeMs: number | undefined;
-  for (let looks = 0; ; looks += 1) {
-    const taken = await files.write(path, "", { mode: 0o600, isNew: true });
-    if (taken.ok || taken.error.code !== "EEXIST") return taken;
+  let lockMtimeMs: number | undefined;
+  for (let attempts = 0; ; attempts += 1) {
+    const locked = await files.write(path, "", { mode: 0o600, isNew: true });
+    if (locked.ok || locked.error.code !== "EEXIST") return locked;
     const lock = await files.stat(path);
     if (!lock.ok) return lock;
-    if (lock.value?.mtimeMs !== madeMs) [madeMs, looks] = [lock.value?.mtimeMs, 0];
-    const removed = looks < 100 ? ok(undefined) : await files.remove(path);
+    if (lock.value?.mtimeMs !== lockMtimeMs) [lockMtimeMs, attempts] = [lock.value?.mtimeMs, 0];
+    const removed = attempts < 100 ? ok(undefined) : await files.remove(path);
     if (!removed.ok) return removed;
     await clock.sleep(100);
   }
@@ -178,6 +181,6 @@ function formatNodes(nodes: readonly PinnedNode[]): string {
     address,
     { fingerprint, ...(name === undefined ? {} : { name }) },
   ]);
-  const head = "# Kept by cctl: the fingerprint each node is known by.\n";
-  return head + stringify({ nodes: Object.fromEntries(entries) }, { lineWidth: 0 });
+  const header = "# Kept by cctl: the fingerprint each node is known by.\n";
+  return header + stringify({ nodes: Object.fromEntries(entries) }, { lineWidth: 0 });
 }

@@ -1,4 +1,4 @@
-/** The files of the page. They hold nothing of any node, so they are given without a session. */
+/** The static files of the `cctl ui` page. They contain no node data, so they are served without a session. */
 import { bundled } from "./bundle.ts" with { type: "macro" };
 
 const html = `<!doctype html>

@@ -1,8 +1,11 @@
-/** A macro: it runs while cctl is bundled, or loaded from source, and only the text that it gives is in the program. */
+/**
+ * A Bun macro that runs when cctl is bundled or loaded from source. Only the text that it returns ends up in the
+ * program.
+ */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 
-/** A file of page/ with all that it imports, for a browser. */
+/** Bundles a file in page/ with all its imports for the browser, and returns the result as text. */
 export function bundled(entry: string): string {
   const options = { cwd: join(import.meta.dirname, "page"), encoding: "utf8" } as const;
   return execFileSync(process.execPath, ["build", "--production", "--target=browser", entry], options);

@@ -1,4 +1,7 @@
-/** All that the page may ask for. No call takes a path or an address of the page's choosing: this is no proxy. */
+/**
+ * Defines every call that the `cctl ui` page may make. The server is not a proxy: no call accepts an arbitrary API path
+ * or address from the page.
+ */
 import { z } from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
@@ -13,85 +16,98 @@ import { type Visit, followFeed, readDocumentOf, readUnits, readView } from "./r
 import { unattended } from "./unattended.ts";
 import { overviewOf } from "./views/overview.ts";
 
-type Answer<T> = Promise<Result<T, AppError>>;
+type AsyncResult<T> = Promise<Result<T, AppError>>;
 
 export interface Desk {
-  /** `gone`: the page does not wait any more. */
-  readonly call: (name: string, body: unknown, gone: AbortSignal) => Answer<unknown>;
-  readonly feed: (body: unknown, onLine: (line: FeedLine) => void, gone: AbortSignal) => Answer<unknown>;
+  /** Handles a call from the page. `abortSignal` fires when the page stops waiting. */
+  readonly call: (name: string, body: unknown, abortSignal: AbortSignal) => AsyncResult<unknown>;
+  readonly feed: (body: unknown, onLine: (line: FeedLine) => void, abortSignal: AbortSignal) => AsyncResult<unknown>;
 }
 
 const node = z.string();
 const text = z.string();
 const operation = z.string().regex(/^[\w-]+$/);
 
-/** `does` gets only a body of that shape. */
-const taking =
+/** Wraps a handler so that it runs only for a body that matches `shape` exactly. */
+const withValidatedBody =
   <Shape extends z.ZodRawShape, T>(
     shape: Shape,
-    does: (asked: z.output<z.ZodObject<Shape, z.core.$strict>>, gone: AbortSignal) => Answer<T>,
+    handler: (request: z.output<z.ZodObject<Shape, z.core.$strict>>, abortSignal: AbortSignal) => AsyncResult<T>,
   ) =>
-  async (body: unknown, gone: AbortSignal): Answer<T> => {
-    const asked = z.strictObject(shape).safeParse(body);
-    return asked.success ? does(asked.data, gone) : fail("usage", "the call is not as the page makes it");
+  async (body: unknown, abortSignal: AbortSignal): AsyncResult<T> => {
+    const parsed = z.strictObject(shape).safeParse(body);
+    return parsed.success ? handler(parsed.data, abortSignal) : fail("usage", "the call is not as the page makes it");
   };
 
 export function openDesk(context: Context, fleet: Fleet): Desk {
   const readRole = roleReader(context);
-  const change = changes();
-  const visit = async <T>(address: string, gone: AbortSignal | undefined, does: (visit: Visit) => Answer<T>) => {
+  const changeHandlers = changes();
+  const visit = async <T>(
+    address: string,
+    abortSignal: AbortSignal | undefined,
+    handler: (visit: Visit) => AsyncResult<T>,
+  ) => {
     const all = await fleet.known();
     if (!all.ok) return all;
     const seen = all.value.find((each) => each.address === address);
     if (seen === undefined) return fail("not-offered", "that is no node of this page");
-    const own = unattended(context, gone);
-    const client = await clientFor(own, address);
-    return client.ok ? does({ context: own, client: client.value, seen, all: all.value }) : client;
+    const requestContext = unattended(context, abortSignal);
+    const client = await clientFor(requestContext, address);
+    return client.ok ? handler({ context: requestContext, client: client.value, seen, all: all.value }) : client;
   };
-  /** Goes on when the tab is closed. */
-  const asAdmin = async <T>(address: string, does: (visit: Visit) => Answer<T>): Answer<T> =>
+  /** Runs a call that requires the admin role. It continues even if the browser tab is closed. */
+  const asAdmin = async <T>(address: string, handler: (visit: Visit) => AsyncResult<T>): AsyncResult<T> =>
     (await readRole()) === "admin"
-      ? visit(address, undefined, does)
+      ? visit(address, undefined, handler)
       : fail("not-authorised", "that takes a certificate with the role admin");
-  const write = <T>(address: string, does: (visit: Visit) => Answer<T>): Answer<T> =>
+  const write = <T>(address: string, handler: (visit: Visit) => AsyncResult<T>): AsyncResult<T> =>
     asAdmin(address, (found) => {
       fleet.stir(address);
-      return does(found).finally(() => fleet.stir(address));
+      return handler(found).finally(() => fleet.stir(address));
     });
-  const calls: { [Name in keyof Calls]: (body: unknown, gone: AbortSignal) => Answer<Calls[Name]["gets"]> } = {
-    overview: taking({ isUrgent: z.boolean() }, async ({ isUrgent }) => {
+  const calls: {
+    [Name in keyof Calls]: (body: unknown, abortSignal: AbortSignal) => AsyncResult<Calls[Name]["gets"]>;
+  } = {
+    overview: withValidatedBody({ isUrgent: z.boolean() }, async ({ isUrgent }) => {
       const seen = await fleet.glance(isUrgent);
       return seen.ok ? ok(overviewOf(seen.value, await readRole(), fleet.warning())) : seen;
     }),
-    view: taking({ node, view: z.enum(VIEWS) }, (asked, gone) =>
-      visit(asked.node, gone, (found) => readView(found, asked.view)),
+    view: withValidatedBody({ node, view: z.enum(VIEWS) }, (request, abortSignal) =>
+      visit(request.node, abortSignal, (found) => readView(found, request.view)),
     ),
-    units: taking({ node }, (asked, gone) => visit(asked.node, gone, readUnits)),
-    document: taking({ node, which: z.enum(["running", "previous"]) }, (asked) =>
-      asAdmin(asked.node, (found) => readDocumentOf(found, asked.which)),
+    units: withValidatedBody({ node }, (request, abortSignal) => visit(request.node, abortSignal, readUnits)),
+    document: withValidatedBody({ node, which: z.enum(["running", "previous"]) }, (request) =>
+      asAdmin(request.node, (found) => readDocumentOf(found, request.which)),
     ),
-    plan: taking({ node, document: text, confirmWithin: text, ownsPatch: z.boolean() }, (asked) =>
-      asAdmin(asked.node, (found) => change.plan(found, asked)),
+    plan: withValidatedBody({ node, document: text, confirmWithin: text, ownsPatch: z.boolean() }, (request) =>
+      asAdmin(request.node, (found) => changeHandlers.plan(found, request)),
     ),
-    apply: taking({ node, plan: text, typed: text }, (asked) =>
-      write(asked.node, (found) => change.apply(found, asked)),
+    apply: withValidatedBody({ node, plan: text, typed: text }, (request) =>
+      write(request.node, (found) => changeHandlers.apply(found, request)),
     ),
-    keep: taking({ node, operation, typed: text }, (asked) => write(asked.node, (found) => change.keep(found, asked))),
-    undo: taking({ node, operation }, (asked) => write(asked.node, (found) => change.undo(found, asked))),
+    keep: withValidatedBody({ node, operation, typed: text }, (request) =>
+      write(request.node, (found) => changeHandlers.keep(found, request)),
+    ),
+    undo: withValidatedBody({ node, operation }, (request) =>
+      write(request.node, (found) => changeHandlers.undo(found, request)),
+    ),
   };
   return {
-    call: async (name, body, gone) =>
+    call: async (name, body, abortSignal) =>
       Object.hasOwn(calls, name)
-        ? calls[name as keyof Calls](body, gone)
+        ? calls[name as keyof Calls](body, abortSignal)
         : fail("not-offered", "there is no such call"),
-    feed: (body, onLine, gone) =>
-      taking({ node, of: z.enum(["logs", "events"]), unit: text }, (asked) =>
-        visit(asked.node, gone, (found) => followFeed(found, asked, onLine)),
-      )(body, gone),
+    feed: (body, onLine, abortSignal) =>
+      withValidatedBody({ node, of: z.enum(["logs", "events"]), unit: text }, (request) =>
+        visit(request.node, abortSignal, (found) => followFeed(found, request, onLine)),
+      )(body, abortSignal),
   };
 }
 
-/** The certificate may be issued anew while the page is open. What is wrong with it, each node's row says. */
+/**
+ * Returns a function that reads the client certificate's role each time, because the certificate may be reissued while
+ * the page is open. Certificate errors are shown in each node's row instead.
+ */
 function roleReader({ store }: Context): () => Promise<OperatorRole | undefined> {
   let last: { readonly pem: string; readonly role: OperatorRole | undefined } | undefined;
   return async () => {

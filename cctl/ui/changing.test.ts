@@ -5,7 +5,7 @@ import { waitingMessage } from "../../apply/confirmation.ts";
 import type { StoryNode } from "../../test/stories/story-node.ts";
 import { type Session, type Site, documentOf, openSite, sessionOf } from "../../test/support/ui.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
 const base = documentOf("n1");
@@ -34,7 +34,7 @@ async function applyAtTerminal(document: string, ...flags: string[]): Promise<vo
   expect((await site.cctl("apply", "n1", "--file", file, "--yes", ...flags)).status).toBe(0);
 }
 
-test("only the plan that was shown last is applied, once, and only with the node's name", async () => {
+test("applies only the most recently shown plan, only once, and only after the node's name is typed", async () => {
   const earlier = await plan(`${base}upgrades: { automatic: apply }\n`);
   const { id } = await plan(changed);
   await expect(apply(earlier.id)).rejects.toThrow("plan again");
@@ -45,7 +45,7 @@ test("only the plan that was shown last is applied, once, and only with the node
   await expect(apply(id)).rejects.toThrow("plan again");
 });
 
-test("a plan is not applied over what somebody applied after it was shown", async () => {
+test("refuses a plan if someone else applied a change after it was shown", async () => {
   const { id } = await plan(changed);
   const theirs = `${base}upgrades: { automatic: apply }\n`;
   await applyAtTerminal(theirs);
@@ -53,7 +53,7 @@ test("a plan is not applied over what somebody applied after it was shown", asyn
   expect(recorded()).toBe(theirs);
 });
 
-test("findings come with their lines, and there is nothing to apply of what is invalid, unchanged or unguarded", async () => {
+test("findings include their source lines, and an invalid, unchanged or unguarded document cannot be applied", async () => {
   const invalid = await plan(`\ufeff${base}adons: []\n`.replaceAll("\n", "\r\n"));
   expect(invalid.findings).toMatchObject([{ severity: "error", line: 4, source: "adons: []" }]);
   const guarded = await plan(`${base}api: { enabled: false }\n`);
@@ -62,7 +62,7 @@ test("findings come with their lines, and there is nothing to apply of what is i
   await expect(plan(base.replace("shop", "other"))).rejects.toThrow("cluster.name");
 });
 
-test("the time left is counted by the node's clock; keeping takes the name, taking back does not", async () => {
+test("counts the remaining time by the node's clock, and requires the name to confirm but not to roll back", async () => {
   node.machine.clock.nowMs = () => Date.now() + 5 * 3_600_000;
   const { waits = "" } = await apply((await plan(changed, "1h")).id);
   const { running, faults } = await session.row("n1", (row) => row.running?.leftMs !== undefined);
@@ -70,16 +70,16 @@ test("the time left is counted by the node's clock; keeping takes the name, taki
   expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
   expect((await session.overview()).verdict.word).toBe("Not all is well: n1 waits for a confirmation.");
   await expect(plan(base)).rejects.toThrow("waits to be confirmed");
-  const asks = { node: node.address, operation: waits };
-  await expect(session.call("keep", { ...asks, typed: "" })).rejects.toThrow("not the node's name");
-  expect(await session.call("undo", asks)).toBe("taken back: everything is as before");
+  const request = { node: node.address, operation: waits };
+  await expect(session.call("keep", { ...request, typed: "" })).rejects.toThrow("not the node's name");
+  expect(await session.call("undo", request)).toBe("taken back: everything is as before");
   expect([recorded(), node.state.operations.get(waits)?.phase]).toEqual([base, "cancelled"]);
 });
 
 test.each([
-  ["was read out of a message, whose words may change", "it waits", true],
-  ["is still read out of the message of a node that has no field for it", undefined, false],
-])("the time left %s", async (_, message, hasField) => {
+  ["comes from its own field, whatever the message says", "it waits", true],
+  ["is parsed from the message of a node that lacks that field", undefined, false],
+])("the remaining time %s", async (_, message, hasField) => {
   const requester = { kind: "local" } as const;
   if (hasField) await applyAtTerminal(changed, "--confirm-within", "1h");
   else node.state.operations.begin({ kind: "apply", requester, version: "0.1.0", atMs: 0 });
@@ -91,7 +91,7 @@ test.each([
   expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
 });
 
-test("below admin nothing is offered, and nothing is sent", async () => {
+test("offers no changes to a role below admin, and sends none to the node", async () => {
   await applyAtTerminal(changed, "--confirm-within", "1h");
   const dir = join(site.home, "bob");
   await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "readonly");
@@ -99,9 +99,9 @@ test("below admin nothing is offered, and nothing is sent", async () => {
   const row = await bob.row("n1");
   expect(row).toMatchObject({ canChange: false, running: { canKeep: false, canTakeBack: false } });
   const audited = node.state.audit.last().length;
-  const asks = { node: node.address, operation: row.running?.id ?? "" };
-  await expect(bob.call("undo", asks)).rejects.toThrow("403: that takes a certificate with the role admin");
+  const request = { node: node.address, operation: row.running?.id ?? "" };
+  await expect(bob.call("undo", request)).rejects.toThrow("403: that takes a certificate with the role admin");
   await expect(bob.call("document", { node: node.address, which: "running" })).rejects.toThrow("403");
   expect(node.state.audit.last()).toHaveLength(audited);
-  expect(await session.call("keep", { ...asks, typed: "n1" })).toBe("kept: nothing restarted");
+  expect(await session.call("keep", { ...request, typed: "n1" })).toBe("kept: nothing restarted");
 });

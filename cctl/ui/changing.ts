@@ -1,4 +1,7 @@
-/** What the page changes of a node: a plan that it has shown is applied, and a change that waits is kept or taken back. */
+/**
+ * Handles the changes that the `cctl ui` page can make: planning, applying a shown plan, and confirming or rolling back
+ * a pending change.
+ */
 import { ANY_TIME } from "../../config/load.ts";
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -16,23 +19,23 @@ import type { Visit } from "./reading.ts";
 import { placeFindings } from "./views/findings.ts";
 import { linesOf } from "./views/lines.ts";
 
-type Changes = {
+type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
     visit: Visit,
-    asked: Calls[Name]["asks"],
+    request: Calls[Name]["asks"],
   ) => Promise<Result<Calls[Name]["gets"], AppError>>;
 };
 
-/** The page names a plan by its id alone, so nothing can be applied but what was shown. */
-interface Shown {
+/** A plan that the page has shown. The page refers to it only by ID, so it cannot apply anything else. */
+interface ShownPlan {
   readonly id: string;
   readonly body: ApplyBody;
   readonly answer: ApplyAnswer;
 }
 
-export function changes(): Changes {
-  /** The last plan of each node. */
-  const shown = new Map<string, Shown>();
+export function changes(): ChangeHandlers {
+  /** The most recent plan for each node, keyed by address. */
+  const shown = new Map<string, ShownPlan>();
   return {
     async plan({ context, client, seen }, { document, confirmWithin, ownsPatch }) {
       shown.delete(seen.address);
@@ -48,14 +51,15 @@ export function changes(): Changes {
       const planned = await client.post("/v1/config?dryRun=true", body);
       if (!planned.ok) return planned;
       const answer = planned.value.json as ApplyAnswer;
-      // Those that were found here too stand above it, with their lines.
+      // Drop the node's warnings that were also found locally, because those are shown above the plan with their source
+      // lines.
       const warnings = answer.warnings.filter(
         ({ code, path }) => !checked.findings.some((own) => own.code === code && own.path === path),
       );
       const plan: Plan = { findings, listing: linesOf(planText({ ...answer, warnings }, client.label, coloured)) };
       if (answer.status === "unchanged") {
-        const settled = await refuseWhileWaiting(client);
-        return settled.ok ? ok(plan) : settled;
+        const noPendingChange = await refuseWhileWaiting(client);
+        return noPendingChange.ok ? ok(plan) : noPendingChange;
       }
       const guarded = guardedPaths(answer);
       if (guarded.length > 0 && confirmWithin === "")
@@ -67,50 +71,55 @@ export function changes(): Changes {
     async apply(visit, { plan: id, typed }) {
       const plan = shown.get(visit.seen.address);
       if (plan?.id !== id) return fail("no-plan", "this plan was used or replaced; nothing was changed: plan again");
-      const meant = checkTyped(visit, typed);
-      if (!meant.ok) return meant;
+      const confirmed = checkTypedNodeName(visit, typed);
+      if (!confirmed.ok) return confirmed;
       shown.delete(visit.seen.address);
-      return carryOut(visit, plan);
+      return applyShownPlan(visit, plan);
     },
     async keep(visit, { operation: id, typed }) {
-      const meant = checkTyped(visit, typed);
-      return meant.ok ? saidBy(visit.context, (context) => keep(context, { client: visit.client, id })) : meant;
+      const confirmed = checkTypedNodeName(visit, typed);
+      return confirmed.ok
+        ? captureOutput(visit.context, (context) => keep(context, { client: visit.client, id }))
+        : confirmed;
     },
-    undo: ({ context, client }, { operation: id }) => saidBy(context, (own) => takeBack(own, { client, id })),
+    undo: ({ context, client }, { operation: id }) => captureOutput(context, (own) => takeBack(own, { client, id })),
   };
 }
 
 const CHOOSE_TIME = "choose a time to confirm within, and plan again";
 
-function checkTyped({ seen: { name } }: Visit, typed: string): Result<void, AppError> {
+function checkTypedNodeName({ seen: { name } }: Visit, typed: string): Result<void, AppError> {
   if (typed.trim().toLowerCase() === name.toLowerCase()) return ok(undefined);
   return fail("declined", `that is not the node's name, ${name}; nothing was changed`);
 }
 
-async function carryOut({ context, client }: Visit, { body, answer }: Shown): Promise<Result<Applied, AppError>> {
+async function applyShownPlan(
+  { context, client }: Visit,
+  { body, answer }: ShownPlan,
+): Promise<Result<Applied, AppError>> {
   const write = () => client.post("/v1/config", body, answer.etag === undefined ? {} : { "If-Match": answer.etag });
   const follow = body.confirmWithin === undefined ? followOperation : settledOperation;
-  const done = await runWrite(context, client, { kind: "apply", write, follow });
-  if (!done.ok) {
-    return done.error.code === "needs-confirmation"
-      ? fail(done.error.code, done.error.message, { hint: CHOOSE_TIME })
-      : done;
+  const written = await runWrite(context, client, { kind: "apply", write, follow });
+  if (!written.ok) {
+    return written.error.code === "needs-confirmation"
+      ? fail(written.error.code, written.error.message, { hint: CHOOSE_TIME })
+      : written;
   }
-  const waits = waitingIn(done.value, answer)?.id;
+  const waits = waitingIn(written.value, answer)?.id;
   if (waits !== undefined) return ok({ said: "made: the node takes it back unless it is kept in time", waits });
-  if (done.value.kind === "operation") return ok({ said: "the answer was lost; the operation has succeeded" });
-  const applied = done.value.answer.json as ApplyAnswer;
+  if (written.value.kind === "operation") return ok({ said: "the answer was lost; the operation has succeeded" });
+  const applied = written.value.answer.json as ApplyAnswer;
   const outcome =
     applied.operation === undefined ? ok(undefined) : await followOperation(context, client, applied.operation);
   return outcome.ok ? ok({ said: appliedText(applied).trimEnd() }) : outcome;
 }
 
-/** What a command prints. */
-async function saidBy(
+/** Runs a command and returns what it printed to standard output. */
+async function captureOutput(
   context: Context,
   run: (context: Context) => Promise<Result<number, AppError>>,
 ): Promise<Result<string, AppError>> {
-  let said = "";
-  const ran = await run({ ...context, io: { ...context.io, out: (text) => void (said += text) } });
-  return ran.ok ? ok(said.trimEnd()) : ran;
+  let output = "";
+  const result = await run({ ...context, io: { ...context.io, out: (text) => void (output += text) } });
+  return result.ok ? ok(output.trimEnd()) : result;
 }

@@ -8,6 +8,6 @@ export const uiCommand: CctlCommand = {
     { name: "port", value: "PORT", help: "of 127.0.0.1; default any free one" },
     { name: "no-open", help: "start no browser; only write the file that leads to the page" },
   ],
-  // The page and its server are loaded by this command alone.
-  run: async (context, given) => (await import("./ui.main.ts")).serveUi(context, given),
+  // Import lazily, so that only this command loads the page and its server.
+  run: async (context, args) => (await import("./ui.main.ts")).serveUi(context, args),
 };

@@ -1,4 +1,4 @@
-/** One request of the browser: past the guards, to an asset, a call or a feed. */
+/** Handles one browser request: checks the security guards, then serves a static file, a call or a live feed. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -8,27 +8,30 @@ import type { Desk } from "./calls.ts";
 import { type Guards, guardHeaders } from "./guards.ts";
 import type { FeedLine, Problem } from "./model.ts";
 
-/** A document has at most 1 MiB, and JSON may double it. */
+/** A document is at most 1 MiB, and JSON escaping may double its size. */
 const MAX_BODY_BYTES = 2 * 1024 * 1024;
-/** A page that reads its feed more slowly than the node writes is cut here, and begins anew. */
+/**
+ * If the page reads a feed more slowly than the node writes it, the connection is closed at this backlog and the page
+ * reconnects.
+ */
 const MAX_UNREAD_BYTES = 8 * 1024 * 1024;
 
 export interface Served {
   readonly guards: Guards;
   readonly desk: Desk;
-  /** A token was spent. */
+  /** Called after a one-time login token has been used. */
   readonly onAdmitted: () => Promise<unknown>;
 }
 
-export async function exchange(served: Served, request: IncomingMessage, response: ServerResponse): Promise<void> {
-  const { guards, desk } = served;
+export async function exchange(server: Served, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const { guards, desk } = server;
   const { headers, method, url = "" } = request;
   const refuse = (status: number, problem: string): void => send(response, status, { problem } satisfies Problem);
   if (!guards.isOwnHost(headers)) return refuse(403, `this page is served as ${guards.origin} only`);
   if (method === "GET") {
     const asset = assets.get(url);
     if (asset === undefined) return refuse(404, "there is no such page");
-    return void begin(response, 200, asset.type).end(asset.text);
+    return void writeHeaders(response, 200, asset.type).end(asset.text);
   }
   if (method !== "POST") return refuse(405, "wanted GET or POST");
   if (!guards.isOwnOrigin(headers)) return refuse(403, "only the page itself may call");
@@ -39,44 +42,47 @@ export async function exchange(served: Served, request: IncomingMessage, respons
   if (url === "/session") {
     const session = typeof body === "string" ? guards.admit(body) : undefined;
     if (session === undefined) return refuse(401, "this link was used already, or is of another run");
-    await served.onAdmitted();
+    await server.onAdmitted();
     return send(response.setHeader("set-cookie", session.cookie), 200, session.key);
   }
-  const gone = new AbortController();
-  response.on("close", () => gone.abort());
-  if (url === "/feed") return feed(desk, body, response, gone.signal);
-  const answer = await desk.call(url.replace(/^\/call\//, ""), body, gone.signal);
-  if (answer.ok) return send(response, 200, answer.value);
-  send(response, STATUS.get(answer.error.code) ?? 409, problemOf(answer.error));
+  const disconnected = new AbortController();
+  response.on("close", () => disconnected.abort());
+  if (url === "/feed") return feed(desk, body, response, disconnected.signal);
+  const result = await desk.call(url.replace(/^\/call\//, ""), body, disconnected.signal);
+  if (result.ok) return send(response, 200, result.value);
+  send(response, HTTP_STATUS_BY_ERROR.get(result.error.code) ?? 409, problemOf(result.error));
 }
 
-const STATUS = new Map([
+const HTTP_STATUS_BY_ERROR = new Map([
   ["usage", 400],
   ["not-authorised", 403],
   ["not-offered", 404],
 ]);
 
-async function feed(desk: Desk, wish: unknown, response: ServerResponse, gone: AbortSignal): Promise<void> {
-  begin(response, 200, "application/x-ndjson").flushHeaders();
+async function feed(desk: Desk, request: unknown, response: ServerResponse, disconnected: AbortSignal): Promise<void> {
+  writeHeaders(response, 200, "application/x-ndjson").flushHeaders();
   const write = (line: FeedLine | Problem): void => {
     if (response.writableLength > MAX_UNREAD_BYTES) response.destroy();
-    else if (!gone.aborted) response.write(`${JSON.stringify(line)}\n`);
+    else if (!disconnected.aborted) response.write(`${JSON.stringify(line)}\n`);
   };
-  const ended = await desk.feed(wish, write, gone);
-  if (!ended.ok) write(problemOf(ended.error));
+  const result = await desk.feed(request, write, disconnected);
+  if (!result.ok) write(problemOf(result.error));
   response.end();
 }
 
 const problemOf = (error: AppError): Problem => ({ problem: printable(formatError(error), "line-feeds") });
 
-const begin = (response: ServerResponse, status: number, type: string): ServerResponse =>
+const writeHeaders = (response: ServerResponse, status: number, type: string): ServerResponse =>
   response.writeHead(status, { ...guardHeaders, "content-type": `${type}; charset=utf-8` });
 
 export function send(response: ServerResponse, status: number, value: unknown): void {
-  begin(response, status, "application/json").end(JSON.stringify(value));
+  writeHeaders(response, status, "application/json").end(JSON.stringify(value));
 }
 
-/** Undefined: too large. The rest is read and dropped, or a browser would not see the refusal. */
+/**
+ * Reads the request body, or returns undefined if it is too large. The excess is read and discarded, because otherwise
+ * the browser would not see the error.
+ */
 async function readBody(request: IncomingMessage): Promise<string | undefined> {
   const chunks: Buffer[] = [];
   let size = 0;

@@ -1,4 +1,7 @@
-/** Each guard of docs/ui.md, on a `cctl ui` of the test's own. What only a browser shows: test/stories/ui.test.ts. */
+/**
+ * Tests each security guard in docs/ui.md against a `cctl ui` that the test starts. Checks that need a browser are in
+ * test/stories/ui.test.ts.
+ */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
@@ -8,7 +11,7 @@ import { type Session, type Site, type Ui, openSite, sessionOf } from "../../tes
 import { until } from "../../sandbox/until.ts";
 import { KEY_HEADER } from "./model.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
 let site: Site;
@@ -26,7 +29,7 @@ beforeAll(async () => {
 });
 afterAll(() => site.close());
 
-/** Always to the test's own server, whatever the headers say. */
+/** Sends a request and returns its HTTP status. It always goes to the test's own server, whatever the headers say. */
 const statusOf = (method: string, path: string, headers: Record<string, string>, body = ""): Promise<number> =>
   new Promise((resolve, reject) => {
     request(ui.origin, { method, path, headers, agent: false }, (response) =>
@@ -39,10 +42,10 @@ const statusOf = (method: string, path: string, headers: Record<string, string>,
 const overviewWith = (headers: Record<string, string>): Promise<number> =>
   statusOf("POST", "/call/overview", headers, '{"isUrgent":false}');
 
-const enter = (token: string): Promise<Response> =>
+const redeemToken = (token: string): Promise<Response> =>
   fetch(`${ui.origin}/session`, { method: "POST", headers: { origin: ui.origin }, body: JSON.stringify(token) });
 
-test("it listens on loopback alone", () => {
+test("listens only on loopback", () => {
   const port = Number(new URL(ui.origin).port).toString(16).toUpperCase().padStart(4, "0");
   const tables = ["tcp", "tcp6"].map((name) => `/proc/net/${name}`).filter((file) => existsSync(file));
   const listening = tables.flatMap(
@@ -51,16 +54,16 @@ test("it listens on loopback alone", () => {
   expect(listening).toEqual([`0100007F:${port}`]);
 });
 
-test("the link is in a file for its owner alone, in no output and no argument, and is gone at the end", async () => {
-  const noted = join(site.home, "arguments");
+test("keeps the login link in a 0600 file, never in output or arguments, and removes it on exit", async () => {
+  const argumentsFile = join(site.home, "arguments");
   for (const opener of ["xdg-open", "open"])
-    writeFileSync(join(site.home, opener), `#!/bin/sh\necho "$@" >${noted}\n`, { mode: 0o755 });
+    writeFileSync(join(site.home, opener), `#!/bin/sh\necho "$@" >${argumentsFile}\n`, { mode: 0o755 });
   const own = await site.ui([], { PATH: site.home });
-  const given = await until(
+  const openerArguments = await until(
     "the opener is run",
-    async () => existsSync(noted) && (readFileSync(noted, "utf8") || false),
+    async () => existsSync(argumentsFile) && (readFileSync(argumentsFile, "utf8") || false),
   );
-  expect(given).toBe(`${own.file}\n`);
+  expect(openerArguments).toBe(`${own.file}\n`);
   expect(statSync(own.file).mode & 0o777).toBe(0o600);
   expect(own.token()).toHaveLength(43);
   expect(own.said()).not.toContain(own.token());
@@ -68,17 +71,17 @@ test("the link is in a file for its owner alone, in no output and no argument, a
   expect(existsSync(own.file)).toBe(false);
 });
 
-test("a token lets in once, with a strict cookie that no script reads; the file then holds the next", async () => {
+test("a token works once and sets an HttpOnly, SameSite=Strict cookie, and the file gets a new token", async () => {
   const token = ui.token();
-  const first = await enter(token);
+  const first = await redeemToken(token);
   expect(first.headers.get("set-cookie")).toMatch(/^cctl-ui-\d+=[\w-]{43}; Path=\/; HttpOnly; SameSite=Strict$/);
-  for (const refused of [await enter(token), await enter(""), await enter("x".repeat(43))])
+  for (const refused of [await redeemToken(token), await redeemToken(""), await redeemToken("x".repeat(43))])
     expect([refused.status, refused.headers.get("set-cookie")]).toEqual([401, null]);
   expect(statSync(ui.file).mode & 0o777).toBe(0o600);
-  expect((await enter(ui.token())).status).toBe(200);
+  expect((await redeemToken(ui.token())).status).toBe(200);
 });
 
-test("the cookie, which every port of the host is sent, is no session without the key; nor the key without it", async () => {
+test("a session needs both the cookie, which every local port receives, and the key", async () => {
   const { origin, cookie, [KEY_HEADER]: key } = session.headers;
   expect(await overviewWith({ origin, cookie })).toBe(401);
   expect(await overviewWith({ origin, cookie, [KEY_HEADER]: cookie.split("=")[1] ?? "" })).toBe(401);
@@ -89,7 +92,7 @@ test("the cookie, which every port of the host is sent, is no session without th
   expect(await overviewWith({ origin, cookie: `${second.headers.cookie}; ${cookie}`, [KEY_HEADER]: key })).toBe(200);
 });
 
-test("another Host gets nothing, not even the page", async () => {
+test("refuses any request with another Host header, even for the page", async () => {
   const { port } = new URL(ui.origin);
   for (const host of [`rebound.example:${port}`, `localhost:${port}`, "127.0.0.1"]) {
     expect([host, await statusOf("GET", "/", { host })]).toEqual([host, 403]);
@@ -97,7 +100,7 @@ test("another Host gets nothing, not even the page", async () => {
   }
 });
 
-test("a call from another origin, another port included, or from none is refused, and spends no token", async () => {
+test("refuses a call from another origin or port, or without an origin, and does not use up the token", async () => {
   const { origin: _, ...rest } = session.headers;
   expect(await overviewWith(rest)).toBe(403);
   for (const origin of ["null", "http://127.0.0.1:1", "http://site.example", `${ui.origin}.example`])
@@ -105,12 +108,12 @@ test("a call from another origin, another port included, or from none is refused
   const token = ui.token();
   expect(await statusOf("POST", "/session", { origin: "http://127.0.0.1:1" }, `"${token}"`)).toBe(403);
   expect(await statusOf("OPTIONS", "/call/overview", session.headers)).toBe(405);
-  expect((await enter(token)).status).toBe(200);
+  expect((await redeemToken(token)).status).toBe(200);
 });
 
-test("every answer forbids frames, inline script and other sources", async () => {
-  const answers = [await fetch(ui.origin), await fetch(`${ui.origin}/none`), await session.post("/call/none", {})];
-  for (const { headers } of answers) {
+test("every response forbids framing, inline scripts and other sources", async () => {
+  const responses = [await fetch(ui.origin), await fetch(`${ui.origin}/none`), await session.post("/call/none", {})];
+  for (const { headers } of responses) {
     const policy = headers.get("content-security-policy")?.split("; ");
     for (const rule of ["default-src 'none'", "script-src 'self'", "connect-src 'self'", "frame-ancestors 'none'"])
       expect(policy).toContain(rule);
@@ -118,7 +121,7 @@ test("every answer forbids frames, inline script and other sources", async () =>
   }
 });
 
-test("it is no proxy: only its calls, and only to the nodes of the page", async () => {
+test("is not a proxy: it serves only its own calls, and only for the page's nodes", async () => {
   const status = async (path: string, body: unknown): Promise<number> => (await session.post(path, body)).status;
   expect(await statusOf("GET", "/v1/node", session.headers)).toBe(404);
   for (const path of ["/v1/lifecycle/reboot", "/call/reboot", "/call/constructor"])
@@ -133,18 +136,20 @@ test("it is no proxy: only its calls, and only to the nodes of the page", async 
   );
 });
 
-test("what is too large or no JSON is refused in words", async () => {
-  const asks = { node: node.address, document: "#".repeat(3_000_000), confirmWithin: "", ownsPatch: false };
-  await expect(session.call("plan", asks)).rejects.toThrow("413: that is too large: a document has at most 1 MiB");
+test("refuses an oversized or non-JSON body with a message", async () => {
+  const planRequest = { node: node.address, document: "#".repeat(3_000_000), confirmWithin: "", ownsPatch: false };
+  await expect(session.call("plan", planRequest)).rejects.toThrow(
+    "413: that is too large: a document has at most 1 MiB",
+  );
   expect(await statusOf("POST", "/call/overview", session.headers, "{")).toBe(400);
 });
 
-test("what keeps it from starting is said with the cure, and no browser is no reason", async () => {
-  const said = async (...argv: string[]) => Object.values(await site.cctl("ui", "--no-open", ...argv));
-  expect(await said("--port", "0x50")).toEqual([2, expect.stringContaining("wanted a number from 1 to 65535")]);
-  expect(await said("--port", new URL(ui.origin).port)).toEqual([1, expect.stringContaining("is in use")]);
-  expect(await said("n3")).toEqual([1, expect.stringContaining("n3")]);
-  expect(await said("--dir", join(site.home, "empty"))).toEqual([2, expect.stringContaining("cctl enroll ADDR")]);
+test("reports startup errors with a hint, and keeps running if no browser opens", async () => {
+  const runUi = async (...argv: string[]) => Object.values(await site.cctl("ui", "--no-open", ...argv));
+  expect(await runUi("--port", "0x50")).toEqual([2, expect.stringContaining("wanted a number from 1 to 65535")]);
+  expect(await runUi("--port", new URL(ui.origin).port)).toEqual([1, expect.stringContaining("is in use")]);
+  expect(await runUi("n3")).toEqual([1, expect.stringContaining("n3")]);
+  expect(await runUi("--dir", join(site.home, "empty"))).toEqual([2, expect.stringContaining("cctl enroll ADDR")]);
   const own = await site.ui([], { PATH: join(site.home, "empty") });
   await until("it says so", async () => own.said().includes("has started no browser"));
   expect((await fetch(own.origin)).status).toBe(200);

@@ -1,4 +1,7 @@
-/** Who is let in: the browser that opened the link file, from the page itself. docs/ui.md says what each guard is for. */
+/**
+ * Access control for `cctl ui`: only the browser that opened the link file gets in, and only from the page itself.
+ * docs/ui.md explains each guard.
+ */
 import { timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Random } from "../../lib/core/ports.ts";
@@ -19,21 +22,25 @@ export const guardHeaders = {
 
 export interface Guards {
   readonly origin: string;
-  /** With the token that is good now, behind `#`, which a browser sends to nobody. */
+  /**
+   * Returns the login link with the current token. The token is in the URL fragment, which a browser never sends to a
+   * server.
+   */
   readonly link: () => string;
   readonly isOwnHost: (headers: IncomingHttpHeaders) => boolean;
   readonly isOwnOrigin: (headers: IncomingHttpHeaders) => boolean;
-  /** Spends the token; the link has another one afterwards. */
+  /** Exchanges a one-time token for a session, and replaces the token with a new one. */
   readonly admit: (token: string) => { readonly cookie: string; readonly key: string } | undefined;
   readonly hasSession: (headers: IncomingHttpHeaders) => boolean;
 }
 
-const isSame = (given: string, secret: string): boolean =>
-  timingSafeEqual(Buffer.from(sha256Of(given)), Buffer.from(sha256Of(secret)));
+const secretsMatch = (presented: string, secret: string): boolean =>
+  timingSafeEqual(Buffer.from(sha256Of(presented)), Buffer.from(sha256Of(secret)));
 
 /**
- * A browser sends a cookie to every port of its host, so any other local server may learn it. A session therefore has a
- * second half, the key, which the page keeps in the storage of its origin, and an origin includes the port.
+ * Creates the access guards for a `cctl ui` server. A browser sends a cookie to every port of its host, so other local
+ * servers may learn it. A session therefore also needs a key, which the page keeps in storage that is scoped to its
+ * origin, including the port.
  */
 export function createGuards(port: number, random: Random): Guards {
   const secret = (): string => Buffer.from(random.bytes(32)).toString("base64url");
@@ -46,13 +53,13 @@ export function createGuards(port: number, random: Random): Guards {
     link: () => `${origin}/#token=${token}`,
     isOwnHost: (headers) => headers.host === host,
     isOwnOrigin: (headers) => headers.origin === origin,
-    admit(given) {
-      if (!isSame(given, token)) return undefined;
+    admit(presented) {
+      if (!secretsMatch(presented, token)) return undefined;
       token = secret();
       return { cookie: `${cookie}; Path=/; HttpOnly; SameSite=Strict`, key };
     },
     hasSession: (headers) =>
-      (headers.cookie ?? "").split(";").some((each) => isSame(each.trim(), cookie)) &&
-      isSame(String(headers[KEY_HEADER]), key),
+      (headers.cookie ?? "").split(";").some((each) => secretsMatch(each.trim(), cookie)) &&
+      secretsMatch(String(headers[KEY_HEADER]), key),
   };
 }

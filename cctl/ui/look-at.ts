@@ -1,4 +1,4 @@
-/** One look at one node: its status, and the operation that it is or was in the middle of. */
+/** Polls one node for its status and its current or most recent operation. */
 import { readWaiting } from "../../apply/confirmation.ts";
 import type { OperationAnswer, TimeAnswer } from "../../api/wire.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -11,32 +11,37 @@ import { survey } from "../client/survey.ts";
 import { unattended } from "./unattended.ts";
 import type { Look, Watched } from "./views/look.ts";
 
-/** A node that takes longer counts as one that does not answer. */
-const ANSWER_WITHIN_MS = 30_000;
-/** For how long the end of an operation is remembered. */
-const END_TOLD_MS = 600_000;
+/** A node that takes longer than this counts as unreachable. */
+const POLL_TIMEOUT_MS = 30_000;
+/** How long a finished operation stays visible on the page. */
+const FINISHED_OPERATION_RETENTION_MS = 600_000;
 
-/** Never rejects. `onWarning`: what cctl would have said on a terminal, or that it has nothing to say. */
+/**
+ * Polls a node and never rejects. `onWarning` receives the warning that cctl would have printed on a terminal, or
+ * undefined if there is none.
+ */
 export async function lookAt(
   context: Context,
   address: string,
-  before: Look | undefined,
+  previous: Look | undefined,
   onWarning: (text: string | undefined) => void,
 ): Promise<Look> {
   const now = () => ({ atMs: context.clock.nowMs(), monotonicMs: context.clock.monotonicMs() });
   try {
     let warning: string | undefined;
-    const options = { names: [address], withinMs: ANSWER_WITHIN_MS, onWarning: (text: string) => (warning = text) };
-    const surveyed = await survey(unattended(context), options);
+    const options = { names: [address], withinMs: POLL_TIMEOUT_MS, onWarning: (text: string) => (warning = text) };
+    const results = await survey(unattended(context), options);
     onWarning(warning);
-    const status = surveyed.ok ? (surveyed.value[0]?.status ?? fail("store", "it is not known any more")) : surveyed;
-    if (!status.ok) return { status, watched: before?.watched, ...now() };
+    const status = results.ok ? (results.value[0]?.status ?? fail("store", "it is not known any more")) : results;
+    if (!status.ok) return { status, watched: previous?.watched, ...now() };
     const { node } = status.value;
-    const last = before?.watched;
-    const isOpen = last !== undefined && !isOver(last.operation.phase);
-    const id = node.operation?.id ?? (isOpen ? last.operation.id : undefined);
+    const last = previous?.watched;
+    const isUnfinished = last !== undefined && !isOver(last.operation.phase);
+    const id = node.operation?.id ?? (isUnfinished ? last.operation.id : undefined);
     const read = id === undefined ? undefined : await readOperation(context, address, id);
-    const isKept = last !== undefined && (isOpen ? node.operation !== undefined : now().atMs - last.atMs < END_TOLD_MS);
+    const isKept =
+      last !== undefined &&
+      (isUnfinished ? node.operation !== undefined : now().atMs - last.atMs < FINISHED_OPERATION_RETENTION_MS);
     return { status: ok(node), watched: read ?? (isKept ? last : undefined), ...now() };
   } catch {
     return { status: fail("protocol", "its status is not understood"), ...now() };
@@ -44,17 +49,20 @@ export async function lookAt(
 }
 
 async function readOperation(context: Context, address: string, id: string): Promise<Watched | undefined> {
-  const client = await clientFor(unattended(context, AbortSignal.timeout(ANSWER_WITHIN_MS)), address);
+  const client = await clientFor(unattended(context, AbortSignal.timeout(POLL_TIMEOUT_MS)), address);
   if (!client.ok) return undefined;
-  const answer = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
-  if (!answer.ok) return undefined;
-  const operation = answer.value.json as OperationAnswer;
-  const confirmation = operation.confirmation ?? (await ofEarlierNode(context, client.value, operation));
+  const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
+  if (!response.ok) return undefined;
+  const operation = response.value.json as OperationAnswer;
+  const confirmation = operation.confirmation ?? (await confirmationFromOlderNode(context, client.value, operation));
   return { operation, doing: describe(operation), atMs: context.clock.nowMs(), confirmation };
 }
 
-/** Such a node says the time in its message alone, and by its own clock, which may not be this machine's. */
-async function ofEarlierNode(
+/**
+ * Works out the confirmation deadline for an older node, which states it only in its message and by its own clock. That
+ * clock may differ from this machine's.
+ */
+async function confirmationFromOlderNode(
   context: Context,
   client: Client,
   { phase, message = "" }: Operation,

@@ -1,4 +1,7 @@
-/** What goes between `cctl ui` and its page. The page knows nothing else: all that a node said arrives as plain text. */
+/**
+ * The types exchanged between the `cctl ui` server and its page. The page knows nothing else: everything from a node
+ * reaches it as plain text.
+ */
 
 export type Tone = "good" | "warn" | "bad" | "quiet" | "strong" | "code";
 
@@ -9,7 +12,7 @@ export interface Span {
 
 export type Line = readonly Span[];
 
-/** A word that says all by itself; the tone adds a sign and a colour. */
+/** A status label that is clear from its text alone. The tone adds an icon and a color. */
 export interface Standing {
   readonly word: string;
   readonly tone: "good" | "warn" | "bad" | "quiet";
@@ -19,30 +22,30 @@ export interface Fault {
   readonly subject: string;
   readonly what: Line;
   readonly cure: Line;
-  /** The tab of the node that shows more. */
+  /** The node's tab that shows more detail. */
   readonly tab?: Tab;
 }
 
 export interface Running {
   readonly id: string;
   readonly text: string;
-  /** Until the node takes the change back. */
+  /** The time until the node rolls the change back. */
   readonly leftMs?: number;
   readonly canKeep: boolean;
   readonly canTakeBack: boolean;
 }
 
 export interface NodeRow {
-  /** By it the page names the node in its calls. */
+  /** The address by which the page identifies the node in its calls. */
   readonly address: string;
   readonly name: string;
   readonly state: Standing;
-  /** Grows with each answer or failure of the node. */
+  /** Counts the completed polls of the node, whether they succeeded or failed. */
   readonly looks: number;
   readonly canChange: boolean;
   readonly faults: readonly Fault[];
   readonly running?: Running;
-  /** Absent while it has not answered. */
+  /** Absent until the node has responded. */
   readonly facts?: {
     readonly is: string;
     readonly config: Standing;
@@ -58,7 +61,7 @@ export interface NodeRow {
 export interface Overview {
   readonly verdict: Standing;
   readonly nodes: readonly NodeRow[];
-  /** Those that are no single node's: of a cluster, of the certificate. */
+  /** Faults that belong to no single node, such as those of a cluster or the client certificate. */
   readonly faults: readonly Fault[];
   readonly role: string;
   readonly version: string;
@@ -81,22 +84,22 @@ export interface PlacedFinding {
   readonly severity: "error" | "warning";
   readonly text: string;
   readonly line?: number;
-  /** That line of the document. */
+  /** The text of the document line that the finding refers to. */
   readonly source?: string;
 }
 
 export interface Plan {
   readonly findings: readonly PlacedFinding[];
   readonly listing: readonly Line[];
-  /** Why it can't be applied as it is. */
+  /** The reason why the plan cannot be applied as it is. */
   readonly obstacle?: string;
-  /** Absent where there is nothing to apply. */
+  /** The plan's ID. Absent if there is nothing to apply. */
   readonly id?: string;
 }
 
 export interface Applied {
   readonly said: string;
-  /** The operation, where it waits to be confirmed. */
+  /** The operation's ID, if the change awaits confirmation. */
   readonly waits?: string;
 }
 
@@ -112,25 +115,31 @@ export interface Problem {
   readonly problem: string;
 }
 
-/** The header that carries the page's own half of the session. */
+/** The HTTP header that carries the session key, which a request needs in addition to the cookie. */
 export const KEY_HEADER = "x-cctl-key";
 
-type Of<More = unknown> = { readonly node: string } & More;
+type NodeRequest<More = unknown> = { readonly node: string } & More;
 
-/** Each is `POST /call/NAME`, and there are no others. `typed`: the node's name, as a person typed it. */
+/**
+ * All calls that the page can make, each sent as `POST /call/NAME`. `typed` is the node's name as the user typed it to
+ * confirm.
+ */
 export interface Calls {
   overview: { asks: { readonly isUrgent: boolean }; gets: Overview };
-  view: { asks: Of<{ readonly view: View }>; gets: readonly Section[] };
-  units: { asks: Of; gets: readonly string[] };
-  document: { asks: Of<{ readonly which: "running" | "previous" }>; gets: string };
+  view: { asks: NodeRequest<{ readonly view: View }>; gets: readonly Section[] };
+  units: { asks: NodeRequest; gets: readonly string[] };
+  document: { asks: NodeRequest<{ readonly which: "running" | "previous" }>; gets: string };
   plan: {
-    asks: Of<{ readonly document: string; readonly confirmWithin: string; readonly ownsPatch: boolean }>;
+    asks: NodeRequest<{ readonly document: string; readonly confirmWithin: string; readonly ownsPatch: boolean }>;
     gets: Plan;
   };
-  apply: { asks: Of<{ readonly plan: string; readonly typed: string }>; gets: Applied };
-  keep: { asks: Of<{ readonly operation: string; readonly typed: string }>; gets: string };
-  undo: { asks: Of<{ readonly operation: string }>; gets: string };
+  apply: { asks: NodeRequest<{ readonly plan: string; readonly typed: string }>; gets: Applied };
+  keep: { asks: NodeRequest<{ readonly operation: string; readonly typed: string }>; gets: string };
+  undo: { asks: NodeRequest<{ readonly operation: string }>; gets: string };
 }
 
-/** `POST /feed`, answered with a `FeedLine` or a `Problem` a line. `unit`: empty for all. */
-export type FeedWish = Of<{ readonly of: "logs" | "events"; readonly unit: string }>;
+/**
+ * The body of `POST /feed`, which responds with one `LogFeedLine` or `UiErrorBody` per line. An empty `unit` selects
+ * all units.
+ */
+export type FeedWish = NodeRequest<{ readonly of: "logs" | "events"; readonly unit: string }>;

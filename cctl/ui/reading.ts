@@ -1,4 +1,4 @@
-/** What the page reads of one node. */
+/** Reads one node's data for the `cctl ui` page. */
 import type {
   ConfigAnswer,
   ConfigStatusAnswer,
@@ -28,26 +28,33 @@ import {
   storageSections,
 } from "./views/sections.ts";
 
-/** A node of the page, and the way to it. */
+/** The context of a page call that targets one node: its client and its cached status. */
 export interface Visit {
   readonly context: Context;
   readonly client: Client;
   readonly seen: Seen;
-  /** With the other nodes of the page. */
+  /** All nodes on the page, including this one. */
   readonly all: readonly Seen[];
 }
 
-async function read<Answer, T>(client: Client, path: string, to: (answer: Answer) => T): Promise<Result<T, AppError>> {
-  const answer = await client.get(path);
-  return answer.ok ? ok(to(answer.value.json as Answer)) : answer;
+async function fetchAndMap<Answer, T>(
+  client: Client,
+  path: string,
+  map: (response: Answer) => T,
+): Promise<Result<T, AppError>> {
+  const response = await client.get(path);
+  return response.ok ? ok(map(response.value.json as Answer)) : response;
 }
 
-/** The node is asked only for what its last status does not hold, and not at all while it gives none. */
+/**
+ * Builds the sections of a node's tab. The node is queried only for data that its cached status lacks, and, except for
+ * its disks, not at all while it has no status.
+ */
 export async function readView(
   { client, seen, all }: Visit,
   view: View,
 ): Promise<Result<readonly Section[], AppError>> {
-  if (view === "disks") return read(client, "/v1/disks", ({ disks }: DisksAnswer) => diskSections(disks));
+  if (view === "disks") return fetchAndMap(client, "/v1/disks", ({ disks }: DisksAnswer) => diskSections(disks));
   const status = seen.look?.status;
   if (status?.ok !== true) return ok([{ title: "No status", note: line("The node has given none.", "quiet") }]);
   switch (view) {
@@ -59,22 +66,28 @@ export async function readView(
       return ok(networkSections(status.value, all));
     case "configuration":
       if (status.value.config.state === "in-sync") return ok(configurationSections({ state: "in-sync", reasons: [] }));
-      return read(client, "/v1/config/status", (answer: ConfigStatusAnswer) => configurationSections(answer));
+      return fetchAndMap(client, "/v1/config/status", (response: ConfigStatusAnswer) =>
+        configurationSections(response),
+      );
     case "operations":
-      return read(client, "/v1/operations", ({ operations }: OperationsAnswer) => operationSections(operations));
+      return fetchAndMap(client, "/v1/operations", ({ operations }: OperationsAnswer) => operationSections(operations));
   }
 }
 
 export const readUnits = ({ client }: Visit): Promise<Result<readonly string[], AppError>> =>
-  read(client, "/v1/services", ({ services }: ServicesAnswer) => [
+  fetchAndMap(client, "/v1/services", ({ services }: ServicesAnswer) => [
     ...services.map(({ unit }) => printable(unit)),
     KERNEL,
   ]);
 
 export const readDocumentOf = ({ client }: Visit, which: "running" | "previous"): Promise<Result<string, AppError>> =>
-  read(client, which === "running" ? "/v1/config" : "/v1/config/previous", ({ document }: ConfigAnswer) => document);
+  fetchAndMap(
+    client,
+    which === "running" ? "/v1/config" : "/v1/config/previous",
+    ({ document }: ConfigAnswer) => document,
+  );
 
-/** Until the page goes away, over restarts of the node. */
+/** Streams a node's logs or events until the page disconnects, across node restarts. */
 export function followFeed(
   { context: { clock, io }, client }: Visit,
   { of, unit }: FeedWish,

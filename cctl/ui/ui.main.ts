@@ -1,4 +1,7 @@
-/** `cctl ui`: listens on loopback, writes the file that leads there, has a browser open it, and serves until Ctrl-C. */
+/**
+ * Implements `cctl ui`. It listens on loopback, writes the login link to a file, opens that file in a browser and
+ * serves until Ctrl-C.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type Server, createServer } from "node:http";
@@ -15,20 +18,20 @@ import { LOOPBACK, createGuards } from "./guards.ts";
 
 export async function serveUi(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
   const { io, files } = context;
-  const wanted = flags.get("port");
-  if (wanted !== undefined && !(/^[1-9]\d*$/.test(wanted) && Number(wanted) <= 65_535))
-    return fail("usage", `'${wanted}' is no port: wanted a number from 1 to 65535`);
+  const portFlag = flags.get("port");
+  if (portFlag !== undefined && !(/^[1-9]\d*$/.test(portFlag) && Number(portFlag) <= 65_535))
+    return fail("usage", `'${portFlag}' is no port: wanted a number from 1 to 65535`);
   const fleet = await openFleet(context, positionals);
   if (!fleet.ok) return fleet;
   const server = createServer();
-  const port = await listen(server, Number(wanted ?? 0));
+  const port = await listen(server, Number(portFlag ?? 0));
   if (!port.ok) return port;
   const guards = createGuards(port.value, context.random);
   const file = resolve(context.store.dir, `ui-${port.value}.html`);
   const writeLink = () => files.write(file, linkPage(guards.link()), { mode: 0o600 });
-  const served: Served = { guards, desk: openDesk(context, fleet.value), onAdmitted: writeLink };
+  const serverContext: Served = { guards, desk: openDesk(context, fleet.value), onAdmitted: writeLink };
   server.on("request", (request, response) => {
-    exchange(served, request, response).catch((thrown: unknown) => {
+    exchange(serverContext, request, response).catch((thrown: unknown) => {
       if (response.headersSent) response.destroy();
       else send(response, 500, { problem: `the answer is not understood: ${String(thrown)}` });
     });
@@ -50,8 +53,8 @@ export async function serveUi(context: Context, { positionals, flags }: Argument
 function listen(server: Server, port: number): Promise<Result<number, AppError>> {
   return new Promise((settle) => {
     server.once("error", ({ code }: NodeJS.ErrnoException) => {
-      const why = code === "EADDRINUSE" ? "is in use" : `can't be listened on (${code})`;
-      settle(fail("listen", `port ${port} of ${LOOPBACK} ${why}`, { hint: "without --port a free one is taken" }));
+      const reason = code === "EADDRINUSE" ? "is in use" : `can't be listened on (${code})`;
+      settle(fail("listen", `port ${port} of ${LOOPBACK} ${reason}`, { hint: "without --port a free one is taken" }));
     });
     server.listen(port, LOOPBACK, () => settle(ok((server.address() as AddressInfo).port)));
   });
@@ -60,12 +63,15 @@ function listen(server: Server, port: number): Promise<Result<number, AppError>>
 const linkPage = (link: string): string =>
   `<!doctype html>\n<meta charset="utf-8">\n<meta http-equiv="refresh" content="0; url=${link}">\n<title>Corium</title>\n<a href="${link}">Open the page</a>\n`;
 
-/** Every user of the machine sees the arguments of a program, so it gets the file and never the link. */
+/**
+ * Opens the link file in a browser. The link itself is never passed, because every local user can see a program's
+ * arguments.
+ */
 function openInBrowser({ io }: Context, file: string): void {
   const program = process.platform === "darwin" ? "open" : "xdg-open";
-  const complain = (): void => io.err(`cctl: ${program} has started no browser; open that file in one\n`);
+  const warn = (): void => io.err(`cctl: ${program} has started no browser; open that file in one\n`);
   spawn(program, [file], { env: { ...io.env }, stdio: "ignore", detached: true })
-    .on("error", complain)
-    .on("exit", (status) => status === 0 || complain())
+    .on("error", warn)
+    .on("exit", (status) => status === 0 || warn())
     .unref();
 }

@@ -1,8 +1,11 @@
 import type { Context } from "../cli/context.ts";
 
-/** For calls on behalf of the page: nothing is printed, nobody is asked, and `gone` ends them too. */
-export function unattended(context: Context, gone?: AbortSignal): Context {
+/**
+ * Returns a context for calls made on behalf of the page. It prints nothing, never prompts, and is also aborted by
+ * `abortSignal`.
+ */
+export function unattended(context: Context, abortSignal?: AbortSignal): Context {
   const { ask: _, ...io } = context.io;
-  const signal = gone === undefined ? io.signal : AbortSignal.any([io.signal, gone]);
+  const signal = abortSignal === undefined ? io.signal : AbortSignal.any([io.signal, abortSignal]);
   return { ...context, output: "text", io: { ...io, signal, out: () => {}, err: () => {} } };
 }

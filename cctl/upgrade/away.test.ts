@@ -1,4 +1,4 @@
-/** An upgrade of a node that is lost on the way, as one is that reboots. */
+/** Tests upgrading a node whose connection drops partway, as it does when the node reboots. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +7,7 @@ import { runCctl } from "../../test/support/run-cctl.ts";
 import { enrollScripted, operation } from "../../test/support/scripted-apply.ts";
 import type { Received, Scripted, ScriptedNode } from "../../test/support/scripted-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const from = { version: "1.0.0", digest: "a".repeat(64), k0sVersion: "v1.36.3+k0s.2" };
@@ -17,18 +17,21 @@ const LOST: Scripted = { body: "", breaksOff: true };
 const BOOTING: Scripted = { status: 503, body: { error: "the database is not open yet", reason: "state" } };
 
 let node: ScriptedNode | undefined;
-let folder = "";
+let directory = "";
 afterEach(() => {
   node?.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
-/** `first`: answers by path, each given once, before those of a node on which all goes well. */
-async function upgrade(first: Record<string, Scripted[]>, signal = new AbortController().signal) {
-  folder = mkdtempSync(join(tmpdir(), "corium-away-"));
-  writeFileSync(join(folder, "new.raucb"), "x".repeat(200_000));
+/**
+ * Runs an upgrade against a scripted node. `overrides` lists responses by path; each is used once before the default,
+ * successful ones.
+ */
+async function runUpgrade(overrides: Record<string, Scripted[]>, signal = new AbortController().signal) {
+  directory = mkdtempSync(join(tmpdir(), "corium-away-"));
+  writeFileSync(join(directory, "new.raucb"), "x".repeat(200_000));
   let isApplied = false;
-  const usual = ({ path }: Received): unknown => {
+  const defaultResponse = ({ path }: Received): unknown => {
     const tried = operation("succeeded", { kind: "upgrade" });
     if (path === "/v1/node") return { hostname: "node1", role: "single" };
     if (path === "/v1/upgrade") return { running: isApplied ? to : from, target: to, failed: [], snapshots: [] };
@@ -40,17 +43,17 @@ async function upgrade(first: Record<string, Scripted[]>, signal = new AbortCont
   };
   const enrolled = await enrollScripted((request) => {
     isApplied ||= request.path === "/v1/upgrade/apply";
-    return first[request.path]?.shift() ?? { body: usual(request) };
+    return overrides[request.path]?.shift() ?? { body: defaultResponse(request) };
   });
   node = enrolled.node;
-  return runCctl(enrolled.host, ["upgrade", "node1", join(folder, "new.raucb"), "--yes"], { signal });
+  return runCctl(enrolled.host, ["upgrade", "node1", join(directory, "new.raucb"), "--yes"], { signal });
 }
 
 const paths = (method: string): readonly string[] =>
   (node?.requests ?? []).filter((request) => request.method === method).map(({ path }) => path);
 
-test("an upload that is cut goes on with what the node still lacks", async () => {
-  const ran = await upgrade({
+test("an interrupted upload resumes with the bytes that the node is missing", async () => {
+  const result = await runUpgrade({
     "/v1/upgrade/offer": [
       {
         body: {
@@ -66,40 +69,40 @@ test("an upload that is cut goes on with what the node still lacks", async () =>
     "/v1/upgrade/stage?offset=100000": [LOST],
   });
   expect(paths("PUT").map((path) => path.split("=")[1])).toEqual(["0", "100000", "101000"]);
-  expect(ran.out).toContain("sent 3000 of 200000 bytes");
-  expect(ran.status).toBe(0);
+  expect(result.out).toContain("sent 3000 of 200000 bytes");
+  expect(result.status).toBe(0);
 });
 
-test("a node that reboots before it answers, and is slow to boot, is followed to the end", async () => {
-  const ran = await upgrade({ "/v1/upgrade/apply": [LOST], [FOLLOW]: [LOST, BOOTING, LOST] });
+test("follows the upgrade to the end when the node reboots before responding and boots slowly", async () => {
+  const result = await runUpgrade({ "/v1/upgrade/apply": [LOST], [FOLLOW]: [LOST, BOOTING, LOST] });
   expect(paths("POST").filter((path) => path === "/v1/upgrade/apply")).toHaveLength(1);
-  expect(ran.out).toEndWith("runs 1.1.0 (bbbbbbbb), marked good\n");
-  expect(ran.status).toBe(0);
+  expect(result.out).toEndWith("runs 1.1.0 (bbbbbbbb), marked good\n");
+  expect(result.status).toBe(0);
 });
 
-test("the node's version is not asked: it is what is to change", async () => {
-  expect((await upgrade({})).status).toBe(0);
+test("skips the version skew check, because the upgrade changes the version", async () => {
+  expect((await runUpgrade({})).status).toBe(0);
   expect(paths("GET")).not.toContain("/v1/health");
 });
 
-test("an operation that succeeded on another release is no success", async () => {
-  const stays = { body: { running: from, target: to, failed: [], snapshots: [] } };
-  const ran = await upgrade({ "/v1/upgrade": [stays, stays, stays] });
-  expect(ran.err).toContain("runs 1.0.0 (aaaaaaaa), not 1.1.0 (bbbbbbbb)");
-  expect(ran.status).toBe(1);
+test("fails if the operation succeeded but the node runs a different release", async () => {
+  const stillOnOldRelease = { body: { running: from, target: to, failed: [], snapshots: [] } };
+  const result = await runUpgrade({ "/v1/upgrade": [stillOnOldRelease, stillOnOldRelease, stillOnOldRelease] });
+  expect(result.err).toContain("runs 1.0.0 (aaaaaaaa), not 1.1.0 (bbbbbbbb)");
+  expect(result.status).toBe(1);
 });
 
-test("a release before upgrades is sent nothing, and is told the way", async () => {
-  const ran = await upgrade({ "/v1/upgrade": [{ status: 404, body: { error: "there is no such route" } }] });
-  expect(ran.err).toContain("runs a release that can't upgrade itself\n  hint: renew it");
-  expect([ran.status, paths("POST")]).toEqual([1, []]);
+test("sends nothing to a release without upgrade support, and explains how to renew it", async () => {
+  const result = await runUpgrade({ "/v1/upgrade": [{ status: 404, body: { error: "there is no such route" } }] });
+  expect(result.err).toContain("runs a release that can't upgrade itself\n  hint: renew it");
+  expect([result.status, paths("POST")]).toEqual([1, []]);
 });
 
 test.each([
-  ["once is offered again, since the node's own slot may be at fault", 1, 0],
+  ["once is offered again, because the node's own slot may be the cause", 1, 0],
   ["twice is refused", 2, 1],
 ])("a bundle that is found damaged %s", async (_, times, status) => {
   const damaged = { status: 409, body: { error: "the bundle was changed after it was signed", reason: "damaged" } };
-  const ran = await upgrade({ "/v1/upgrade/stage?dryRun=true": Array.from({ length: times }, () => damaged) });
-  expect([ran.status, paths("POST").filter((path) => path.endsWith("/offer")).length]).toEqual([status, 2]);
+  const result = await runUpgrade({ "/v1/upgrade/stage?dryRun=true": Array.from({ length: times }, () => damaged) });
+  expect([result.status, paths("POST").filter((path) => path.endsWith("/offer")).length]).toEqual([status, 2]);
 });

@@ -1,4 +1,4 @@
-/** Everything that a node can refuse is refused here, before any slot is written. */
+/** Runs every check on which a node could refuse an upgrade, before any slot is written. */
 import { sizeOfPieces } from "../../lib/bundle/pieces.ts";
 import type { UpgradeAnswer, UpgradeBegun, UpgradePlan } from "../../api/upgrade.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
@@ -14,7 +14,7 @@ import { patienceMs, runOperation, watchOperation } from "./watch.ts";
 
 export const isUrl = (bundle: string): boolean => /^[a-z][a-z0-9+.-]*:\/\//i.test(bundle);
 
-/** A line about one node, for whoever reads text. */
+/** Prints a line about one node, in text output only. */
 export function say(context: Context, client: Client, text: string): void {
   if (context.output === "text") context.io.out(`${printable(`${client.label}: ${text}`)}\n`);
 }
@@ -25,19 +25,20 @@ export async function reachAll(
 ): Promise<Result<readonly Named[], AppError>> {
   const nodes: Named[] = [];
   for (const address of addresses) {
-    // Refusals are no part of the one answer that the command prints, so the client prints none.
+    // Text output keeps the client from printing refusals, which must not be mixed into the command's single JSON or
+    // YAML result.
     const client = await clientFor({ ...context, output: "text" }, address, { isUpgrading: true });
     if (!client.ok) return client;
     const { label } = client.value;
     if (nodes.some((one) => one.client.label === label)) return fail("usage", `${label} is named twice`);
-    const named = await lookAt(client.value);
-    if (!named.ok) return named;
-    nodes.push(named.value);
+    const inspected = await inspectNode(client.value);
+    if (!inspected.ok) return inspected;
+    nodes.push(inspected.value);
   }
   return ok(nodes);
 }
 
-async function lookAt(client: Client): Promise<Result<Named, AppError>> {
+async function inspectNode(client: Client): Promise<Result<Named, AppError>> {
   const status = await readUpgrade(client);
   if (!status.ok) return status;
   const node = await client.get("/v1/node");
@@ -45,59 +46,66 @@ async function lookAt(client: Client): Promise<Result<Named, AppError>> {
 }
 
 export async function readUpgrade(client: Client): Promise<Result<UpgradeAnswer, AppError>> {
-  const answer = await client.get("/v1/upgrade");
-  if (answer.ok) return ok(answer.value.json as UpgradeAnswer);
-  if (answer.error.code !== "http-404") return answer;
+  const response = await client.get("/v1/upgrade");
+  if (response.ok) return ok(response.value.json as UpgradeAnswer);
+  if (response.error.code !== "http-404") return response;
   return fail("too-old", `${client.label} runs a release that can't upgrade itself`, {
     hint: "renew it once from the ISO of the new release, which keeps its claim, state and data: docs/renew.md",
   });
 }
 
 export async function readPlan(client: Client, route: string, body: object): Promise<Result<UpgradePlan, AppError>> {
-  const answer = await client.post(`${route}?dryRun=true`, body);
-  if (!answer.ok) return answer;
-  const { plan } = answer.value.json as UpgradeBegun;
+  const response = await client.post(`${route}?dryRun=true`, body);
+  if (!response.ok) return response;
+  const { plan } = response.value.json as UpgradeBegun;
   return plan === undefined ? fail("protocol", `${client.label} answers without a plan`) : ok(plan);
 }
 
-/** Joins what a command that was cut has left running, and gives the node as it is then. */
-export async function awaitRunning(context: Context, named: Named, wish: Wish): Promise<Result<Named, AppError>> {
+/** Waits for an operation that an interrupted command left running, and returns the node's state afterwards. */
+export async function awaitRunning(
+  context: Context,
+  inspected: Named,
+  options: Wish,
+): Promise<Result<Named, AppError>> {
   const {
     client,
     status: { operation },
-  } = named;
-  // A rollback is refused meanwhile: where it leads depends on how the trial ends.
-  if (operation === undefined || wish.isDryRun || wish.way === "rollback") return ok(named);
+  } = inspected;
+  // A rollback does not wait and is refused instead, because its target depends on how the trial boot ends.
+  if (operation === undefined || options.isDryRun || options.way === "rollback") return ok(inspected);
   say(context, client, `operation ${operation.id} (${operation.kind}) is under way; waiting for its end`);
-  const ended = await watchOperation(context, client, operation.id, patienceMs(wish));
-  return ended.ok ? lookAt(client) : ended;
+  const finished = await watchOperation(context, client, operation.id, patienceMs(options));
+  return finished.ok ? inspectNode(client) : finished;
 }
 
-/** `targets`: the digests that the nodes had staged or on trial at first. Without a bundle, who runs one of them is done. */
+/**
+ * Gets an upgrade plan from every node, and fails if any refuses. `targets` are the digests that the nodes had staged
+ * or on trial at the start; without a bundle, a node that runs one of them is done.
+ */
 export async function checkAll(
   context: Context,
   nodes: readonly Named[],
   {
-    wish,
+    wish: options,
     file,
     targets,
   }: { readonly wish: Wish; readonly file: BundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<readonly Checked[], AppError>> {
   const isDone = ({ running, target }: UpgradeAnswer): boolean =>
-    wish.way === "apply" && wish.bundle === undefined && target === undefined && targets.includes(running.digest);
+    options.way === "apply" && options.bundle === undefined && target === undefined && targets.includes(running.digest);
   const checked: Checked[] = [];
   const refusals: (readonly [string, AppError])[] = [];
-  for (const named of nodes) {
-    const { client } = named;
-    if (isDone(named.status)) {
-      checked.push(named);
+  for (const inspected of nodes) {
+    const { client } = inspected;
+    if (isDone(inspected.status)) {
+      checked.push(inspected);
       continue;
     }
-    const plan = await (wish.bundle === undefined
-      ? readPlan(client, TRIAL_ROUTES[wish.way], {})
-      : bring(context, client, wish, file));
-    if (plan.ok) checked.push({ ...named, plan: plan.value });
-    else if (plan.error.code === "already-running") checked.push(named);
+    const plan = await (options.bundle === undefined
+      ? readPlan(client, TRIAL_ROUTES[options.way], {})
+      : deliverBundle(context, client, options, file));
+    if (plan.ok) checked.push({ ...inspected, plan: plan.value });
+    else if (plan.error.code === "already-running") checked.push(inspected);
     else if (nodes.length === 1 || context.io.signal.aborted) return plan;
     else refusals.push([client.label, plan.error]);
   }
@@ -108,8 +116,11 @@ export async function checkAll(
   });
 }
 
-/** The bundle comes to the node's data partition, where the node checks it. */
-async function bring(
+/**
+ * Uploads the bundle to the node's data partition, or has the node download it there, and returns the node's plan after
+ * it checks the bundle.
+ */
+async function deliverBundle(
   context: Context,
   client: Client,
   { bundle, consent }: Wish,
@@ -119,7 +130,7 @@ async function bring(
     say(context, client, "downloads the bundle");
     const body = { ...consent, url: bundle };
     const fetched = await runOperation(context, client, { kind: "stage", path: "/v1/upgrade/stage?dryRun=true", body });
-    if (!fetched.ok) return fetched.error.code === "operation" ? refusalOf(client, fetched.error) : fetched;
+    if (!fetched.ok) return fetched.error.code === "operation" ? classifyStageFailure(client, fetched.error) : fetched;
     return readPlan(client, "/v1/upgrade/stage", consent);
   }
   const sendAndCheck = async (): Promise<Result<UpgradePlan, AppError>> => {
@@ -131,16 +142,18 @@ async function bring(
     return readPlan(client, "/v1/upgrade/stage", consent);
   };
   const plan = await sendAndCheck();
-  // The fault may lie in the node's own slot, whose pieces it takes unseen the first time and hashes the second.
+  // Retry once, because the damage may be in the node's own slot. The node reuses its chunks unchecked the first time,
+  // and hashes them the second time.
   return !plan.ok && plan.error.code === "damaged" ? sendAndCheck() : plan;
 }
 
 /**
- * An operation says only in words why it failed. Where they are those that the node has for a release that runs already, that is
- * the reason. The answer alone would not do: after a download that failed it is about an earlier bundle.
+ * Determines whether staging failed because the release is already running. An operation gives its failure only as
+ * text, so that text is compared with the dry run's. The dry run alone is not enough, because after a failed download
+ * it refers to an earlier bundle.
  */
-async function refusalOf(client: Client, failure: AppError): Promise<Result<never, AppError>> {
-  const again = await readPlan(client, "/v1/upgrade/stage", {});
-  if (again.ok || again.error.code !== "already-running") return err(failure);
-  return failure.message.endsWith(again.error.message.replace(/^.*?: /, "")) ? again : err(failure);
+async function classifyStageFailure(client: Client, failure: AppError): Promise<Result<never, AppError>> {
+  const dryRun = await readPlan(client, "/v1/upgrade/stage", {});
+  if (dryRun.ok || dryRun.error.code !== "already-running") return err(failure);
+  return failure.message.endsWith(dryRun.error.message.replace(/^.*?: /, "")) ? dryRun : err(failure);
 }

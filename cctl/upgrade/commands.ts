@@ -1,4 +1,4 @@
-/** `cctl upgrade` and `cctl rollback`: what their command lines mean. */
+/** Defines `cctl upgrade` and `cctl rollback`, and parses their command lines. */
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -42,27 +42,28 @@ export const upgradeCommands: readonly CctlCommand[] = [
       { name: "no-backup", help: "make no backup before the next minor version of Kubernetes" },
       { name: "status", help: "show the running, staged, previous and failed releases" },
     ],
-    run: (context, given) => (given.flags.has("status") ? status(context, given) : move(context, given, "apply")),
+    run: (context, args) =>
+      args.flags.has("status") ? printUpgradeStatus(context, args) : changeRelease(context, args, "apply"),
   },
   {
     words: ["rollback"],
     operands: "ADDR",
     summary: "go back to the release that the node ran before",
     flags: TRIAL_FLAGS,
-    run: (context, given) => move(context, given, "rollback"),
+    run: (context, args) => changeRelease(context, args, "rollback"),
   },
 ];
 
-/** No address and no name of a node looks like this. */
+/** Checks whether an operand is a bundle. No node address or name contains a slash or ends in `.raucb`. */
 const isBundle = (operand: string): boolean => operand.includes("/") || operand.endsWith(".raucb");
 
-async function move(context: Context, given: Arguments, way: Wish["way"]): Promise<Result<number, AppError>> {
-  const wish = wishOf(given, way);
-  const done = wish.ok ? await rollOut(context, wish.value) : wish;
-  return done.ok ? ok(exitStatus.done) : done;
+async function changeRelease(context: Context, args: Arguments, way: Wish["way"]): Promise<Result<number, AppError>> {
+  const options = parseUpgradeOptions(args, way);
+  const result = options.ok ? await rollOut(context, options.value) : options;
+  return result.ok ? ok(exitStatus.done) : result;
 }
 
-function wishOf({ positionals, flags, repeated }: Arguments, way: Wish["way"]): Result<Wish, AppError> {
+function parseUpgradeOptions({ positionals, flags, repeated }: Arguments, way: Wish["way"]): Result<Wish, AppError> {
   const last = positionals.at(-1) ?? "";
   const bundle = way === "apply" && isBundle(last) ? last : undefined;
   const addresses = bundle === undefined ? positionals : positionals.slice(0, -1);
@@ -71,8 +72,8 @@ function wishOf({ positionals, flags, repeated }: Arguments, way: Wish["way"]): 
     return fail("usage", "upgrade takes the nodes first, and then one bundle", { hint });
   }
   if (flags.has("via") && flags.has("ignore-cluster")) return fail("usage", "--ignore-cluster has no use for --via");
-  const idle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));
-  if (idle !== undefined) return fail("usage", `--${idle.name} needs a bundle`, { hint });
+  const flagWithoutBundle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));
+  if (flagWithoutBundle !== undefined) return fail("usage", `--${flagWithoutBundle.name} needs a bundle`, { hint });
   const settle = flags.get("settle");
   const { least, usual, most } = SETTLE_SECONDS;
   const settleSeconds = settle === undefined ? usual : (parseDuration(settle) ?? 0) / 1000;
@@ -97,10 +98,13 @@ function wishOf({ positionals, flags, repeated }: Arguments, way: Wish["way"]): 
   });
 }
 
-/** A node that does not answer, as one does that reboots, keeps none of the others from being shown. */
-async function status(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
-  const isOwn = (flag: string): boolean => flag === "status" || globalFlags.some(({ name }) => name === flag);
-  if (positionals.some(isBundle) || ![...flags.keys()].every(isOwn)) {
+/** Prints each node's upgrade status. An unreachable node, such as one that is rebooting, does not hide the others. */
+async function printUpgradeStatus(
+  context: Context,
+  { positionals, flags }: Arguments,
+): Promise<Result<number, AppError>> {
+  const isAllowedFlag = (flag: string): boolean => flag === "status" || globalFlags.some(({ name }) => name === flag);
+  if (positionals.some(isBundle) || ![...flags.keys()].every(isAllowedFlag)) {
     return fail("usage", "upgrade --status takes nodes, and neither a bundle nor other flags");
   }
   const errors: AppError[] = [];
@@ -108,10 +112,10 @@ async function status(context: Context, { positionals, flags }: Arguments): Prom
     const client = await clientFor(context, address);
     if (!client.ok) return client;
     const { label } = client.value;
-    const answer = await readUpgrade(client.value);
-    if (!answer.ok) errors.push(answer.error);
-    else if (context.output === "text") context.io.out(upgradeStatusText(answer.value, label));
-    else printValue(context, answer.value);
+    const response = await readUpgrade(client.value);
+    if (!response.ok) errors.push(response.error);
+    else if (context.output === "text") context.io.out(upgradeStatusText(response.value, label));
+    else printValue(context, response.value);
   }
   const [first, ...others] = errors;
   if (first === undefined) return ok(exitStatus.done);

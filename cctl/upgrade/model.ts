@@ -1,4 +1,4 @@
-/** What `cctl upgrade` and `cctl rollback` were asked for, and what becomes of each node. */
+/** The options of `cctl upgrade` and `cctl rollback`, and the state and outcome of each node. */
 import type { StageBody, TrialBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Client } from "../client/client.ts";
@@ -8,16 +8,16 @@ export const TRIAL_ROUTES = { apply: "/v1/upgrade/apply", rollback: "/v1/upgrade
 export interface Wish {
   readonly way: keyof typeof TRIAL_ROUTES;
   readonly addresses: readonly string[];
-  /** Controllers that speak for the cluster, beside those that are upgraded. */
+  /** Additional controllers through which the cluster is reached. They are not upgraded themselves. */
   readonly via: readonly string[];
-  /** A file or a URL; absent where the release is in the other slot already. */
+  /** The bundle's file path or URL. Absent if the release is already in the other slot. */
   readonly bundle?: string;
   readonly consent: Omit<StageBody, "url">;
   readonly trial: TrialBody;
   readonly isDryRun: boolean;
   readonly isStageOnly: boolean;
   readonly mayDrain: boolean;
-  /** Nothing is asked of the cluster, which may be broken. */
+  /** True with `--ignore-cluster`: the cluster may be broken, so it is not contacted. */
   readonly isClusterIgnored: boolean;
 }
 
@@ -27,13 +27,16 @@ export interface Named {
   readonly status: UpgradeAnswer;
 }
 
-/** A node that has nothing against the release. */
+/** A node that has accepted the release in a dry run. */
 export interface Checked extends Named {
-  /** Absent where it runs the release already. */
+  /** Absent if the node already runs the release. */
   readonly plan?: UpgradePlan;
 }
 
 export type Planned = Required<Checked>;
 
-/** `unknown`: it was not seen to the end, and goes on by itself. */
+/**
+ * What happened to one node in an upgrade. `unknown` means that cctl did not see the end, and the node continues on its
+ * own.
+ */
 export type Outcome = "unchanged" | "untouched" | "staged" | "good" | "back" | "failed" | "unknown";

@@ -1,4 +1,4 @@
-/** Plans of upgrades, and which releases a node has. Everything in them came from a node. */
+/** Formats upgrade plans and a node's releases. All values come from a node, so they must be escaped. */
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import type { UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import { describeRelease, releaseLines } from "../../supervisor/status/upgrade-lines.ts";
@@ -7,7 +7,10 @@ import { isLeader } from "../cluster/controllers.ts";
 import type { Planned, Wish } from "./model.ts";
 import { drainOf, isClustered, isController } from "./plan.ts";
 
-/** `order`: as they have their turns. `makers`: of backups. The same plan is shown once, with the names of all whose it is. */
+/**
+ * Formats the upgrade plan. `order` lists the nodes in upgrade order, and `makers` those that make a backup first.
+ * Identical plans are shown once, with the names of all nodes that share them.
+ */
 export function rolloutText(
   order: readonly Planned[],
   {
@@ -23,7 +26,7 @@ export function rolloutText(
   },
 ): string {
   const groups = Map.groupBy(order, (one) =>
-    planText(one.plan, wish.isStageOnly ? [] : clusterLines(one, cluster, wish), paint),
+    formatNodePlan(one.plan, wish.isStageOnly ? [] : clusterLines(one, cluster, wish), paint),
   );
   const plans = [...groups].map(
     ([text, nodes]) => `plan for ${printable(nodes.map(({ client }) => client.label).join(", "))}\n${text}`,
@@ -37,26 +40,35 @@ export function rolloutText(
       `${node.hostname} makes a backup first, into ${plan.backupFolder}, for your key and the document's`,
   );
   if (makers.length === 0 && order.some(({ plan }) => plan.backupFolder !== undefined)) {
-    const why = wish.trial.skipBackup === true ? "as was asked for" : "a controller has that minor version already";
-    backups.push(`no backup is made: ${why}`);
+    const reason = wish.trial.skipBackup === true ? "as was asked for" : "a controller has that minor version already";
+    backups.push(`no backup is made: ${reason}`);
   }
   const lines = [...plans, ...backups.map((line) => `${printable(line)}\n`)];
   return `${lines.join("")}${order.length === 1 ? "" : `one at a time: ${printable(names.join(", "))}\n`}`;
 }
 
-function planText({ from, to, k0s, effects, oneWay }: UpgradePlan, more: readonly string[], paint: Paint): string {
+function formatNodePlan(
+  { from, to, k0s, effects, oneWay }: UpgradePlan,
+  extraLines: readonly string[],
+  paint: Paint,
+): string {
   const versions =
     k0s === "same" ? `${to.k0sVersion}, as before` : `${from.k0sVersion} → ${to.k0sVersion}, another ${k0s} version`;
-  const lines = [`release ${describeRelease(from)} → ${describeRelease(to)}`, `k0s ${versions}`, ...effects, ...more];
+  const lines = [
+    `release ${describeRelease(from)} → ${describeRelease(to)}`,
+    `k0s ${versions}`,
+    ...effects,
+    ...extraLines,
+  ];
   return [
     ...lines.map((line) => `  ${printable(line)}\n`),
     ...oneWay.map((line) => `  ${paint(`can't be taken back: ${printable(line)}`, "yellow")}\n`),
   ].join("");
 }
 
-function clusterLines(one: Planned, cluster: UpgradeClusterAnswer | undefined, wish: Wish): readonly string[] {
+function clusterLines(one: Planned, cluster: UpgradeClusterAnswer | undefined, options: Wish): readonly string[] {
   const lines: string[] = [];
-  const drain = drainOf(one, cluster, wish);
+  const drain = drainOf(one, cluster, options);
   if (drain !== undefined) lines.push(drain === true ? "it is drained first" : `it is not drained: ${drain}`);
   if (isClustered(one) && cluster === undefined)
     lines.push("no Lease keeps others from upgrading its cluster meanwhile");

@@ -1,4 +1,6 @@
-/** What the nodes' places in their cluster mean for an upgrade: the order, who is drained, and what may not be. */
+/**
+ * Derives from the nodes' cluster roles the upgrade order, which nodes are drained, and which upgrades are not allowed.
+ */
 import semver from "semver";
 import { k0sStep } from "../../lib/bundle/model.ts";
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
@@ -8,61 +10,68 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { isLeader } from "../cluster/controllers.ts";
 import type { Checked, Named, Planned, Wish } from "./model.ts";
 
-type Placed = { readonly node: Pick<NodeAnswer, "role" | "hostname"> };
+type NodeWithRole = { readonly node: Pick<NodeAnswer, "role" | "hostname"> };
 
-export const isController = ({ node }: Placed): boolean =>
+export const isController = ({ node }: NodeWithRole): boolean =>
   node.role === "controller" || node.role === "controller+worker";
-export const isWorker = ({ node }: Placed): boolean => node.role === "worker";
-export const isClustered = (one: Placed): boolean => isController(one) || isWorker(one);
-/** As Kubernetes calls it. */
-export const nodeNameOf = ({ node }: Placed): string => node.hostname.toLowerCase();
+export const isWorker = ({ node }: NodeWithRole): boolean => node.role === "worker";
+export const isClustered = (one: NodeWithRole): boolean => isController(one) || isWorker(one);
+/** Returns the node's name in Kubernetes, which is its host name in lower case. */
+export const nodeNameOf = ({ node }: NodeWithRole): string => node.hostname.toLowerCase();
 
-/** As they were named, but the leader after the other controllers, and workers after all of those. */
-export function inOrder<T extends Placed>(nodes: readonly T[], leader: string | undefined): readonly T[] {
+/**
+ * Sorts nodes for an upgrade: the other controllers, then the leader, then the workers. The given order is kept within
+ * each group.
+ */
+export function inOrder<T extends NodeWithRole>(nodes: readonly T[], leader: string | undefined): readonly T[] {
   const rank = (one: T): number => (isWorker(one) ? 2 : Number(isLeader(one.node.hostname, leader)));
   return nodes.toSorted((a, b) => rank(a) - rank(b));
 }
 
-/** Whether its pods are moved away before it reboots, or why not; undefined where there is nothing to move them to or from. */
+/**
+ * Returns true if the node should be drained before it reboots, or else the reason why not. Returns undefined for a
+ * single node or a pure controller, where draining does not apply.
+ */
 export function drainOf(
-  one: Placed,
+  one: NodeWithRole,
   cluster: UpgradeClusterAnswer | undefined,
-  wish: Pick<Wish, "mayDrain" | "isClusterIgnored">,
+  options: Pick<Wish, "mayDrain" | "isClusterIgnored">,
 ): true | string | undefined {
   if (!isClustered(one) || one.node.role === "controller") return undefined;
-  if (!wish.mayDrain || wish.isClusterIgnored) return "as was asked for";
+  if (!options.mayDrain || options.isClusterIgnored) return "as was asked for";
   if (cluster === undefined) return "no controller is named, which --via would do";
   const name = nodeNameOf(one);
-  // Without its kubelet no pod ends there.
+  // Pods cannot terminate on a node whose kubelet is down, so a drain would hang.
   if (!cluster.nodes.some((node) => node.name === name && node.ready)) return "it is not ready";
-  const isRoom = cluster.nodes.some((node) => node.name !== name && node.ready && node.cordon !== "other");
-  return isRoom || "no other node could take its pods";
+  const hasOtherReadyNode = cluster.nodes.some((node) => node.name !== name && node.ready && node.cordon !== "other");
+  return hasOtherReadyNode || "no other node could take its pods";
 }
 
 /**
- * A kubelet must not be newer than any API server, and k0s does not see to that. `controllers`: those that were named, to be
- * upgraded or not; `unnamed`: how many more there are.
+ * Refuses to make a worker newer than its controllers. A kubelet must not be newer than any API server, and k0s does
+ * not enforce that. `controllers` are all those on the command line, upgraded or not; `unlistedCount` is the number of
+ * others.
  */
 export function checkWorkers(
   workers: readonly Planned[],
   controllers: readonly Checked[],
-  unnamed: number,
+  unlistedCount: number,
 ): Result<void, AppError> {
   for (const { client, plan } of workers) {
-    const wanted = plan.to.k0sVersion;
-    if (!isNewer(wanted, plan.from.k0sVersion)) continue;
+    const targetVersion = plan.to.k0sVersion;
+    if (!isNewer(targetVersion, plan.from.k0sVersion)) continue;
     for (const controller of controllers) {
-      const has = (controller.plan?.to ?? controller.status.running).k0sVersion;
-      if (!isNewer(wanted, has)) continue;
-      const message = `${client.label} would run k0s ${wanted}, and its controller ${controller.client.label} has ${has}`;
+      const controllerVersion = (controller.plan?.to ?? controller.status.running).k0sVersion;
+      if (!isNewer(targetVersion, controllerVersion)) continue;
+      const message = `${client.label} would run k0s ${targetVersion}, and its controller ${controller.client.label} has ${controllerVersion}`;
       return fail("worker-newer", message, {
         hint: "a worker is never newer than its controllers: upgrade them first",
       });
     }
-    if (plan.k0s === "minor" && (unnamed > 0 || controllers.length === 0)) {
+    if (plan.k0s === "minor" && (unlistedCount > 0 || controllers.length === 0)) {
       return fail(
         "worker-newer",
-        `${client.label} would run k0s ${wanted}, and not all of its controllers are known to`,
+        `${client.label} would run k0s ${targetVersion}, and not all of its controllers are known to`,
         {
           hint: "name every controller of its cluster, among the nodes or each with --via",
         },
@@ -72,22 +81,23 @@ export function checkWorkers(
   return ok(undefined);
 }
 
-/** What follows the plus is k0s's own build, and means nothing to Kubernetes. */
+/** Compares Kubernetes versions. The suffix after the plus is k0s's build number and is ignored. */
 function isNewer(version: string, than: string): boolean {
   const [a, b] = [semver.coerce(version), semver.coerce(than)];
   return a === null || b === null ? version !== than : semver.gt(a, b);
 }
 
 /**
- * Who makes a backup before its turn: each single node, and the first controller of a cluster. Where one of `controllers` has the
- * new minor version already, none does: the cluster is mixed, and its way back is the backup from before that one.
+ * Selects the nodes that make a backup before they upgrade: each single node, and a cluster's first controller. If one
+ * of `controllers` already has the new minor version, no controller does, because the rollback point of a mixed cluster
+ * is the backup from before that one.
  */
 export function backupMakers(
   order: readonly Planned[],
   controllers: readonly Named[],
-  wish: Pick<Wish, "trial" | "isStageOnly">,
+  options: Pick<Wish, "trial" | "isStageOnly">,
 ): readonly Planned[] {
-  if (wish.trial.skipBackup === true || wish.isStageOnly) return [];
+  if (options.trial.skipBackup === true || options.isStageOnly) return [];
   const all = order.filter(({ plan }) => plan.backupFolder !== undefined);
   const first = all.find(isController);
   const isMixed = first !== undefined && controllers.some(({ status }) => k0sStep(status.running, first.plan.to) <= 0);

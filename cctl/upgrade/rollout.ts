@@ -1,6 +1,6 @@
 /**
- * An upgrade or a rollback from the check to the end: every node is checked, one plan is shown and one question asked; then
- * each has its turn, until the first one fails.
+ * Runs an upgrade or rollback from start to finish. It checks every node, shows one plan and prompts once, then changes
+ * the nodes one at a time until one fails.
  */
 import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
@@ -27,32 +27,36 @@ import { backupMakers, checkWorkers, inOrder, isController, isWorker } from "./p
 import { outcomeOf, takeTurn } from "./turn.ts";
 import { type BundleFile, readBundleFile } from "./upload.ts";
 
-/** What is known so far; a node that is not in `outcomes` is untouched. */
-interface Progress {
+/** The rollout's state so far. A node that is missing from `outcomes` is untouched. */
+interface RolloutProgress {
   nodes: readonly Checked[];
   readonly outcomes: Map<string, Outcome>;
-  /** The Lease or a cordon may be this command's. */
+  /** True if this command may hold the Lease or have cordoned a node. */
   hasHold: boolean;
 }
 
-export async function rollOut(context: Context, wish: Wish): Promise<Result<void, AppError>> {
-  const progress: Progress = { nodes: [], outcomes: new Map(), hasHold: false };
-  const done = await run(context, wish, progress);
+export async function rollOut(context: Context, options: Wish): Promise<Result<void, AppError>> {
+  const progress: RolloutProgress = { nodes: [], outcomes: new Map(), hasHold: false };
+  const result = await executeRollout(context, options, progress);
   const rows = progress.nodes.map(({ client: { label }, plan }) => ({
     node: label,
     outcome: progress.outcomes.get(label) ?? "untouched",
     plan,
   }));
   if (context.output !== "text" && rows.length > 0) printValue(context, rows);
-  if (done.ok || rows.length === 1 || rows.every(({ outcome }) => outcome === "untouched" || outcome === "unchanged")) {
-    return done;
+  if (
+    result.ok ||
+    rows.length === 1 ||
+    rows.every(({ outcome }) => outcome === "untouched" || outcome === "unchanged")
+  ) {
+    return result;
   }
-  const details = rows.map(({ node, outcome }) => `${node}: ${BECAME[outcome]}`);
+  const details = rows.map(({ node, outcome }) => `${node}: ${OUTCOME_LABELS[outcome]}`);
   const hint = "the same command leaves out those that are done";
-  return err(appError(done.error.code, "the upgrade has stopped", { cause: done.error, details, hint }));
+  return err(appError(result.error.code, "the upgrade has stopped", { cause: result.error, details, hint }));
 }
 
-const BECAME: Readonly<Record<Outcome, string>> = {
+const OUTCOME_LABELS: Readonly<Record<Outcome, string>> = {
   unchanged: "done before",
   untouched: "untouched",
   staged: "has it staged, and runs its old release",
@@ -62,43 +66,55 @@ const BECAME: Readonly<Record<Outcome, string>> = {
   unknown: "not known; it goes on by itself",
 };
 
-async function run(context: Context, wish: Wish, progress: Progress): Promise<Result<void, AppError>> {
-  const { bundle } = wish;
+async function executeRollout(
+  context: Context,
+  options: Wish,
+  progress: RolloutProgress,
+): Promise<Result<void, AppError>> {
+  const { bundle } = options;
   const file = bundle === undefined || isUrl(bundle) ? ok(undefined) : await readBundleFile(context, bundle);
   if (!file.ok) return file;
-  const nodes = await reachAll(context, wish.addresses);
+  const nodes = await reachAll(context, options.addresses);
   if (!nodes.ok) return nodes;
   progress.nodes = nodes.value;
-  const via = await reachAll(context, wish.via);
+  const via = await reachAll(context, options.via);
   if (!via.ok) return via;
   const targets = nodes.value.flatMap(({ status }) => status.target?.digest ?? []);
-  const waited = await awaitAll(context, wish, progress);
-  // After a trial that failed there may be a cordon and a Lease to take back.
+  const waited = await waitForRunningOperations(context, options, progress);
+  // After a failed trial boot, continue anyway, because a cordon and the Lease may need releasing.
   if (!waited.ok && waited.error.code !== "rolled-back") return waited;
-  const found = await findCluster(context, wish, { nodes: progress.nodes, via: via.value });
+  const found = await findCluster(context, options, { nodes: progress.nodes, via: via.value });
   if (!found.ok) return waited.ok ? found : waited;
   const cluster = found.value;
-  progress.hasHold = cluster !== undefined && !wish.isDryRun && !wish.isStageOnly && hasLeftovers(cluster);
-  const done = waited.ok
-    ? await checkAndGo({ context, wish, cluster, progress }, { file: file.value, targets })
+  progress.hasHold = cluster !== undefined && !options.isDryRun && !options.isStageOnly && hasLeftovers(cluster);
+  const result = waited.ok
+    ? await planAndUpgrade({ context, wish: options, cluster, progress }, { file: file.value, targets })
     : waited;
-  if (cluster === undefined || !progress.hasHold) return done;
-  const isDoubtful = ({ client, status }: Named): boolean =>
+  if (cluster === undefined || !progress.hasHold) return result;
+  const mayBeInTrial = ({ client, status }: Named): boolean =>
     status.operation !== undefined || ["unknown", "failed"].includes(progress.outcomes.get(client.label) ?? "");
-  const left = await leave(cluster, cluster.members.filter(isDoubtful));
-  if (left.ok) return done;
-  const stays = appError(left.error.code, "the Lease is still held, and a node that was drained stays cordoned", {
-    cause: left.error,
-    hint: "cctl upgrade of the same nodes takes both back",
-  });
-  if (done.ok) return err(stays);
-  context.io.err(`cctl: ${printable(formatError(stays), "line-feeds")}\n`);
-  return done;
+  const released = await leave(cluster, cluster.members.filter(mayBeInTrial));
+  if (released.ok) return result;
+  const cleanupError = appError(
+    released.error.code,
+    "the Lease is still held, and a node that was drained stays cordoned",
+    {
+      cause: released.error,
+      hint: "cctl upgrade of the same nodes takes both back",
+    },
+  );
+  if (result.ok) return err(cleanupError);
+  context.io.err(`cctl: ${printable(formatError(cleanupError), "line-feeds")}\n`);
+  return result;
 }
 
-async function awaitAll(context: Context, wish: Wish, progress: Progress): Promise<Result<void, AppError>> {
+async function waitForRunningOperations(
+  context: Context,
+  options: Wish,
+  progress: RolloutProgress,
+): Promise<Result<void, AppError>> {
   for (const [at, named] of progress.nodes.entries()) {
-    const now = await awaitRunning(context, named, wish);
+    const now = await awaitRunning(context, named, options);
     if (!now.ok) {
       progress.outcomes.set(named.client.label, outcomeOf(now.error));
       return now;
@@ -112,15 +128,15 @@ interface Rollout {
   readonly context: Context;
   readonly wish: Wish;
   readonly cluster: Cluster | undefined;
-  readonly progress: Progress;
+  readonly progress: RolloutProgress;
 }
 
-async function checkAndGo(
+async function planAndUpgrade(
   rollout: Rollout,
-  given: { readonly file: BundleFile | undefined; readonly targets: readonly string[] },
+  source: { readonly file: BundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const { context, wish, cluster, progress } = rollout;
-  const checked = await checkAll(context, progress.nodes, { wish, ...given });
+  const checked = await checkAll(context, progress.nodes, { wish, ...source });
   if (!checked.ok) return checked;
   progress.nodes = checked.value;
   for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
@@ -130,8 +146,8 @@ async function checkAndGo(
   const planned = checked.value.filter((one): one is Planned => one.plan !== undefined);
   const order = inOrder(planned, cluster?.first.controlPlane.leader);
   if (order.length === 0) return ok(undefined);
-  const fits = wish.isStageOnly || wish.isClusterIgnored ? ok(undefined) : await checkCluster(rollout, order);
-  if (!fits.ok) return fits;
+  const clusterCheck = wish.isStageOnly || wish.isClusterIgnored ? ok(undefined) : await checkCluster(rollout, order);
+  if (!clusterCheck.ok) return clusterCheck;
 
   const makers = backupMakers(order, cluster?.controllers ?? [], wish);
   const text = rolloutText(order, { wish, makers, cluster: cluster?.first, paint: context.paint });
@@ -140,7 +156,9 @@ async function checkAndGo(
   if (wish.isDryRun) return ok(undefined);
   const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this on" : "Upgrade";
   const agreed = await agree(context, `${verb} ${order.map(({ client }) => client.label).join(", ")}`);
-  return agreed.ok ? goThrough(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order, makers) : agreed;
+  return agreed.ok
+    ? upgradeEachNode(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order, makers)
+    : agreed;
 }
 
 async function checkCluster(
@@ -156,38 +174,38 @@ async function checkCluster(
   return versions.ok && cluster !== undefined && first !== undefined ? checkSpared(cluster, first, 0) : versions;
 }
 
-async function goThrough(
+async function upgradeEachNode(
   { context, wish, cluster, progress }: Rollout,
   order: readonly Planned[],
   makers: readonly Planned[],
 ): Promise<Result<void, AppError>> {
-  let left = order;
+  let remaining = order;
   if (cluster !== undefined && hasLeftovers(cluster)) {
-    // The pods of the next one may need the node that an earlier run has left cordoned.
+    // Uncordon first, because the next node's pods may need the node that an earlier run left cordoned.
     const held = await holdLease(cluster);
-    const opened = held.ok ? await uncordon(cluster, cluster.members) : held;
-    if (!opened.ok) return opened;
+    const uncordoned = held.ok ? await uncordon(cluster, cluster.members) : held;
+    if (!uncordoned.ok) return uncordoned;
   }
   for (;;) {
-    const [next, ...rest] = left;
+    const [next, ...rest] = remaining;
     if (next === undefined) return ok(undefined);
-    const isMaker = makers.includes(next);
-    const own = isMaker ? await withBackup(context, wish) : ok(withoutBackup(wish, next));
-    if (!own.ok) return own;
+    const makesBackup = makers.includes(next);
+    const nodeOptions = makesBackup ? await withBackup(context, wish) : ok(withoutBackup(wish, next));
+    if (!nodeOptions.ok) return nodeOptions;
     const held = cluster === undefined ? ok(undefined) : await holdLease(cluster);
     if (!held.ok) return held;
     progress.hasHold ||= cluster !== undefined;
-    const { outcome, error } = await takeTurn(context, next, { wish: own.value, cluster });
-    if (isMaker && outcome !== "unknown") await tellOfBackup(context, next);
+    const { outcome, error } = await takeTurn(context, next, { wish: nodeOptions.value, cluster });
+    if (makesBackup && outcome !== "unknown") await tellOfBackup(context, next);
     progress.outcomes.set(next.client.label, outcome);
     if (error !== undefined) return err(error);
-    left = rest;
+    remaining = rest;
     if (cluster === undefined || !isController(next) || rest.length === 0) continue;
     const { ha } = next.node;
     const hasAddress = ha === undefined ? ok(undefined) : await awaitAddress(cluster, ha.vip);
-    // An election may have come in between.
+    // Read the cluster again, because a new leader may have been elected.
     const now = hasAddress.ok ? await readCluster(cluster) : hasAddress;
     if (!now.ok) return now;
-    left = inOrder(rest, now.value.controlPlane.leader);
+    remaining = inOrder(rest, now.value.controlPlane.leader);
   }
 }

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { testSeed } from "../../test/support/seed.ts";
 import { GAP_BYTES, SLICE_BYTES, slicesOf } from "./slices.ts";
 
-test("close neighbours go in one request, and a long stretch in several", () => {
+test("merges nearby ranges into one request, and splits a long range into several", () => {
   const far = 30 + 2 * GAP_BYTES + 1;
   expect(
     slicesOf([
@@ -18,7 +18,7 @@ test("close neighbours go in one request, and a long stretch in several", () => 
   ]);
 });
 
-test("every missing byte is sent once, in no request that is too large", () => {
+test("sends every missing byte exactly once, and no request exceeds the size limit", () => {
   const range = fc.tuple(fc.nat(8 * SLICE_BYTES), fc.integer({ min: 1, max: 2 * SLICE_BYTES }));
   const property = fc.property(fc.array(range), (missing) => {
     const slices = slicesOf(missing);

@@ -1,12 +1,14 @@
-/** What is sent in which request. */
+/** Divides the missing byte ranges of an upload into requests. */
 import type { Range } from "../../api/upgrade.ts";
 
-/** Each request is a TLS connection of its own, and what is lost with one is sent again. */
+/**
+ * The maximum size of one upload request. Each request is its own TLS connection, and a failed one is resent in full.
+ */
 export const SLICE_BYTES = 4 * 1024 * 1024;
-/** So much is sent sooner than a connection is made. */
+/** Ranges this close are merged, because sending the gap is faster than opening another connection. */
 export const GAP_BYTES = 32 * 1024;
 
-/** Stretches that cover all that is missing, in order: close neighbours are joined, long ones cut. */
+/** Returns sorted byte ranges that cover everything missing. Nearby ranges are merged and long ones are split. */
 export function slicesOf(missing: readonly Range[]): readonly Range[] {
   const joined: { start: number; end: number }[] = [];
   for (const [start, length] of missing.toSorted(([a], [b]) => a - b)) {

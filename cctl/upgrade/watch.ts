@@ -1,4 +1,4 @@
-/** An operation of an upgrade, begun and watched to its end. */
+/** Starts an upgrade operation and follows it to the end. */
 import type { UpgradeBegun } from "../../api/upgrade.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -10,62 +10,74 @@ import { describe, judge, lostForMs, parseOperation, progress, runWrite } from "
 import { saidOf } from "../store/pins.ts";
 import type { Wish } from "./model.ts";
 
-const AGAIN_MS = 1_000;
-/** A machine that hangs or loses power does not close its connections: one that is quiet for so long is made anew. */
-const QUIET_MS = 20_000;
+const RECONNECT_DELAY_MS = 1_000;
+/**
+ * A machine that hangs or loses power does not close its connections, so a stream that is silent this long is reopened.
+ */
+const STREAM_IDLE_TIMEOUT_MS = 20_000;
 
-/** How long a node may be silent: it boots, its trial runs out without an API, and it boots again. */
+/**
+ * Returns how long a node may be unreachable during an upgrade: one boot, a trial that times out without an API, and a
+ * second boot.
+ */
 export const patienceMs = ({ trial }: Wish): number =>
   (trial.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 + 2 * lostForMs;
 
-/** By a stream: a question costs the node a handshake, which a small one takes from its upgrade. */
+/**
+ * Follows an upgrade operation over a stream. Polling would cost a TLS handshake each time, which slows the upgrade on
+ * a small node.
+ */
 export async function watchOperation(
   context: Context,
   client: Client,
   id: string,
-  silentForMs: number,
+  unreachableTimeoutMs: number,
 ): Promise<Result<Operation, AppError>> {
   const { clock, io } = context;
   const show = progress(context);
   const hint = `cctl upgrade --status ${client.name} says how it stands, and cctl upgrade of the same nodes goes on watching`;
-  let heardAtMs = clock.monotonicMs();
+  let lastContactAtMs = clock.monotonicMs();
   try {
     for (;;) {
       let last: Operation | undefined;
       const onLine = (line: string): void => {
         last = parseOperation(line) ?? last;
-        heardAtMs = clock.monotonicMs();
+        lastContactAtMs = clock.monotonicMs();
         show(`${client.label}: ${describe(last)}`);
       };
-      const answer = await client.stream(`/v1/operations/${encodeURIComponent(id)}?follow=true`, onLine, QUIET_MS);
+      const response = await client.stream(
+        `/v1/operations/${encodeURIComponent(id)}?follow=true`,
+        onLine,
+        STREAM_IDLE_TIMEOUT_MS,
+      );
       if (last !== undefined && isOver(last.phase)) return judge(last);
       if (io.signal.aborted) {
         return fail("interrupted", `no longer watching; ${client.label} goes on by itself`, { hint });
       }
-      if (!answer.ok && answer.error.code !== "unreachable") return answer;
-      if (last === undefined && clock.monotonicMs() - heardAtMs > silentForMs) {
-        const message = `${client.label} has not answered for ${Math.round(silentForMs / 60_000)} min`;
+      if (!response.ok && response.error.code !== "unreachable") return response;
+      if (last === undefined && clock.monotonicMs() - lastContactAtMs > unreachableTimeoutMs) {
+        const message = `${client.label} has not answered for ${Math.round(unreachableTimeoutMs / 60_000)} min`;
         return fail("unreachable", message, {
-          ...(!answer.ok && { cause: saidOf(client.label, answer.error) }),
+          ...(!response.ok && { cause: saidOf(client.label, response.error) }),
           hint: `look at its console; ${hint}`,
         });
       }
       if (last === undefined) show(`waiting for ${client.label} to answer again`);
-      await clock.sleep(AGAIN_MS, io.signal);
+      await clock.sleep(RECONNECT_DELAY_MS, io.signal);
     }
   } finally {
     show(undefined);
   }
 }
 
-/** Posts, and watches what the node begins for it, also when the answer is lost. */
+/** Sends a request and follows the operation that it starts, even if the response is lost. */
 export async function runOperation(
   context: Context,
   client: Client,
   request: { readonly kind: Operation["kind"]; readonly path: string; readonly body: object },
-  silentForMs = lostForMs,
+  unreachableTimeoutMs = lostForMs,
 ): Promise<Result<unknown, AppError>> {
-  const watch = (id: string) => watchOperation(context, client, id, silentForMs);
+  const watch = (id: string) => watchOperation(context, client, id, unreachableTimeoutMs);
   const written = await runWrite(context, client, {
     kind: request.kind,
     write: () => client.post(request.path, request.body),

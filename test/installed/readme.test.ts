@@ -1,4 +1,7 @@
-/** The ways to install with npm, typed as the pages give them. They need the npm registry. */
+/**
+ * Tests the npm installation methods by running the commands exactly as the docs give them. These tests need the npm
+ * registry.
+ */
 // budget: 480 s
 import { afterAll, afterEach, beforeEach, expect } from "bun:test";
 import { lstatSync, readdirSync, writeFileSync } from "node:fs";
@@ -8,7 +11,7 @@ import { daemonProgram } from "../support/daemon.ts";
 import { blocksOf, commandsOf, readGuide, root } from "../support/guides.ts";
 import { NODE_22, succeeded, type Workstation, workstation } from "./workstation.ts";
 
-/** For what hangs. */
+/** This timeout only catches hangs. */
 const TIMEOUT_MS = 230_000;
 
 const program = daemonProgram();
@@ -26,7 +29,7 @@ const linesOf = (blocks: ReturnType<typeof blocksOf>): readonly string[] =>
 
 testNeeding(
   [NODE_22, "git"],
-  "the README's first five minutes: cctl is built in a fresh clone and installed, and claims a real daemon from an empty home",
+  "the README's quick start builds and installs cctl from a fresh clone, and claims a real daemon from an empty home",
   async () => {
     const readme = await Bun.file(join(root, "README.md")).text();
     const section = readme.split(/^## /m).find((text) => text.startsWith("Your first node, in five minutes")) ?? "";
@@ -47,7 +50,7 @@ testNeeding(
     ] as const;
     const shown = new Map<string | undefined, string>();
     for (const line of lines.slice(first)) {
-      // As every reader does, it types the address that its own node shows.
+      // Like any reader, the test substitutes its own node's address.
       const typed = line.replace("10.0.0.5", `127.0.0.1:${daemon.port}`);
       shown.set(line.split(" ")[1], await succeeded(machine.type(typed, answers)));
     }
@@ -63,7 +66,7 @@ testNeeding(
 
 testNeeding(
   [NODE_22, "git"],
-  "from a git URL npm reported success and left a link to a clone that was gone",
+  "installing from a git URL leaves a cctl that works after the clone is deleted",
   async () => {
     const line = linesOf(await readGuide("docs/install.md")).find((text) => text.includes("git+")) ?? "false";
     const clone = machine.clone();

@@ -1,4 +1,7 @@
-/** The files for other platforms can't be run here: they are read. Their runtimes come from the npm registry, once. */
+/**
+ * The binaries for other platforms cannot run here, so these tests inspect their contents. Their runtimes are
+ * downloaded once from the npm registry.
+ */
 // budget: 480 s
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
@@ -12,7 +15,7 @@ import { singleFile } from "../../cctl/packaging/single-file.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { root } from "../support/guides.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(200_000);
 
 const out = mkdtempSync(join(tmpdir(), "corium-package-"));
@@ -21,7 +24,7 @@ afterAll(() => rmSync(out, { recursive: true }));
 const command = [process.execPath, join(root, "cctl/packaging/package.main.ts"), "--out", out];
 const built = (platform: Platform): Buffer => readFileSync(singleFile(platform, { version: "1.2.3", out, work: out }));
 
-/** The load commands of a Mach-O file, each with its bytes. */
+/** Returns the load commands of a Mach-O file, each with its bytes. */
 function loadCommands(file: Buffer): readonly { readonly kind: number; readonly bytes: Buffer }[] {
   let at = 32;
   const commands = Array.from({ length: file.readUInt32LE(16) }, () => {
@@ -34,22 +37,28 @@ function loadCommands(file: Buffer): readonly { readonly kind: number; readonly 
 
 const signatureOf = (file: Buffer): Buffer | undefined => loadCommands(file).find(({ kind }) => kind === 0x1d)?.bytes;
 
-testNeeding(["dpkg-deb"], "for this machine: one file under any name, its Debian package, and their checksums", () => {
-  const platform = `linux-${process.arch}`;
-  run([...command, "--release", platform]);
-  const sh = (line: string): string => run(["sh", "-ec", line], { cwd: out, env: { HOME: out } });
-  expect(sh("sha256sum --check SHA256SUMS")).toMatch(/^cctl-linux-\w+: OK\ncctl_[\d.]+_\w+\.deb: OK\nLICENSES: OK\n$/);
-  expect(sh(`./cctl-${platform} version`)).toMatch(/^cctl [\d.]+\n$/);
-  expect(sh("dpkg-deb --extract cctl_*.deb root; root/usr/bin/cctl pki init")).toStartWith("operator CA");
-  expect(sh("bash -c '. root/usr/share/bash-completion/completions/cctl; complete -p cctl'")).toEndWith(" cctl\n");
-});
+testNeeding(
+  ["dpkg-deb"],
+  "builds a binary for this machine that runs under any name, its Debian package and their checksums",
+  () => {
+    const platform = `linux-${process.arch}`;
+    run([...command, "--release", platform]);
+    const sh = (line: string): string => run(["sh", "-ec", line], { cwd: out, env: { HOME: out } });
+    expect(sh("sha256sum --check SHA256SUMS")).toMatch(
+      /^cctl-linux-\w+: OK\ncctl_[\d.]+_\w+\.deb: OK\nLICENSES: OK\n$/,
+    );
+    expect(sh(`./cctl-${platform} version`)).toMatch(/^cctl [\d.]+\n$/);
+    expect(sh("dpkg-deb --extract cctl_*.deb root; root/usr/bin/cctl pki init")).toStartWith("operator CA");
+    expect(sh("bash -c '. root/usr/share/bash-completion/completions/cctl; complete -p cctl'")).toEndWith(" cctl\n");
+  },
+);
 
-test("linux-arm64 is an ELF file for that processor", () => {
+test("linux-arm64 is an ELF file for that CPU", () => {
   const file = built("linux-arm64");
   expect([file.toString("latin1", 0, 4), file.readUInt16LE(18)]).toEqual(["\u007fELF", 0xb7]);
 });
 
-test("darwin-arm64 has a signature that fits each of its pages", () => {
+test("darwin-arm64 has a signature that matches each of its pages", () => {
   const file = built("darwin-arm64");
   expect([file.readUInt32LE(0), file.readUInt32LE(4)]).toEqual([0xfeed_facf, 0x0100_000c]);
   const signedBytes = signatureOf(file)?.readUInt32LE(8) ?? 0;
@@ -64,7 +73,7 @@ test("darwin-arm64 has a signature that fits each of its pages", () => {
   expect(directory.indexOf(Buffer.concat(hashes))).toBe(directory.readUInt32BE(16));
 });
 
-test("darwin-x64 kept a signature that no longer fitted", () => {
+test("darwin-x64 has its invalid signature removed", () => {
   const file = built("darwin-x64");
   expect([file.readUInt32LE(0), file.readUInt32LE(4), signatureOf(file)]).toEqual([
     0xfeed_facf,
@@ -76,6 +85,6 @@ test("darwin-x64 kept a signature that no longer fitted", () => {
   expect(withoutSignature(Buffer.from("#!/bin/sh\n".repeat(9)))).toBeUndefined();
 });
 
-test("a kind that there is not is refused with those that there are", () => {
+test("refuses an unknown package kind and lists the valid ones", () => {
   expect(() => run([...command, "windows"])).toThrow(/failed with 2:\npackage: no kind 'windows'[^]*darwin-arm64/);
 });

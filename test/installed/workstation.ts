@@ -1,4 +1,7 @@
-/** An operator's machine: Node 22 and the system's programs, no Bun, an empty home, and a clone of this tree as it stands. */
+/**
+ * Simulates an operator's machine: Node 22 and the system programs but no Bun, an empty home, and a clone of the
+ * current working tree.
+ */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,46 +13,46 @@ export const NODE_22 = "Node 22 in out/node";
 
 export interface Typed {
   readonly status: number;
-  /** What the terminal showed, without its escapes and carriage returns. */
+  /** The terminal's output, without escape sequences and carriage returns. */
   readonly shown: string;
 }
 
-/** What is asked, and the keys that are pressed then. */
+/** Pairs of an expected prompt and the keys to press in reply. */
 export type Answers = readonly (readonly [RegExp, string])[];
 
 export interface Workstation {
   readonly home: string;
-  /** Where `npm install -g` puts things. */
+  /** The prefix into which `npm install -g` installs. */
   readonly prefix: string;
-  /** Makes the clone, and gives its folder. */
+  /** Creates the clone and returns its directory. */
   readonly clone: () => string;
-  /** With this machine's own home and environment, in which npm finds its registry. */
-  readonly install: (line: string, folder?: string) => Promise<Typed>;
-  /** In the empty home, with nothing in the environment but that, the PATH and the kind of terminal. */
+  /** Runs a command with the real home and environment, where npm finds its registry settings. */
+  readonly install: (line: string, directory?: string) => Promise<Typed>;
+  /** Runs a command in the empty home, with only HOME, PATH and TERM set. */
   readonly type: (line: string, answers?: Answers) => Promise<Typed>;
   readonly remove: () => void;
 }
 
 export function workstation(): Workstation {
-  const folder = mkdtempSync(join(tmpdir(), "corium-workstation-"));
-  const [home, prefix] = [join(folder, "home"), join(folder, "npm")];
+  const directory = mkdtempSync(join(tmpdir(), "corium-workstation-"));
+  const [home, prefix] = [join(directory, "home"), join(directory, "npm")];
   mkdirSync(home);
   const PATH = `${prefix}/bin:${nodeFolder}:/usr/bin:/bin`;
   const inherited = Object.entries(process.env).filter(([name]) => name !== "npm_config_user_agent");
   return {
     home,
     prefix,
-    clone: () => cloneInto(folder),
+    clone: () => cloneInto(directory),
     install: (line, cwd = home) =>
-      atTerminal(line, cwd, { ...Object.fromEntries(inherited), PATH, npm_config_prefix: prefix }),
-    type: (line, answers) => atTerminal(line, home, { HOME: home, PATH, TERM: "xterm" }, answers),
-    remove: () => rmSync(folder, { recursive: true, force: true }),
+      runInTerminal(line, cwd, { ...Object.fromEntries(inherited), PATH, npm_config_prefix: prefix }),
+    type: (line, answers) => runInTerminal(line, home, { HOME: home, PATH, TERM: "xterm" }, answers),
+    remove: () => rmSync(directory, { recursive: true, force: true }),
   };
 }
 
-/** With what is not committed yet. */
-function cloneInto(folder: string): string {
-  const [origin, clone] = [join(folder, "origin.git"), join(folder, "clone")];
+/** Clones the working tree, including uncommitted changes. */
+function cloneInto(directory: string): string {
+  const [origin, clone] = [join(directory, "origin.git"), join(directory, "clone")];
   const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"];
   run([...git, "init", "--bare", origin]);
   const inTree = [...git, `--git-dir=${origin}`, `--work-tree=${root}`];
@@ -59,13 +62,13 @@ function cloneInto(folder: string): string {
   return clone;
 }
 
-async function atTerminal(
+async function runInTerminal(
   line: string,
   cwd: string,
   env: Record<string, string | undefined>,
   answers: Answers = [],
 ): Promise<Typed> {
-  const left = [...answers];
+  const remaining = [...answers];
   const decoder = new TextDecoder();
   const closed = Promise.withResolvers<void>();
   let shown = "";
@@ -77,9 +80,9 @@ async function atTerminal(
       cols: 200,
       data(terminal, bytes) {
         shown += decoder.decode(bytes, { stream: true });
-        const [question, keys] = left[0] ?? [];
+        const [question, keys] = remaining[0] ?? [];
         if (keys === undefined || question?.test(Bun.stripANSI(shown.slice(answeredAt))) !== true) return;
-        left.shift();
+        remaining.shift();
         answeredAt = shown.length;
         terminal.write(keys);
       },
@@ -91,9 +94,9 @@ async function atTerminal(
   return { status, shown: Bun.stripANSI(shown).replaceAll("\r", "") };
 }
 
-/** What was shown, of a line that must succeed. */
-export async function succeeded(typing: Promise<Typed>): Promise<string> {
-  const { status, shown } = await typing;
+/** Returns a command's terminal output, and throws if it exited with a non-zero status. */
+export async function succeeded(running: Promise<Typed>): Promise<string> {
+  const { status, shown } = await running;
   if (status !== 0) throw new Error(`exit status ${status}:\n${shown}`);
   return shown;
 }

@@ -1,4 +1,7 @@
-/** A controller sends its backups to a worker of another cluster: two listeners, APIs and databases, and TLS between them. */
+/**
+ * Tests a controller that sends its backups to a worker of another cluster. Each has its own listener, API and
+ * database, with TLS between them.
+ */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { connect } from "node:tls";
 import { localCaller } from "../../supervisor/server/caller.ts";
@@ -21,14 +24,14 @@ import { scriptedNode } from "../support/scripted-node.ts";
 import { until } from "../../sandbox/until.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const DOCUMENTS = {
   n1: "role: single\ncluster: {name: shop}\nnode: {name: n1}\n",
   vault: "role: worker\nnode: {name: vault}\njoin: {tokenFrom: {file: /var/token}}\n",
 };
-const KEPT = "/var/corium/received-backups";
+const RECEIVED_DIR = "/var/corium/received-backups";
 const nameOf = (day: number): string => `corium-n1-00000000-2099010${day}T000000.000Z.tar.age`;
 
 const mint = (): Promise<KeyPair> => mintServer({ hostname: "corium", nowMs: Date.now(), random: realRandom });
@@ -37,12 +40,12 @@ const [eve, bob, stranger] = [await mint(), await mint(), await mint()];
 let operator: FakeHost;
 let n1: StoryNode & FakeBackups;
 let vault: StoryNode & FakeBackups;
-let open: StoryNode[];
+let openNodes: StoryNode[];
 const cctl = (...argv: string[]): Promise<Ran> => runCctl(operator, ["--yes", ...argv]);
 
-async function start(document: string): Promise<StoryNode & FakeBackups> {
+async function startNode(document: string): Promise<StoryNode & FakeBackups> {
   const node = await startStoryNode();
-  open.push(node);
+  openNodes.push(node);
   operator.put("/node.yaml", document);
   await cctl(
     "enroll",
@@ -61,27 +64,27 @@ async function start(document: string): Promise<StoryNode & FakeBackups> {
 }
 
 beforeEach(async () => {
-  open = [];
+  openNodes = [];
   operator = fakeHost({ nowMs: Date.now() });
   await cctl("pki", "init");
-  n1 = await start(DOCUMENTS.n1);
-  vault = await start(DOCUMENTS.vault);
+  n1 = await startNode(DOCUMENTS.n1);
+  vault = await startNode(DOCUMENTS.vault);
 });
-afterEach(() => Promise.all(open.map((node) => node.close())));
+afterEach(() => Promise.all(openNodes.map((node) => node.close())));
 
 async function apply(node: keyof typeof DOCUMENTS, block: object): Promise<void> {
   const lines = Object.entries(block).map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`);
   operator.put("/node.yaml", DOCUMENTS[node] + lines.join(""));
-  const ran = await cctl("apply", node, "--file", "/node.yaml");
-  expect(ran).toMatchObject({ status: 0, all: expect.stringContaining("applied: nothing restarted") });
+  const result = await cctl("apply", node, "--file", "/node.yaml");
+  expect(result).toMatchObject({ status: 0, all: expect.stringContaining("applied: nothing restarted") });
 }
 
-async function sendTo({ address, fingerprint }: Pick<StoryNode, "address" | "fingerprint">): Promise<void> {
+async function configureReceiver({ address, fingerprint }: Pick<StoryNode, "address" | "fingerprint">): Promise<void> {
   const recipients = [(await cctl("backup", "key")).out.trim()];
   await apply("n1", { backup: { enabled: true, recipients, keep: 2, receiver: { address, fingerprint } } });
 }
 
-function admit(more: object = {}): Promise<void> {
+function allowSenders(more: object = {}): Promise<void> {
   const others = Object.entries({ eve, bob }).map(([name, keys]) => ({
     name,
     fingerprint: fingerprintOfPem(keys.certificate),
@@ -98,28 +101,34 @@ function runNextDay(): Promise<Ran> {
 
 const port = (): number => Number(vault.address.split(":")[1]);
 
-/** The status, and the reason of a refusal or else the body. */
-async function ask(as: KeyPair, method: HttpCall["method"], path: string, body?: string): Promise<[number, string]> {
-  const credentials = { certificate: as.certificate, key: new Secret("key", as.privateKey) };
+/** Calls the receiver and returns the HTTP status with the reason code of a refusal, or else the body. */
+async function callReceiver(
+  identity: KeyPair,
+  method: HttpCall["method"],
+  path: string,
+  body?: string,
+): Promise<[number, string]> {
+  const credentials = { certificate: identity.certificate, key: new Secret("key", identity.privateKey) };
   const opened = await openConnection({ address: { host: "127.0.0.1", port: port() }, credentials, timeoutMs: 60_000 });
-  const answer = opened.ok
+  const response = opened.ok
     ? await opened.value.call({ method, path, idleTimeoutMs: 60_000, ...(body && { body }) })
     : opened;
-  if (!answer.ok) throw new Error(answer.error.message);
-  const { status, body: text } = answer.value;
+  if (!response.ok) throw new Error(response.error.message);
+  const { status, body: text } = response.value;
   return [status, status < 300 ? text : ((JSON.parse(text) as { reason?: string }).reason ?? "")];
 }
 
-const put = (as: KeyPair, name: string, body = "sealed") => ask(as, "PUT", `${STORE_PATH}/${name}`, body);
+const put = (identity: KeyPair, name: string, body = "sealed") =>
+  callReceiver(identity, "PUT", `${STORE_PATH}/${name}`, body);
 
-/** An upload that has sent one byte. */
-function begin(as: KeyPair, sizeBytes: number) {
+/** Starts an upload and sends only its first byte. */
+function startUpload(identity: KeyPair, sizeBytes: number) {
   const socket = connect({
     host: "127.0.0.1",
     port: port(),
     rejectUnauthorized: false,
-    cert: as.certificate,
-    key: as.privateKey,
+    cert: identity.certificate,
+    key: identity.privateKey,
   });
   socket.on("error", () => socket.destroy());
   socket.write(`PUT ${STORE_PATH}/${nameOf(1)} HTTP/1.1\r\nhost: vault\r\ncontent-length: ${sizeBytes}\r\n\r\nx`);
@@ -127,31 +136,31 @@ function begin(as: KeyPair, sizeBytes: number) {
   return { socket, status };
 }
 
-async function beginWelcome(as: KeyPair, sizeBytes: number): Promise<ReturnType<typeof begin>> {
+async function startAcceptedUpload(identity: KeyPair, sizeBytes: number): Promise<ReturnType<typeof startUpload>> {
   const from = vault.machine.calls.length;
-  const upload = begin(as, sizeBytes);
+  const upload = startUpload(identity, sizeBytes);
   await until("its folder is looked at", async () =>
-    vault.machine.calls.slice(from).some((call) => call.includes(KEPT)),
+    vault.machine.calls.slice(from).some((call) => call.includes(RECEIVED_DIR)),
   );
   return upload;
 }
 
-test("the newest are kept there unreadable, and come home when the sender is dead", async () => {
+test("the receiver keeps the newest backups encrypted, and they can be fetched after the sender dies", async () => {
   const shown = (await cctl("pki", "show")).out;
   for (const { fingerprint, address } of [n1, vault]) expect(shown).toContain(`${fingerprint}  ${address}`);
-  await admit();
-  await sendTo(vault);
+  await allowSenders();
+  await configureReceiver(vault);
   n1.members.set("kine-state-backup.db", "more than one piece of the wire".repeat(100_000));
   const names: string[] = [];
   for (let day = 0; day < 3; day += 1) names.push((await runNextDay()).out.split(" ")[0] ?? "");
-  const kept = names.slice(1).map((name) => `${KEPT}/from-shop/${name}`);
+  const kept = names.slice(1).map((name) => `${RECEIVED_DIR}/from-shop/${name}`);
   expect((await cctl("backup", "list", "n1")).out).toContain(`node ${vault.address}`);
   vault.machine.boot();
-  expect(vault.machine.paths(KEPT)).toEqual(kept);
+  expect(vault.machine.paths(RECEIVED_DIR)).toEqual(kept);
   expect(vault.machine.paths().filter((path) => vault.machine.text(path)?.includes(CLEAR))).toEqual([]);
 
-  await open.shift()?.close();
-  // Another sender passes a file off as the newest of them, and the dead one is taken out of the document.
+  await openNodes.shift()?.close();
+  // Another sender uploads a file under the newest backup's name, and the dead sender is removed from the document.
   for (const name of [names[2] ?? "", nameOf(1)]) expect((await put(eve, name))[0]).toBe(200);
   await apply("vault", { backupStore: { senders: [] } });
   expect((await cctl("backup", "list", "vault")).out).toMatch(/SENDER\n[^]*from-eve +eve\n[^]*from-shop +shop\n/);
@@ -165,26 +174,26 @@ test("the newest are kept there unreadable, and come home when the sender is dea
   expect(fetched.out).toMatch(/is good\n.* by n1 /);
 });
 
-test("each wrong fingerprint is told with its cure, and the folder gets the backup all the same", async () => {
-  // So large that the refusal comes while it is still being sent.
+test("reports each wrong fingerprint with a hint, and still writes the backup to the local directory", async () => {
+  // The backup is large enough that the refusal arrives while it is still being sent.
   n1.members.set("kine-state-backup.db", "x".repeat(12 * 1024 * 1024));
-  await sendTo({ ...vault, fingerprint: n1.fingerprint });
+  await configureReceiver({ ...vault, fingerprint: n1.fingerprint });
   const other = (await runNextDay()).err;
   expect(other).toContain("shows another fingerprint; nothing was sent to it");
   expect(other).toContain(vault.fingerprint);
   expect(other).toContain("set backup.receiver.fingerprint to what `cctl pki show` lists");
-  await sendTo(vault);
+  await configureReceiver(vault);
   expect((await runNextDay()).err).toContain(`put the fingerprint ${n1.fingerprint} among backupStore.senders`);
   expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*keeps\s+no\s+backups\s+for\s+this\s+node/);
-  expect([n1.machine.paths("/var/lib/corium/backups").length, vault.machine.paths(KEPT)]).toEqual([2, []]);
-  await admit();
+  expect([n1.machine.paths("/var/lib/corium/backups").length, vault.machine.paths(RECEIVED_DIR)]).toEqual([2, []]);
+  await allowSenders();
   expect(await runNextDay()).toMatchObject({ status: 0 });
 });
 
-test("a receiver that gives back something else does not count as having it", async () => {
+test("a backup does not count as stored if the receiver returns different data", async () => {
   const liar = await scriptedNode(() => ({ body: { backups: "all of them" } }));
   try {
-    await sendTo(liar);
+    await configureReceiver(liar);
     expect(await runNextDay()).toMatchObject({ status: 1, err: expect.stringContaining("what was read back") });
     expect((await cctl("backup", "list", "n1")).out).toContain("its answer is no list of backups");
   } finally {
@@ -194,7 +203,7 @@ test("a receiver that gives back something else does not count as having it", as
 
 test("an older receiver's limit is reported, though it refuses while the backup is still being sent", async () => {
   n1.members.set("kine-state-backup.db", "x".repeat(12 * 1024 * 1024));
-  // The words of release 0.1.0.
+  // This is the error text of release 0.1.0.
   const error = "a backup has at most 268435456 bytes, and this one has 314572800";
   const keys = await mint();
   const older = await listenOnTls({
@@ -205,9 +214,12 @@ test("an older receiver's limit is reported, though it refuses while the backup 
     handle: () => problem(413, error, { reason: "backup-too-large" }),
   });
   try {
-    await sendTo({ address: `127.0.0.1:${older.port}`, fingerprint: fingerprintOfPem(keys.certificate) ?? "" });
-    const ran = await runNextDay();
-    expect([ran.status, ran.err]).toEqual([
+    await configureReceiver({
+      address: `127.0.0.1:${older.port}`,
+      fingerprint: fingerprintOfPem(keys.certificate) ?? "",
+    });
+    const result = await runNextDay();
+    expect([result.status, result.err]).toEqual([
       1,
       expect.stringMatching(new RegExp(`${error}.*older release.*upgrade it`)),
     ]);
@@ -217,16 +229,16 @@ test("an older receiver's limit is reported, though it refuses while the backup 
   }
 });
 
-test("a sender has its own backups and nothing else, and nobody else has its routes", async () => {
-  await admit();
+test("a sender can access only its own backups, and nobody else can use the sender routes", async () => {
+  await allowSenders();
   await put(bob, nameOf(1));
   for (const { method, path } of [...ROUTES, { method: "POST", path: "/v1/enroll" } as const]) {
-    expect([path, ...(await ask(eve, method, path))]).toEqual([path, 403, "role"]);
+    expect([path, ...(await callReceiver(eve, method, path))]).toEqual([path, 403, "role"]);
   }
-  expect(await ask(eve, "GET", `${STORE_PATH}/../health`)).toEqual([403, "role"]);
-  expect(await ask(eve, "GET", STORE_PATH)).toEqual([200, '{"backups":[]}\n']);
-  expect(await ask(eve, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([404, "no-backup"]);
-  await ask(eve, "DELETE", `${STORE_PATH}/${nameOf(1)}`);
+  expect(await callReceiver(eve, "GET", `${STORE_PATH}/../health`)).toEqual([403, "role"]);
+  expect(await callReceiver(eve, "GET", STORE_PATH)).toEqual([200, '{"backups":[]}\n']);
+  expect(await callReceiver(eve, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([404, "no-backup"]);
+  await callReceiver(eve, "DELETE", `${STORE_PATH}/${nameOf(1)}`);
   const bad = [
     `..%2Ffrom-bob%2F${nameOf(1)}`,
     `${nameOf(1)}%0A`,
@@ -236,7 +248,7 @@ test("a sender has its own backups and nothing else, and nobody else has its rou
   ];
   for (const name of bad) {
     for (const method of ["PUT", "GET", "DELETE"] as const) {
-      expect(await ask(eve, method, `${STORE_PATH}/${name}`, method === "PUT" ? "x" : "")).toEqual([
+      expect(await callReceiver(eve, method, `${STORE_PATH}/${name}`, method === "PUT" ? "x" : "")).toEqual([
         400,
         "backup-name",
       ]);
@@ -245,51 +257,53 @@ test("a sender has its own backups and nothing else, and nobody else has its rou
   const stored = (file: string): string => operator.text(`/home/ann/.corium/${file}`) ?? "";
   const admin = { certificate: stored("client.crt"), privateKey: stored("client.key") };
   expect([await put(admin, nameOf(2)), (await put(stranger, nameOf(2)))[0]]).toEqual([[403, "role"], 401]);
-  expect(vault.machine.paths(KEPT)).toEqual([`${KEPT}/from-bob/${nameOf(1)}`]);
-  expect(await ask(bob, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([200, "sealed"]);
+  expect(vault.machine.paths(RECEIVED_DIR)).toEqual([`${RECEIVED_DIR}/from-bob/${nameOf(1)}`]);
+  expect(await callReceiver(bob, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([200, "sealed"]);
 });
 
-test("size, count and room have their limits", async () => {
-  await admit({ maxPerSender: 2 });
-  expect(await begin(eve, MAX_BACKUP_BYTES + 1).status).toBe("413");
+test("enforces the limits on size, count and free space", async () => {
+  await allowSenders({ maxPerSender: 2 });
+  expect(await startUpload(eve, MAX_BACKUP_BYTES + 1).status).toBe("413");
   expect(await put(eve, nameOf(1), "")).toEqual([400, "body"]);
   for (const day of [1, 2, 2]) expect((await put(eve, nameOf(day)))[0]).toBe(200);
   expect(await put(eve, nameOf(3))).toEqual([409, "backup-count"]);
 
   // An upload in progress has its space reserved.
   vault.free.set("/var", Math.floor(1024 ** 3 / 5) + 1500);
-  const slow = await beginWelcome(eve, 1000);
+  const slow = await startAcceptedUpload(eve, 1000);
   expect(await put(bob, nameOf(1), "x".repeat(1000))).toEqual([503, "backup-room"]);
   slow.socket.destroy();
   vault.free.set("/var", Math.floor(1024 ** 3 / 10) + 5);
   expect(await put(bob, nameOf(1))).toEqual([503, "backup-room"]);
-  await admit({ path: "/run/backups" });
+  await allowSenders({ path: "/run/backups" });
   expect(await put(bob, nameOf(1))).toEqual([503, "backup-folder"]);
   expect((await cctl("backup", "list", "vault")).out).toContain("not looked at: /run/backups: it lies on no disk");
-  expect([vault.machine.paths(KEPT).length, vault.machine.paths("/run/backups")]).toEqual([2, []]);
+  expect([vault.machine.paths(RECEIVED_DIR).length, vault.machine.paths("/run/backups")]).toEqual([2, []]);
 });
 
-test("a sender can't fill k0s's filesystem until the kubelet evicts pods; a disk of its own it may fill further", async () => {
+test("a sender cannot fill k0s's filesystem to the eviction threshold, but may fill a separate disk further", async () => {
   for (const point of ["/var", "/srv/data"]) vault.free.set(point, Math.floor(1024 ** 3 * 0.15));
-  await admit();
+  await allowSenders();
   expect(await put(bob, nameOf(1))).toEqual([503, "backup-room"]);
-  await admit({ path: "/srv/data/received" });
+  await allowSenders({ path: "/srv/data/received" });
   expect((await put(bob, nameOf(1)))[0]).toBe(200);
 });
 
-test("an upload that is cut, or whose sender is taken out meanwhile, leaves nothing; one that stalls holds up no other", async () => {
-  await admit();
-  const cut = await beginWelcome(eve, 2);
+test("an upload that is interrupted or loses its authorization leaves no file, and a stalled one blocks no other sender", async () => {
+  await allowSenders();
+  const interrupted = await startAcceptedUpload(eve, 2);
   expect([await put(eve, nameOf(2)), (await put(bob, nameOf(2)))[0]]).toEqual([[429, "busy"], 200]);
-  cut.socket.destroy();
-  // What a power cut leaves of a file that was being written.
-  vault.machine.put(`${KEPT}/from-eve/${temporaryName(nameOf(1), 7, 1)}`, "half");
-  expect(await ask(eve, "GET", STORE_PATH)).toEqual([200, '{"backups":[]}\n']);
+  interrupted.socket.destroy();
+  // Simulate the temporary file that a power loss leaves during a write.
+  vault.machine.put(`${RECEIVED_DIR}/from-eve/${temporaryName(nameOf(1), 7, 1)}`, "half");
+  expect(await callReceiver(eve, "GET", STORE_PATH)).toEqual([200, '{"backups":[]}\n']);
   await until("it may send again", async () => (await put(eve, nameOf(2)))[0] === 200);
 
-  const late = await beginWelcome(eve, 2);
+  const late = await startAcceptedUpload(eve, 2);
   await apply("vault", {});
   late.socket.write("x");
   expect(await late.status).toBe("401");
-  expect(vault.machine.paths(KEPT)).toEqual(["bob", "eve"].map((name) => `${KEPT}/from-${name}/${nameOf(2)}`));
+  expect(vault.machine.paths(RECEIVED_DIR)).toEqual(
+    ["bob", "eve"].map((name) => `${RECEIVED_DIR}/from-${name}/${nameOf(2)}`),
+  );
 });

@@ -1,4 +1,7 @@
-/** Backups as an operator meets them: real client, wire, API, gate and database, over a machine in memory. */
+/**
+ * Tests backups from the operator's point of view, with the real client, transport, API, gate and database on an
+ * in-memory machine.
+ */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { BACKUP_TIMER } from "../../provision/parts/backup-timer.ts";
 import { exitStatus } from "../../cctl/cli/context.ts";
@@ -11,7 +14,7 @@ import { S3_KEY, startS3 } from "../support/s3-server.ts";
 import { operatorKey } from "../support/sample-backup.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const DOCUMENT = "role: single\ncluster: {name: shop}\nnode: {name: n1}\n";
@@ -47,19 +50,19 @@ async function apply(block: string): Promise<Ran> {
   return cctl("apply", "n1", "--file", "/site/node.yaml");
 }
 
-test("the first backup makes a key, comes home encrypted, and opens for a colleague too", async () => {
+test("the first backup creates a key, is downloaded encrypted, and also opens with a colleague's key", async () => {
   const bob = await operatorKey();
-  // Every byte there is, and more than one piece of the wire.
+  // The content has every byte value and spans more than one transport chunk.
   backups.members.set("kine-state-backup.db", Buffer.from(Array.from({ length: 300_000 }, (_, at) => at % 256)));
-  const made = await cctl("backup", "n1", "--file", "/b.age", "--recipient", bob.recipient);
-  expect(made).toMatchObject({ status: 0, err: expect.stringContaining("KEEP A COPY OF IT") });
-  expect(made.out).toMatch(/^\/b\.age \(.*\) is good\n {2}made .* by n1 \(single\)\n {2}cluster +shop /);
+  const firstBackup = await cctl("backup", "n1", "--file", "/b.age", "--recipient", bob.recipient);
+  expect(firstBackup).toMatchObject({ status: 0, err: expect.stringContaining("KEEP A COPY OF IT") });
+  expect(firstBackup.out).toMatch(/^\/b\.age \(.*\) is good\n {2}made .* by n1 \(single\)\n {2}cluster +shop /);
   expect(["/b.age", "/home/ann/.corium/backups.key"].map((path) => operator.node(path)?.mode)).toEqual([0o600, 0o600]);
   expect(operator.text("/b.age")).not.toContain(CLEAR);
   expect((await cctl("audit", "n1")).out).toContain(bob.recipient);
 
   operator.put("/bob.key", bob.key.reveal());
-  expect((await cctl("backup", "check", "/b.age", "--key", "/bob.key")).out).toBe(made.out);
+  expect((await cctl("backup", "check", "/b.age", "--key", "/bob.key")).out).toBe(firstBackup.out);
   operator.put("/cut.age", operator.node("/b.age")?.content.subarray(0, 70_000) ?? "");
   expect(await cctl("backup", "check", "/cut.age")).toMatchObject({
     status: 1,
@@ -73,41 +76,44 @@ test("the first backup makes a key, comes home encrypted, and opens for a collea
   expect((await cctl("backup", "list", "n1")).out.split("\n")[1]).toStartWith(file);
 });
 
-test("what is refused changes nothing", async () => {
+test("a refused backup command changes nothing", async () => {
   const { key } = await operatorKey();
   operator.put("/b.age", "yesterday's");
-  const refused = async (said: string, ...argv: string[]): Promise<void> => {
-    const ran = await cctl("backup", ...argv);
-    expect([ran.status === 0, ran.err]).toEqual([false, expect.stringContaining(said)]);
-    expect(ran.all).not.toContain("AGE-SECRET-KEY");
+  const expectRefusal = async (message: string, ...argv: string[]): Promise<void> => {
+    const result = await cctl("backup", ...argv);
+    expect([result.status === 0, result.err]).toEqual([false, expect.stringContaining(message)]);
+    expect(result.all).not.toContain("AGE-SECRET-KEY");
   };
-  await refused("/b.age is there already", "n1", "--file", "/b.age");
-  await refused("takes a public key", "n1", "--recipient", key.reveal());
-  await refused("the document schedules no backups", "run", "n1");
-  await refused("has no backup", "fetch", "n1");
-  await refused("is not the name of a backup", "fetch", "n1", "../corium.db");
-  await refused(
+  await expectRefusal("/b.age is there already", "n1", "--file", "/b.age");
+  await expectRefusal("takes a public key", "n1", "--recipient", key.reveal());
+  await expectRefusal("the document schedules no backups", "run", "n1");
+  await expectRefusal("has no backup", "fetch", "n1");
+  await expectRefusal("is not the name of a backup", "fetch", "n1", "../corium.db");
+  await expectRefusal(
     "n1: there is no backup of that name",
     "fetch",
     "n1",
     "corium-n1-00000000-20200101T000000.000Z.tar.age",
   );
   beginRun(backups.ports, "drain", { kind: "local" });
-  await refused("(drain) is running", "n1");
+  await expectRefusal("(drain) is running", "n1");
   expect(node.state.operations.list().filter(({ kind }) => kind === "backup")).toEqual([]);
   expect(operator.text("/b.age")).toBe("yesterday's");
 });
 
-test("a readonly operator was made a key, and refused afterwards", async () => {
+test("refuses a readonly operator before creating a backup key", async () => {
   await cctl("pki", "issue", "--to", "/bob", "--name", "bob", "--role", "readonly");
   await cctl("--dir", "/bob", "trust", node.address, "--fingerprint", node.fingerprint);
   const before = operator.paths("/bob");
-  const ran = await cctl("--dir", "/bob", "backup", node.address);
-  expect([ran.status, ran.err]).toEqual([exitStatus.notAuthorised, expect.stringContaining("needs the role admin")]);
+  const result = await cctl("--dir", "/bob", "backup", node.address);
+  expect([result.status, result.err]).toEqual([
+    exitStatus.notAuthorised,
+    expect.stringContaining("needs the role admin"),
+  ]);
   expect(operator.paths("/bob")).toEqual(before);
 });
 
-test("a document from before is told what it lacks; with a key and a bucket it gets its timer", async () => {
+test("reports the missing recipient for an older document, and starts the timer once a key and bucket are set", async () => {
   expect((await apply("{enabled: true}")).all).toContain("no backup is made, since there is no key to encrypt it to");
   expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*backup: no backup is made[^]*cctl backup\s+key/);
   expect(node.machine.text(BACKUP_TIMER)).toBeUndefined();
@@ -133,7 +139,7 @@ test("a document from before is told what it lacks; with a key and a bucket it g
     expect((await cctl("status", "n1")).out).toMatch(/health +healthy[^]*in-sync\nbackup +03:00, last 20/);
     expect(metricsOf(await node.services.status.node())).toMatch(/_backup_ok 1\n[^]*_backup_timestamp_seconds 1\d{9}/);
 
-    // The folder is lost, and the bucket has it.
+    // The local backup directory is lost, but the bucket still has the backup.
     for (const path of node.machine.paths("/var/lib/corium/backups")) node.machine.drop(path);
     expect((await cctl("backup", "fetch", "n1", "--file", "/b.age")).out).toContain("is good");
     operator.drop("/home/ann/.corium/backups.key");

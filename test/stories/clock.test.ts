@@ -1,13 +1,13 @@
-/** First boot and the API on one machine, whose clock says 1970. */
+/** Tests first boot together with the API on a machine whose clock says 1970. */
 import { expect, test } from "bun:test";
 import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { fakeApi } from "../support/fake-api.ts";
 import { plain, services, statusOf, world } from "../support/first-boot.ts";
 import { localCaller } from "../../supervisor/server/caller.ts";
 
-test("a first boot without battery and time server waited for ever: it goes on once somebody sets the clock", async () => {
-  const of = world(plain);
-  const { host } = of;
+test("a first boot without a clock battery or NTP server continues once the clock is set", async () => {
+  const testWorld = world(plain);
+  const { host } = testWorld;
   const builtMs = host.clock.nowMs();
   host.drop("/run/systemd/timesync/synchronized");
   host.setNow(0);
@@ -18,14 +18,14 @@ test("a first boot without battery and time server waited for ever: it goes on o
   host.programs.set("touch", () => "");
   host.unitTable.set("systemd-timesyncd.service", { ...unit });
 
-  const booting = bootstrap(services(of));
-  const said = (): string => statusOf(of)?.message ?? "";
-  while (!said().startsWith("waiting for the right time")) await host.clock.sleep(0);
-  expect(said()).toContain("the key s of the console or 'cctl time set'");
-  const api = await fakeApi({ host, state: of.state });
+  const booting = bootstrap(services(testWorld));
+  const statusMessage = (): string => statusOf(testWorld)?.message ?? "";
+  while (!statusMessage().startsWith("waiting for the right time")) await host.clock.sleep(0);
+  expect(statusMessage()).toContain("the key s of the console or 'cctl time set'");
+  const api = await fakeApi({ host, state: testWorld.state });
   const json = { time: new Date(builtMs + 86_400_000).toISOString() };
   expect(await api.call("POST", "/v1/time", { json, as: localCaller("console") })).toMatchObject({ status: 200 });
-  expect([await booting, statusOf(of)?.state]).toEqual([0, "done"]);
+  expect([await booting, statusOf(testWorld)?.state]).toEqual([0, "done"]);
 });
 
 const unit = {

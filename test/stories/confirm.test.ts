@@ -1,10 +1,10 @@
-/** A change that is confirmed or undoes itself, as its operators live through it. */
+/** Tests changes that must be confirmed or else roll back, from the operator's point of view. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 import { type Transcript, transcript } from "./transcript.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
 const base = "role: single\ncluster: { name: shop }\nnode: { name: node1 }\n";
@@ -30,7 +30,7 @@ const hasAddon = (): boolean => node.machine.text("/etc/k0s/k0s.yaml")?.includes
 const recorded = (): string | undefined => node.state.baseline.get()?.document.text;
 const phase = (): string | undefined => node.state.operations.list()[0]?.phase;
 
-test("asked, seen over a new connection, kept; declined, it is as before; a script says it by itself", async () => {
+test("a change is kept when confirmed and rolled back when declined, and a script can confirm it later", async () => {
   operator.put("node.yaml", withAddon);
   const command = "apply node1 --file node.yaml --confirm-within 2m";
   const declined = await story.type(command, { answers: ["y", "n"] });
@@ -51,7 +51,7 @@ test("asked, seen over a new connection, kept; declined, it is as before; a scri
   story.check("confirming");
 });
 
-test("a change of api needs it; a new CA is confirmed with a certificate of its own, and the old one ends", async () => {
+test("an api change needs --confirm-within, and a new CA is confirmed with its own certificate and replaces the old one", async () => {
   await story.type("pki init --dir new");
   const pem = operator.text("new/operator-ca.pem") ?? "";
   operator.put(
@@ -70,7 +70,7 @@ test("a change of api needs it; a new CA is confirmed with a certificate of its 
   story.check("new-ca");
 });
 
-test("ca rotate: proved by the new CA, and the first connection of it ends the old one", async () => {
+test("ca rotate proves the new CA, and its first connection ends trust in the old one", async () => {
   const text = `${base}api: { enabled: true, insecure: true } # bench\n`;
   node.bootstrap(text);
   await story.type("ca rotate node1 --to new");

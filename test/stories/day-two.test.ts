@@ -1,11 +1,11 @@
-/** The first claim and the first changes of a node, as its operators live through them. */
+/** Tests claiming a node and making the first changes to it, from the operator's point of view. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parse } from "yaml";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 import { type Transcript, transcript } from "./transcript.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const base = `role: single
@@ -32,12 +32,12 @@ beforeEach(async () => {
   story = transcript(operator, node);
 });
 afterEach(async () => {
-  invariants();
+  checkInvariants();
   await node.close();
 });
 
-/** Whatever the story: what the node says it runs is what is in its files, and nothing secret was shown. */
-function invariants(): void {
+/** Checks after every story that the node's recorded document matches its files, and that no secret was printed. */
+function checkInvariants(): void {
   const baseline = node.state.baseline.get();
   if (baseline !== undefined) expect(node.machine.text("/etc/corium/config.yaml")).toBe(baseline.document.text);
   expect(node.state.operations.running()).toBeUndefined();
@@ -54,7 +54,7 @@ async function claim(): Promise<void> {
   await story.type("enroll ADDRESS --code CODE --fingerprint FINGERPRINT --name node1");
 }
 
-/** Content and time of every file that an apply could touch. */
+/** Captures the content and modification time of every file that an apply could touch. */
 const fingerprintOfFiles = (): string =>
   JSON.stringify(
     node.machine
@@ -64,7 +64,7 @@ const fingerprintOfFiles = (): string =>
   );
 
 describe("stories", () => {
-  test("claiming: wrong code, another node's fingerprint, the right ones, and never twice", async () => {
+  test("a claim fails with a wrong code or fingerprint, succeeds with the right ones, and cannot be repeated", async () => {
     await story.type("pki init");
     await story.type("enroll ADDRESS --code 0000-0000 --fingerprint FINGERPRINT");
     await story.type(`enroll ADDRESS --code CODE --fingerprint SHA256:${"A".repeat(43)}`);
@@ -82,7 +82,7 @@ describe("stories", () => {
     story.check("claiming");
   });
 
-  test("applying: an add-on, the same again, a rename, a drop, a timer", async () => {
+  test("apply adds an add-on, is idempotent, refuses a rename or a dropped add-on, and sets a timer without a restart", async () => {
     await claim();
     node.bootstrap(base);
     story.note("the node has bootstrapped");
@@ -125,7 +125,7 @@ describe("stories", () => {
     story.check("applying");
   });
 
-  test("roles: a colleague who may only look", async () => {
+  test("a readonly colleague can see the status but change nothing", async () => {
     await claim();
     node.bootstrap(base);
     await story.type("pki issue --to /tmp/bob --name bob --role readonly");
@@ -143,14 +143,14 @@ describe("stories", () => {
     story.check("roles");
   });
 
-  test("a change that k0s does not survive is undone, and the next one works", async () => {
+  test("a change that breaks k0s is rolled back, and the next apply works", async () => {
     await claim();
     node.bootstrap(base);
     node.k0s.poison = "metallb";
     write("node.yaml", withAddon);
     const before = node.machine.text("/etc/k0s/k0s.yaml");
-    const ran = await story.type("apply node1 --file node.yaml --yes");
-    expect(ran.status).toBe(1);
+    const result = await story.type("apply node1 --file node.yaml --yes");
+    expect(result.status).toBe(1);
     expect(node.machine.text("/etc/k0s/k0s.yaml")).toBe(before ?? "");
     expect(node.state.baseline.get()?.document.text).toBe(base);
     delete node.k0s.poison;
@@ -159,7 +159,7 @@ describe("stories", () => {
     story.check("undone");
   });
 
-  test("a file that somebody changed by hand is drift: named, and not corrected", async () => {
+  test("a hand-edited file is reported as drift and is not corrected automatically", async () => {
     await claim();
     node.bootstrap(base);
     expect((await story.type("status node1 --check")).status).toBe(0);
@@ -175,9 +175,9 @@ describe("stories", () => {
 
     story.note("who may only look is told so, without what stands in k0s.yaml");
     await story.type("pki issue --to /tmp/bob --name bob --role readonly");
-    const looked = await story.type("diff node1 --dir /tmp/bob");
-    expect([looked.status, looked.out.includes("featureGates")]).toEqual([5, false]);
-    expect(looked.out).toContain("/etc/k0s/k0s.yaml was changed");
+    const readonlyDiff = await story.type("diff node1 --dir /tmp/bob");
+    expect([readonlyDiff.status, readonlyDiff.out.includes("featureGates")]).toEqual([5, false]);
+    expect(readonlyDiff.out).toContain("/etc/k0s/k0s.yaml was changed");
 
     story.note("the next apply replaces it, says so, and keeps it");
     write("node.yaml", withAddon);
@@ -189,7 +189,7 @@ describe("stories", () => {
     story.check("drift");
   });
 
-  test("a document that somebody edits on the node is pending, with what it would take; nothing is done with it", async () => {
+  test("a document edited on the node is reported as pending, with its change class, and is not applied", async () => {
     await claim();
     node.bootstrap(base);
     const config = "/etc/corium/config.yaml";
@@ -220,14 +220,14 @@ describe("stories", () => {
     story.check("edited");
   });
 
-  test("resetting: the plan, a slip, the node's name, and nobody's node", async () => {
+  test("reset shows its plan, refuses a wrong name, and leaves the node unclaimed after the right one", async () => {
     await claim();
     node.bootstrap(base);
     node.machine.put("/proc/self/mounts", "/dev/vda8 /var ext4 rw 0 0\n");
     await story.type("reset node1 --dry-run --destroy-cluster");
     await story.type("reset node1 --dry-run");
-    const alone = await story.type("reset node1 --yes --confirm node1");
-    expect([alone.status, alone.err.includes("only controller")]).toEqual([1, true]);
+    const withoutOverride = await story.type("reset node1 --yes --confirm node1");
+    expect([withoutOverride.status, withoutOverride.err.includes("only controller")]).toEqual([1, true]);
     await story.type("reset node1 --destroy-cluster", { answers: ["shop"] });
     expect(node.state.baseline.get()).toBeDefined();
     expect((await story.type("reset node1 --destroy-cluster", { answers: ["node1"] })).status).toBe(0);
@@ -239,7 +239,7 @@ describe("stories", () => {
     story.check("resetting");
   });
 
-  test("two operators: the second one's plan is of yesterday", async () => {
+  test("refuses an apply whose plan predates another operator's change", async () => {
     await claim();
     node.bootstrap(base);
     write("node.yaml", withAddon);

@@ -1,4 +1,7 @@
-/** Several story nodes, each behind a relay that can be cut, so that a node is away and comes back at its address. */
+/**
+ * Starts several story nodes, each behind a relay that can be disconnected, so that a node can become unreachable and
+ * return at the same address.
+ */
 import { type AddressInfo, connect, createServer } from "node:net";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
@@ -7,7 +10,7 @@ import { type StoryNode, startStoryNode } from "./story-node.ts";
 export interface FleetNode {
   readonly name: string;
   readonly address: string;
-  /** Another one stands for a reset. */
+  /** The node behind the relay. Replacing it simulates a reset. */
   node: StoryNode;
   isAway: boolean;
 }
@@ -15,32 +18,32 @@ export interface FleetNode {
 export interface Fleet {
   readonly operator: FakeHost;
   readonly nodes: readonly [FleetNode, FleetNode, FleetNode];
-  /** In what it prints, each address is the name of its node in capitals. */
+  /** Runs a cctl command line. In its output, each address is replaced with its node's name in capitals. */
   readonly type: (line: string, options?: RunOptions) => Promise<Ran>;
-  /** Past cctl, with the certificate of the operator's store or of another. */
+  /** Posts directly to a node's API, bypassing cctl, with the certificate of the operator's store or another store. */
   readonly post: (
     one: FleetNode,
     path: string,
     body: unknown,
     store?: string,
   ) => Promise<{ readonly status: number; readonly json: unknown }>;
-  /** A new machine at its address, enrolled from the store that `flags` name. */
+  /** Puts a new machine at the node's address, and enrolls it from the store that `flags` select. */
   readonly renew: (one: FleetNode, flags?: string) => Promise<Ran>;
   readonly close: () => Promise<void>;
 }
 
 export const documentOf = (name: string): string => `role: single # kept\nnode: { name: ${name} }\n`;
 
-/** `n1`, `n2` and `n3`, claimed and in service. */
+/** Starts the nodes `n1`, `n2` and `n3`, all claimed and in service. */
 export async function startFleet(): Promise<Fleet> {
   const operator = fakeHost({ nowMs: Date.now() });
-  const ends: (() => unknown)[] = [];
-  const started = async (): Promise<StoryNode> => {
+  const cleanups: (() => unknown)[] = [];
+  const startNode = async (): Promise<StoryNode> => {
     const node = await startStoryNode();
-    ends.push(node.close);
+    cleanups.push(node.close);
     return node;
   };
-  const relayed = async (name: string): Promise<FleetNode> => {
+  const startRelayedNode = async (name: string): Promise<FleetNode> => {
     const relay = createServer((near) => {
       if (one.isAway) return void near.destroy();
       const far = connect(Number(one.node.address.split(":")[1]), "127.0.0.1");
@@ -48,25 +51,25 @@ export async function startFleet(): Promise<Fleet> {
       near.pipe(far).pipe(near);
     });
     await new Promise<void>((resolve) => relay.listen(0, "127.0.0.1", resolve));
-    ends.push(() => relay.close());
+    cleanups.push(() => relay.close());
     const address = `127.0.0.1:${(relay.address() as AddressInfo).port}`;
-    const one: FleetNode = { name, address, node: await started(), isAway: false };
+    const one: FleetNode = { name, address, node: await startNode(), isAway: false };
     return one;
   };
-  const nodes = [await relayed("n1"), await relayed("n2"), await relayed("n3")] as const;
-  const named = (text: string): string =>
-    nodes.reduce((so, { address, name }) => so.replaceAll(address, name.toUpperCase()), text);
+  const nodes = [await startRelayedNode("n1"), await startRelayedNode("n2"), await startRelayedNode("n3")] as const;
+  const replaceAddresses = (text: string): string =>
+    nodes.reduce((replaced, { address, name }) => replaced.replaceAll(address, name.toUpperCase()), text);
   const type: Fleet["type"] = async (line, options) => {
     const { status, out, err, all } = await runCctl(operator, line.trim().split(" "), options);
-    return { status, out: named(out), err: named(err), all: named(all) };
+    return { status, out: replaceAddresses(out), err: replaceAddresses(err), all: replaceAddresses(all) };
   };
   const enroll = async ({ name, address, node }: FleetNode, flags = ""): Promise<Ran> => {
-    const ran = await type(
+    const result = await type(
       `enroll ${address} --code ${node.code()} --fingerprint ${node.fingerprint} --name ${name} ${flags}`,
     );
-    if (ran.status !== 0) throw new Error(ran.all);
+    if (result.status !== 0) throw new Error(result.all);
     node.bootstrap(documentOf(name));
-    return ran;
+    return result;
   };
   await type("pki init");
   for (const one of nodes) await enroll(one);
@@ -76,20 +79,20 @@ export async function startFleet(): Promise<Fleet> {
     type,
     async post({ address }, path, body, store = "/home/ann/.corium") {
       const [cert = "", key = ""] = ["crt", "key"].map((ending) => operator.text(`${store}/client.${ending}`));
-      const answer = await fetch(`https://${address}${path}`, {
+      const response = await fetch(`https://${address}${path}`, {
         method: "POST",
         headers: { "content-type": "application/json", connection: "close" },
         body: JSON.stringify(body),
         tls: { cert, key, rejectUnauthorized: false },
       });
-      return { status: answer.status, json: await answer.json() };
+      return { status: response.status, json: await response.json() };
     },
     async renew(one, flags) {
-      one.node = await started();
+      one.node = await startNode();
       return enroll(one, flags);
     },
     async close() {
-      for (const end of ends) await end();
+      for (const cleanup of cleanups) await cleanup();
     },
   };
 }

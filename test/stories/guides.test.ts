@@ -1,6 +1,6 @@
 /**
- * Every command of the guides, typed in their order. cctl talks to a story node that stands at the guides' address;
- * `corium` runs as it is. `./dev` is what runs this test, so it is not run again; test/installed types the lines that install.
+ * Runs every command in the guides, in order. cctl talks to a story node in place of the guides' address, and `corium`
+ * runs unmodified. `./dev` is skipped because it runs this test, and test/installed covers the installation commands.
  */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -11,33 +11,33 @@ import { commandsOf, guides, readGuide, root } from "../support/guides.ts";
 import { runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const shownAddress = "10.0.0.5";
 
 let node: StoryNode;
 let operator: FakeHost;
-let folder: string;
+let directory: string;
 
 beforeEach(async () => {
   node = await startStoryNode();
   operator = fakeHost({ nowMs: Date.now() });
-  folder = mkdtempSync(join(tmpdir(), "corium-guide-"));
+  directory = mkdtempSync(join(tmpdir(), "corium-guide-"));
 });
 afterEach(async () => {
   await node.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function save(name: string, text: string): void {
   operator.put(name, text);
-  writeFileSync(join(folder, name), text);
+  writeFileSync(join(directory, name), text);
 }
 
 async function corium(argv: readonly string[]): Promise<{ status: number; all: string }> {
   const child = Bun.spawn([process.execPath, join(root, "main.ts"), ...argv], {
-    cwd: folder,
+    cwd: directory,
     stdin: "ignore",
     stdout: "pipe",
     stderr: "pipe",
@@ -46,11 +46,11 @@ async function corium(argv: readonly string[]): Promise<{ status: number; all: s
   return { status, all: out + err };
 }
 
-/** What a person would answer. */
+/** Returns the replies that a reader would give to a command's prompts. */
 const answersTo = (word: string | undefined): readonly string[] => (word === "enroll" ? ["yes", node.code()] : ["yes"]);
 
-/** A page that starts with an enrolled node says so; the reader has read first-node.md. */
-async function enrolled(): Promise<void> {
+/** Enrolls the node for a guide that states it starts with an enrolled node, as after first-node.md. */
+async function enrollNode(): Promise<void> {
   const code = node.code();
   await runCctl(operator, ["pki", "init"]);
   const argv = ["enroll", node.address, "--code", code, "--fingerprint", node.fingerprint, "--name", "node1"];
@@ -60,14 +60,14 @@ async function enrolled(): Promise<void> {
   save("node.yaml", "role: single\nnode:\n  name: node1\nupgrades:\n  automatic: download\n");
 }
 
-/** `diff` exits 5 when there is a difference, as the guides' always is. */
-const wantedStatus = (argv: readonly string[]): number => (argv[0] === "diff" ? 5 : 0);
+/** `diff` exits 5 when it finds a difference, which it always does in the guides. */
+const expectedStatus = (argv: readonly string[]): number => (argv[0] === "diff" ? 5 : 0);
 
-describe("the guides are followed", () => {
+describe("the commands in the guides work", () => {
   for (const page of guides) {
     test(page, async () => {
       const text = await Bun.file(join(root, page)).text();
-      if (text.includes("enrolled as `node1`")) await enrolled();
+      if (text.includes("enrolled as `node1`")) await enrollNode();
       let count = 0;
       for (const block of await readGuide(page)) {
         if (block.kind === "yaml" && block.file !== undefined) save(block.file, block.text);
@@ -76,11 +76,11 @@ describe("the guides are followed", () => {
           const line = [program, ...argv].join(" ");
           const typed = argv.map((word) => word.replace(shownAddress, node.address));
           const answers = answersTo(argv[0]);
-          const ran = program === "corium" ? await corium(argv) : await runCctl(operator, typed, { answers });
-          const place = `${page}:${block.line}: ${line}`;
-          expect([place, ran.status === wantedStatus(argv) ? "" : ran.all]).toEqual([place, ""]);
+          const result = program === "corium" ? await corium(argv) : await runCctl(operator, typed, { answers });
+          const location = `${page}:${block.line}: ${line}`;
+          expect([location, result.status === expectedStatus(argv) ? "" : result.all]).toEqual([location, ""]);
           count += 1;
-          // A real node does this by itself, once it is claimed with a document.
+          // A real node bootstraps on its own once it is claimed with a document.
           if (argv[0] === "enroll") node.bootstrap(operator.text("node.yaml") ?? "");
         }
       }

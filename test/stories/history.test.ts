@@ -1,4 +1,7 @@
-/** Going back: the documents that a node keeps, by cctl and by the console's `r`, through the same gate as any other. */
+/**
+ * Tests returning to a previous document with cctl and with the console's `r` key. Both pass the same gate as any other
+ * apply.
+ */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +16,7 @@ import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-// A node with TLS, perhaps beside virtual machines.
+// The node uses TLS, and virtual machines may be running on the same host.
 setDefaultTimeout(60_000);
 
 const BASE = "role: single\nnode: { name: node1 }\n";
@@ -22,20 +25,20 @@ const ADDON = `${BASE}addons:\n  - { name: ingress, chart: "oci://r.example.com/
 
 let node: StoryNode;
 let operator: FakeHost;
-let folder: string;
+let directory: string;
 let socket: Listener;
 
 const cctl = (line: string, options: RunOptions = {}): Promise<Ran> => runCctl(operator, line.split(" "), options);
 const running = (): string | undefined => node.state.baseline.get()?.document.text;
 
 const apply = async (document: string): Promise<void> =>
-  expect((await ask({ method: "POST", path: "/v1/config", body: { document } })).ok).toBe(true);
+  expect((await callApi({ method: "POST", path: "/v1/config", body: { document } })).ok).toBe(true);
 
 beforeEach(async () => {
   node = await startStoryNode();
   operator = fakeHost({ nowMs: Date.now() });
-  folder = mkdtempSync(join(tmpdir(), "corium-history-"));
-  socket = await listenOnSocket({ path: join(folder, "api.sock"), handle: createApi(node.services).handle });
+  directory = mkdtempSync(join(tmpdir(), "corium-history-"));
+  socket = await listenOnSocket({ path: join(directory, "api.sock"), handle: createApi(node.services).handle });
   await cctl("pki init");
   await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name node1`);
   node.bootstrap(BASE);
@@ -43,10 +46,10 @@ beforeEach(async () => {
 afterEach(async () => {
   await socket.close();
   await node.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
-test("of eleven documents the last ten are kept; --previous shows its plan, asks, and two of them change places", async () => {
+test("keeps the last ten documents, and --previous shows its plan, prompts and swaps the last two", async () => {
   for (let hour = 1; hour <= 11; hour += 1) await apply(timer(`Mon ${String(hour).padStart(2, "0")}:00`));
   expect(node.state.documents.list()).toHaveLength(10);
   const [last, before] = [timer("Mon 11:00"), timer("Mon 10:00")];
@@ -59,7 +62,7 @@ test("of eleven documents the last ten are kept; --previous shows its plan, asks
   expect(running()).toBe(last);
 });
 
-test("going back is no way to drop an add-on either: the same refusal, until it is uninstalled", async () => {
+test("--previous refuses to drop an add-on until it is uninstalled", async () => {
   await apply(ADDON);
   const refused = await cctl("apply node1 --previous --yes");
   expect([refused.status, running()]).toEqual([1, ADDON]);
@@ -69,34 +72,34 @@ test("going back is no way to drop an add-on either: the same refusal, until it 
   expect(running()).toBe(BASE);
 });
 
-/** What is said at the console, from `r` on. */
+/** Runs the console dialog that the `r` key starts, and returns its output. */
 async function typeAtConsole(...words: readonly string[]): Promise<string> {
-  const left = [...words];
-  const said: string[] = [];
-  let turn = beginPrevious("node1");
+  const remaining = [...words];
+  const output: string[] = [];
+  let dialogStep = beginPrevious("node1");
   for (;;) {
-    said.push(...turn.lines);
-    const { state, request } = turn;
-    if (state === undefined) return said.join("\n");
-    turn =
+    output.push(...dialogStep.lines);
+    const { state, request } = dialogStep;
+    if (state === undefined) return output.join("\n");
+    dialogStep =
       request === undefined
-        ? stepPrevious(state, readTyped(left.shift() ?? "q"))
-        : stepPrevious(state, { kind: "answer", answer: await ask(request) });
+        ? stepPrevious(state, readTyped(remaining.shift() ?? "q"))
+        : stepPrevious(state, { kind: "answer", answer: await callApi(request) });
   }
 }
 
-async function ask({ method, path, body, ifMatch }: ApiRequest): Promise<Answer> {
-  const answer = await fetch(`http://localhost${path}`, {
-    unix: join(folder, "api.sock"),
+async function callApi({ method, path, body, ifMatch }: ApiRequest): Promise<Answer> {
+  const response = await fetch(`http://localhost${path}`, {
+    unix: join(directory, "api.sock"),
     method,
     headers: { "content-type": "application/json", ...(ifMatch === undefined ? {} : { "If-Match": ifMatch }) },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
-  const json = (await answer.json()) as { readonly error?: string };
-  return answer.ok ? { ok: true, json } : { ok: false, lines: [json.error ?? ""] };
+  const json = (await response.json()) as { readonly error?: string };
+  return response.ok ? { ok: true, json } : { ok: false, lines: [json.error ?? ""] };
 }
 
-test("the console's r goes through the same gate and asks first", async () => {
+test("the console's r key passes the same gate and asks for confirmation", async () => {
   await apply(timer("Mon 03:00"));
   expect(await typeAtConsole("q")).toContain("upgrades");
   expect(await typeAtConsole("another name")).toContain("that is not node1");

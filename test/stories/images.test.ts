@@ -1,4 +1,6 @@
-/** An operator sends, lists and removes image bundles: the client, TLS and the API are real, the machine is in memory. */
+/**
+ * Tests uploading, listing and removing image bundles. The client, TLS and API are real, and the machine is in memory.
+ */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +13,7 @@ import { imagePrograms, sampleBundle } from "../support/fake-images.ts";
 import { type Ran, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const PLAIN = "role: single\nnode: {name: n1}\n";
@@ -19,7 +21,7 @@ const shop = sampleBundle("shop-1-2", "x".repeat(SLICE_BYTES + 1000));
 
 let operator: FakeHost;
 let node: StoryNode;
-let folder: string;
+let directory: string;
 let file: string;
 const cctl = (...argv: string[]): Promise<Ran> => runCctl(operator, ["--yes", ...argv]);
 const push = (): Promise<Ran> => cctl("images", "push", node.address, file, "-o", "json");
@@ -31,8 +33,8 @@ function apply(text: string): Promise<Ran> {
 }
 
 beforeEach(async () => {
-  folder = mkdtempSync(join(tmpdir(), "corium-images-"));
-  file = join(folder, "Shop_1.2.tar");
+  directory = mkdtempSync(join(tmpdir(), "corium-images-"));
+  file = join(directory, "Shop_1.2.tar");
   writeFileSync(file, shop.content);
   operator = fakeHost({ nowMs: Date.now(), files: { "/node.yaml": PLAIN } });
   node = await startStoryNode();
@@ -53,10 +55,10 @@ beforeEach(async () => {
 
 afterEach(async () => {
   await node.close();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
-test("pushed, named by the document, kept while it is named, and removed", async () => {
+test("a pushed bundle can be referenced by the document, and removed only once it is no longer referenced", async () => {
   node.bootstrap(PLAIN);
   const named = `${PLAIN}images: [{name: ${shop.name}, sha256: "${shop.sha256}"}]\n`;
   const early = await apply(named);
@@ -75,12 +77,12 @@ test("pushed, named by the document, kept while it is named, and removed", async
   expect(await listed()).toEqual([]);
 });
 
-test("before the first boot a bundle waits, out of the way of a disk for k0s", async () => {
+test("before the first boot, a bundle waits outside the directory where a k0s disk may be mounted", async () => {
   expect(JSON.parse((await push()).out)).toMatchObject({ state: "waiting" });
   expect(node.machine.paths("/var/lib/k0s/images/")).toEqual([]);
 });
 
-test("a push goes on where it was cut; what a power cut has garbled is found, and sent anew", async () => {
+test("an interrupted push resumes, and data corrupted by a power loss is detected and discarded", async () => {
   node.bootstrap(PLAIN);
   node.machine.put(pathIn(INCOMING, shop, "part"), "\0".repeat(1000));
   expect(await listed()).toMatchObject([{ state: "partial", sizeBytes: 1000 }]);
@@ -95,7 +97,7 @@ test("a compressed file is refused before anything is sent", async () => {
   expect([(await push()).err, await listed()]).toEqual([expect.stringContaining("no plain tar"), []]);
 });
 
-test("the route refuses a bundle without room, a gap, a bad name, an operator, and a live system", async () => {
+test("the route refuses a full disk, a gap, a bad name, the operator role and a live system", async () => {
   const { name, sha256, content } = sampleBundle("small");
   const whole = `/v1/images/${name}?sha256=${sha256}&sizeBytes=${content.length}`;
   const put = async (path: string, options: Parameters<typeof fakeApi>[0] = {}, as = asRole("admin")) => {

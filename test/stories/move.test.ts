@@ -1,4 +1,7 @@
-/** cctl follows a node to its new address. Two ports of the loopback stand for its addresses, each open while it has that one. */
+/**
+ * Tests that cctl follows a node to its new address. Two loopback ports simulate the addresses, each open only while
+ * the node has that address.
+ */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { fakeHost, type FakeHost } from "../support/fake-host.ts";
@@ -14,23 +17,27 @@ const HEAD = "role: single\nnode: { name: n1 }\n";
 let node: StoryNode;
 let moving: Moving;
 let operator: FakeHost;
-let [oldPlace, newPlace] = ["", ""];
+let [oldAddress, newAddress] = ["", ""];
 const servers: Server[] = [];
 const sockets: Socket[] = [];
 
 const cctl = (line: string) => runCctl(operator, line.split(" "));
-const known = (): unknown => operator.paths().flatMap((path) => operator.text(path)?.match(/127\.0\.0\.1:\d+/g) ?? []);
+const pinnedAddresses = (): unknown =>
+  operator.paths().flatMap((path) => operator.text(path)?.match(/127\.0\.0\.1:\d+/g) ?? []);
 const recorded = (): string | undefined => node.state.baseline.get()?.addresses.nodeIp;
 
-/** A connection whose address has gone is not closed: it hears nothing more. */
-async function placeOf(address: string): Promise<string> {
-  const isThere = (): boolean => moving.network.addressesOf("eno1").some((cidr) => cidr.startsWith(`${address}/`));
+/**
+ * Starts a relay for one of the node's addresses. When the address goes away, open connections are not closed but go
+ * silent.
+ */
+async function startRelayFor(address: string): Promise<string> {
+  const hasAddress = (): boolean => moving.network.addressesOf("eno1").some((cidr) => cidr.startsWith(`${address}/`));
   const server = createServer((near) => {
-    if (!isThere()) return void near.destroy();
+    if (!hasAddress()) return void near.destroy();
     const far = connect(Number(node.address.split(":")[1]), "127.0.0.1");
     for (const each of [near, far]) sockets.push(each.on("error", () => {}));
     near.pipe(far);
-    far.on("data", (bytes) => isThere() && near.write(bytes)).on("end", () => isThere() && near.end());
+    far.on("data", (bytes) => hasAddress() && near.write(bytes)).on("end", () => hasAddress() && near.end());
   });
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -44,8 +51,8 @@ beforeEach(async () => {
   node.bootstrap(HEAD);
   moving = makeMovable(node.machine, node.k0s, node.state, LEASED);
   moving.network.lease = `${LEASED}/8`;
-  [oldPlace, newPlace] = [await placeOf(LEASED), await placeOf(NEW)];
-  await cctl(`trust ${oldPlace}`);
+  [oldAddress, newAddress] = [await startRelayFor(LEASED), await startRelayFor(NEW)];
+  await cctl(`trust ${oldAddress}`);
   await cctl(`forget ${node.address} --yes`);
   operator.put("n1.yaml", `${HEAD}${linksAt(NEW)}\n`);
 });
@@ -56,20 +63,20 @@ afterEach(async () => {
   await node.close();
 });
 
-test("the answer is lost with the old address; cctl confirms at the new one, where the name leads from then on", async () => {
-  const ran = await cctl(`cluster move n1 --file n1.yaml --to ${newPlace} --yes`);
-  expect(ran).toMatchObject({
+test("confirms at the new address after the response is lost, and the name then resolves there", async () => {
+  const result = await cctl(`cluster move n1 --file n1.yaml --to ${newAddress} --yes`);
+  expect(result).toMatchObject({
     status: 0,
-    out: expect.stringContaining(`moved to ${NEW}; n1 is reached at ${newPlace}`),
+    out: expect.stringContaining(`moved to ${NEW}; n1 is reached at ${newAddress}`),
   });
-  expect([recorded(), known()]).toEqual([NEW, [newPlace]]);
+  expect([recorded(), pinnedAddresses()]).toEqual([NEW, [newAddress]]);
   expect((await cctl("cluster move n1 --file n1.yaml --yes")).out).toContain("unchanged");
 });
 
-test("the plan says where cctl will confirm: at the new address, with the port as it is", async () => {
+test("the plan shows that cctl will confirm at the new address on the same port", async () => {
   const { status, out } = await cctl("cluster move n1 --file n1.yaml --dry-run");
   expect(out).toContain(`~ address (guarded) "${LEASED}" → "${NEW}"`);
-  expect(out).toContain(`it is confirmed at ${oldPlace.replace(LEASED, NEW)};`);
+  expect(out).toContain(`it is confirmed at ${oldAddress.replace(LEASED, NEW)};`);
   expect([status, recorded(), node.state.operations.list().some(({ kind }) => kind === "apply")]).toEqual([
     0,
     LEASED,
@@ -77,29 +84,29 @@ test("the plan says where cctl will confirm: at the new address, with the port a
   ]);
 });
 
-test("a node that goes back is found where it was, and says why", async () => {
+test("finds a node that rolled back at its old address, and reports the reason", async () => {
   node.k0s.poison = NEW;
-  const ran = await cctl(`cluster move n1 --file n1.yaml --to ${newPlace} --yes`);
-  expect(ran).toMatchObject({ status: 1, err: expect.stringContaining("again and again") });
-  expect([recorded(), known()]).toEqual([LEASED, [oldPlace]]);
+  const result = await cctl(`cluster move n1 --file n1.yaml --to ${newAddress} --yes`);
+  expect(result).toMatchObject({ status: 1, err: expect.stringContaining("again and again") });
+  expect([recorded(), pinnedAddresses()]).toEqual([LEASED, [oldAddress]]);
 });
 
-test("nothing is confirmed where the new place does not answer, though the old one does", async () => {
+test("confirms nothing if only the old address responds", async () => {
   operator.put("n1.yaml", `${HEAD}links: [{match: eno1, dhcp4: true}, {match: eno2, addresses: [${NEW}/24]}]\n`);
-  const running = cctl(`cluster move n1 --file n1.yaml --address ${NEW} --to ${newPlace} --yes`);
+  const running = cctl(`cluster move n1 --file n1.yaml --address ${NEW} --to ${newAddress} --yes`);
   await until("it waits", async () => node.state.operations.running()?.phase === "awaiting-confirmation");
-  const asked = sockets.length;
-  await until("cctl has looked again and again", async () => sockets.length > asked + 10);
+  const socketCount = sockets.length;
+  await until("cctl has looked again and again", async () => sockets.length > socketCount + 10);
   await cctl("cancel n1 --yes");
-  expect([(await running).status, recorded(), known()]).toEqual([1, LEASED, [oldPlace]]);
+  expect([(await running).status, recorded(), pinnedAddresses()]).toEqual([1, LEASED, [oldAddress]]);
 });
 
-test("another machine at the new place is not taken for the node", async () => {
+test("does not mistake another machine at the new address for the node", async () => {
   const other = await startStoryNode();
-  const ran = await cctl(`cluster move n1 --file n1.yaml --to ${other.address} --yes`);
+  const result = await cctl(`cluster move n1 --file n1.yaml --to ${other.address} --yes`);
   await other.close();
-  expect(ran.err).toContain("answers at neither address");
-  expect([recorded(), known()]).toEqual([LEASED, [oldPlace]]);
+  expect(result.err).toContain("answers at neither address");
+  expect([recorded(), pinnedAddresses()]).toEqual([LEASED, [oldAddress]]);
 });
 
 test.each([
@@ -108,8 +115,8 @@ test.each([
   ["--confirm-within 2h --yes", 1, "confirmWithin"],
   ["--address 192.0.2.12 --yes", 1, "do not give the node 192.0.2.12"],
   ["--confirm-within 1m", 1, "nobody is here to agree"],
-])("%s changes nothing", async (flags, status, said) => {
-  const ran = await cctl(`cluster move n1 --file n1.yaml ${flags}`);
-  expect(ran).toMatchObject({ status, err: expect.stringContaining(said) });
+])("%s changes nothing", async (flags, status, message) => {
+  const result = await cctl(`cluster move n1 --file n1.yaml ${flags}`);
+  expect(result).toMatchObject({ status, err: expect.stringContaining(message) });
   expect(moving.network.addressesOf("eno1")).toEqual([`${LEASED}/8`]);
 });

@@ -1,4 +1,7 @@
-/** A node in memory that the initramfs held back: what status, API and console say and allow. */
+/**
+ * Tests what the status, API and console report and allow on an in-memory node that the initramfs held back because it
+ * booted on different hardware.
+ */
 import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,11 +27,11 @@ import { inService, machine, paths, statusOf } from "../support/status-of.ts";
 const FOUND = "27e9a4b0-c813-4f5d-96aa-3cecef70d148";
 const HOLD = `recorded=8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5\nfound=${FOUND}\n`;
 
-async function node(isHeld = true) {
+async function createHeldNode(isHeld = true) {
   const host = machine({ programs: { systemctl: () => "" }, units: { "corium-reset.service": {} } });
   if (isHeld) host.put(paths.otherBoard, HOLD);
   const records = memoryState();
-  // This process owns the operations of a test; on a copied disk their owner is gone.
+  // The test process owns the operations, but on a copied disk their owner would be gone.
   const abandoned = () => [records.operations.running()].filter((each) => each !== undefined);
   const state = { ...records, operations: { ...records.operations, abandoned } };
   inService(state);
@@ -42,8 +45,8 @@ async function node(isHeld = true) {
   });
   const api = await fakeApi({ host, state, otherBoard, reset });
   const post = async (path: string, json = {}) => {
-    const answer = await api.call("POST", `/v1/${path}`, { json });
-    return [answer.status, answer.json["reason"]];
+    const response = await api.call("POST", `/v1/${path}`, { json });
+    return [response.status, response.json["reason"]];
   };
   async function type(hasApi: boolean, ...lines: string[]): Promise<void> {
     const call = async ({ method, path, body }: ApiRequest): Promise<Answer> =>
@@ -62,8 +65,8 @@ async function node(isHeld = true) {
   return { host, state, otherBoard, post, type };
 }
 
-test("health names both ways on, and so does a console without the API", async () => {
-  const { host, state, otherBoard } = await node();
+test("health names both options (moved or clone), and so does a console without the API", async () => {
+  const { host, state, otherBoard } = await createHeldNode();
   expect(await statusOf(state, { host, otherBoard }).health(true)).toMatchObject({
     status: "degraded",
     verdict: "unhealthy",
@@ -89,23 +92,26 @@ test.each([
   "lifecycle/reset",
   "handover",
   "join-token",
-])("a clone took POST /v1/%s in the original's name", async (path) => {
-  expect(await (await node()).post(path, { confirm: "n1", destroyCluster: true })).toEqual([409, "other-board"]);
+])("a held-back clone refuses POST /v1/%s", async (path) => {
+  expect(await (await createHeldNode()).post(path, { confirm: "n1", destroyCluster: true })).toEqual([
+    409,
+    "other-board",
+  ]);
 });
 
-test("an apply that was copied half done stays open for a move, and is not in the way of a clone's reset", async () => {
-  const { host, state, post } = await node();
+test("a half-finished apply on a copied disk stays open for a move, and does not block a clone's reset", async () => {
+  const { host, state, post } = await createHeldNode();
   state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
   await postponeCutApplies({ host, paths, state });
   expect(state.operations.running()?.kind).toBe("apply");
   expect(await post("lifecycle/reset", { confirm: "n1", clone: true })).toEqual([202, undefined]);
 });
 
-test("a disk that never booted did not know the board that installed it", async () => {
-  const folder = mkdtempSync(`${tmpdir()}/carry-over-`);
-  const [live, disk] = [nodePaths(`${folder}/live`), nodePaths(`${folder}/disk`)];
+test("a newly installed disk records the machine that installed it before its first boot", async () => {
+  const directory = mkdtempSync(`${tmpdir()}/carry-over-`);
+  const [live, disk] = [nodePaths(`${directory}/live`), nodePaths(`${directory}/disk`)];
   const real = realHost();
-  const stat: typeof real.files.stat = async (path) => (path.startsWith(folder) ? real.files.stat(path) : ok(null));
+  const stat: typeof real.files.stat = async (path) => (path.startsWith(directory) ? real.files.stat(path) : ok(null));
   const exec: typeof real.exec = (request) => real.exec(request.argv[0] === "sync" ? { argv: ["true"] } : request);
   const host = { ...real, exec, files: { ...real.files, stat } };
   try {
@@ -116,35 +122,41 @@ test("a disk that never booted did not know the board that installed it", async 
     expect(await carry.copy(disk.stateDir, step)).toEqual(ok(undefined));
     expect(readFileSync(disk.board, "utf8")).toContain(FOUND);
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 });
 
-test("what was meant for the clone and reaches the original changes nothing", async () => {
-  const { post, host } = await node(false);
+test("the original node refuses commands that were meant for its clone", async () => {
+  const { post, host } = await createHeldNode(false);
   expect(await post("lifecycle/reset", { confirm: "n1", clone: true })).toEqual([409, "same-board"]);
   expect(await post("lifecycle/moved")).toEqual([409, "same-board"]);
   expect([host.text(paths.resetIntent), host.text(paths.board)]).toEqual([undefined, undefined]);
 });
 
-test.each([true, false])("the console records a move once its words are typed; with the API: %p", async (hasApi) => {
-  const { host, state, type } = await node();
-  await type(hasApi, "m", "n1");
-  expect(host.text(paths.board)).toBeUndefined();
-  await type(hasApi, "m", "moved n1");
-  expect(host.text(paths.board)).toContain(FOUND);
-  expect(state.events.last().some(({ kind }) => kind === "moved")).toBe(hasApi);
-});
+test.each([true, false])(
+  "the console records a move once the confirmation phrase is typed; with the API: %p",
+  async (hasApi) => {
+    const { host, state, type } = await createHeldNode();
+    await type(hasApi, "m", "n1");
+    expect(host.text(paths.board)).toBeUndefined();
+    await type(hasApi, "m", "moved n1");
+    expect(host.text(paths.board)).toContain(FOUND);
+    expect(state.events.last().some(({ kind }) => kind === "moved")).toBe(hasApi);
+  },
+);
 
 test.each([
   [true, "c", "erase clone n1"],
   [true, "w", "wipe clone n1"],
   [false, "c", "erase clone n1"],
   [false, "w", "wipe clone n1"],
-])("the console resets a clone, which then can't have moved; with the API: %p, key %s", async (hasApi, key, words) => {
-  const { host, type, post } = await node();
-  await type(hasApi, key, words);
-  expect(JSON.parse(host.text(paths.resetIntent) ?? "")).toMatchObject({ isClone: true, isWipingDisks: key === "w" });
-  expect(host.unitTable.get("corium-reset.service")?.activeState).toBe("active");
-  expect(await post("lifecycle/moved")).toEqual([409, "resetting"]);
-});
+])(
+  "the console resets a clone, after which a move is refused; with the API: %p, key %s",
+  async (hasApi, key, words) => {
+    const { host, type, post } = await createHeldNode();
+    await type(hasApi, key, words);
+    expect(JSON.parse(host.text(paths.resetIntent) ?? "")).toMatchObject({ isClone: true, isWipingDisks: key === "w" });
+    expect(host.unitTable.get("corium-reset.service")?.activeState).toBe("active");
+    expect(await post("lifecycle/moved")).toEqual([409, "resetting"]);
+  },
+);

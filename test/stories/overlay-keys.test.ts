@@ -1,4 +1,7 @@
-/** A hub and two spokes get other keys and other peers. `wg` is a model that knows when two peers can shake hands. */
+/**
+ * Tests changing the keys and peers of a hub and two spokes. A fake `wg` models when two peers can complete a
+ * handshake.
+ */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
 import { privateKeyPath } from "../../wireguard/render.ts";
@@ -24,51 +27,58 @@ const OVERLAYS: Record<Name, string> = {
   b: `privateKeyFrom: { file: ${KEY_FILE} }, peers: [${peer("hub")}]`,
 };
 
-interface Wire {
+interface FakeInterface {
   key: string;
-  /** By public key: the preshared key, and when it was added. */
+  /** Each peer's preshared key and the time it was added, keyed by public key. */
   readonly peers: Map<string, { readonly shared: string; readonly atMs: number }>;
 }
 
 let operator: FakeHost;
 let nodes: Record<Name, StoryNode>;
-let wires: Record<Name, Wire>;
-let isCut: boolean;
+let interfaces: Record<Name, FakeInterface>;
+let blocksNewHandshakes: boolean;
 
 const cctl = (line: string): Promise<Ran> => runCctl(operator, line.split(" "));
 const phases = () => NAMES.map((name) => nodes[name].state.operations.list()[0]?.phase);
 
-function hears(own: Wire, publicKey: string): boolean {
-  const other = Object.values(wires).find(({ key }) => publicOf(key) === publicKey);
+function hasHandshake(own: FakeInterface, publicKey: string): boolean {
+  const other = Object.values(interfaces).find(({ key }) => publicOf(key) === publicKey);
   const [here, there] = [own.peers.get(publicKey), other?.peers.get(publicOf(own.key))];
-  return here !== undefined && here.shared === there?.shared && (!isCut || here.atMs === 0);
+  return here !== undefined && here.shared === there?.shared && (!blocksNewHandshakes || here.atMs === 0);
 }
-const links = (): boolean[] => [wires.a, wires.b].map((spoke) => hears(spoke, publicOf(wires.hub.key)));
+const links = (): boolean[] =>
+  [interfaces.a, interfaces.b].map((spoke) => hasHandshake(spoke, publicOf(interfaces.hub.key)));
 
-function wg(wire: Wire, machine: FakeHost, [, verb, , what, value = "", ...words]: readonly string[]): string {
+function wg(
+  iface: FakeInterface,
+  machine: FakeHost,
+  [, verb, , what, value = "", ...words]: readonly string[],
+): string {
   const read = (path = ""): string => machine.text(path)?.trim() ?? "(none)";
   if (verb === "show") {
-    const rows = [...wire.peers].map(([key, { shared }]) => ["wg0", key, shared, "(none)", "(none)", 0, 0, 0, "off"]);
-    return [["wg0", wire.key, publicOf(wire.key), 51820, "off"], ...rows].map((row) => `${row.join("\t")}\n`).join("");
+    const rows = [...iface.peers].map(([key, { shared }]) => ["wg0", key, shared, "(none)", "(none)", 0, 0, 0, "off"]);
+    return [["wg0", iface.key, publicOf(iface.key), 51820, "off"], ...rows]
+      .map((row) => `${row.join("\t")}\n`)
+      .join("");
   }
-  if (what === "private-key") wire.key = read(value);
-  else if (words[0] === "remove") wire.peers.delete(value);
-  else if (!wire.peers.has(value)) {
-    wire.peers.set(value, { shared: read(words[0] === "preshared-key" ? words[1] : ""), atMs: 1_000 });
+  if (what === "private-key") iface.key = read(value);
+  else if (words[0] === "remove") iface.peers.delete(value);
+  else if (!iface.peers.has(value)) {
+    iface.peers.set(value, { shared: read(words[0] === "preshared-key" ? words[1] : ""), atMs: 1_000 });
   }
   return "";
 }
 
-async function start(name: Name): Promise<StoryNode> {
-  const wire = wires[name];
+async function startNode(name: Name): Promise<StoryNode> {
+  const iface = interfaces[name];
   const peers = () =>
-    [...wire.peers].map(([publicKey, { atMs }]) =>
-      hears(wire, publicKey)
+    [...iface.peers].map(([publicKey, { atMs }]) =>
+      hasHandshake(iface, publicKey)
         ? { publicKey, state: "up" as const, lastHandshake: new Date(atMs).toISOString() }
         : { publicKey, state: "silent" as const },
     );
   const node = await startStoryNode({
-    overlay: async () => [{ name: "wg0", up: true, addresses: [], publicKey: publicOf(wire.key), peers: peers() }],
+    overlay: async () => [{ name: "wg0", up: true, addresses: [], publicKey: publicOf(iface.key), peers: peers() }],
   });
   await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name ${name}`);
   const overlay = `{ name: wg0, address: 10.9.0.${NAMES.indexOf(name) + 1}/24, listenPort: 51820, ${OVERLAYS[name]} }`;
@@ -79,62 +89,62 @@ async function start(name: Name): Promise<StoryNode> {
   machine.put(privateKeyPath("wg0"), `${KEYS[name]}\n`);
   machine.put(KEY_FILE, `${KEYS[name]}\n`);
   machine.put("/etc/corium/secrets/psk", `${SHARED}\n`);
-  machine.programs.set("wg", ({ argv }) => wg(wire, machine, argv));
+  machine.programs.set("wg", ({ argv }) => wg(iface, machine, argv));
   machine.programs.set("ip", ({ argv }) => (argv.includes("-j") ? "[]" : ""));
   return node;
 }
 
 beforeEach(async () => {
-  isCut = false;
+  blocksNewHandshakes = false;
   const entry = (name: Name, shared = "(none)") => [publicOf(KEYS[name]), { shared, atMs: 0 }] as const;
-  wires = {
+  interfaces = {
     hub: { key: KEYS.hub, peers: new Map([entry("a", SHARED), entry("b")]) },
     a: { key: KEYS.a, peers: new Map([entry("hub", SHARED)]) },
     b: { key: KEYS.b, peers: new Map([entry("hub")]) },
   };
   operator = fakeHost({ nowMs: Date.now(), files: { "new.key": `${NEW}\n` } });
   await cctl("pki init");
-  nodes = { hub: await start("hub"), a: await start("a"), b: await start("b") };
+  nodes = { hub: await startNode("hub"), a: await startNode("a"), b: await startNode("b") };
 });
 afterEach(() => Promise.all(NAMES.map((name) => nodes[name].close())));
 
-test("the hub makes a new key, which never leaves it, and both spokes get the public half", async () => {
-  const ran = await cctl("cluster private-key hub a b --yes");
-  expect([ran.status, phases(), links()]).toEqual([0, ["succeeded", "succeeded", "succeeded"], [true, true]]);
-  const { key } = wires.hub;
+test("the hub generates a new key that never leaves it, and both spokes get the public key", async () => {
+  const result = await cctl("cluster private-key hub a b --yes");
+  expect([result.status, phases(), links()]).toEqual([0, ["succeeded", "succeeded", "succeeded"], [true, true]]);
+  const { key } = interfaces.hub;
   expect(key).not.toBe(KEYS.hub);
   expect(nodes.hub.machine.text(privateKeyPath("wg0"))).toBe(`${key}\n`);
   expect(nodes.a.state.baseline.get()?.document.text).toContain(publicOf(key));
   expect(Object.keys(nodes.hub.state.baseline.get()?.rendered ?? {})).not.toContain(privateKeyPath("wg0"));
-  expect(ran.out + ran.err).not.toContain(key);
+  expect(result.out + result.err).not.toContain(key);
 });
 
-test.each(["a", "b"] as const)("spoke %s is given a key, in its document or its file", async (name) => {
-  const ran = await cctl(`cluster private-key ${name} hub --file new.key --yes`);
-  expect([ran.status, wires[name].key, links()]).toEqual([0, NEW, [true, true]]);
+test.each(["a", "b"] as const)("spoke %s gets the supplied key, in its document or its key file", async (name) => {
+  const result = await cctl(`cluster private-key ${name} hub --file new.key --yes`);
+  expect([result.status, interfaces[name].key, links()]).toEqual([0, NEW, [true, true]]);
   const { machine } = nodes[name];
   expect(machine.text(name === "a" ? "/etc/corium/config.yaml" : KEY_FILE)).toContain(NEW);
-  expect(ran.out + ran.err).not.toContain(NEW);
+  expect(result.out + result.err).not.toContain(NEW);
 });
 
-test("two nodes get another preshared key, and the third notices nothing", async () => {
-  const ran = await cctl("cluster preshared-key hub a --file new.key --yes");
-  expect([ran.status, links(), phases()]).toEqual([0, [true, true], ["succeeded", "succeeded", undefined]]);
-  expect([...wires.hub.peers.values()]).toEqual([
+test("rotates the preshared key of two nodes without affecting the third", async () => {
+  const result = await cctl("cluster preshared-key hub a --file new.key --yes");
+  expect([result.status, links(), phases()]).toEqual([0, [true, true], ["succeeded", "succeeded", undefined]]);
+  expect([...interfaces.hub.peers.values()]).toEqual([
     { shared: "(none)", atMs: 0 },
     { shared: NEW, atMs: 1_000 },
   ]);
   expect(nodes.a.machine.text("/etc/corium/secrets/psk")).toBe(`${NEW}\n`);
-  expect(ran.out + ran.err).not.toContain(NEW);
+  expect(result.out + result.err).not.toContain(NEW);
 });
 
-test("without a handshake all go back, the key that the hub had made too", async () => {
-  isCut = true;
-  const ran = await cctl("cluster private-key hub a b --yes");
-  expect(ran.err).toContain("has had no handshake with the new key");
-  isCut = false;
-  expect([ran.status, phases(), links()]).toEqual([1, ["cancelled", "cancelled", "cancelled"], [true, true]]);
-  expect([wires.hub.key, nodes.hub.machine.text(privateKeyPath("wg0"))]).toEqual([KEYS.hub, `${KEYS.hub}\n`]);
+test("without a handshake all nodes roll back, including the hub's generated key", async () => {
+  blocksNewHandshakes = true;
+  const result = await cctl("cluster private-key hub a b --yes");
+  expect(result.err).toContain("has had no handshake with the new key");
+  blocksNewHandshakes = false;
+  expect([result.status, phases(), links()]).toEqual([1, ["cancelled", "cancelled", "cancelled"], [true, true]]);
+  expect([interfaces.hub.key, nodes.hub.machine.text(privateKeyPath("wg0"))]).toEqual([KEYS.hub, `${KEYS.hub}\n`]);
 });
 
 test.each([
@@ -143,29 +153,29 @@ test.each([
   ["private-key hub a b --file new.key", "makes its key itself"],
   ["private-key a hub", "--file FILE is needed"],
   ["preshared-key hub b --file new.key", "no secret that the node is given and uses"],
-])("%s changes nothing", async (line, said) => {
-  expect((await cctl(`cluster ${line} --yes`)).err).toContain(said);
+])("%s changes nothing", async (line, message) => {
+  expect((await cctl(`cluster ${line} --yes`)).err).toContain(message);
   expect(phases()).toEqual([undefined, undefined, undefined]);
 });
 
-test("a changed key file is a difference, which has to be confirmed", async () => {
+test("a changed key file shows as a difference and is applied only with confirmation", async () => {
   await cctl("apply b --secret wg=new.key --yes");
   operator.put("b.yaml", nodes.b.state.baseline.get()?.document.text ?? "");
   expect((await cctl("diff b --file b.yaml")).status).toBe(5);
   const unconfirmed = await cctl("apply b --file b.yaml --yes");
-  expect([unconfirmed.status, wires.b.key]).toEqual([0, KEYS.b]);
+  expect([unconfirmed.status, interfaces.b.key]).toEqual([0, KEYS.b]);
   expect(unconfirmed.out).toContain("an apply with --confirm-within 2m takes it");
   await cctl("apply b --file b.yaml --confirm-within 2m --yes");
-  expect([(await cctl("confirm b")).status, wires.b.key]).toEqual([0, NEW]);
+  expect([(await cctl("confirm b")).status, interfaces.b.key]).toEqual([0, NEW]);
   expect((await cctl("diff b --file b.yaml")).status).toBe(0);
 });
 
-test("the preshared key of one peer was written into the file that another peer has too", async () => {
+test("refuses to rotate a preshared key whose file another peer also uses", async () => {
   const from = ", presharedKeyFrom: { file: /etc/corium/secrets/psk }";
   const overlay = `{ name: wg0, address: 10.9.0.1/24, generateKey: true, peers: [${peer("a", from)}, ${peer("b", from)}] }`;
   nodes.hub.bootstrap(`role: single\nnode: { name: hub }\nwireguard: [${overlay}]\n`, { secretOf: () => SHARED });
-  const ran = await cctl("cluster preshared-key hub a --file new.key --yes");
-  expect(ran.err).toContain("is also the source of wireguard[wg0].peers[1].presharedKeyFrom");
+  const result = await cctl("cluster preshared-key hub a --file new.key --yes");
+  expect(result.err).toContain("is also the source of wireguard[wg0].peers[1].presharedKeyFrom");
   expect(phases()).toEqual([undefined, undefined, undefined]);
 });
 
@@ -174,33 +184,33 @@ describe("cctl peer", () => {
   const ADD = `peer add hub a --key ${SHIP} --allowed-ip 10.9.0.9/32 --keepalive 25 --yes`;
   const textOf = (name: Name): string => nodes[name].state.baseline.get()?.document.text ?? "";
 
-  test("a peer comes, moves and goes on two nodes, and the others keep their sessions", async () => {
-    const [text, sessions] = [textOf("hub"), [...wires.hub.peers]];
+  test("adds, moves and removes a peer on two nodes while other peers keep their sessions", async () => {
+    const [text, sessions] = [textOf("hub"), [...interfaces.hub.peers]];
     const added = await cctl(ADD);
-    expect([added.status, wires.hub.peers.has(SHIP), wires.a.peers.has(SHIP)]).toEqual([0, true, true]);
+    expect([added.status, interfaces.hub.peers.has(SHIP), interfaces.a.peers.has(SHIP)]).toEqual([0, true, true]);
     expect(added.out).toContain(`peer ${SHIP} is added`);
     expect(nodes.hub.state.events.last().at(-1)?.kind).toBe("cluster-changed");
     expect((await cctl(ADD)).out).toMatch(/^hub .*unchanged.*\na .*unchanged.*\n$/);
     expect((await cctl(`peer endpoint hub a --key ${SHIP} --endpoint 203.0.113.9:51820 --yes`)).status).toBe(0);
     expect(nodes.a.machine.calls.join("\n")).toContain("endpoint 203.0.113.9:51820");
     expect((await cctl(`peer remove hub a --key ${SHIP} --yes`)).status).toBe(0);
-    expect([[...wires.hub.peers], links()]).toEqual([sessions, [true, true]]);
+    expect([[...interfaces.hub.peers], links()]).toEqual([sessions, [true, true]]);
     operator.put("hub.yaml", text);
     expect((await cctl("diff hub --file hub.yaml")).status).toBe(0);
   });
 
-  test("the second node fails, and the first loses the peer again", async () => {
+  test("removes the peer from the first node again when the second node fails", async () => {
     const { machine } = nodes.a;
     machine.programs.set("wg", ({ argv }) =>
-      argv.includes(SHIP) ? { exitCode: 1, stderr: "Invalid argument" } : wg(wires.a, machine, argv),
+      argv.includes(SHIP) ? { exitCode: 1, stderr: "Invalid argument" } : wg(interfaces.a, machine, argv),
     );
     expect([(await cctl(ADD)).status, phases()]).toEqual([1, ["cancelled", "rolled-back", undefined]]);
-    expect([wires.hub.peers.has(SHIP), links()]).toEqual([false, [true, true]]);
+    expect([interfaces.hub.peers.has(SHIP), links()]).toEqual([false, [true, true]]);
   });
 
-  test("the first peer of a node that has none", async () => {
+  test("adds the first peer to a node that has none", async () => {
     expect((await cctl(`peer remove b --key ${publicOf(KEYS.hub)} --yes`)).err).not.toContain("cctl:");
-    expect([(await cctl(ADD.replace("hub a", "b"))).status, [...wires.b.peers.keys()]]).toEqual([0, [SHIP]]);
+    expect([(await cctl(ADD.replace("hub a", "b"))).status, [...interfaces.b.peers.keys()]]).toEqual([0, [SHIP]]);
   });
 
   test.each([
@@ -212,8 +222,8 @@ describe("cctl peer", () => {
     [`endpoint hub --key ${publicOf(KEYS.a)} --endpoint nowhere`, "endpoint"],
     [`remove hub --key ${SHIP}`, "has no peer with the key"],
     [`remove hub --key ${publicOf(KEYS.a)} --overlay wg1`, "--overlay names one of wg0"],
-  ])("%s changes nothing", async (line, said) => {
-    expect((await cctl(`peer ${line} --yes`)).err).toContain(said);
+  ])("%s changes nothing", async (line, message) => {
+    expect((await cctl(`peer ${line} --yes`)).err).toContain(message);
     expect(phases()).toEqual([undefined, undefined, undefined]);
   });
 });

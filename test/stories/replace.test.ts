@@ -1,4 +1,6 @@
-/** A controller or a worker is dead, and another machine takes its place. The new one's first boot is played by the story. */
+/**
+ * Tests replacing a dead controller or worker with another machine. The test simulates the new machine's first boot.
+ */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { ok } from "../../lib/core/result.ts";
@@ -21,7 +23,7 @@ users: [{name: ${user}, user: {token: ${SECRET}}}]
 `).toString("base64");
 
 let site: Sharing;
-/** What k0s was told to take out. */
+/** The removal commands that k0s received. */
 let removed: string[];
 let workers: Record<string, "True" | "Unknown">;
 let doesJoinFail: boolean;
@@ -55,12 +57,17 @@ beforeEach(async () => {
   const { services, state } = await site.claim("n4");
   Object.assign(services.bootstrap, {
     poke: async () => {
-      const begun = state.operations.begin({ kind: "bootstrap", requester: { kind: "local" }, version: "1", atMs: 1 });
-      if (!begun.ok) throw new Error("busy");
+      const started = state.operations.begin({
+        kind: "bootstrap",
+        requester: { kind: "local" },
+        version: "1",
+        atMs: 1,
+      });
+      if (!started.ok) throw new Error("busy");
       const end = doesJoinFail
         ? ({ phase: "failed", failureReason: "no route" } as const)
         : ({ phase: "succeeded" } as const);
-      state.operations.end(begun.value.id, end, 2);
+      state.operations.end(started.value.id, end, 2);
       if (doesJoinFail || state.documents.latest()?.text !== NEW) return ok(undefined);
       site.serve("n4", NEW);
       controlPlane.members = [...controlPlane.members, "n4"];
@@ -77,13 +84,13 @@ afterEach(() => site.close());
 const peersOf = (name: string) =>
   /unicastPeers:([^a-z]*)/.exec(site.node(name).state.baseline.get()?.document.text ?? "")?.[1]?.match(/[\d.]+/g);
 
-test("the dead one leaves etcd, the new one joins with a token that nobody saw, and all have each other as peers", async () => {
-  const ran = await site.cctl(REPLACE);
-  expect([ran.status, ran.err]).toEqual([0, expect.not.stringContaining("cctl:")]);
+test("removes the dead controller from etcd, joins the new one without printing its token, and updates all peers", async () => {
+  const result = await site.cctl(REPLACE);
+  expect([result.status, result.err]).toEqual([0, expect.not.stringContaining("cctl:")]);
   expect(removed).toEqual(["kubectl delete etcdmembers.etcd.k0sproject.io n3", "etcd leave --peer-address n3"]);
   const token = site.node("n4").machine.text("/etc/corium/secrets/join-token") ?? "";
   expect(gunzipSync(Buffer.from(token, "base64")).toString()).toContain(SECRET);
-  expect(ran.out + ran.err).not.toContain(token);
+  expect(result.out + result.err).not.toContain(token);
   expect(["n1", "n2", "n4"].map(peersOf)).toEqual([
     ["10.0.0.2", "10.0.0.4"],
     ["10.0.0.1", "10.0.0.4"],
@@ -97,7 +104,7 @@ test("the dead one leaves etcd, the new one joins with a token that nobody saw, 
   ).toContain("node-removed");
 });
 
-test("a join that fails is told, and the same command goes on", async () => {
+test("reports a failed join, and rerunning the command resumes it", async () => {
   doesJoinFail = true;
   expect((await site.cctl(REPLACE)).err).toMatch(/n3 is out of the cluster.*no route/s);
   doesJoinFail = false;
@@ -106,9 +113,9 @@ test("a join that fails is told, and the same command goes on", async () => {
   expect([again.status, removed.length]).toEqual([0, 2]);
 });
 
-test("a worker is made anew under its name, and no controller restarts", async () => {
-  const ran = await site.cctl("cluster replace w1 n4 --via n1 --file worker.yaml --yes");
-  expect([ran.err, removed, site.log]).toEqual(["", ["kubectl delete node w1"], []]);
+test("replaces a worker under the same name without restarting any controller", async () => {
+  const result = await site.cctl("cluster replace w1 n4 --via n1 --file worker.yaml --yes");
+  expect([result.err, removed, site.log]).toEqual(["", ["kubectl delete node w1"], []]);
 });
 
 test.each([
@@ -122,13 +129,13 @@ test.each([
   [REPLACE.replace(" --secret vrrp=vrrp.txt", ""), "lacks the secrets vrrp"],
   [REPLACE.replace("n4.yaml", "multicast.yaml"), "names none of them in ha.unicastPeers"],
   [REPLACE.replace("--yes", "--dry-run"), "n3 is taken out of etcd"],
-])("%s takes nobody out", async (line, said) => {
-  const ran = await site.cctl(line);
-  expect(ran.out + ran.err).toContain(said);
+])("%s removes no node", async (line, message) => {
+  const result = await site.cctl(line);
+  expect(result.out + result.err).toContain(message);
   expect([removed, site.node("n4").state.documents.latest()]).toEqual([[], undefined]);
 });
 
-test("nobody is taken out while a second controller is silent", async () => {
+test("removes no node while a second controller is unreachable", async () => {
   site.controlPlane.silent = ["n2", "n3"];
   expect((await site.cctl(REPLACE)).err).toContain("not the only controller without a sign of life");
   expect(removed).toEqual([]);

@@ -1,4 +1,4 @@
-/** Three controllers get other names, other peers and another VRRP password, one after another. */
+/** Tests changing the certificate names, VRRP peers and VRRP password on three controllers, one after another. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { controllerText, K0S_YAML, openSharing, type Sharing, VRRP_FILE } from "./sharing-controllers.ts";
 
@@ -7,7 +7,7 @@ setDefaultTimeout(60_000);
 const NAMES = ["n1", "n2", "n3"];
 let site: Sharing;
 
-const each = <T>(look: (name: string) => T): T[] => NAMES.map(look);
+const each = <T>(read: (name: string) => T): T[] => NAMES.map(read);
 const fileOf = (path: string) => (name: string) => site.node(name).machine.text(path) ?? "";
 const phaseOf = (name: string): string | undefined => site.node(name).state.operations.list()[0]?.phase;
 const textOf = (name: string): string => site.node(name).state.baseline.get()?.document.text ?? "";
@@ -18,7 +18,7 @@ beforeEach(async () => {
   site = await openSharing(NAMES, "n1");
   for (const name of NAMES) {
     await site.claim(name);
-    // One has the password in its document.
+    // One node has the password inline in its document.
     site.serve(name, controllerText(name, NAMES, name === "n3" ? "authPass: old-pass" : undefined));
   }
   site.operator.put("new.txt", "new-pass\n");
@@ -31,9 +31,11 @@ afterEach(async () => {
 });
 
 describe("cctl cluster names", () => {
-  test("each gets them in its own document, the holder of the address last, and says so in an event", async () => {
-    const ran = await site.cctl("cluster names n1 n2 n3 --add k8s.example.net --add 203.0.113.7", { answers: ["y"] });
-    expect([ran.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
+  test("updates each node's own document, the virtual IP holder last, and records an event", async () => {
+    const result = await site.cctl("cluster names n1 n2 n3 --add k8s.example.net --add 203.0.113.7", {
+      answers: ["y"],
+    });
+    expect([result.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
     for (const name of NAMES) {
       expect(fileOf(K0S_YAML)(name)).toContain("k8s.example.net");
       expect(textOf(name)).toContain("# The switch drops multicast.");
@@ -55,24 +57,24 @@ describe("cctl cluster names", () => {
     ["n1 n2 n3 --add a.example.net --confirm-within 2h --yes", 1, "confirmWithin"],
     ["n1 n2 n3 --add a.example.net", 1, "nobody is here to agree"],
     ["n1 n2 n3 --add a.example.net --dry-run", 0, ""],
-  ])("%s changes nothing", async (line, status, said) => {
-    const ran = await site.cctl(`cluster names ${line}`);
-    expect(ran.err).toContain(said);
-    expect([ran.status, each(phaseOf)]).toEqual([status, [undefined, undefined, undefined]]);
+  ])("%s changes nothing", async (line, status, message) => {
+    const result = await site.cctl(`cluster names ${line}`);
+    expect(result.err).toContain(message);
+    expect([result.status, each(phaseOf)]).toEqual([status, [undefined, undefined, undefined]]);
   });
 
-  test("none restarts while another one is not at work", async () => {
+  test("restarts no controller while another is down", async () => {
     site.controlPlane.silent = ["n3"];
-    const ran = await site.cctl("cluster names n1 n2 n3 --add a.example.net --yes");
-    expect([ran.status, restarts()]).toEqual([1, []]);
-    expect(ran.err).toContain("no sign of life from n3");
+    const result = await site.cctl("cluster names n1 n2 n3 --add a.example.net --yes");
+    expect([result.status, restarts()]).toEqual([1, []]);
+    expect(result.err).toContain("no sign of life from n3");
   });
 });
 
 describe("cctl cluster peers", () => {
-  test("a controller that is to come becomes a peer of all; none becomes its own", async () => {
-    const ran = await site.cctl("cluster peers n1 n2 n3 --add 10.0.0.4 --add 10.0.0.2 --yes");
-    expect([ran.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
+  test("adds a future controller as a peer of all, and makes no node its own peer", async () => {
+    const result = await site.cctl("cluster peers n1 n2 n3 --add 10.0.0.4 --add 10.0.0.2 --yes");
+    expect([result.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
     expect(
       each((name) =>
         fileOf(K0S_YAML)(name)
@@ -82,10 +84,10 @@ describe("cctl cluster peers", () => {
     ).toEqual(["10.0.0.2 10.0.0.3 10.0.0.4", "10.0.0.1 10.0.0.3 10.0.0.4", "10.0.0.1 10.0.0.2 10.0.0.4"]);
   });
 
-  test("one that is at work stays a peer", async () => {
-    const ran = await site.cctl("cluster peers n1 n2 n3 --remove 10.0.0.2 --yes");
-    expect([ran.status, restarts()]).toEqual([1, []]);
-    expect(ran.err).toContain("after it has left the cluster");
+  test("refuses to remove an active controller from the peers", async () => {
+    const result = await site.cctl("cluster peers n1 n2 n3 --remove 10.0.0.2 --yes");
+    expect([result.status, restarts()]).toEqual([1, []]);
+    expect(result.err).toContain("after it has left the cluster");
   });
 
   test("an apply refuses the node's own address, and peers where it entered service with multicast", async () => {
@@ -99,15 +101,15 @@ describe("cctl cluster peers", () => {
 });
 
 describe("cctl cluster password", () => {
-  const isAsBefore = (): void => {
+  const expectOldPassword = (): void => {
     expect(each(site.passwordOf)).toEqual(["old-pass", "old-pass", "old-pass"]);
     expect(each(fileOf(VRRP_FILE))).toEqual(["old-pass\n", "old-pass\n", "old-pass\n"]);
     expect(textOf("n3")).toContain("old-pass");
   };
 
-  test("the holder is last, and during each restart a holder that stays up calls the clients", async () => {
-    const ran = await site.cctl(ROTATE);
-    expect([ran.status, each(site.passwordOf)]).toEqual([0, ["new-pass", "new-pass", "new-pass"]]);
+  test("restarts the holder last, while a holder that stays up keeps announcing the virtual IP", async () => {
+    const result = await site.cctl(ROTATE);
+    expect([result.status, each(site.passwordOf)]).toEqual([0, ["new-pass", "new-pass", "new-pass"]]);
     expect(site.log.join(", ")).toBe(
       "announce n1, restart n2, announce n1, announce n2, restart n3, announce n2, restart n1, announce n2",
     );
@@ -116,30 +118,38 @@ describe("cctl cluster password", () => {
     expect(textOf("n3")).toContain("authPass: new-pass");
     const { state } = site.node("n1");
     expect(Object.keys(state.baseline.get()?.rendered ?? {})).not.toContain(VRRP_FILE);
-    const told = JSON.stringify([ran, state.events.last(), state.operations.list(), state.audit.last()]);
-    expect(told).not.toMatch(/(?:new|old)-pass/);
+    const everythingRecorded = JSON.stringify([
+      result,
+      state.events.last(),
+      state.operations.list(),
+      state.audit.last(),
+    ]);
+    expect(everythingRecorded).not.toMatch(/(?:new|old)-pass/);
     expect((await site.cctl("diff n1")).out).not.toContain("secret-changed");
     expect([(await site.cctl(ROTATE)).status, restarts().length]).toEqual([0, 3]);
   });
 
-  test("the last one fails: all go back, with their files, and the clients end at the one holder", async () => {
+  test("rolls back all nodes and their files if the last one fails, leaving a single holder", async () => {
     site.node("n1").k0s.poison = "new-pass";
-    const ran = await site.cctl(ROTATE);
-    expect([ran.status, each(phaseOf)]).toEqual([1, ["rolled-back", "cancelled", "cancelled"]]);
-    expect(ran.err).toContain(`n2 (${site.node("n2").address}): as before again`);
-    isAsBefore();
+    const result = await site.cctl(ROTATE);
+    expect([result.status, each(phaseOf)]).toEqual([1, ["rolled-back", "cancelled", "cancelled"]]);
+    expect(result.err).toContain(`n2 (${site.node("n2").address}): as before again`);
+    expectOldPassword();
     expect(restarts()).toEqual(["n2", "n3", "n1", "n1", "n3", "n2"]);
     expect([[...site.holders], site.log.at(-1)]).toEqual([["n1"], "announce n1"]);
   });
 
-  test.each(["nine-long", "#comment", "two words"])("%s is no password, and is not shown", async (password) => {
-    site.operator.put("new.txt", password);
-    const ran = await site.cctl(ROTATE);
-    expect([ran.status, restarts(), (ran.out + ran.err).includes(password)]).toEqual([1, [], false]);
-    isAsBefore();
-  });
+  test.each(["nine-long", "#comment", "two words"])(
+    "refuses %s as a password without printing it",
+    async (password) => {
+      site.operator.put("new.txt", password);
+      const result = await site.cctl(ROTATE);
+      expect([result.status, restarts(), (result.out + result.err).includes(password)]).toEqual([1, [], false]);
+      expectOldPassword();
+    },
+  );
 
-  test("a source that the node does not write has to hold it first", async () => {
+  test("requires the new password to be in a source that the node does not write", async () => {
     site.serve("n2", controllerText("n2", NAMES, "authPassFrom: { file: /run/vrrp }"));
     site.node("n2").machine.put("/run/vrrp", "old-pass");
     expect((await site.cctl(ROTATE)).err).toContain("put the new one into its source first");
@@ -150,32 +160,35 @@ describe("cctl cluster password", () => {
   test.each([
     ["new-pass", "cctl cluster password N1 N2 N3"],
     ["far too long", "is not 1 to 8 printable"],
-  ])("a file that holds '%s' kept every other change from one of several controllers", async (password, why) => {
-    site.node("n1").machine.put(VRRP_FILE, password);
-    site.operator.put("n1.yaml", textOf("n1"));
-    const same = await site.cctl("apply n1 --file n1.yaml --yes");
-    expect([same.status, same.out]).toEqual([0, expect.stringContaining(why)]);
-    expect((await site.cctl("diff n1 --file n1.yaml")).status).toBe(5);
-    site.operator.put("n1.yaml", textOf("n1").replace("name: shop", "name: shop, subjectAltNames: [a.example.net]"));
-    const ran = await site.cctl("apply n1 --file n1.yaml --yes");
-    expect([ran.status, ran.out, restarts()]).toEqual([0, expect.stringContaining(why), ["n1"]]);
-    expect((await site.cctl("cluster names n1 n2 n3 --add b.example.net --yes")).status).toBe(0);
-    expect(site.passwordOf("n1")).toBe("old-pass");
-  });
+  ])(
+    "a password file that holds '%s' does not block other changes on one of several controllers",
+    async (password, message) => {
+      site.node("n1").machine.put(VRRP_FILE, password);
+      site.operator.put("n1.yaml", textOf("n1"));
+      const same = await site.cctl("apply n1 --file n1.yaml --yes");
+      expect([same.status, same.out]).toEqual([0, expect.stringContaining(message)]);
+      expect((await site.cctl("diff n1 --file n1.yaml")).status).toBe(5);
+      site.operator.put("n1.yaml", textOf("n1").replace("name: shop", "name: shop, subjectAltNames: [a.example.net]"));
+      const result = await site.cctl("apply n1 --file n1.yaml --yes");
+      expect([result.status, result.out, restarts()]).toEqual([0, expect.stringContaining(message), ["n1"]]);
+      expect((await site.cctl("cluster names n1 n2 n3 --add b.example.net --yes")).status).toBe(0);
+      expect(site.passwordOf("n1")).toBe("old-pass");
+    },
+  );
 
-  test("another password in the document is refused on one of several", async () => {
+  test("refuses a changed inline password on one of several controllers", async () => {
     site.operator.put("n3.yaml", textOf("n3").replace("old-pass", "new-pass"));
-    const ran = await site.cctl("apply n3 --file n3.yaml --yes");
-    expect([ran.status, ran.err, restarts()]).toEqual([1, expect.stringContaining("cctl cluster password"), []]);
+    const result = await site.cctl("apply n3 --file n3.yaml --yes");
+    expect([result.status, result.err, restarts()]).toEqual([1, expect.stringContaining("cctl cluster password"), []]);
   });
 
-  test("the plan of an apply with --secret said 'unchanged', and then k0s restarted", async () => {
+  test("the plan of an apply with --secret shows the k0s restart", async () => {
     site.controlPlane.members = ["n1"];
     site.operator.put("n1.yaml", textOf("n1"));
     const APPLY = "apply n1 --file n1.yaml --secret vrrp=new.txt";
     const declined = await site.cctl(APPLY, { answers: ["n"] });
     expect(declined.out).toMatch(/~ ha\.authPassFrom \(safe\)[^]*restarts k0scontroller/);
-    isAsBefore();
+    expectOldPassword();
     expect([(await site.cctl(`${APPLY} --yes`)).status, site.passwordOf("n1")]).toEqual([0, "new-pass"]);
   });
 });

@@ -1,4 +1,4 @@
-/** Controllers for stories that share an address, with as much of keepalived as decides who holds it. */
+/** Story controllers that share a virtual IP, with just enough of keepalived simulated to decide which one holds it. */
 import { ok } from "../../lib/core/result.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
@@ -10,7 +10,10 @@ export const K0S_YAML = "/etc/k0s/k0s.yaml";
 
 const addressOf = (name: string): string => `10.0.0.${name.slice(1)}`;
 
-/** `n2` has 10.0.0.2. */
+/**
+ * Returns the document of a controller that shares the virtual IP. The address follows from the name: `n2` has
+ * 10.0.0.2.
+ */
 export const controllerText = (
   name: string,
   peers: readonly string[],
@@ -37,11 +40,13 @@ export interface Sharing {
   readonly node: (name: string) => StoryNode;
   readonly controlPlane: StoryNode["k0s"]["controlPlane"];
   readonly holders: Set<string>;
-  /** `restart n1` and `announce n1`, in order, and what follows itself only once. */
+  /**
+   * Entries such as `restart n1` and `announce n1`, in order. Consecutive identical announcements are recorded once.
+   */
   readonly log: string[];
-  /** A node that is claimed, and no more. */
+  /** Starts and claims a node, without bootstrapping it. */
   readonly claim: (name: string) => Promise<StoryNode>;
-  /** The node is in service with this document, and the password `old-pass`. */
+  /** Puts a node in service with this document and the VRRP password `old-pass`. */
   readonly serve: (name: string, text: string) => void;
   readonly passwordOf: (name: string) => string | undefined;
   readonly close: () => Promise<void>;
@@ -54,7 +59,7 @@ export async function openSharing(members: readonly string[], holder: string): P
   const holders = new Set([holder]);
   const log: string[] = [];
   const controlPlane = { members, leader: holder };
-  /** What each keepalived has read. */
+  /** The password that each node's keepalived has loaded. */
   const passwords = new Map<string, string | undefined>();
   const node: Sharing["node"] = (name) => {
     const found = nodes.get(name);
@@ -65,7 +70,7 @@ export async function openSharing(members: readonly string[], holder: string): P
     /authPass: "(.*)"/.exec(node(name).machine.text(K0S_YAML) ?? "")?.[1];
   const note = (line: string): void => void (log.at(-1) === line || log.push(line));
 
-  /** Whoever hears no holder with its own password takes the address. */
+  /** A node takes the virtual IP if no current holder shares its password. */
   function elect(order: readonly string[]): void {
     for (const name of order) {
       if (![...holders].some((one) => passwords.get(one) === passwords.get(name))) holders.add(name);

@@ -1,4 +1,4 @@
-/** SSH keys come and go by changes of the nodes' documents. */
+/** Tests adding and revoking SSH keys, which cctl does by changing the nodes' documents. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { isCalled, keysIn, parseKeys, withKeys, withoutKeys } from "../../cctl/commands/ssh/keys.ts";
 import { SSH_KEYS_FILE } from "../../provision/parts/host-files.ts";
@@ -7,12 +7,12 @@ import { scriptedNode } from "../support/scripted-node.ts";
 import { documentOf, type Fleet, startFleet } from "./fleet.ts";
 import { activeUnit } from "./story-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
 const [ANN = "", BOB = ""] = ["A", "B"].map((letter) => `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${letter.repeat(43)}`);
-/** What `ssh-keygen -l` prints for the first. */
-const ANNS = "SHA256:kmYcvdi2GkPeWxB6XLjrZB8JHsy2Hm8luHMFp9GMvqk";
+/** The fingerprint that `ssh-keygen -l` prints for Ann's key. */
+const ANN_FINGERPRINT = "SHA256:kmYcvdi2GkPeWxB6XLjrZB8JHsy2Hm8luHMFp9GMvqk";
 
 let fleet: Fleet;
 beforeEach(async () => {
@@ -23,27 +23,31 @@ beforeEach(async () => {
 });
 afterEach(() => fleet.close());
 
-const letIn = (key: string): readonly boolean[] =>
+const isAuthorized = (key: string): readonly boolean[] =>
   fleet.nodes.map(({ node }) => node.machine.text(SSH_KEYS_FILE)?.includes(key) === true);
 const recorded = (): string | undefined => fleet.nodes[0].node.state.baseline.get()?.document.text;
 
-test("added, listed and revoked by comment or fingerprint, and the document is as before", async () => {
+test("adds, lists and revokes keys by comment or file, leaving the document as it was", async () => {
   expect((await fleet.type("access ssh add n1 n2 --file ann.pub --dry-run")).out).toContain(
-    `plan for n2 (N2)\n  + ${ANNS} ann@example.net\n`,
+    `plan for n2 (N2)\n  + ${ANN_FINGERPRINT} ann@example.net\n`,
   );
-  expect(letIn(ANN)).toEqual([false, false, false]);
+  expect(isAuthorized(ANN)).toEqual([false, false, false]);
   const added = await fleet.type("access ssh add n1 n2 --file ann.pub", { answers: ["y"] });
   expect([added.status, added.out]).toEqual([0, expect.stringContaining("an apply of one without it takes it away")]);
   await fleet.type("access ssh add n1 --file bob.pub --yes");
-  expect([letIn(ANN), letIn(BOB)]).toEqual([
+  expect([isAuthorized(ANN), isAuthorized(BOB)]).toEqual([
     [true, true, false],
     [true, false, false],
   ]);
   expect((await fleet.type("access ssh add n1 --file ann.pub")).out).toBe("n1 (N1) has it already\n");
   const listed = JSON.parse((await fleet.type("access ssh list -o json")).out) as unknown;
-  expect(listed).toMatchObject([{ keys: [{ fingerprint: ANNS }, { comment: "bob" }] }, { keys: [{}] }, { keys: [] }]);
+  expect(listed).toMatchObject([
+    { keys: [{ fingerprint: ANN_FINGERPRINT }, { comment: "bob" }] },
+    { keys: [{}] },
+    { keys: [] },
+  ]);
   expect((await fleet.type("access ssh revoke --key Ann@example.net --yes")).status).toBe(0);
-  expect([letIn(ANN), letIn(BOB)]).toEqual([
+  expect([isAuthorized(ANN), isAuthorized(BOB)]).toEqual([
     [false, false, false],
     [true, false, false],
   ]);
@@ -54,50 +58,50 @@ test("added, listed and revoked by comment or fingerprint, and the document is a
   ]);
 });
 
-test("a node that is away keeps no other from losing a key, and follows with the same command", async () => {
+test("an unreachable node does not block revocation on the others, and a rerun catches it up", async () => {
   await fleet.type("access ssh add n1 n2 n3 --file ann.pub --yes");
   fleet.nodes[0].isAway = true;
-  const revoke = `access ssh revoke --key ${ANNS} --yes`;
-  expect([(await fleet.type(revoke)).status, letIn(ANN)]).toEqual([3, [true, false, false]]);
+  const revoke = `access ssh revoke --key ${ANN_FINGERPRINT} --yes`;
+  expect([(await fleet.type(revoke)).status, isAuthorized(ANN)]).toEqual([3, [true, false, false]]);
   const listed = await fleet.type("access ssh list");
   expect([listed.status, listed.out]).toEqual([3, expect.stringMatching(/n1 \(N1\) +not known[^]*n3 \(N3\) +none/)]);
   fleet.nodes[0].isAway = false;
-  expect([(await fleet.type(revoke)).status, letIn(ANN)]).toEqual([0, [false, false, false]]);
+  expect([(await fleet.type(revoke)).status, isAuthorized(ANN)]).toEqual([0, [false, false, false]]);
 });
 
-test("a later apply of the operator's own file shows that the key goes", async () => {
+test("a later apply of the operator's own file shows that it removes the key", async () => {
   await fleet.type("access ssh add n1 --file ann.pub --yes");
   fleet.operator.put("n1.yaml", documentOf("n1"));
   expect((await fleet.type("apply n1 --file n1.yaml --yes")).out).toContain("the SSH daemon stops");
-  expect(letIn(ANN)).toEqual([false, false, false]);
+  expect(isAuthorized(ANN)).toEqual([false, false, false]);
 });
 
-test("bad input changes nothing, and a private key is not repeated", async () => {
+test("bad input changes nothing, and a private key is never printed", async () => {
   await fleet.type("access ssh add n1 --file ann.pub --yes");
   await fleet.type("pki issue --to eve --name eve --role operator");
-  // The document has no secret.
+  // The document has no secrets, so it needs no redaction.
   Object.assign(fleet.nodes[0].node.services.config, { redact: (text: string) => text });
   const before = recorded();
   fleet.operator.put("private", "-----BEGIN OPENSSH PRIVATE KEY-----\nc2VjcmV0\n");
   fleet.operator.put("options", `${BOB}\ncommand=x ${BOB}\n`);
-  for (const [line, status, said] of [
+  for (const [line, status, message] of [
     ["add n1", 2, "either --file FILE or --key"],
     ["add n1 --file private", 1, "holds a private key"],
     ["add n1 --file options", 1, "line 2 of options"],
     ["add n1 n9 --file bob.pub", 1, "n9"],
-    ["revoke --key ann", 1, `there is ${ANNS} ann@example.net`],
+    ["revoke --key ann", 1, `there is ${ANN_FINGERPRINT} ann@example.net`],
     ["revoke --key=", 1, "none of the nodes has that key"],
     ["add n1 --file bob.pub --dir eve", 4, "role admin"],
     ["revoke n1 --file ann.pub --dir eve", 4, "role admin"],
   ] as const) {
-    const ran = await fleet.type(`access ssh ${line} --yes`);
-    expect([line, ran.status, ran.err]).toEqual([line, status, expect.stringContaining(said)]);
-    expect(ran.all).not.toContain("c2VjcmV0");
+    const result = await fleet.type(`access ssh ${line} --yes`);
+    expect([line, result.status, result.err]).toEqual([line, status, expect.stringContaining(message)]);
+    expect(result.all).not.toContain("c2VjcmV0");
   }
   expect(recorded()).toBe(before);
 });
 
-test("a node of a release without SSH is said to be too old", async () => {
+test("reports a node whose release has no SSH as too old", async () => {
   const unknown = {
     severity: "error",
     code: "unknown-key",
@@ -112,12 +116,16 @@ test("a node of a release without SSH is said to be too old", async () => {
       : { body: { operations: [], bootstrapped: true, document: documentOf("old"), etag: '"1"' } },
   );
   await fleet.type(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
-  const ran = await fleet.type("access ssh add n1 old --file ann.pub --yes");
+  const result = await fleet.type("access ssh add n1 old --file ann.pub --yes");
   old.close();
-  expect([ran.status, ran.err, letIn(ANN)]).toEqual([1, expect.stringContaining("has no SSH"), [false, false, false]]);
+  expect([result.status, result.err, isAuthorized(ANN)]).toEqual([
+    1,
+    expect.stringContaining("has no SSH"),
+    [false, false, false],
+  ]);
 });
 
-test("keys are edited however the document is written", () => {
+test("edits the keys in any YAML style of document", () => {
   const bob = parseKeys(`${BOB} #1: "bob"`, "a file");
   if (!bob.ok) throw new Error(bob.error.message);
   for (const [text, others] of [
@@ -126,11 +134,11 @@ test("keys are edited however the document is written", () => {
     [`role: single\naccess:\n  ssh:\n    - ${ANN} # hers\n`, 1],
     [`#cloud-config\ncorium:\n  role: single\n  access: { ssh: ["${ANN}"] }\n`, 1],
   ] as const) {
-    const more = withKeys(text, bob.value);
-    const keys = keysIn(more.ok ? more.value : "");
+    const extended = withKeys(text, bob.value);
+    const keys = keysIn(extended.ok ? extended.value : "");
     expect(keys.map((key) => isCalled(key, '#1: "bob"'))).toEqual([...(others === 0 ? [] : [false]), true]);
-    const less = withoutKeys(more.ok ? more.value : "", bob.value);
-    expect(less.ok && [keysIn(less.value).length, less.value.includes("# hers")]).toEqual([
+    const reduced = withoutKeys(extended.ok ? extended.value : "", bob.value);
+    expect(reduced.ok && [keysIn(reduced.value).length, reduced.value.includes("# hers")]).toEqual([
       others,
       text.includes("# hers"),
     ]);

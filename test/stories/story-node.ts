@@ -1,6 +1,6 @@
 /**
- * A node for stories: the real listener, API, gate and database; below them a machine in memory with a k0s that
- * restarts, refuses and loops. cctl reaches it over TLS as it reaches any node.
+ * A node for story tests. The listener, API, gate and database are real, on top of an in-memory machine with a fake k0s
+ * that can restart, refuse and crash-loop. cctl reaches it over TLS like any node.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
@@ -37,10 +37,10 @@ import { type FakeHost, type FakeUnit, fakeHost } from "../support/fake-host.ts"
 import { type FakeK0s, fakeK0s } from "../support/fake-k0s.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-/** What a first boot finds beside the document. */
-interface Found {
+/** The inputs of a first boot besides the document. */
+interface BootstrapInputs {
   readonly addresses?: RecordedAddresses;
-  /** By field; without it the files keep their placeholders. */
+  /** Returns the secret for a field. Without it, the rendered files keep their placeholders. */
   readonly secretOf?: (field: string) => string;
 }
 
@@ -52,9 +52,9 @@ export interface StoryNode {
   readonly k0s: FakeK0s;
   readonly state: State;
   readonly services: ApiServices;
-  /** What a bootstrap leaves behind: files, units, baseline, marker. */
-  readonly bootstrap: (text: string, found?: Found) => void;
-  /** The reset that was begun is over. */
+  /** Simulates a bootstrap by creating its files, units, baseline and marker. */
+  readonly bootstrap: (text: string, inputs?: BootstrapInputs) => void;
+  /** Resolves when a reset that was started has finished. */
   readonly settled: () => Promise<void>;
   readonly close: () => Promise<void>;
 }
@@ -62,9 +62,9 @@ export interface StoryNode {
 const version = "0.1.0";
 const machineId = "0123456789abcdef0123456789abcdef";
 
-export async function startStoryNode(own: Partial<Collectors> = {}): Promise<StoryNode> {
-  const folder = mkdtempSync(join(tmpdir(), "corium-story-"));
-  const real = { database: join(folder, "corium.db"), marker: join(folder, "bootstrapped") };
+export async function startStoryNode(collectorOverrides: Partial<Collectors> = {}): Promise<StoryNode> {
+  const directory = mkdtempSync(join(tmpdir(), "corium-story-"));
+  const real = { database: join(directory, "corium.db"), marker: join(directory, "bootstrapped") };
   const opened = openState(real);
   if (!opened.ok) throw new Error(opened.error.message);
   const state = opened.value;
@@ -115,7 +115,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
     addresses: async () => [],
     readiness: async () => ({ isReady: true }),
     hardware: async () => ({}),
-    ...own,
+    ...collectorOverrides,
   };
   const boot = { mode: "disk", slot: "A" } as const;
   const connections = countConnections();
@@ -126,7 +126,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
     state,
     version,
     parse: (text, nowMs) => parseDocument(text, { nowMs }),
-    // Time on this machine does not pass by itself.
+    // Time on the fake machine does not pass on its own, so the hold never expires.
     holdFor: () => new Promise(() => undefined),
   };
   const status = createStatus({ host: machine, paths, state, boot, version, bootstrap, collectors });
@@ -142,7 +142,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
     apply: {
       apply: (request) => serveApply(gate, request),
       greet: (connection) => confirmByConnection(gate, connection),
-      resume: (operation, told) => resumeApply(gate, operation, told),
+      resume: (operation, options) => resumeApply(gate, operation, options),
     },
     caChallenge: caChallenge(machine),
     connections,
@@ -173,7 +173,7 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
   });
   const readInventory: Parameters<typeof carryOutReset>[0]["readInventory"] = async () =>
     ok({ disks: [], arrays: [], unknown: [] });
-  // Who follows it has a real connection, and needs a moment of real time for its last words.
+  // A client that follows the reset has a real connection, and needs some real time to receive the last lines.
   const clock = { ...machine.clock, sleep: (ms: number) => Bun.sleep(Math.min(ms, 1000)) };
   let resetting: Promise<number> | undefined;
   machine.unitTable.set("corium-apid.service", { ...activeUnit, onStop: () => void listener.close() });
@@ -195,13 +195,13 @@ export async function startStoryNode(own: Partial<Collectors> = {}): Promise<Sto
     k0s,
     state,
     services,
-    bootstrap: (text, found) => becomeNode(text, { state, machine, marker: real.marker }, found),
+    bootstrap: (text, inputs) => simulateBootstrap(text, { state, machine, marker: real.marker }, inputs),
     settled: async () => void (await resetting),
     async close() {
       await resetting;
       await listener.close();
       state.close();
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
       if (breaches.length > 0) throw new Error(breaches.join("\n"));
     },
   };
@@ -218,10 +218,10 @@ export const activeUnit: FakeUnit = {
   journal: ["2026-01-31T12:00:00+0000 k0s is up"],
 };
 
-function becomeNode(
+function simulateBootstrap(
   text: string,
   { state, machine, marker }: { readonly state: State; readonly machine: FakeHost; readonly marker: string },
-  { addresses = {}, secretOf }: Found = {},
+  { addresses = {}, secretOf }: BootstrapInputs = {},
 ): void {
   const { document, findings } = parseDocument(text, { nowMs: machine.clock.nowMs() });
   if (document === undefined) throw new Error(JSON.stringify(findings));

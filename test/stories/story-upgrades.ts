@@ -1,4 +1,4 @@
-/** Nodes whose slots and trials are pretended below the real routes, in a cluster that is pretended below kubectl. */
+/** Fakes a node's slots and trial boots behind the real API routes, and its cluster behind kubectl. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -18,30 +18,30 @@ export const OLD: ReleaseAnswer = { version: "1.0.0", digest: "a".repeat(64), k0
 export const NEW: ReleaseAnswer = { ...OLD, version: "1.1.0", digest: "b".repeat(64) };
 
 const BUNDLE_BYTES = 600_000;
-/** Here a bundle is the JSON of its release, and spaces. */
+/** Builds a fake bundle: the release as JSON, padded with spaces. */
 const bundleOf = (release: ReleaseAnswer): Buffer => Buffer.from(JSON.stringify(release).padEnd(BUNDLE_BYTES));
 
 export function bundleFolder(): { write: (release: ReleaseAnswer) => string; [Symbol.dispose]: () => void } {
-  const folder = mkdtempSync(join(tmpdir(), "corium-bundles-"));
+  const directory = mkdtempSync(join(tmpdir(), "corium-bundles-"));
   return {
     write(release) {
-      const path = join(folder, `${release.version}.raucb`);
+      const path = join(directory, `${release.version}.raucb`);
       writeFileSync(path, bundleOf(release));
       return path;
     },
-    [Symbol.dispose]: () => rmSync(folder, { recursive: true }),
+    [Symbol.dispose]: () => rmSync(directory, { recursive: true }),
   };
 }
 
 export interface FakeSlots {
   is: UpgradeAnswer;
-  /** Runs in place of the boot, and gives the reason for which the release fails. */
+  /** Runs instead of the trial boot. Returns the reason why the release fails, or undefined for success. */
   onTrial: () => string | undefined | Promise<string | undefined>;
-  /** The keys of the backup that it has made before a trial. */
+  /** The recipient keys of the backup that the node made before a trial boot. */
   backedUpFor?: readonly string[];
-  /** The fields of all requests to start a trial. */
+  /** The field names of all requests to start a trial boot. */
   readonly told: string[];
-  /** What any URL leads to. */
+  /** The release that any bundle URL resolves to. */
   download: ReleaseAnswer;
 }
 
@@ -77,7 +77,7 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
     });
   };
   const planned = (to: ReleaseAnswer): Started => ok({ plan: planTo(to), ended: Promise.resolve() });
-  const judge = (retryFailed = false) => {
+  const checkBundle = (retryFailed = false) => {
     const release = JSON.parse(bundle.toString()) as ReleaseAnswer;
     if (release.digest === slots.is.running.digest) return fail("already-running", "this node runs that already");
     const hasFailed = slots.is.failed.some(({ digest }) => digest === release.digest);
@@ -118,11 +118,11 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
       const { id, kind, message } = open;
       return ok({ ...slots.is, operation: { id, kind, ...(message === undefined ? {} : { message }) } });
     },
-    async offer(pieces) {
-      bundle = Buffer.concat([bundle], sizeOfPieces(pieces));
+    async offer(chunks) {
+      bundle = Buffer.concat([bundle], sizeOfPieces(chunks));
       const missing: Range[] = [];
       let at = 0;
-      for (const [length, name] of pieces) {
+      for (const [length, name] of chunks) {
         if (nameOfPiece(bundle.subarray(at, at + length)) !== name) missing.push([at, length]);
         at += length;
       }
@@ -133,11 +133,11 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
       if (request.url !== undefined) {
         return begin("stage", request, (run) => {
           bundle = bundleOf(slots.download);
-          const judged = judge(request.retryFailed);
-          return judged.ok ? run.succeed() : run.fail(judged.error.message);
+          const checked = checkBundle(request.retryFailed);
+          return checked.ok ? run.succeed() : run.fail(checked.error.message);
         });
       }
-      const release = judge(request.retryFailed);
+      const release = checkBundle(request.retryFailed);
       if (!release.ok) return release;
       if (request.isDryRun) return planned(release.value);
       return begin("stage", request, (run) => {
@@ -156,20 +156,20 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
 export interface StoryCluster {
   readonly kube: FakeKube;
   leader: string;
-  /** Controllers that renew no lease. */
+  /** The controllers that no longer renew their lease. */
   readonly dead: Set<string>;
-  /** The Lease of upgrades. test/kubernetes/upgrades.test.ts has what the API server does when two write it at once. */
+  /** The upgrade Lease. test/kubernetes/upgrades.test.ts covers how the API server handles two concurrent writers. */
   lease: Readonly<Record<string, unknown>> | undefined;
-  /** The program k0s of each of its controllers. */
+  /** Returns the fake `k0s` program for one of the cluster's controllers. */
   readonly k0sOf: (node: StoryNode) => FakeProgram;
 }
 
 export function storyCluster(members: readonly string[], kubelets: readonly string[]): StoryCluster {
-  let looks = 0;
+  let leaseReads = 0;
   const leases = (): string => {
-    looks += 1;
+    leaseReads += 1;
     const lease = (name: string, holder: string): object => ({
-      metadata: { name, resourceVersion: String(cluster.dead.has(holder) ? 0 : looks) },
+      metadata: { name, resourceVersion: String(cluster.dead.has(holder) ? 0 : leaseReads) },
       spec: { holderIdentity: holder },
     });
     const own = members.map((name) => lease(`k0s-ctrl-${name}`, name));

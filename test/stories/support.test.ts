@@ -1,4 +1,7 @@
-/** `cctl support` with real client, wire, API and database, over a machine in memory; the archive is unpacked by tar. */
+/**
+ * Tests `cctl support` with the real client, transport, API and database on an in-memory machine. The archive is
+ * unpacked with tar.
+ */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,7 +18,7 @@ import { fakeJournal } from "../support/fake-journal.ts";
 import { type Ran, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 let node: StoryNode;
@@ -34,16 +37,16 @@ beforeEach(async () => {
 afterEach(() => node.close());
 
 function unpacked(archive: Uint8Array | undefined): Readonly<Record<string, string>> {
-  const folder = mkdtempSync(join(tmpdir(), "corium-support-"));
+  const directory = mkdtempSync(join(tmpdir(), "corium-support-"));
   try {
     const stdin = Bun.zstdDecompressSync(archive ?? new Uint8Array());
-    expect(Bun.spawnSync(["tar", "-x", "--strip-components=1", "-C", folder], { stdin }).exitCode).toBe(0);
-    const paths = readdirSync(folder, { recursive: true, withFileTypes: true })
+    expect(Bun.spawnSync(["tar", "-x", "--strip-components=1", "-C", directory], { stdin }).exitCode).toBe(0);
+    const paths = readdirSync(directory, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map(({ parentPath, name }) => join(parentPath, name));
-    return Object.fromEntries(paths.map((path) => [path.slice(folder.length + 1), readFileSync(path, "utf8")]));
+    return Object.fromEntries(paths.map((path) => [path.slice(directory.length + 1), readFileSync(path, "utf8")]));
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }
 
@@ -55,7 +58,7 @@ async function support(): Promise<Readonly<Record<string, string>>> {
   return unpacked(operator.node("/s.tar.zst")?.content);
 }
 
-/** Letters that no word has in a row, different for each name. */
+/** Derives a distinct marker from each name, using letter sequences that occur in no real word. */
 const planted = (name: string, length = 14): string =>
   Array.from(new Bun.CryptoHasher("sha512").update(name).digest(), (byte) => "QXZJ7395"[byte % 8])
     .join("")
@@ -88,7 +91,10 @@ const SECRETS = {
   cmdlinePath: planted("cmdline path"),
   cmdlineToken: planted("cmdline token"),
 };
-/** These are in no journal: too short, or too ordinary a place, to be recognised there. */
+/**
+ * These secrets are not planted in the journal, because they are too short, or from too ordinary a field, to be
+ * recognized there.
+ */
 const ONLY_IN_PLACE = {
   shortValue: planted("short", 6),
   shortPatch: planted("short patch", 6),
@@ -187,7 +193,7 @@ const DOCUMENT = `# ${ONLY_IN_PLACE.comment}\n${Bun.YAML.stringify(
   2,
 )}\n`;
 
-const formsOf = (secret: string): readonly string[] => [
+const encodingsOf = (secret: string): readonly string[] => [
   ...secret.split("\n"),
   JSON.stringify(JSON.stringify(secret)),
   base64(secret),
@@ -196,7 +202,7 @@ const formsOf = (secret: string): readonly string[] => [
   new URLSearchParams({ a: secret }).toString(),
 ];
 
-/** As an apply writes the files. */
+/** Fills the secrets into the rendered files, as an apply does. */
 function fill(machine: FakeHost, byField: Readonly<Record<string, string>>): void {
   const secrets = new Map(Object.entries(byField).map(([field, text]) => [field, new Secret(field, text)]));
   for (const path of machine.paths("/etc")) {
@@ -208,7 +214,7 @@ function fill(machine: FakeHost, byField: Readonly<Record<string, string>>): voi
   }
 }
 
-test("secrets are planted everywhere, and the archive has none of them", async () => {
+test("the archive contains none of the secrets planted all over the node", async () => {
   const { machine, state } = node;
   const earlier = `role: single\nproxy: {https: "http://p:1", user: a, password: ${SECRETS.earlier}}\n`;
   state.documents.add({ text: earlier, atMs: 1, requester: { kind: "local" }, origin: "api" });
@@ -234,35 +240,35 @@ test("secrets are planted everywhere, and the archive has none of them", async (
   for (const [path, text] of Object.entries(files)) machine.put(path, text);
 
   const secrets = [...Object.values({ ...SECRETS, cmdlinePath: `/${cmdlinePath}` }), code, code.replace("-", "")];
-  const said = secrets.flatMap(formsOf).map((form) => `saw ${form} here`);
+  const messages = secrets.flatMap(encodingsOf).map((form) => `saw ${form} here`);
   const journal = fakeJournal();
   for (const boot of [0, 1]) {
     if (boot === 1) journal.reboot();
     for (const unit of ["kernel", "k0scontroller.service", "corium-apid.service"]) {
       journal.write(
-        ...[...said, files["/proc/cmdline"], `${unit} of boot ${boot}`].map((message) => ({ unit, message })),
+        ...[...messages, files["/proc/cmdline"], `${unit} of boot ${boot}`].map((message) => ({ unit, message })),
       );
     }
   }
   machine.programs.set("journalctl", journal.journalctl);
   machine.programs.set("lsblk", () => "NAME\nvda\n");
-  machine.programs.set("wg", () => ({ stdout: "interface: wg0\n", stderr: said.join("\n"), exitCode: 1 }));
+  machine.programs.set("wg", () => ({ stdout: "interface: wg0\n", stderr: messages.join("\n"), exitCode: 1 }));
   const [atMs, requester] = [machine.clock.nowMs(), { kind: "local" } as const];
-  for (const message of said) state.events.add({ atMs, kind: "addon", severity: "error", message });
-  const begun = state.operations.begin({ kind: "apply", requester, version: "1", atMs });
-  if (begun.ok) state.operations.end(begun.value.id, { phase: "failed", failureReason: said.join("\n") }, atMs);
+  for (const message of messages) state.events.add({ atMs, kind: "addon", severity: "error", message });
+  const started = state.operations.begin({ kind: "apply", requester, version: "1", atMs });
+  if (started.ok) state.operations.end(started.value.id, { phase: "failed", failureReason: messages.join("\n") }, atMs);
 
   const archive = await support();
-  const wanted = [...secrets, ...Object.values(ONLY_IN_PLACE)];
-  // The middle of each encoding: its edges are the neighbours' too.
+  const allSecrets = [...secrets, ...Object.values(ONLY_IN_PLACE)];
+  // Search for the middle of each base64 encoding, because its edges depend on the neighboring bytes.
   const encoded = secrets.flatMap((secret) => ["", "a", "ab"].map((before) => base64(before + secret).slice(4, -4)));
   const leaksIn = (text: string) =>
-    [leakIn(text, wanted), ...encoded.filter((form) => form.length > 3 && text.includes(form))].filter(Boolean);
+    [leakIn(text, allSecrets), ...encoded.filter((form) => form.length > 3 && text.includes(form))].filter(Boolean);
   expect(Object.entries(archive).flatMap(([name, text]) => leaksIn(text).map((leak) => `${name}: ${leak}`))).toEqual(
     [],
   );
 
-  // The search finds them where they are, and what held them is in the archive.
+  // Verify that the search does find the secrets in their source files, and that those files are in the archive.
   for (const path of [
     "/etc/k0s/k0s.yaml",
     "/etc/corium/outbound/proxy.env",
@@ -287,15 +293,15 @@ test("secrets are planted everywhere, and the archive has none of them", async (
   expect(archive["audit.json"]).toContain("GET /v1/support");
   expect(archive).toMatchObject({ "machine/mdstat.txt": files["/proc/mdstat"], "machine/lsblk.txt": "NAME\nvda\n" });
 
-  // Logs know all that the document calls a secret, and are spared the rest.
+  // `cctl logs` redacts every value that the document marks as a secret, but not values that only might be one.
   const logs = (await cctl("logs", "n1", "--boot", "--raw", "--since", "9999d")).out;
-  const doubtful = [SECRETS.unnamedValue, SECRETS.patch, `/${cmdlinePath}`];
-  expect(secrets.filter((secret) => leakIn(logs, [secret]) !== undefined)).toEqual(doubtful);
+  const notRedactedInLogs = [SECRETS.unnamedValue, SECRETS.patch, `/${cmdlinePath}`];
+  expect(secrets.filter((secret) => leakIn(logs, [secret]) !== undefined)).toEqual(notRedactedInLogs);
 });
 
-test("the file is the owner's alone, and none is replaced without --force", async () => {
-  const made = await cctl("support", "n1");
-  expect(made.out).toMatch(/^support-n1-\d{8}T\d{6}Z\.tar\.zst\n$/);
+test("the archive has mode 0600, and an existing file is replaced only with --force", async () => {
+  const result = await cctl("support", "n1");
+  expect(result.out).toMatch(/^support-n1-\d{8}T\d{6}Z\.tar\.zst\n$/);
   operator.put("/s.tar.zst", "mine", { mode: 0o644 });
   expect(await cctl("support", "n1", "-f", "/s.tar.zst")).toMatchObject({
     status: 1,
@@ -306,7 +312,7 @@ test("the file is the owner's alone, and none is replaced without --force", asyn
   expect(operator.node("/s.tar.zst")?.mode).toBe(0o600);
 });
 
-test("a sick node gives what it has, and names what it has not", async () => {
+test("an unhealthy node returns what it can, and lists what is missing", async () => {
   Object.assign(node.services, {
     stateProblem: appError("state-corrupt", "the database is damaged"),
     status: { ...node.services.status, node: () => Promise.reject(new Error("no status")) },
@@ -329,7 +335,7 @@ test("a sick node gives what it has, and names what it has not", async () => {
   });
 });
 
-test("a part that hangs or is too large costs only itself; one archive is made at a time, for admins", async () => {
+test("a hanging or oversized part is skipped alone, and only admins can create an archive, one at a time", async () => {
   const parts = [
     { name: "hangs", read: () => new Promise<never>(() => undefined) },
     { name: "large", read: () => ({ text: "x ".repeat(100) }) },
@@ -341,8 +347,8 @@ test("a part that hangs or is too large costs only itself; one archive is made a
     "CONTENTS.txt": expect.stringContaining("  hangs: missing: no answer in 1 s\n  large: missing: it is too large\n"),
   });
   const { call } = await fakeApi();
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     [role("admin"), role("admin"), role("operator")].map((as) => call("GET", "/v1/support", { as })),
   );
-  expect(answers.map(({ status }) => status)).toEqual([200, 409, 403]);
+  expect(responses.map(({ status }) => status)).toEqual([200, 409, 403]);
 });

@@ -1,6 +1,6 @@
 /**
- * What an operator types and sees, compared with a page in testdata/. `CORIUM_GOLDEN=write bun test test/stories`
- * writes the pages anew; read the difference before it is committed.
+ * Records the commands that an operator types and their output, and compares them with a golden file in testdata/.
+ * `CORIUM_GOLDEN=write bun test test/stories` rewrites the files; review the diff before committing it.
  */
 import { expect } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -11,9 +11,9 @@ import type { StoryNode } from "./story-node.ts";
 
 export interface Transcript {
   readonly type: (line: string, options?: RunOptions) => Promise<Ran>;
-  /** A remark between the commands: what happened meanwhile. */
+  /** Adds a remark between commands that describes what happened meanwhile. */
   readonly note: (text: string) => void;
-  /** Everything printed so far, with nothing replaced. */
+  /** Returns all output so far, without normalization. */
   readonly raw: () => string;
   readonly check: (name: string) => void;
 }
@@ -26,10 +26,10 @@ export function transcript(operator: FakeHost, node: StoryNode): Transcript {
       const typed = line.replaceAll("ADDRESS", node.address).replaceAll("FINGERPRINT", node.fingerprint);
       const code = node.code();
       const argv = typed.replaceAll("CODE", code).split(" ");
-      const ran = await runCctl(operator, argv, options);
-      raw += ran.all;
-      page += `$ cctl ${line}\n${stable(code === "" ? ran.all : ran.all.replaceAll(code, "CODE"), node)}[exit ${ran.status}]\n\n`;
-      return ran;
+      const result = await runCctl(operator, argv, options);
+      raw += result.all;
+      page += `$ cctl ${line}\n${normalizeOutput(code === "" ? result.all : result.all.replaceAll(code, "CODE"), node)}[exit ${result.status}]\n\n`;
+      return result;
     },
     note: (text) => void (page += `# ${text}\n\n`),
     raw: () => raw,
@@ -41,11 +41,11 @@ export function transcript(operator: FakeHost, node: StoryNode): Transcript {
   };
 }
 
-/** What differs from run to run gets a name. */
-function stable(text: string, node: StoryNode): string {
+/** Replaces values that differ between runs with placeholders. */
+function normalizeOutput(text: string, node: StoryNode): string {
   return (
     text
-      // What a progress line shows is a matter of luck.
+      // Progress lines depend on timing, so remove them.
       // oxlint-disable-next-line no-control-regex
       .replace(/\r\u001b\[K(\d+s {2}[^\r\n]*)?/g, "")
       .replaceAll(node.address, "ADDRESS")

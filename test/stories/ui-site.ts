@@ -1,4 +1,7 @@
-/** The STAND-INS that the browser looks at: real daemons, but their machines, disks, peers and logs are made up. */
+/**
+ * The fake nodes that the browser tests look at. Their daemons are real, but their machines, disks, peers and logs are
+ * simulated.
+ */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { ok } from "../../lib/core/result.ts";
 import { blankDisk } from "../support/disks.ts";
@@ -9,16 +12,16 @@ import type { StoryNode } from "./story-node.ts";
 const GIB = 2 ** 30;
 const SERIALS = ["S6PNNJ0W", "S6PNNJ0X", "S6PNNJ1A"] as const;
 
-const mirror = (isWhole: boolean): NodeAnswer["storage"]["arrays"] => [
+const mirror = (isHealthy: boolean): NodeAnswer["storage"]["arrays"] => [
   {
     name: "data",
     level: "raid1",
-    state: isWhole ? "healthy" : "degraded",
-    active: isWhole ? 2 : 1,
+    state: isHealthy ? "healthy" : "degraded",
+    active: isHealthy ? 2 : 1,
     expected: 2,
     members: [
       { device: "/dev/sda", serial: SERIALS[0], role: 0, state: "active" },
-      { device: "/dev/sdb", serial: SERIALS[1], state: isWhole ? "active" : "failed" },
+      { device: "/dev/sdb", serial: SERIALS[1], state: isHealthy ? "active" : "failed" },
     ],
   },
 ];
@@ -43,7 +46,7 @@ const overlay = (host: number): NodeAnswer["overlay"] => [
   },
 ];
 
-function furnish({ machine, services }: StoryNode, busy: number): void {
+function addFakeHardware({ machine, services }: StoryNode, busy: number): void {
   const own = { ...machine.clock };
   machine.clock.monotonicMs = () => own.monotonicMs() + 12 * 86_400_000;
   machine.put("/proc/stat", `cpu  ${busy} 0 0 ${100 - busy} 0 0 0 0 0 0\ncpu0 1 0 0 1 0 0 0 0 0 0\n`);
@@ -80,8 +83,8 @@ export async function standIns(site: Site) {
   const degraded = await site.addNode("shop-2", collectors(2));
   const dead = await site.addNode("shop-3");
   await dead.close();
-  furnish(healthy, 12);
-  furnish(degraded, 31);
+  addFakeHardware(healthy, 12);
+  addFakeHardware(degraded, 31);
   degraded.machine.put("/etc/hostname", "edited-by-hand\n");
   const journal = fakeJournal();
   healthy.machine.programs.set("journalctl", journal.journalctl);

@@ -1,6 +1,6 @@
 /**
- * `cctl ui` in headless Chromium, against the stand-ins of ui-site.ts. The tests go on from one another.
- * `CORIUM_PICTURES=write bun test ./test/stories/ui.test.ts` writes the pictures of docs/ui.md anew.
+ * Tests `cctl ui` in headless Chromium against the fake nodes of ui-site.ts. Each test continues from the state of the
+ * previous one. `CORIUM_PICTURES=write bun test ./test/stories/ui.test.ts` regenerates the screenshots in docs/ui.md.
  */
 import { afterAll, afterEach, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { join } from "node:path";
@@ -11,10 +11,10 @@ import { type Site, type Ui, documentOf, openSite } from "../support/ui.ts";
 import { until } from "../../sandbox/until.ts";
 import { standIns } from "./ui-site.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const DESK = { width: 1200, height: 560 };
+const DESKTOP = { width: 1200, height: 560 };
 const PHONE = { width: 375, height: 700 };
 const MARKUP = '<img src="/x" onerror="document.title=1"><b>bold</b>';
 const ADDON =
@@ -28,7 +28,7 @@ let nodes: Awaited<ReturnType<typeof standIns>>;
 let ui: Ui;
 let browser: Browser;
 let page: Page;
-const complaints: string[] = [];
+const browserErrors: string[] = [];
 
 beforeAll(async () => {
   if (executablePath === null) return;
@@ -36,12 +36,12 @@ beforeAll(async () => {
   nodes = await standIns(site);
   ui = await site.ui();
   browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic", "--disable-lcd-text"] });
-  page = await browser.newPage({ viewport: DESK });
+  page = await browser.newPage({ viewport: DESKTOP });
   page.setDefaultTimeout(60_000);
-  page.on("pageerror", ({ message }) => complaints.push(message));
-  page.on("console", (message) => message.type() === "error" && complaints.push(message.text()));
+  page.on("pageerror", ({ message }) => browserErrors.push(message));
+  page.on("console", (message) => message.type() === "error" && browserErrors.push(message.text()));
 });
-afterEach(() => expect(complaints.splice(0)).toEqual([]));
+afterEach(() => expect(browserErrors.splice(0)).toEqual([]));
 afterAll(async () => {
   if (executablePath === null) return;
   await browser.close();
@@ -50,7 +50,7 @@ afterAll(async () => {
 
 const link = (name: string): Locator => page.getByRole("link", { name, exact: true });
 const button = (name: string): Locator => page.getByRole("button", { name, exact: true });
-const shows = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
+const waitForText = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
 const focused = (target: Locator): Locator => target.and(page.locator(":focus"));
 const rowOf = (text: string): Promise<string> => page.getByRole("row").filter({ hasText: text }).first().innerText();
 const nextRefresh = (): Promise<unknown> => page.waitForResponse("**/call/overview");
@@ -68,8 +68,8 @@ async function press(target: Locator, key = "Tab"): Promise<void> {
   await page.keyboard.press("Enter");
 }
 
-/** Nothing may stick out at the side. */
-async function picture(name: string, viewport = DESK, colorScheme: "light" | "dark" = "light"): Promise<void> {
+/** Takes a screenshot, and checks that the page does not overflow horizontally. */
+async function screenshot(name: string, viewport = DESKTOP, colorScheme: "light" | "dark" = "light"): Promise<void> {
   await page.setViewportSize(viewport);
   await page.emulateMedia({ colorScheme });
   expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(viewport.width);
@@ -78,12 +78,12 @@ async function picture(name: string, viewport = DESK, colorScheme: "light" | "da
     const small = await new Bun.Image(shot).png({ palette: true, compressionLevel: 9 }).bytes();
     await Bun.write(join(import.meta.dir, `../../docs/ui/${name}.png`), small);
   }
-  await page.setViewportSize(DESK);
+  await page.setViewportSize(DESKTOP);
 }
 
-test("the file leads in; each node has its row, each fault its cure, and one sentence says it all", async () => {
+test("the link file logs in, and the overview shows a row per node, a hint per fault and a summary", async () => {
   await page.goto(pathToFileURL(ui.file).href);
-  await shows("Not all is well: shop-3 gives no status, shop-2 needs attention.");
+  await waitForText("Not all is well: shop-3 gives no status, shop-2 needs attention.");
   expect([page.url(), await page.evaluate("document.cookie")]).toEqual([`${ui.origin}/`, ""]);
   expect(await rowOf("shop-1")).toMatch(/healthy.*in-sync.*0\.1\.0.*v1\.36.*cpu 12.*holds 192\.0\.2\.100/s);
   expect(await rowOf("shop-2")).toMatch(/degraded.*drifted/s);
@@ -91,25 +91,25 @@ test("the file leads in; each node has its row, each fault its cure, and one sen
   expect(await page.getByRole("listitem").first().innerText()).toMatch(
     /array data.*cctl disk replace shop-2 data --old S6PNNJ0X/s,
   );
-  await picture("overview");
-  await picture("phone", PHONE, "dark");
+  await screenshot("overview");
+  await screenshot("phone", PHONE, "dark");
 });
 
-test("a node's tabs: serials, the overlay and the shared address, the difference", async () => {
+test("a node's tabs show disk serials, the overlay, the virtual IP and the configuration diff", async () => {
   await link("shop-2: array data").click();
-  await shows("S6PNNJ1A");
+  await waitForText("S6PNNJ1A");
   expect(await rowOf("S6PNNJ0X")).toContain("failed");
-  await picture("storage", DESK, "dark");
+  await screenshot("storage", DESKTOP, "dark");
   await link("Network").click();
-  await shows("192.0.2.100, held by 52:54:00:00:00:01");
+  await waitForText("192.0.2.100, held by 52:54:00:00:00:01");
   expect(await page.locator("dl").first().innerText()).toMatch(/holder\s+shop-1/);
   expect(await rowOf("192.0.2.1:51820")).toMatch(/^shop-1.*up/s);
   await link("Configuration").click();
-  await shows("+edited-by-hand");
+  await waitForText("+edited-by-hand");
   await link("All nodes").click();
 });
 
-test("an apply by keyboard alone: a finding, the plan, the name, the time left, and it is kept", async () => {
+test("an apply works by keyboard alone, from a finding through the plan and countdown to confirmation", async () => {
   const { keyboard } = page;
   const editor = page.getByLabel("Document");
   await press(link("shop-1"));
@@ -129,11 +129,11 @@ test("an apply by keyboard alone: a finding, the plan, the name, the time left, 
   await keyboard.type("10m");
   await press(button("Plan"));
   await tabTo(page.getByLabel("Type shop-1 to apply it"));
-  await shows("restarts k0scontroller");
+  await waitForText("restarts k0scontroller");
   await keyboard.type("shop-");
   expect(await button("Apply").isDisabled()).toBe(true);
   await keyboard.type("1");
-  await picture("apply");
+  await screenshot("apply");
   await keyboard.press("Enter");
   await focused(page.getByLabel("Type shop-1 to keep it")).waitFor();
   await keyboard.type("shop");
@@ -142,11 +142,11 @@ test("an apply by keyboard alone: a finding, the plan, the name, the time left, 
   await page.getByRole("timer").filter({ hasNotText: timer }).waitFor();
   expect(nodes.healthy.state.baseline.get()?.document.text).toBe(documentOf("shop-1"));
   await keyboard.type("-1\n");
-  await shows("shop-1: kept: restarted k0scontroller");
+  await waitForText("shop-1: kept: restarted k0scontroller");
   expect(nodes.healthy.state.baseline.get()?.document.text).toBe(documentOf("shop-1") + ADDON);
 });
 
-test("what was typed outlives a change of tabs, and a file takes its place only when that is agreed", async () => {
+test("a typed draft survives switching tabs, and a file replaces it only after confirmation", async () => {
   const editor = page.getByLabel("Document");
   const open = (): Promise<void> =>
     page
@@ -161,51 +161,51 @@ test("what was typed outlives a change of tabs, and a file takes its place only 
   await until("the file stands there", async () => (await editor.inputValue()) === "a: 1");
 });
 
-test("logs and events come live, and markup in them stays text", async () => {
+test("logs and events stream live, and markup in them is shown as text", async () => {
   const { healthy, journal } = nodes;
   journal.write({ message: "there before" });
   await link("Logs").click();
-  await shows("there before");
+  await waitForText("there before");
   journal.write(
     { message: `time="2026-01-31 12:00:00" level=warning msg="slow disk" component=etcd` },
     { message: MARKUP },
   );
-  await shows(MARKUP);
+  await waitForText(MARKUP);
   expect(await page.getByRole("log").innerText()).toMatch(/etcd\s+warning\s+slow disk/);
   expect(await page.locator("main img, [role=log] b").count()).toBe(0);
   await page.getByLabel("Filter").fill("ETCD");
-  await shows("1 of 3 lines");
+  await waitForText("1 of 3 lines");
   await link("Events").click();
   healthy.state.events.add({ atMs: Date.now(), kind: "test", severity: "error", message: `${MARKUP}\u202e` });
-  await shows(`${MARKUP}\\u202e`);
+  await waitForText(`${MARKUP}\\u202e`);
 });
 
-test("a hidden tab asks nothing and follows nothing", async () => {
+test("a hidden tab sends no requests and stops its feed", async () => {
   const hide = (isHidden: boolean): Promise<unknown> =>
     page.evaluate(`Object.defineProperty(document, "hidden", { value: ${isHidden}, configurable: true });
       document.dispatchEvent(new Event("visibilitychange"))`);
   await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().endsWith("/feed")), hide(true)]);
-  const asked: string[] = [];
-  page.on("request", (request) => asked.push(request.url()));
-  // Long enough for two calls of a page that is seen; a slow machine can only make this pass.
+  const requests: string[] = [];
+  page.on("request", (request) => requests.push(request.url()));
+  // This is long enough for two polls from a visible page. A slow machine can only make the test pass, not fail.
   await Bun.sleep(2_500);
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
   await Promise.all([nextRefresh(), page.waitForRequest("**/feed"), hide(false)]);
 });
 
-test("a readonly certificate sees nothing to apply with; when cctl ends, the page gives no verdict", async () => {
+test("a readonly certificate gets no Apply tab, and the page shows no verdict after cctl exits", async () => {
   const dir = join(site.home, "bob");
   await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "readonly");
-  const bobs = await site.ui(["shop-1", "--no-open", "--dir", dir]);
-  await page.goto(bobs.origin);
-  await shows("This browser is not let in");
-  await page.goto(pathToFileURL(bobs.file).href);
-  await shows("All is well: shop-1 is healthy and in sync.");
+  const readonlyUi = await site.ui(["shop-1", "--no-open", "--dir", dir]);
+  await page.goto(readonlyUi.origin);
+  await waitForText("This browser is not let in");
+  await page.goto(pathToFileURL(readonlyUi.file).href);
+  await waitForText("All is well: shop-1 is healthy and in sync.");
   await link("shop-1").click();
-  await shows("processor");
+  await waitForText("processor");
   expect([await link("Apply").count(), await page.getByRole("button").allInnerTexts()]).toEqual([0, ["Refresh"]]);
-  await bobs.stop();
-  await shows("it has ended");
+  await readonlyUi.stop();
+  await waitForText("it has ended");
   expect(await page.getByRole("heading", { level: 1 }).innerText()).toContain("No verdict");
-  expect(complaints.splice(0).filter((text) => !text.startsWith("Failed to load resource"))).toEqual([]);
+  expect(browserErrors.splice(0).filter((text) => !text.startsWith("Failed to load resource"))).toEqual([]);
 });

@@ -1,11 +1,11 @@
-/** Three controllers and two workers are upgraded by one command. */
+/** Tests upgrading three controllers and two workers with one command. */
 import { afterAll, afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 import { bundleFolder, type FakeSlots, fakeSlots, NEW, type StoryCluster, storyCluster } from "./story-upgrades.ts";
 
-// Five nodes with TLS each, perhaps beside virtual machines.
+// Five nodes each use TLS, and virtual machines may be running on the same host.
 setDefaultTimeout(180_000);
 
 const ROLES = { c1: "controller", c2: "controller", c3: "controller+worker", w1: "worker", w2: "worker" } as const;
@@ -20,15 +20,15 @@ afterAll(() => bundles[Symbol.dispose]());
 let nodes: Record<Name, StoryNode & { readonly slots: FakeSlots }>;
 let cluster: StoryCluster;
 let operator: FakeHost;
-/** Who booted, in order, each with the nodes that were cordoned then. */
+/** The nodes that booted, in order, each with the nodes that were cordoned at that time. */
 let boots: string[];
-/** What happens while a node is away; a text is why its trial fails. */
-let during: Partial<Record<Name, () => string | void | Promise<void>>>;
+/** Hooks that run while a node reboots. A returned string is the reason why its trial boot fails. */
+let duringReboot: Partial<Record<Name, () => string | void | Promise<void>>>;
 
 async function cctl(line: string, options: RunOptions = {}): Promise<Ran> {
-  const ran = await runCctl(operator, line.replace("FILE", file).split(" "), options);
+  const result = await runCctl(operator, line.replace("FILE", file).split(" "), options);
   const short = (text: string): string => text.replaceAll(/ \(127\.0\.0\.1:\d+\)/g, "");
-  return { ...ran, out: short(ran.out), err: short(ran.err) };
+  return { ...result, out: short(result.out), err: short(result.err) };
 }
 
 const cordoned = (): string[] => [...cluster.kube.nodes].filter(([, node]) => node.unschedulable).map(([name]) => name);
@@ -40,9 +40,9 @@ beforeEach(async () => {
   operator = fakeHost({ nowMs: Date.now() });
   cluster = storyCluster(["c1", "c2", "c3"], ["c3", "w1", "w2"]);
   boots = [];
-  during = {};
+  duringReboot = {};
   await cctl("pki init");
-  const made = [];
+  const entries = [];
   for (const name of NAMES) {
     const node = await startStoryNode();
     await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name ${name}`);
@@ -55,44 +55,44 @@ beforeEach(async () => {
     const slots = fakeSlots(node);
     slots.onTrial = async () => {
       boots.push([name, ...cordoned().map((one) => `-${one}`)].join(" "));
-      return (await during[name]?.()) ?? undefined;
+      return (await duringReboot[name]?.()) ?? undefined;
     };
-    made.push([name, { ...node, slots }]);
+    entries.push([name, { ...node, slots }]);
   }
-  nodes = Object.fromEntries(made) as typeof nodes;
+  nodes = Object.fromEntries(entries) as typeof nodes;
 });
 afterEach(() => Promise.all(NAMES.map((name) => nodes[name].close())));
 
-test("controllers first and the leader last, each drained if it has pods; then there is nothing to do", async () => {
+test("upgrades controllers first with the leader last, drains nodes that run pods, and a rerun does nothing", async () => {
   cluster.kube.pods = [{ namespace: "shop", name: "web", node: "w1" }];
-  during.w1 = () => (cluster.kube.pods[0]?.node === "w1" ? "its pod is still there" : undefined);
-  const ran = await cctl("upgrade w1 c1 c2 c3 w2 FILE", { answers: ["y"] });
-  expect(ran.out).toContain("one at a time: c2, c3, c1 (leads), w1, w2\n");
-  expect(ran.out).toMatch(/plan for c3, w1, w2\n(.*\n){3} {2}it is drained first\n/);
-  expect(ran.err.match(/\[y\/N\]/g)).toHaveLength(1);
+  duringReboot.w1 = () => (cluster.kube.pods[0]?.node === "w1" ? "its pod is still there" : undefined);
+  const result = await cctl("upgrade w1 c1 c2 c3 w2 FILE", { answers: ["y"] });
+  expect(result.out).toContain("one at a time: c2, c3, c1 (leads), w1, w2\n");
+  expect(result.out).toMatch(/plan for c3, w1, w2\n(.*\n){3} {2}it is drained first\n/);
+  expect(result.err.match(/\[y\/N\]/g)).toHaveLength(1);
   expect(boots).toEqual(["c2", "c3 -c3", "c1", "w1 -w1", "w2 -w2"]);
-  expect([ran.status, cordoned(), holder()]).toEqual([0, [], ""]);
+  expect([result.status, cordoned(), holder()]).toEqual([0, [], ""]);
 
   const again = await cctl("upgrade w1 c1 c2 c3 w2 FILE");
   expect([again.status, boots.length]).toEqual([0, 5]);
 });
 
 test("after an election the new leader is last", async () => {
-  during.c2 = () => void (cluster.leader = "c3");
+  duringReboot.c2 = () => void (cluster.leader = "c3");
   await cctl("upgrade c1 c2 c3 FILE --yes --no-drain");
   expect(boots).toEqual(["c2", "c1", "c3"]);
 });
 
-test("it stops at the first that fails and says how each stands; again it leaves out who is done", async () => {
-  during.c3 = () => "k0s did not answer";
-  const ran = await cctl("upgrade c1 c2 c3 w1 FILE --yes");
-  expect(ran.err).toContain("k0s did not answer\n");
-  expect(ran.err).toContain(
+test("stops at the first failure and reports each node, and a rerun skips finished nodes", async () => {
+  duringReboot.c3 = () => "k0s did not answer";
+  const result = await cctl("upgrade c1 c2 c3 w1 FILE --yes");
+  expect(result.err).toContain("k0s did not answer\n");
+  expect(result.err).toContain(
     "  c1: untouched\n  c2: done\n  c3: failed, and is back on its old release\n  w1: untouched\n",
   );
-  expect([ran.status, touched(), cordoned(), holder()]).toEqual([1, ["c2", "c3"], [], ""]);
+  expect([result.status, touched(), cordoned(), holder()]).toEqual([1, ["c2", "c3"], [], ""]);
 
-  during = {};
+  duringReboot = {};
   const refused = await cctl("upgrade c1 c2 c3 w1 FILE --yes");
   expect(refused.err).toStartWith("cctl: c3 can't take it; no node was changed\n");
   expect(touched()).toEqual(["c2", "c3"]);
@@ -101,7 +101,7 @@ test("it stops at the first that fails and says how each stands; again it leaves
   expect(outcomes).toEqual(["good", "unchanged", "good", "good"]);
 });
 
-test("what was staged on all is started without the bundle, also after a stop", async () => {
+test("a release staged on all nodes can be started without the bundle, even after a partial run", async () => {
   expect((await cctl("upgrade c1 c2 c3 FILE --stage-only --yes")).status).toBe(0);
   expect([boots, holder()]).toEqual([[], undefined]);
   await cctl("upgrade c2 --yes");
@@ -109,52 +109,52 @@ test("what was staged on all is started without the bundle, also after a stop", 
   expect(boots).toEqual(["c2", "c3 -c3", "c1"]);
 });
 
-test("a budget that refuses cancels it, and the node takes pods again", async () => {
+test("a disruption budget that blocks the drain cancels the upgrade and uncordons the node", async () => {
   cluster.kube.pods = [{ namespace: "shop", name: "db", node: "w1", labels: { app: "db" } }];
   cluster.kube.budgets = [{ namespace: "shop", name: "one", selector: { matchLabels: { app: "db" } }, allowed: 0 }];
-  const ran = await cctl("upgrade w1 w2 FILE --via c1 --yes");
-  expect(ran.err).toContain("pod shop/db is kept by budget shop/one");
-  expect(ran.err).toContain("  w1: has it staged, and runs its old release\n  w2: untouched\n");
-  expect([ran.status, boots, cordoned(), holder()]).toEqual([1, [], [], ""]);
+  const result = await cctl("upgrade w1 w2 FILE --via c1 --yes");
+  expect(result.err).toContain("pod shop/db is kept by budget shop/one");
+  expect(result.err).toContain("  w1: has it staged, and runs its old release\n  w2: untouched\n");
+  expect([result.status, boots, cordoned(), holder()]).toEqual([1, [], [], ""]);
 });
 
-test("a node that was cordoned before stays so", async () => {
+test("a node that was already cordoned stays cordoned", async () => {
   await cctl("cordon c1 --node w1");
   expect((await cctl("upgrade w1 w2 FILE --via c1 --yes")).status).toBe(0);
   expect([boots, cordoned()]).toEqual([["w1 -w1", "w2 -w1 -w2"], ["w1"]]);
 });
 
-test("no controller goes while another one is dead, unless the cluster is to be ignored", async () => {
+test("reboots no controller while another is dead, unless --ignore-cluster is given", async () => {
   cluster.dead.add("c3");
-  const ran = await cctl("upgrade c1 c2 FILE --yes");
-  expect(ran.err).toContain("can't spare c2 now: no sign of life from c3");
-  expect([ran.status, touched()]).toEqual([1, []]);
+  const result = await cctl("upgrade c1 c2 FILE --yes");
+  expect(result.err).toContain("can't spare c2 now: no sign of life from c3");
+  expect([result.status, touched()]).toEqual([1, []]);
   cluster.kube.failure = { exitCode: 1, stderr: "Error from server: etcdserver: request timed out\n" };
   expect((await cctl("upgrade c1 FILE --yes")).err).toContain("--ignore-cluster");
   expect((await cctl("upgrade c1 FILE --yes --ignore-cluster")).status).toBe(0);
 });
 
-test("a controller that dies on the way stops it before the next reboot", async () => {
-  during.c2 = () => void cluster.dead.add("c1");
-  const ran = await cctl("upgrade c2 c3 FILE --yes");
-  expect(ran.err).toContain("can't spare c3 now: no sign of life from c1");
+test("stops before the next reboot if a controller dies midway", async () => {
+  duringReboot.c2 = () => void cluster.dead.add("c1");
+  const result = await cctl("upgrade c2 c3 FILE --yes");
+  expect(result.err).toContain("can't spare c3 now: no sign of life from c1");
   expect([boots, cordoned(), holder()]).toEqual([["c2"], [], ""]);
 });
 
-test("the next one begins only when the virtual address has a holder", async () => {
+test("starts the next controller only when the virtual IP has a holder", async () => {
   let hasHolder = false;
   for (const { services } of Object.values(nodes)) {
     const node = services.status.node.bind(services.status);
     const ha = () => ({ vip: "192.0.2.100", holder: false, state: hasHolder ? "elsewhere" : "unheld" });
     Object.assign(services.status, { recent: async () => ({ ...(await node()), ha: ha() }) });
   }
-  const ran = await cctl("upgrade c1 c2 FILE --yes");
-  expect([ran.err, boots]).toEqual([expect.stringContaining("192.0.2.100 has no holder"), ["c2"]]);
+  const result = await cctl("upgrade c1 c2 FILE --yes");
+  expect([result.err, boots]).toEqual([expect.stringContaining("192.0.2.100 has no holder"), ["c2"]]);
   hasHolder = true;
   expect((await cctl("upgrade c1 c3 FILE --yes")).status).toBe(0);
 });
 
-test("a worker gets no newer k0s than its controllers, all of which must be known", async () => {
+test("refuses to give a worker a newer k0s than its controllers, all of which must be named", async () => {
   const refused = async (line: string): Promise<string> => (await cctl(`upgrade ${line} ${minor} --yes`)).err;
   expect(await refused("w1")).toContain("not all of its controllers are known");
   expect(await refused("c1 c2 w1")).toContain("not all of its controllers are known");
@@ -163,17 +163,17 @@ test("a worker gets no newer k0s than its controllers, all of which must be know
   expect((await cctl(`upgrade c1 c2 c3 w1 ${minor} --yes`)).status).toBe(0);
 });
 
-test("before another minor version the first controller makes the one backup, for the operator's key", async () => {
+test("before a minor version upgrade, only the first controller makes a backup, for the operator's key", async () => {
   const backups = () => NAMES.flatMap((name) => nodes[name].slots.backedUpFor?.map((key) => `${name} ${key}\n`) ?? []);
   const all = `upgrade c1 c2 c3 ${minor}`;
   expect((await cctl(`${all} --dry-run --no-backup`)).out).toContain("no backup is made: as was asked for\n");
   const dry = await cctl(`${all} --dry-run`);
   expect([dry.out, dry.err]).toEqual([expect.stringContaining("c2 makes a backup first, into /backups"), ""]);
-  during.c3 = () => "it fails once";
+  duringReboot.c3 = () => "it fails once";
   expect((await cctl(`${all} --yes`)).out).toContain(
     "c2: has a backup of 1.0.0; keep it elsewhere: cctl backup fetch c2 before.tar.age\n",
   );
-  during = {};
+  duringReboot = {};
   const rest = await cctl(`${all} --yes --retry-failed`);
   expect([rest.status, rest.out]).toEqual([
     0,
@@ -182,33 +182,33 @@ test("before another minor version the first controller makes the one backup, fo
   expect(backups()).toEqual([`c2 ${(await cctl("backup key")).out}`]);
 });
 
-test("a newer cctl named a field that the node had no use for, and was refused after staging", async () => {
+test("sends no backup fields to a node that would not make a backup", async () => {
   expect((await cctl("upgrade c1 FILE --yes --stage-only")).status).toBe(0);
   expect((await cctl("upgrade c1 --yes --no-backup")).status).toBe(0);
   expect((await cctl("upgrade c2 c3 FILE --yes")).status).toBe(0);
   expect(NAMES.flatMap((name) => nodes[name].slots.told).filter((field) => /backup/i.test(field))).toEqual([]);
 });
 
-test("a staged minor version is started with a backup, although the node has no key before", async () => {
+test("starting a staged minor version makes a backup, although the node had no key before", async () => {
   expect((await cctl(`upgrade c1 c2 c3 ${minor} --yes --stage-only`)).status).toBe(0);
   expect((await cctl("upgrade c1 c2 c3 --yes")).status).toBe(0);
   expect(nodes.c2.slots.backedUpFor).toHaveLength(1);
 });
 
-test("a worker alone says what it goes without; one of another cluster is refused", async () => {
+test("notes that a worker without a controller is not drained, and refuses a worker of another cluster", async () => {
   expect((await cctl("upgrade w1 FILE --dry-run")).out).toContain("it is not drained: no controller is named");
   cluster.kube.nodes.delete("w2");
   expect((await cctl("upgrade c1 w2 FILE --yes")).err).toContain("w2 is no node of the cluster of c1");
 });
 
-test("the Lease keeps a colleague out, also after Ctrl-C; the same command goes on and tidies up", async () => {
+test("the Lease blocks other upgrades even after Ctrl-C, and rerunning the command resumes and cleans up", async () => {
   await cctl("pki issue --to /bob --name bob --role admin");
   const interrupt = new AbortController();
   const booted = Promise.withResolvers<void>();
-  during.c3 = () => (interrupt.abort(), booted.promise);
-  const cut = await cctl("upgrade c3 c1 FILE --yes", { signal: interrupt.signal });
-  expect(cut.err).toContain("the Lease is still held");
-  expect(cut.err).toContain("  c3: not known; it goes on by itself\n  c1: untouched\n");
+  duringReboot.c3 = () => (interrupt.abort(), booted.promise);
+  const interrupted = await cctl("upgrade c3 c1 FILE --yes", { signal: interrupt.signal });
+  expect(interrupted.err).toContain("the Lease is still held");
+  expect(interrupted.err).toContain("  c3: not known; it goes on by itself\n  c1: untouched\n");
   expect(cordoned()).toEqual(["c3"]);
 
   for (const store of ["/bob", "/home/ann/.corium"]) {
@@ -220,8 +220,9 @@ test("the Lease keeps a colleague out, also after Ctrl-C; the same command goes 
   expect([boots, cordoned(), holder()]).toEqual([["c3 -c3", "c1"], [], ""]);
 });
 
-test("the controller that the Lease was taken through goes away: another one renews it and gives it back", async () => {
-  during.w1 = () => void nodes.c1.machine.programs.set("k0s", () => ({ exitCode: 1, stderr: "connection refused\n" }));
-  const ran = await cctl("upgrade w1 w2 FILE --via c1 --via c2 --yes");
-  expect([ran.status, boots, cordoned(), holder()]).toEqual([0, ["w1 -w1", "w2 -w2"], [], ""]);
+test("another controller renews and releases the Lease if the first one becomes unreachable", async () => {
+  duringReboot.w1 = () =>
+    void nodes.c1.machine.programs.set("k0s", () => ({ exitCode: 1, stderr: "connection refused\n" }));
+  const result = await cctl("upgrade w1 w2 FILE --via c1 --via c2 --yes");
+  expect([result.status, boots, cordoned(), holder()]).toEqual([0, ["w1 -w1", "w2 -w2"], [], ""]);
 });

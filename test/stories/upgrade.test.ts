@@ -1,11 +1,11 @@
-/** One node is upgraded, and goes back. */
+/** Tests upgrading and rolling back a single node. */
 import { afterAll, afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 import { bundleFolder, type FakeSlots, fakeSlots, NEW, OLD } from "./story-upgrades.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const bundles = bundleFolder();
@@ -17,9 +17,9 @@ let slots: FakeSlots;
 let operator: FakeHost;
 
 async function cctl(line: string, options: RunOptions = {}): Promise<Ran> {
-  const ran = await runCctl(operator, line.replace("FILE", file).split(" "), options);
+  const result = await runCctl(operator, line.replace("FILE", file).split(" "), options);
   const short = (text: string): string => text.replaceAll(` (${node.address})`, "");
-  return { ...ran, out: short(ran.out), err: short(ran.err) };
+  return { ...result, out: short(result.out), err: short(result.err) };
 }
 
 beforeEach(async () => {
@@ -32,9 +32,9 @@ beforeEach(async () => {
 });
 afterEach(() => node.close());
 
-test("it is sent, shown, asked for, and followed until it is good; again there is nothing to do", async () => {
-  const ran = await cctl("upgrade n1 FILE", { answers: ["y"] });
-  expect(ran.out).toBe(`n1: sent 600000 of 600000 bytes (585.9 KiB, 100 %)
+test("uploads, shows the plan, prompts and follows until the release is marked good, and a rerun does nothing", async () => {
+  const result = await cctl("upgrade n1 FILE", { answers: ["y"] });
+  expect(result.out).toBe(`n1: sent 600000 of 600000 bytes (585.9 KiB, 100 %)
 plan for n1
   release 1.0.0 (aaaaaaaa) → 1.1.0 (bbbbbbbb)
   k0s v1.36.3+k0s.2, as before
@@ -43,8 +43,8 @@ n1: 1.1.0 (bbbbbbbb) is staged
 n1: reboots into 1.1.0 (bbbbbbbb)
 n1: runs 1.1.0 (bbbbbbbb), marked good
 `);
-  expect(ran.err).toContain("Upgrade n1? [y/N] y\n");
-  expect([ran.status, slots.is.running]).toEqual([0, NEW]);
+  expect(result.err).toContain("Upgrade n1? [y/N] y\n");
+  expect([result.status, slots.is.running]).toEqual([0, NEW]);
   const again = await cctl("upgrade n1 FILE");
   expect(again.out).toBe("n1: sent 0 of 600000 bytes (0 B, 0 %)\nn1: runs this release already, nothing to do\n");
   expect(again.status).toBe(0);
@@ -52,7 +52,7 @@ n1: runs 1.1.0 (bbbbbbbb), marked good
   expect((await cctl("rollback n1 --yes")).out).toEndWith("n1: runs 1.0.0 (aaaaaaaa), marked good\n");
 });
 
-test("a dry run, a no, and nobody there write no slot", async () => {
+test("writes no slot in a dry run, if declined, or without a terminal", async () => {
   const dry = await cctl(
     `upgrade n1 ${bundles.write({ ...NEW, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" })} --dry-run`,
   );
@@ -63,7 +63,7 @@ test("a dry run, a no, and nobody there write no slot", async () => {
   expect(slots.is).toEqual({ running: OLD, failed: [], snapshots: [] });
 });
 
-test("an operator stages it, and an admin starts it later", async () => {
+test("an operator can stage a release, and an admin can start it later", async () => {
   await cctl("pki issue --to /bob --name bob --role operator");
   expect((await cctl("--dir /bob upgrade n1 FILE --stage-only --yes")).status).toBe(0);
   expect((await cctl("upgrade --status n1")).out).toBe(`node         n1
@@ -75,30 +75,30 @@ target       1.1.0 (bbbbbbbb), k0s v1.36.3+k0s.2, staged
   expect(slots.is.running).toEqual(NEW);
 });
 
-test("a node that is back says why, and takes the same release only when told to", async () => {
+test("reports why a node rolled back, and retries that release only with --retry-failed", async () => {
   slots.onTrial = () => "k0s did not answer";
-  const ran = await cctl("upgrade n1 FILE --yes -o json");
-  expect(ran.err).toMatch(/^cctl: n1 is back on 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n$/);
-  expect(JSON.parse(ran.out)).toMatchObject([{ outcome: "back", plan: { to: NEW } }]);
-  expect(ran.status).toBe(1);
+  const result = await cctl("upgrade n1 FILE --yes -o json");
+  expect(result.err).toMatch(/^cctl: n1 is back on 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n$/);
+  expect(JSON.parse(result.out)).toMatchObject([{ outcome: "back", plan: { to: NEW } }]);
+  expect(result.status).toBe(1);
   slots.onTrial = () => undefined;
   expect((await cctl("upgrade n1 FILE --yes")).err).toContain("--retry-failed");
   expect((await cctl("upgrade n1 FILE --yes --retry-failed")).status).toBe(0);
 });
 
-test("a URL is fetched by the node, and fetched again it is nothing to do", async () => {
+test("the node downloads a URL itself, and a second run has nothing to do", async () => {
   const line = "upgrade n1 https://releases.example.com/new.raucb --yes";
   expect((await cctl(line)).out).toEndWith("marked good\n");
   const again = await cctl(line);
   expect([again.status, again.out]).toEqual([0, expect.stringContaining("nothing to do")]);
 });
 
-test("after Ctrl-C the node goes on; a rollback is refused meanwhile, and an upgrade watches again", async () => {
+test("after Ctrl-C the node continues, a rollback is refused meanwhile, and upgrade resumes following", async () => {
   const interrupt = new AbortController();
   const booted = Promise.withResolvers<undefined>();
   slots.onTrial = () => (interrupt.abort(), booted.promise);
-  const cut = await cctl("upgrade n1 FILE --yes", { signal: interrupt.signal });
-  expect([cut.status, cut.err]).toEqual([130, expect.stringContaining("goes on")]);
+  const interrupted = await cctl("upgrade n1 FILE --yes", { signal: interrupt.signal });
+  expect([interrupted.status, interrupted.err]).toEqual([130, expect.stringContaining("goes on")]);
   expect((await cctl("upgrade --status n1")).out).toMatch(/on trial\noperation +upgrade, waiting for k0s to answer/);
   expect((await cctl("rollback n1 --yes")).status).toBe(1);
 
@@ -120,8 +120,8 @@ test.each([
   ["upgrade n1 /dev/null", 1, "it is empty"],
   ["upgrade n1 FILE.gone", 1, "the bundle can't be read"],
   ["upgrade n1 FILE --via n1", 1, "is no controller"],
-])("%s is refused", async (line, status, words) => {
-  const ran = await cctl(`${line} --yes`);
-  expect([ran.status, ran.err]).toEqual([status, expect.stringContaining(words)]);
+])("%s is refused", async (line, status, message) => {
+  const result = await cctl(`${line} --yes`);
+  expect([result.status, result.err]).toEqual([status, expect.stringContaining(message)]);
   expect(slots.is.target).toBeUndefined();
 });

@@ -1,4 +1,4 @@
-/** `cctl restore` against a scripted node. */
+/** Tests `cctl restore` against a scripted node. */
 import { afterEach, expect, test } from "bun:test";
 import type { RestoreAnswer, RestoreProgress } from "../../../api/restore.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
@@ -24,14 +24,18 @@ const PLAN: RestoreAnswer = {
   isOnDataDisk: false,
 };
 
-async function operator(plan: RestoreAnswer | Scripted = PLAN, phase = "succeeded", progress: RestoreProgress[] = []) {
+async function setUpRestore(
+  plan: RestoreAnswer | Scripted = PLAN,
+  phase = "succeeded",
+  progress: RestoreProgress[] = [],
+) {
   const { key, recipient } = await operatorKey();
   const sealed = await sealSample(SAMPLE_FACTS, SAMPLE_CONTENT, [recipient]);
   if (!sealed.ok) throw new Error(sealed.error.message);
   const earlier = { id: "op0", kind: "bootstrap", phase: "failed", steps: [] };
   const operation = { id: "op1", kind: "bootstrap", phase, steps: [], failureReason: "kine fails" };
   const begun = () => peer.requests.filter(({ method, path }) => method === "POST" && path === "/v1/restore");
-  const answer = ({ method, path }: Received): Scripted => {
+  const respond = ({ method, path }: Received): Scripted => {
     if (!("onto" in plan)) return path.includes("dryRun") ? plan : {};
     if (path.includes("dryRun")) return { body: plan };
     if (path === "/v1/restore" && method === "GET")
@@ -41,7 +45,7 @@ async function operator(plan: RestoreAnswer | Scripted = PLAN, phase = "succeede
       return { body: { operations: begun().length > 0 ? [earlier, operation] : [earlier] } };
     return path.startsWith("/v1/operations/op1") ? { body: `${JSON.stringify(operation)}\n` } : {};
   };
-  const peer = (node = await scriptedNode(answer));
+  const peer = (node = await scriptedNode(respond));
   const host = fakeHost({ nowMs: NOW_MS });
   await runCctl(host, ["pki", "init"]);
   host.put(
@@ -55,10 +59,10 @@ async function operator(plan: RestoreAnswer | Scripted = PLAN, phase = "succeede
   return { host, peer, begun, restore, bytes: sealed.value.bytes };
 }
 
-test("it says what is lost, asks, follows, and says how the others join anew; the key is not sent", async () => {
-  const { peer, begun, restore } = await operator();
-  const ran = await restore([], ["y"]);
-  expect(ran.out).toBe(`restore of n1 (${peer.address}), over its data
+test("shows what is lost, prompts, follows the restore and explains how to rejoin, without sending the key", async () => {
+  const { peer, begun, restore } = await setUpRestore();
+  const result = await restore([], ["y"]);
+  expect(result.out).toBe(`restore of n1 (${peer.address}), over its data
   from the backup of cluster shop that n1 made ${AT}, 3h30m ago
   lost:
     - every change since
@@ -74,8 +78,8 @@ Each one's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-t
   cctl reset 192.0.2.12 --destroy-cluster
   cctl enroll 192.0.2.12 --config n2.yaml --secret join-token=join-token
 `);
-  expect(ran.err).toStartWith(`take cluster shop back to ${AT}? [y/N] y`);
-  expect([ran.status, begun().length]).toEqual([0, 1]);
+  expect(result.err).toStartWith(`take cluster shop back to ${AT}? [y/N] y`);
+  expect([result.status, begun().length]).toEqual([0, 1]);
   expect(peer.requests.map(({ body }) => body).join()).not.toContain("AGE-SECRET-KEY");
 });
 
@@ -86,52 +90,52 @@ const WAITING: RestoreProgress = {
   hints: ["cctl restart 192.0.2.21 k0sworker"],
 };
 
-test("it ends only when the workload runs, and the printed commands pass the document's secrets", async () => {
+test("finishes only when the workload runs, and the printed commands pass the document's secrets", async () => {
   const progress: RestoreProgress[] = [WAITING, WAITING, { state: "finished", missing: [], hints: [] }];
-  const { peer, restore } = await operator(CHECKING, "succeeded", progress);
-  const ran = await restore(["--yes"]);
-  expect(ran.out).toContain("--config n2.yaml --secret join-token=join-token --secret vrrp=vrrp\n");
-  expect(ran.out).toEndWith(
+  const { peer, restore } = await setUpRestore(CHECKING, "succeeded", progress);
+  const result = await restore(["--yes"]);
+  expect(result.out).toContain("--config n2.yaml --secret join-token=join-token --secret vrrp=vrrp\n");
+  expect(result.out).toEndWith(
     "waiting up to 10m0s for the Nodes and pods of the backup\nfinished: the workload is running\n",
   );
   expect([
-    ran.status,
+    result.status,
     peer.requests.filter(({ method, path }) => method === "GET" && path === "/v1/restore").length,
   ]).toEqual([0, 3]);
 });
 
-test("after the timeout it fails, and prints what is missing and the commands for it", async () => {
-  const { restore } = await operator(CHECKING, "succeeded", [WAITING]);
-  const ran = await restore(["--yes", "--timeout", "5s"]);
-  expect(ran.status).toBe(1);
-  expect(ran.err).toMatch(/not running after 5s[^]*Node w1: its kubelet[^]*cctl restart 192\.0\.2\.21 k0sworker/);
+test("fails after the timeout, and prints what is missing and the commands to fix it", async () => {
+  const { restore } = await setUpRestore(CHECKING, "succeeded", [WAITING]);
+  const result = await restore(["--yes", "--timeout", "5s"]);
+  expect(result.status).toBe(1);
+  expect(result.err).toMatch(/not running after 5s[^]*Node w1: its kubelet[^]*cctl restart 192\.0\.2\.21 k0sworker/);
 });
 
 test("an invalid timeout is refused before the node is contacted", async () => {
-  const { peer, restore } = await operator(CHECKING);
+  const { peer, restore } = await setUpRestore(CHECKING);
   expect([(await restore(["--yes", "--timeout", "10"])).err, peer.requests]).toEqual([
     expect.stringContaining("--timeout expects"),
     [],
   ]);
 });
 
-test("a no, nobody there and a dry run restore nothing", async () => {
-  const { begun, restore } = await operator();
-  const ran = [await restore([], ["n"]), await restore([]), await restore(["--dry-run", "--yes"])];
-  expect([ran.map(({ status }) => status), begun()]).toEqual([[1, 1, 0], []]);
+test("restores nothing if declined, without a terminal, or in a dry run", async () => {
+  const { begun, restore } = await setUpRestore();
+  const result = [await restore([], ["n"]), await restore([]), await restore(["--dry-run", "--yes"])];
+  expect([result.map(({ status }) => status), begun()]).toEqual([[1, 1, 0], []]);
 });
 
-test("nobody is asked while a former controller answers", async () => {
-  const { begun, restore } = await operator({
+test("refuses before prompting while a stale controller is still reachable", async () => {
+  const { begun, restore } = await setUpRestore({
     ...PLAN,
     former: [{ name: "n2", address: "192.0.2.12", isAnswering: true }],
   });
-  const ran = await restore(["--yes"]);
-  expect([ran.status, ran.err, begun()]).toEqual([1, expect.stringContaining("cctl shutdown 192.0.2.12"), []]);
+  const result = await restore(["--yes"]);
+  expect([result.status, result.err, begun()]).toEqual([1, expect.stringContaining("cctl shutdown 192.0.2.12"), []]);
 });
 
-test("a file that was cut, changed or is for another key is refused by name, and no node hears of it", async () => {
-  const { host, peer, restore, bytes } = await operator();
+test("refuses a truncated, modified or wrongly encrypted file by name, without contacting the node", async () => {
+  const { host, peer, restore, bytes } = await setUpRestore();
   host.put("/other.key", (await operatorKey()).key.reveal());
   expect((await restore(["--yes", "--key", "/other.key"])).err).toContain("/b.age was not encrypted to this key");
   host.put("/b.age", bytes.subarray(0, -100));
@@ -144,17 +148,17 @@ test("a file that was cut, changed or is for another key is refused by name, and
   expect(peer.requests).toEqual([]);
 });
 
-test("what the node refuses is told with the file's name", async () => {
+test("reports the node's refusal together with the file name", async () => {
   const error = "the backup was made by a newer release, 9.0.0";
-  const { restore } = await operator({ status: 400, body: { error, reason: "backup-newer" } });
+  const { restore } = await setUpRestore({ status: 400, body: { error, reason: "backup-newer" } });
   expect((await restore(["--yes"])).err).toMatch(/\/b\.age is not restored: .* newer release, 9\.0\.0/);
 });
 
-test("on a machine that waits the document goes along, and the first boot that begins is followed to its end", async () => {
-  const { host, begun, restore } = await operator({ ...PLAN, onto: "first-boot" }, "failed");
+test("sends the document to an unconfigured machine and follows its first boot to the end", async () => {
+  const { host, begun, restore } = await setUpRestore({ ...PLAN, onto: "first-boot" }, "failed");
   host.put("/n4.yaml", "role: controller\n");
-  const ran = await restore(["--yes", "--config", "/n4.yaml"]);
+  const result = await restore(["--yes", "--config", "/n4.yaml"]);
   expect(JSON.parse(begun()[0]?.body ?? "")).toMatchObject({ document: "role: controller\n" });
-  expect([ran.status, ran.err]).toEqual([1, expect.stringContaining("bootstrap op1 failed: kine fails")]);
-  expect(ran.out).not.toContain("restored:");
+  expect([result.status, result.err]).toEqual([1, expect.stringContaining("bootstrap op1 failed: kine fails")]);
+  expect(result.out).not.toContain("restored:");
 });

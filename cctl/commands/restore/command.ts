@@ -1,4 +1,7 @@
-/** `cctl restore`: opens a backup here, says what it costs, asks, and follows until the restored workload runs. */
+/**
+ * Implements `cctl restore`. It decrypts a backup locally, shows what will be lost, prompts, and follows the restore
+ * until the workload runs.
+ */
 import { createHash } from "node:crypto";
 import { decrypt } from "../../../lib/archive/age.ts";
 import { openBackup, withFileName } from "../../../lib/archive/archive.ts";
@@ -21,9 +24,9 @@ import { formatRejoining, formatRestore } from "./output.ts";
 import { waitForWorkload } from "./wait.ts";
 
 /** Each chunk is copied several times on its way. With 4 MiB, cctl peaks at over 200 MiB. */
-const PIECE_BYTES = 1024 * 1024;
-/** From the document to the first word of a first boot, on a slow machine. */
-const BEGINS_WITHIN_MS = 5 * 60_000;
+const CHUNK_BYTES = 1024 * 1024;
+/** The time a slow machine may need from receiving its document to starting the first-boot operation. */
+const FIRST_BOOT_START_TIMEOUT_MS = 5 * 60_000;
 
 export const restoreCommand: CctlCommand = {
   words: ["restore"],
@@ -45,14 +48,14 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
   if (timeout !== undefined && timeoutMs === undefined) {
     return fail("usage", `--timeout expects a duration such as 90s or 15m, got ${JSON.stringify(timeout)}`);
   }
-  const plain = await open(context, file, flags.get("key"));
-  if (!plain.ok) return plain;
+  const plaintext = await verifyAndDecrypt(context, file, flags.get("key"));
+  if (!plaintext.ok) return plaintext;
   const config = flags.get("config");
   const document = config === undefined ? undefined : await readDocument(context, config, "new node");
   if (document?.ok === false) return document;
   const client = await clientFor(context, node);
   if (!client.ok) return client;
-  const sent = await send(client.value, file, plain.value);
+  const sent = await uploadBackup(client.value, file, plaintext.value);
   if (!sent.ok) return sent;
 
   const body: RestoreBody = {
@@ -68,19 +71,22 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
     context.io.out(isText ? formatRejoining(node, plan) : `${jsonPrintable(planned.value.body.trimEnd())}\n`);
     return ok(exitStatus.done);
   }
-  const alone = refuseAnswering(plan.former.filter(({ isAnswering }) => isAnswering));
-  if (!alone.ok) return alone;
+  const noStaleControllers = refuseAnswering(plan.former.filter(({ isAnswering }) => isAnswering));
+  if (!noStaleControllers.ok) return noStaleControllers;
   const agreed = await agree(context, `take cluster ${plan.backup.cluster} back to ${plan.backup.at}`);
   if (!agreed.ok) return agreed;
 
   const before = await listOperations(client.value);
   if (!before.ok) return before;
-  const begun = await client.value.post("/v1/restore", body);
-  if (!begun.ok) return begun;
-  if (!isText) context.io.out(`${jsonPrintable(begun.value.body.trimEnd())}\n`);
-  const answer = begun.value.json as RestoreAnswer;
-  const known = before.value.map(({ id }) => id);
-  const id = answer.operation === undefined ? await firstBoot(context, client.value, known) : ok(answer.operation);
+  const started = await client.value.post("/v1/restore", body);
+  if (!started.ok) return started;
+  if (!isText) context.io.out(`${jsonPrintable(started.value.body.trimEnd())}\n`);
+  const answer = started.value.json as RestoreAnswer;
+  const knownIds = before.value.map(({ id }) => id);
+  const id =
+    answer.operation === undefined
+      ? await waitForFirstBootOperation(context, client.value, knownIds)
+      : ok(answer.operation);
   const followed = id.ok ? await followOperation(context, client.value, id.value) : id;
   if (!followed.ok) return followed;
   if (isText) context.io.out(`restored: the cluster answers\n${formatRejoining(node, answer)}`);
@@ -95,10 +101,14 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
 }
 
 /**
- * Checks the file, and returns a stream that decrypts it again. The key stays here. A pipe can be read only once, so only the
- * node checks what is in it. Whether the backup is too new is for the node to say.
+ * Verifies the backup file and returns a stream that decrypts it again; the key never leaves this machine. A pipe can
+ * be read only once, so only the node verifies its content. The node also decides whether the backup is too new.
  */
-async function open(context: Context, file: string, keyFile?: string): Promise<Result<ByteStream, AppError>> {
+async function verifyAndDecrypt(
+  context: Context,
+  file: string,
+  keyFile?: string,
+): Promise<Result<ByteStream, AppError>> {
   const { files } = context;
   const found = await files.stat(file);
   if (!found.ok) return found;
@@ -112,12 +122,12 @@ async function open(context: Context, file: string, keyFile?: string): Promise<R
   return ok(decrypt(files.readChunks(file), key.value));
 }
 
-/** Returns the SHA-256 of what was sent. */
-async function send(client: Client, file: string, plain: ByteStream): Promise<Result<string, AppError>> {
+/** Uploads the decrypted backup and returns its SHA-256. */
+async function uploadBackup(client: Client, file: string, plaintext: ByteStream): Promise<Result<string, AppError>> {
   const hash = createHash("sha256");
   let offset = 0;
   try {
-    for await (const chunk of rechunk(plain, PIECE_BYTES)) {
+    for await (const chunk of rechunk(plaintext, CHUNK_BYTES)) {
       const sent = await client.put(`/v1/restore/backup?offset=${offset}`, chunk);
       if (!sent.ok) return sent;
       hash.update(chunk);
@@ -129,20 +139,20 @@ async function send(client: Client, file: string, plain: ByteStream): Promise<Re
   return ok(hash.digest("hex"));
 }
 
-/** The operation of the first boot, which another process of the node begins. */
-async function firstBoot(
+/** Waits for the first-boot operation, which a different process on the node starts, and returns its ID. */
+async function waitForFirstBootOperation(
   context: Context,
   client: Client,
-  known: readonly string[],
+  knownIds: readonly string[],
 ): Promise<Result<string, AppError>> {
   const { clock, io } = context;
-  const untilMs = clock.monotonicMs() + BEGINS_WITHIN_MS;
+  const untilMs = clock.monotonicMs() + FIRST_BOOT_START_TIMEOUT_MS;
   while (clock.monotonicMs() < untilMs && !io.signal.aborted) {
     const listed = await listOperations(client);
-    const begun = listed.ok
-      ? listed.value.find(({ id, kind }) => kind === "bootstrap" && !known.includes(id))
+    const started = listed.ok
+      ? listed.value.find(({ id, kind }) => kind === "bootstrap" && !knownIds.includes(id))
       : undefined;
-    if (begun !== undefined) return ok(begun.id);
+    if (started !== undefined) return ok(started.id);
     await clock.sleep(retryEveryMs, io.signal);
   }
   return fail("not-begun", `${client.label} has the backup, and its first boot was not seen to begin`, {

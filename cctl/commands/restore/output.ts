@@ -1,4 +1,4 @@
-/** What `cctl restore` says before it asks, and what is left to do after it. */
+/** Formats the plan that `cctl restore` shows before it prompts, and the remaining steps that it prints afterwards. */
 import type { RestoreAnswer } from "../../../api/restore.ts";
 import { duration, printable } from "../../output/printable.ts";
 import { listed } from "../../output/listed.ts";
@@ -7,17 +7,17 @@ const formatAge = (ms: number): string => (ms < 0 ? "ahead of this machine's clo
 
 export function formatRestore(label: string, plan: RestoreAnswer, nowMs: number): string {
   const { backup, former } = plan;
-  const made = `${backup.hostname} made ${backup.at}, ${formatAge(nowMs - Date.parse(backup.at))}`;
-  const off = former.map(
+  const origin = `${backup.hostname} made ${backup.at}, ${formatAge(nowMs - Date.parse(backup.at))}`;
+  const toShutDown = former.map(
     ({ name, address, isAnswering }) =>
       `${name} (${address}) ${isAnswering ? `answers: cctl shutdown ${address}` : "does not answer; make sure that it is off, not cut off"}`,
   );
   return [
     `restore of ${label}, ${plan.onto === "in-service" ? "over its data" : `as the first boot of ${printable(plan.hostname)}`}`,
-    printable(`  from the backup of cluster ${backup.cluster} that ${made}`),
+    printable(`  from the backup of cluster ${backup.cluster} that ${origin}`),
     ...listed("lost", plan.lost),
     ...listed("kept", plan.kept),
-    ...listed("to be switched off first", off),
+    ...listed("to be switched off first", toShutDown),
     ...listed(
       "mind",
       plan.warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")),
@@ -26,7 +26,10 @@ export function formatRestore(label: string, plan: RestoreAnswer, nowMs: number)
   ].join("\n");
 }
 
-/** `node`: as the operator calls the restored one. Empty where there are no former controllers. */
+/**
+ * Formats the steps that reset and rejoin the stale controllers, or an empty string if there are none. `node` is the
+ * operator's name for the restored node.
+ */
 export function formatRejoining(node: string, plan: RestoreAnswer): string {
   const { former, hostname, isJoinable, isOnDataDisk, secrets = [] } = plan;
   if (former.length === 0) return "";

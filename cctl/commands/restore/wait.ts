@@ -21,11 +21,11 @@ export async function waitForWorkload(
     const { state, missing, hints }: RestoreProgress = response.ok
       ? (response.value.json as RestoreProgress)
       : { state: "waiting", missing: [response.error.message], hints: [] };
-    const isOver = state === "finished" || io.signal.aborted || clock.monotonicMs() >= untilMs;
-    show(isOver ? undefined : ["waiting for the workload", ...missing].join("; "));
+    const shouldStop = state === "finished" || io.signal.aborted || clock.monotonicMs() >= untilMs;
+    show(shouldStop ? undefined : ["waiting for the workload", ...missing].join("; "));
     if (state === "finished") return ok(undefined);
     if (io.signal.aborted) return fail("interrupted", "no longer waiting; the data is restored", { hint });
-    if (isOver) {
+    if (shouldStop) {
       const message = `the data is restored, but the workload is not running after ${duration(timeoutMs / 1000)}`;
       return fail("workload-missing", message, { details: [...missing, ...hints], hint });
     }

@@ -1,4 +1,7 @@
-/** Which certificates `cctl pki revoke` means: by name, by file or by serial number, and never the one it comes with. */
+/**
+ * Selects the certificates for `cctl pki revoke` by name, file or serial number. The operator's own certificate is
+ * never selected.
+ */
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { spellSerial } from "../../../lib/pki/serial.ts";
@@ -11,21 +14,24 @@ import { NOT_WHOLE } from "./report.ts";
 
 export interface Revoker {
   readonly operatorCA: string;
-  /** The certificate of this store. */
+  /** The operator's own certificate, from this cctl store. */
   readonly own: Entry;
   readonly ledger: Ledger;
 }
 
-const BY_OTHER_MEANS = "--file FILE or --serial HEX revokes one that is not listed; without either, cctl ca rotate";
+const UNLISTED_HINT = "--file FILE or --serial HEX revokes one that is not listed; without either, cctl ca rotate";
 
-/** None: nothing was named. Each is as the list has it, where it does. */
+/**
+ * Returns the selected certificates, using their ledger entries where they exist. The list is empty if no selector was
+ * given.
+ */
 export async function choose(
   context: Context,
   { positionals: [name], flags }: Arguments,
   revoker: Revoker,
 ): Promise<Result<readonly Entry[], AppError>> {
   const [file, serial] = [flags.get("file"), flags.get("serial")];
-  if ([name, file, serial].filter((given) => given !== undefined).length > 1) {
+  if ([name, file, serial].filter((selector) => selector !== undefined).length > 1) {
     return fail("usage", "pki revoke takes one of NAME, --file FILE and --serial HEX");
   }
   let found: Result<readonly Entry[], AppError> = ok([]);
@@ -35,13 +41,13 @@ export async function choose(
   if (!found.ok) return found;
   const others = found.value.filter((entry) => !isSameEntry(entry, revoker.own));
   if (others.length < found.value.length) {
-    const mine = "the certificate that you come with";
+    const ownDescription = "the certificate that you come with";
     if (others.length === 0) {
-      return fail("own-certificate", `that is ${mine}; nothing was revoked`, {
+      return fail("own-certificate", `that is ${ownDescription}; nothing was revoked`, {
         hint: "cctl pki issue makes you another one, and then this one can be revoked",
       });
     }
-    context.io.err(`cctl: ${mine} stays: ${revoker.own.serial}\n`);
+    context.io.err(`cctl: ${ownDescription} stays: ${revoker.own.serial}\n`);
   }
   return ok(others.map((entry) => revoker.ledger.certificates.find((one) => isSameEntry(one, entry)) ?? entry));
 }
@@ -53,11 +59,11 @@ function byName({ io }: Context, name: string, { ledger, own }: Revoker): Result
   if (named.length === 0) {
     return fail("no-such-name", `no certificate of '${name}' is known here; nothing was revoked`, {
       details: [`known: ${whoseText(all)}`, ...(ledger.isWhole ? [] : [NOT_WHOLE])],
-      hint: BY_OTHER_MEANS,
+      hint: UNLISTED_HINT,
     });
   }
   if (!ledger.isWhole) {
-    io.err(`cctl: warning: ${printable(name)} may have more: ${NOT_WHOLE}\n  hint: ${BY_OTHER_MEANS}\n`);
+    io.err(`cctl: warning: ${printable(name)} may have more: ${NOT_WHOLE}\n  hint: ${UNLISTED_HINT}\n`);
   }
   return ok(named);
 }

@@ -1,30 +1,30 @@
-/** The list of certificates as `cctl pki show` gives it. Pure. */
+/** Builds and formats the certificate list of `cctl pki show`. This module has no side effects. */
 import { knownNodes, type PinnedNode } from "../../store/pins.ts";
 import { printable, table } from "../../output/printable.ts";
 import { type Entry, type Ledger, unheardBy, whoseText } from "../../store/revocation-model.ts";
 
-interface Issued extends Entry {
+interface IssuedCertificate extends Entry {
   readonly state: "valid" | "ended" | "revoked";
 }
 
 export interface Report {
-  readonly issued: readonly Issued[];
-  /** False: what an earlier cctl or another store has issued is not in the list. */
+  readonly issued: readonly IssuedCertificate[];
+  /** False if certificates issued by an older cctl or from another store may be missing from the list. */
   readonly isListWhole: boolean;
   readonly unheard: readonly { readonly node: string; readonly of: string; readonly serials: readonly string[] }[];
 }
 
 export function reportOf(ledger: Ledger, pins: readonly PinnedNode[], nowMs: number): Report {
-  const stateOf = ({ revoked, expires = "" }: Entry): Issued["state"] =>
+  const stateOf = ({ revoked, expires = "" }: Entry): IssuedCertificate["state"] =>
     revoked === undefined ? (Date.parse(expires) <= nowMs ? "ended" : "valid") : "revoked";
   return {
     issued: ledger.certificates.map((entry) => ({ ...entry, state: stateOf(entry) })),
     isListWhole: ledger.isWhole,
     unheard: knownNodes(pins).flatMap(({ label, fingerprint }) => {
-      const lacks = unheardBy(ledger, fingerprint);
-      return lacks.length === 0
+      const missed = unheardBy(ledger, fingerprint);
+      return missed.length === 0
         ? []
-        : { node: label, of: whoseText(lacks), serials: lacks.map(({ serial }) => serial) };
+        : { node: label, of: whoseText(missed), serials: missed.map(({ serial }) => serial) };
     }),
   };
 }
@@ -34,7 +34,7 @@ export const NOT_WHOLE =
 
 const day = (time: string | undefined): string => time?.slice(0, 10) ?? "?";
 
-export function entriesText(entries: readonly (Entry & Partial<Issued>)[]): string {
+export function entriesText(entries: readonly (Entry & Partial<IssuedCertificate>)[]): string {
   const rows = entries.map(({ name = "?", role = "?", serial, expires, revoked, state = "" }) => [
     name,
     role,

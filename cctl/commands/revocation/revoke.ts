@@ -1,4 +1,4 @@
-/** Shutting somebody out: written into the store first, and then told to every node that is known here. */
+/** Implements `cctl pki revoke`. A revocation is saved in the cctl store first, and then sent to every known node. */
 import type { RevokeAnswer } from "../../../api/revocation.ts";
 import { type AppError, fail, inOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
@@ -34,25 +34,28 @@ export const revokeCommand: CctlCommand = {
     { name: "file", short: "f", value: "FILE", help: "instead of a name: this certificate; - is standard input" },
     { name: "serial", value: "HEX", help: "instead of a name: the certificate with this serial number" },
   ],
-  values: revocable,
+  values: revocableCompletions,
   run: revoke,
 };
 
-/** Never the certificate of this store, which can't be revoked from it. */
-async function revocable(store: Store | undefined): Promise<Values> {
+/**
+ * Returns completions for the certificates that can be revoked. This store's own certificate is excluded, because it
+ * cannot revoke itself.
+ */
+async function revocableCompletions(store: Store | undefined): Promise<Values> {
   if (store === undefined) return {};
   const [own, ledger] = await Promise.all([ownEntry(store), readLedger(store)]);
   if (!own.ok || !ledger.ok) return {};
-  const open = ledger.value.certificates.filter((one) => one.revoked === undefined && !isSameEntry(one, own.value));
-  return { NAME: open.flatMap(({ name }) => name ?? []), HEX: open.map(({ serial }) => serial) };
+  const active = ledger.value.certificates.filter((one) => one.revoked === undefined && !isSameEntry(one, own.value));
+  return { NAME: active.flatMap(({ name }) => name ?? []), HEX: active.map(({ serial }) => serial) };
 }
 
-const reach =
+const clientFactoryFor =
   (address: string): Reach =>
   (context) =>
     clientFor(context, address, { isUpgrading: true });
 
-async function readRevoker({ store }: Context): Promise<Result<Revoker, AppError>> {
+async function readRevocationContext({ store }: Context): Promise<Result<Revoker, AppError>> {
   const [ca, own, ledger] = await Promise.all([store.readText("ca"), ownEntry(store), readLedger(store)]);
   if (!ca.ok) return ca;
   if (!own.ok) return own;
@@ -65,54 +68,54 @@ async function readRevoker({ store }: Context): Promise<Result<Revoker, AppError
   return ok({ operatorCA: ca.value ?? "", own: own.value, ledger: ledger.value });
 }
 
-async function revoke(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const revoker = await readRevoker(context);
+async function revoke(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const revoker = await readRevocationContext(context);
   if (!revoker.ok) return revoker;
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
-  const chosen = await choose(context, given, revoker.value);
+  const chosen = await choose(context, args, revoker.value);
   if (!chosen.ok) return chosen;
-  const fresh = chosen.value.filter(({ revoked }) => revoked === undefined);
+  const newlyRevoked = chosen.value.filter(({ revoked }) => revoked === undefined);
   const at = new Date(context.clock.nowMs()).toISOString();
-  const ledger = withRevoked(revoker.value.ledger, fresh, at);
+  const ledger = withRevoked(revoker.value.ledger, newlyRevoked, at);
   const all = revokedIn(ledger);
   if (all.length === 0) return fail("usage", "nothing is revoked yet: give NAME, --file FILE or --serial HEX");
-  if (fresh.length > 0) {
-    (context.output === "text" ? context.io.out : context.io.err)(entriesText(fresh));
-    const agreed = await agree(context, `Revoke ${fresh.length === 1 ? "it" : "them"} for good`);
-    const written = agreed.ok ? await updateLedger(context, (now) => withRevoked(now, fresh, at)) : agreed;
+  if (newlyRevoked.length > 0) {
+    (context.output === "text" ? context.io.out : context.io.err)(entriesText(newlyRevoked));
+    const agreed = await agree(context, `Revoke ${newlyRevoked.length === 1 ? "it" : "them"} for good`);
+    const written = agreed.ok ? await updateLedger(context, (now) => withRevoked(now, newlyRevoked, at)) : agreed;
     if (!written.ok) return written;
   }
-  // Also those that have heard: a disk that was put back to an earlier state has the same fingerprint.
+  // Send to nodes that already received them too, because a disk restored to an earlier state keeps its fingerprint.
   const outcomes = await Promise.all(
     knownNodes(pins.value).map(async (node): Promise<Outcome> => {
-      const told = await atSomeAddress(node, (address) => tell(context, reach(address), all));
-      // Whoever answers in its place may be the same machine after a reset, and knows nothing then.
-      // Nor may the system that a live one installs.
-      const isBlank = told.ok ? !told.value.kept : told.error.code === "wrong-peer";
-      const lacks = isBlank ? all : told.ok ? [] : unheardBy(ledger, node.fingerprint);
+      const told = await atSomeAddress(node, (address) => tell(context, clientFactoryFor(address), all));
+      // A different fingerprint may be the same machine after a reset, which has lost all revocations. So may the
+      // system that a live node installs.
+      const mayHaveLostRevocations = told.ok ? !told.value.kept : told.error.code === "wrong-peer";
+      const lacks = mayHaveLostRevocations ? all : told.ok ? [] : unheardBy(ledger, node.fingerprint);
       const outcome = { node, told, lacks };
-      if (context.output === "text") context.io.out(`${printable(node.label)}: ${printable(outcomeText(outcome))}\n`);
+      if (context.output === "text") context.io.out(`${printable(node.label)}: ${printable(formatOutcome(outcome))}\n`);
       return outcome;
     }),
   );
-  const heard = outcomes.filter(({ told }) => told.ok && told.value.kept).map(({ node }) => node.fingerprint);
-  const noted = await updateLedger(context, (now) => withHeard(now, all, heard));
-  return noted.ok ? conclude(context, all, outcomes) : noted;
+  const notified = outcomes.filter(({ told }) => told.ok && told.value.kept).map(({ node }) => node.fingerprint);
+  const recorded = await updateLedger(context, (now) => withHeard(now, all, notified));
+  return recorded.ok ? summarizeOutcomes(context, all, outcomes) : recorded;
 }
 
 interface Outcome {
   readonly node: KnownNode;
   readonly told: Result<RevokeAnswer, AppError>;
-  /** What it has not heard of, now or before. */
+  /** The revocations that the node has not received, in this run or earlier. */
   readonly lacks: readonly Entry[];
 }
 
-function outcomeText({ node, told, lacks }: Outcome): string {
+function formatOutcome({ node, told, lacks }: Outcome): string {
   if (!told.ok) {
     const error = saidOf(node.label, told.error);
-    const why = error.code === "unreachable" ? error.message : inOneLine(error);
-    return `${lacks.length === 0 ? "was told before; now" : "NOT told:"} ${why}`;
+    const reason = error.code === "unreachable" ? error.message : inOneLine(error);
+    return `${lacks.length === 0 ? "was told before; now" : "NOT told:"} ${reason}`;
   }
   const { added, ended, kept } = told.value;
   if (!kept) return "told, but only until it is installed: it runs the live system";
@@ -120,7 +123,11 @@ function outcomeText({ node, told, lacks }: Outcome): string {
   return added === 0 ? "knew it already" : "told";
 }
 
-function conclude(context: Context, all: readonly Entry[], outcomes: readonly Outcome[]): Result<number, AppError> {
+function summarizeOutcomes(
+  context: Context,
+  all: readonly Entry[],
+  outcomes: readonly Outcome[],
+): Result<number, AppError> {
   if (context.output !== "text") {
     printValue(context, {
       revoked: all.map(({ name, serial }) => ({ name, serial })),
@@ -131,22 +138,25 @@ function conclude(context: Context, all: readonly Entry[], outcomes: readonly Ou
       })),
     });
   } else if (outcomes.length === 0) context.io.out("no node is known here; each hears of it when it is enrolled\n");
-  const open = outcomes.filter(({ lacks }) => lacks.length > 0);
-  if (open.length === 0) return ok(exitStatus.done);
-  const isAway = open.every(({ told }) => !told.ok && told.error.code === "unreachable");
-  const whose = whoseText(open.flatMap(({ lacks }) => lacks));
-  const code = context.io.signal.aborted ? "interrupted" : isAway ? "unreachable" : "not-all";
-  return fail(code, `${whose} may still get into ${labelsOf(open)}`, {
-    hint: `cctl pki revoke tells them again, as does your next command to each; ${forgetHint(open)}`,
+  const outstanding = outcomes.filter(({ lacks }) => lacks.length > 0);
+  if (outstanding.length === 0) return ok(exitStatus.done);
+  const areAllUnreachable = outstanding.every(({ told }) => !told.ok && told.error.code === "unreachable");
+  const holders = whoseText(outstanding.flatMap(({ lacks }) => lacks));
+  const code = context.io.signal.aborted ? "interrupted" : areAllUnreachable ? "unreachable" : "not-all";
+  return fail(code, `${holders} may still get into ${labelsOf(outstanding)}`, {
+    hint: `cctl pki revoke tells them again, as does your next command to each; ${forgetHint(outstanding)}`,
   });
 }
 
-/** After a claim, whatever the store has noted: a node that was re-keyed has its fingerprint, and maybe a new database. */
+/**
+ * Sends all revocations to a newly claimed node, whatever the store has recorded. A re-keyed node keeps its fingerprint
+ * but may have a new database.
+ */
 export async function tellClaimed(context: Context, node: PinnedNode): Promise<void> {
   const ledger = await readLedger(context.store);
   if (ledger.ok && revokedIn(ledger.value).length === 0) return;
   const reset = await updateLedger(context, (now) => withoutHeard(now, node.fingerprint));
-  const told = reset.ok ? await catchingUp(context, node, reach(node.address))("") : reset;
-  if (told.ok) return;
-  context.io.err(`cctl: warning: it has not heard what is revoked: ${printable(inOneLine(told.error))}\n`);
+  const sent = reset.ok ? await catchingUp(context, node, clientFactoryFor(node.address))("") : reset;
+  if (sent.ok) return;
+  context.io.err(`cctl: warning: it has not heard what is revoked: ${printable(inOneLine(sent.error))}\n`);
 }

@@ -1,4 +1,7 @@
-/** Who logs in over SSH is `access.ssh` of a node's document and nothing else, so a change of it is an apply like any other. */
+/**
+ * Implements `cctl access ssh`. SSH access is defined only by `access.ssh` in a node's document, so changing it is an
+ * ordinary apply.
+ */
 import type { ApplyAnswer, ApplyBody, ConfigAnswer } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
@@ -40,7 +43,7 @@ export const sshCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function givenKeys(context: Context, { flags }: Arguments): Promise<Result<readonly SshKey[], AppError>> {
+async function readKeysFromFlags(context: Context, { flags }: Arguments): Promise<Result<readonly SshKey[], AppError>> {
   const [file, line] = [flags.get("file"), flags.get("key")];
   if ((file === undefined) === (line === undefined)) return fail("usage", "give either --file FILE or --key KEY");
   if (file === undefined) return parseKeys(line ?? "", "--key");
@@ -49,59 +52,63 @@ async function givenKeys(context: Context, { flags }: Arguments): Promise<Result
   return text.ok ? parseKeys(text.value, file) : fail("ssh-key", `${file} can't be read`, { cause: text.error });
 }
 
-async function add(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const keys = await givenKeys(context, given);
+async function add(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const keys = await readKeysFromFlags(context, args);
   if (!keys.ok) return keys;
-  return change(context, given, {
+  return changeKeys(context, args, {
     verb: "add",
     choose: (had) => keys.value.filter((key) => !isAmong(had, key)),
   });
 }
 
-async function revoke(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const called = given.flags.has("file") ? undefined : given.flags.get("key");
-  const keys = called === undefined ? await givenKeys(context, given) : ok([]);
+async function revoke(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const selector = args.flags.has("file") ? undefined : args.flags.get("key");
+  const keys = selector === undefined ? await readKeysFromFlags(context, args) : ok([]);
   if (!keys.ok) return keys;
-  return change(context, given, {
+  return changeKeys(context, args, {
     verb: "revoke",
-    choose: (had) => had.filter((key) => (called === undefined ? isAmong(keys.value, key) : isCalled(key, called))),
+    choose: (had) => had.filter((key) => (selector === undefined ? isAmong(keys.value, key) : isCalled(key, selector))),
   });
 }
 
-interface Change {
+interface KeyChange {
   readonly verb: "add" | "revoke";
-  /** Those that come or go on a node which has these. */
+  /** Returns the keys to add or remove on a node that currently has the given keys. */
   readonly choose: (had: readonly SshKey[]) => readonly SshKey[];
 }
 
-interface Planned {
+interface NodePlan {
   readonly client: Client;
   readonly had: readonly SshKey[];
   readonly keys: readonly SshKey[];
-  /** Absent: the node is as it shall be. */
+  /** Absent if the node is already in the desired state. */
   readonly apply?: { readonly body: ApplyBody; readonly etag: string; readonly plan: ApplyAnswer };
 }
 
-/** A node without a document has none. */
-async function keysOf(client: Client): Promise<Result<readonly SshKey[], AppError>> {
+/** Fetches the SSH keys in a node's document. A node without a document has none. */
+async function fetchKeys(client: Client): Promise<Result<readonly SshKey[], AppError>> {
   const config = await client.get("/v1/config");
   if (config.ok) return ok(keysIn((config.value.json as ConfigAnswer).document));
   return config.error.code === "unconfigured" ? ok([]) : config;
 }
 
-async function plan(context: Context, address: string, { verb, choose }: Change): Promise<Result<Planned, AppError>> {
+async function planKeyChange(
+  context: Context,
+  address: string,
+  { verb, choose }: KeyChange,
+): Promise<Result<NodePlan, AppError>> {
   const opened = await clientFor(context, address);
   if (!opened.ok) return opened;
   const client = opened.value;
-  const own = await runningDocument(client);
-  // A node that is not in service is in nobody's way unless it has the key.
-  const isBeside = !own.ok && own.error.code === "not-in-service" && verb === "revoke";
-  const had = own.ok ? ok(keysIn(own.value.document)) : isBeside ? await keysOf(client) : own;
+  const running = await runningDocument(client);
+  // A node that is not in service blocks a revocation only if it has the key.
+  const isRevokeOnNewNode = !running.ok && running.error.code === "not-in-service" && verb === "revoke";
+  const had = running.ok ? ok(keysIn(running.value.document)) : isRevokeOnNewNode ? await fetchKeys(client) : running;
   if (!had.ok) return had;
   const keys = choose(had.value);
   if (keys.length === 0) return ok({ client, had: had.value, keys });
-  if (!own.ok) return own;
-  const text = (verb === "add" ? withKeys : withoutKeys)(own.value.document, keys);
+  if (!running.ok) return running;
+  const text = (verb === "add" ? withKeys : withoutKeys)(running.value.document, keys);
   if (!text.ok) return text;
   const body = { document: text.value };
   const planned = await client.post("/v1/config?dryRun=true", body);
@@ -110,35 +117,37 @@ async function plan(context: Context, address: string, { verb, choose }: Change)
       client,
       had: had.value,
       keys,
-      apply: { body, etag: own.value.etag, plan: planned.value.json as ApplyAnswer },
+      apply: { body, etag: running.value.etag, plan: planned.value.json as ApplyAnswer },
     });
   }
-  const isUnknown = planned.error.details?.some((line) => /: error: access: /.test(line)) === true;
-  return isUnknown
+  const isSshUnsupported = planned.error.details?.some((line) => /: error: access: /.test(line)) === true;
+  return isSshUnsupported
     ? fail("too-old", `the release of ${client.label} has no SSH`, { hint: "upgrade it first" })
     : planned;
 }
 
-const OWN_FILE = {
+const LOCAL_COPY_REMINDERS = {
   add: "add it to access.ssh in your own copies of their documents: an apply of one without it takes it away again\n",
   revoke: "take it out of access.ssh in your own copies of their documents: an apply of one with it lets it in again\n",
 };
 
-async function change(context: Context, given: Arguments, wanted: Change): Promise<Result<number, AppError>> {
-  const nodes = await nodesOf(context, given.positionals);
+async function changeKeys(context: Context, args: Arguments, keyChange: KeyChange): Promise<Result<number, AppError>> {
+  const nodes = await nodesOf(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const asked = await askEach(nodes.value, (address) => plan({ ...context, output: "text" }, address, wanted));
-  if (!asked.ok) return asked;
-  const { there, away } = asked.value;
-  const isDue = there.some(({ found }) => found.apply !== undefined);
-  if (wanted.verb === "revoke" && !isDue && away.length === 0) {
+  const queried = await askEach(nodes.value, (address) =>
+    planKeyChange({ ...context, output: "text" }, address, keyChange),
+  );
+  if (!queried.ok) return queried;
+  const { there, away } = queried.value;
+  const hasChanges = there.some(({ found }) => found.apply !== undefined);
+  if (keyChange.verb === "revoke" && !hasChanges && away.length === 0) {
     const details = [...new Set(there.flatMap(({ found }) => found.had.map((key) => `there is ${keyText(key)}`)))];
     return fail("no-such-key", "none of the nodes has that key; nothing was changed", { details });
   }
-  const [isText, isDry] = [context.output === "text", given.flags.has("dry-run")];
+  const [isText, isDryRun] = [context.output === "text", args.flags.has("dry-run")];
   const show = isText ? context.io.out : context.io.ask === undefined || context.isAgreed ? undefined : context.io.err;
-  for (const { found } of there) show?.(plannedText(context, wanted, found));
-  if (!isDry) {
+  for (const { found } of there) show?.(formatNodePlan(context, keyChange, found));
+  if (!isDryRun) {
     const changes = there.map(({ node, found: { client, apply } }) => {
       if (apply === undefined) return { node };
       const write = () => client.post("/v1/config", apply.body, { "If-Match": apply.etag });
@@ -146,36 +155,37 @@ async function change(context: Context, given: Arguments, wanted: Change): Promi
     });
     const changed = await changeEach(context, { changes, away }, (labels) => `Change ${labels}`);
     if (!changed.ok) return changed;
-    if (isText && isDue) context.io.out(`applied; ${OWN_FILE[wanted.verb]}`);
+    if (isText && hasChanges) context.io.out(`applied; ${LOCAL_COPY_REMINDERS[keyChange.verb]}`);
   }
   if (!isText) {
     const rows = there.map(({ node, found: { keys, apply } }) => ({
       node: node.label,
-      status: apply === undefined ? "unchanged" : isDry ? "planned" : "reconciled",
+      status: apply === undefined ? "unchanged" : isDryRun ? "planned" : "reconciled",
       keys,
     }));
     printValue(context, rows);
   }
-  const all = unlessAway(asked.value, "not changed");
+  const all = unlessAway(queried.value, "not changed");
   return all.ok ? ok(exitStatus.done) : all;
 }
 
-function plannedText({ paint }: Context, { verb }: Change, { client: { label }, keys, apply }: Planned): string {
+function formatNodePlan({ paint }: Context, { verb }: KeyChange, { client: { label }, keys, apply }: NodePlan): string {
   if (apply === undefined) return `${printable(label)} ${verb === "add" ? "has it already" : "does not have it"}\n`;
   const lines = keys.map((key) => `  ${verb === "add" ? "+" : "-"} ${printable(keyText(key))}`);
-  // These lines stand for the field and its file; all else that the apply would do stays in sight.
+  // The key lines replace the `access` field and its file in the plan. Everything else that the apply would do stays
+  // visible.
   const fields = apply.plan.fields.filter(({ path }) => !path.startsWith("access"));
   const files = apply.plan.files.filter(({ path }) => path !== SSH_KEYS_FILE);
   const [head = "", ...rest] = planText({ ...apply.plan, fields, files }, label, paint).split("\n");
   return [head, ...lines, ...rest].join("\n");
 }
 
-async function list(context: Context, given: Arguments): Promise<Result<number, AppError>> {
-  const nodes = await nodesOf(context, given.positionals);
+async function list(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+  const nodes = await nodesOf(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const read = async (address: string): ReturnType<typeof keysOf> => {
+  const read = async (address: string): ReturnType<typeof fetchKeys> => {
     const client = await clientFor({ ...context, output: "text" }, address);
-    return client.ok ? keysOf(client.value) : client;
+    return client.ok ? fetchKeys(client.value) : client;
   };
   const all = await Promise.all(nodes.value.map(async (node) => ({ node, keys: await atSomeAddress(node, read) })));
   if (context.output === "text") {

@@ -1,4 +1,4 @@
-/** A document, its plan, and the apply of that plan. */
+/** The Apply tab: edit a document, view its plan and apply that plan. */
 import { useRef } from "preact/hooks";
 import { err, ok } from "../../../lib/core/result.ts";
 import type { NodeRow } from "../model.ts";
@@ -8,7 +8,7 @@ import { PlanOf } from "./plan.tsx";
 import { call } from "./server.ts";
 import { Outcome } from "./text.tsx";
 
-const TIMES = ["30s", "2m", "10m", "1h"];
+const CONFIRM_WITHIN_CHOICES = ["30s", "2m", "10m", "1h"];
 const MAX_DOCUMENT_BYTES = 1024 * 1024;
 
 export function Apply({ node: { address: node, name, canChange } }: { node: NodeRow }) {
@@ -16,26 +16,26 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
   const { document, confirmWithin, ownsPatch, busyWith, plan, outcome } = draft;
   const editor = useRef<HTMLTextAreaElement>(null);
   const isBusy = busyWith !== undefined;
-  /** A plan is of what stood here when it was made. */
+  /** Editing discards the plan, because it is valid only for the input that it was made from. */
   const edit = (changed: Partial<Draft>): void => change({ ...changed, plan: undefined, outcome: undefined });
-  const work = async (what: string, does: () => Promise<Partial<Draft>>): Promise<void> => {
+  const runBusy = async (activity: string, action: () => Promise<Partial<Draft>>): Promise<void> => {
     if (isBusy) return;
-    edit({ busyWith: what });
-    change({ ...(await does()), busyWith: undefined });
+    edit({ busyWith: activity });
+    change({ ...(await action()), busyWith: undefined });
   };
   const mayReplace = (): boolean =>
     draft.isTyped !== true || document === "" || confirm("Replace what you have typed?");
   const load = (which: "running" | "previous") =>
-    work("asking…", async () => {
+    runBusy("asking…", async () => {
       if (!mayReplace()) return {};
-      const answer = await call("document", { node, which });
-      return answer.ok ? { document: answer.value, isTyped: false } : { outcome: answer };
+      const response = await call("document", { node, which });
+      return response.ok ? { document: response.value, isTyped: false } : { outcome: response };
     });
   const open = async (input: HTMLInputElement): Promise<void> => {
     const file = input.files?.[0];
     input.value = "";
     if (file === undefined || !mayReplace()) return;
-    await work("reading…", async () => {
+    await runBusy("reading…", async () => {
       if (file.size > MAX_DOCUMENT_BYTES)
         return { outcome: err(`${file.name} is larger than a document may be, 1 MiB`) };
       return file.text().then(
@@ -45,16 +45,16 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
     });
   };
   const makePlan = () =>
-    work("planning…", async () => {
-      const answer = await call("plan", { node, document, confirmWithin, ownsPatch });
-      return answer.ok ? { plan: answer.value } : { outcome: answer };
+    runBusy("planning…", async () => {
+      const response = await call("plan", { node, document, confirmWithin, ownsPatch });
+      return response.ok ? { plan: response.value } : { outcome: response };
     });
   const apply = (id: string) => (typed: string) =>
-    work("applying… the node goes on if this page is closed", async () => {
-      const answer = await call("apply", { node, plan: id, typed });
-      return answer.ok
-        ? { outcome: ok(answer.value.said), waits: answer.value.waits, isTyped: false }
-        : { outcome: answer };
+    runBusy("applying… the node goes on if this page is closed", async () => {
+      const response = await call("apply", { node, plan: id, typed });
+      return response.ok
+        ? { outcome: ok(response.value.said), waits: response.value.waits, isTyped: false }
+        : { outcome: response };
     });
   if (!canChange && document === "") return <p class="quiet">{name} can't be changed from here now.</p>;
   return (
@@ -92,7 +92,7 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
               onChange={({ currentTarget }) => edit({ confirmWithin: currentTarget.value })}
             >
               <option value="">not needed</option>
-              {TIMES.map((time) => (
+              {CONFIRM_WITHIN_CHOICES.map((time) => (
                 <option>{time}</option>
               ))}
             </select>

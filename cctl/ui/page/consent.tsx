@@ -9,7 +9,9 @@ interface Props {
   children?: ComponentChildren;
 }
 
-/** What can't be taken back is done only with the node's name typed. cctl compares it too. */
+/**
+ * A form that requires the node's name to be typed before an irreversible action. The cctl server checks the name too.
+ */
 export function Consent({ name, verb, isBusy, onTyped, children }: Props) {
   const [typed, setTyped] = useState("");
   const isReady = !isBusy && typed.trim().toLowerCase() === name.toLowerCase();

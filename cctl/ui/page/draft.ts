@@ -1,18 +1,21 @@
-/** What was typed for a node outlives its tab, in memory only: a document may hold secrets. */
+/**
+ * Keeps the document draft for each node across tab switches. It stays in memory only, because a document may contain
+ * secrets.
+ */
 import type { Result } from "../../../lib/core/result.ts";
 import type { Plan } from "../model.ts";
 import { useEvent } from "./hooks.ts";
 
 export interface Draft {
   readonly document: string;
-  /** The document has changes that were typed here and are not applied. */
+  /** True if the document has edits typed on this page that are not applied yet. */
   readonly isTyped?: boolean;
   readonly confirmWithin: string;
   readonly ownsPatch: boolean;
   readonly busyWith?: string | undefined;
   readonly plan?: Plan | undefined;
   readonly outcome?: Result<string, string> | undefined;
-  /** The operation that the apply has left waiting. */
+  /** The ID of the applied operation that awaits confirmation. */
   readonly waits?: string | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** Each fault with its cure beside it. */
+/** Lists each fault with a hint on how to fix it. */
 import type { Fault, NodeRow } from "../model.ts";
 import { linkTo } from "./route.ts";
 import { Text } from "./text.tsx";

@@ -1,36 +1,36 @@
-/** Logs or events as they come. The list follows its end until somebody scrolls up. */
+/** Shows logs or events live. The list scrolls to the newest line until the user scrolls up. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { FeedLine, FeedWish } from "../model.ts";
 import { pause, useWhileSeen } from "./hooks.ts";
 import { call, follow } from "./server.ts";
 import { Trouble } from "./text.tsx";
 
-const KEPT_LINES = 1_000;
-const AGAIN_AFTER_MS = 10_000;
+const MAX_LINES = 1_000;
+const RECONNECT_DELAY_MS = 10_000;
 
-function useFeed(wish: FeedWish) {
+function useFeed(request: FeedWish) {
   const [lines, setLines] = useState<readonly (FeedLine & { readonly key: number })[]>([]);
-  const [trouble, setTrouble] = useState<string>();
+  const [trouble, setError] = useState<string>();
   const count = useRef(0);
   useWhileSeen(
     async (signal) => {
       setLines([]);
-      setTrouble(undefined);
+      setError(undefined);
       while (!signal.aborted) {
-        // Each feed begins with the node's last lines, which take the place of those that are shown.
+        // Each new connection starts with the node's most recent lines, which replace the ones shown.
         const first = count.current;
-        const take = (more: readonly FeedLine[]): void => {
+        const appendLines = (more: readonly FeedLine[]): void => {
           if (more.length === 0) return;
           const keyed = more.map((line) => ({ ...line, key: count.current++ }));
-          setLines((old) => [...old.filter(({ key }) => key >= first), ...keyed].slice(-KEPT_LINES));
-          setTrouble(undefined);
+          setLines((old) => [...old.filter(({ key }) => key >= first), ...keyed].slice(-MAX_LINES));
+          setError(undefined);
         };
-        const why = await follow(wish, take, signal);
-        if (!signal.aborted) setTrouble(why);
-        await pause(AGAIN_AFTER_MS);
+        const endReason = await follow(request, appendLines, signal);
+        if (!signal.aborted) setError(endReason);
+        await pause(RECONNECT_DELAY_MS);
       }
     },
-    [wish.unit],
+    [request.unit],
   );
   return { lines, trouble };
 }
@@ -44,12 +44,12 @@ export function Feed({ node, of }: Omit<FeedWish, "unit">) {
   useLayoutEffect(() => {
     if (isAtEnd.current) list.current?.scrollTo(0, list.current.scrollHeight);
   }, [lines, filter]);
-  const wanted = filter.trim().toLowerCase();
-  const shown = lines.filter(({ source, level, text }) => `${source} ${level} ${text}`.toLowerCase().includes(wanted));
+  const needle = filter.trim().toLowerCase();
+  const shown = lines.filter(({ source, level, text }) => `${source} ${level} ${text}`.toLowerCase().includes(needle));
   return (
     <section>
       <div class="controls">
-        {of === "logs" && <Units node={node} onChosen={setUnit} />}
+        {of === "logs" && <UnitSelect node={node} onChosen={setUnit} />}
         <label>
           Filter
           <input type="search" value={filter} onInput={({ currentTarget }) => setFilter(currentTarget.value)} />
@@ -83,11 +83,11 @@ export function Feed({ node, of }: Omit<FeedWish, "unit">) {
   );
 }
 
-function Units({ node, onChosen }: { node: string; onChosen: (unit: string) => void }) {
+function UnitSelect({ node, onChosen }: { node: string; onChosen: (unit: string) => void }) {
   const [units, setUnits] = useState<readonly string[]>([]);
   useWhileSeen(async (signal) => {
-    const answer = await call("units", { node }, signal);
-    if (answer.ok) setUnits(answer.value);
+    const response = await call("units", { node }, signal);
+    if (response.ok) setUnits(response.value);
   }, []);
   return (
     <label>

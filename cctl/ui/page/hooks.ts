@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
-/** What `read` gives, read anew at each such event. */
+/** Returns the value of `read`, and reads it again whenever the event fires. */
 export function useEvent<T>(target: EventTarget, event: string, read: () => T): T {
   const [value, setValue] = useState(read);
   useEffect(() => {
@@ -14,24 +14,30 @@ export function useEvent<T>(target: EventTarget, event: string, read: () => T): 
 
 export const useHash = (): string => useEvent(window, "hashchange", () => location.hash);
 
-/** Runs `work` while the tab is seen, and anew when one of `causes` changes. A hidden tab asks nobody anything. */
-export function useWhileSeen(work: (signal: AbortSignal) => Promise<void>, causes: readonly unknown[]): void {
+/**
+ * Runs `work` while the browser tab is visible, and restarts it when a dependency changes. A hidden tab sends no
+ * requests.
+ */
+export function useWhileSeen(work: (signal: AbortSignal) => Promise<void>, dependencies: readonly unknown[]): void {
   const isHidden = useEvent(document, "visibilitychange", () => document.hidden);
   useEffect(() => {
     const stop = new AbortController();
     if (!isHidden) void work(stop.signal);
     return () => stop.abort();
-  }, [isHidden, ...causes]);
+  }, [isHidden, ...dependencies]);
 }
 
 export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** For an element that takes the focus when it appears or `cause` changes: what had it may be gone by then. */
-export function useFocus<Element extends HTMLElement>(cause?: unknown) {
+/**
+ * Returns a ref that focuses its element when it appears or `dependency` changes, because the previously focused
+ * element may be gone.
+ */
+export function useFocus<Element extends HTMLElement>(dependency?: unknown) {
   const element = useRef<Element>(null);
   useEffect(() => {
     const isTyping = document.activeElement?.matches("textarea, input:not([type=file])") === true;
     if (!isTyping) element.current?.focus();
-  }, [cause]);
+  }, [dependency]);
   return element;
 }

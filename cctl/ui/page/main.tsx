@@ -10,29 +10,29 @@ import { Operations } from "./running.tsx";
 import { call, enter } from "./server.ts";
 import { State, Trouble } from "./text.tsx";
 
-/** cctl answers from memory; how often it asks a node is its own affair. */
-const EVERY_MS = 1_000;
+/** How often the page polls cctl. cctl responds from its cache and decides for itself how often to poll the nodes. */
+const POLL_INTERVAL_MS = 1_000;
 
 function App() {
   const [overview, setOverview] = useState<Overview>();
-  const [trouble, setTrouble] = useState<string>();
+  const [error, setError] = useState<string>();
   const [refreshes, setRefreshes] = useState(0);
   const isUrgent = useRef(false);
-  const place = placeOf(useHash(), overview?.nodes ?? []);
+  const route = placeOf(useHash(), overview?.nodes ?? []);
   useWhileSeen(
     async (signal) => {
       while (!signal.aborted) {
-        const answer = await call("overview", { isUrgent: isUrgent.current }, signal);
+        const response = await call("overview", { isUrgent: isUrgent.current }, signal);
         if (signal.aborted) return;
         isUrgent.current = false;
-        if (answer.ok) setOverview(answer.value);
-        setTrouble(answer.ok ? undefined : answer.error);
-        await pause(EVERY_MS);
+        if (response.ok) setOverview(response.value);
+        setError(response.ok ? undefined : response.error);
+        await pause(POLL_INTERVAL_MS);
       }
     },
     [refreshes],
   );
-  const title = [place?.node.name, "Corium"].filter(Boolean).join(" · ");
+  const title = [route?.node.name, "Corium"].filter(Boolean).join(" · ");
   useEffect(() => void (document.title = title), [title]);
   const refresh = (): void => {
     isUrgent.current = true;
@@ -53,20 +53,20 @@ function App() {
           </>
         )}
       </header>
-      {trouble !== undefined && <Trouble text={trouble} />}
+      {error !== undefined && <Trouble text={error} />}
       {overview && (
-        <main class={trouble === undefined ? "" : "outdated"}>
+        <main class={error === undefined ? "" : "outdated"}>
           <h1 aria-live="polite">
-            <State standing={trouble === undefined ? overview.verdict : OUTDATED} />
+            <State standing={error === undefined ? overview.verdict : OUTDATED} />
           </h1>
           <Operations nodes={overview.nodes} />
-          {place === undefined ? (
+          {route === undefined ? (
             <>
               <Nodes nodes={overview.nodes} />
               <Faults nodes={overview.nodes} others={overview.faults} />
             </>
           ) : (
-            <NodePage key={place.node.address} {...place} refreshes={refreshes} />
+            <NodePage key={route.node.address} {...route} refreshes={refreshes} />
           )}
         </main>
       )}
@@ -76,7 +76,7 @@ function App() {
 
 const OUTDATED = { word: "No verdict: what stands below is no longer kept up.", tone: "quiet" } as const;
 
-// A link that is pasted into a tab which shows the page already loads nothing anew.
+// Pasting a login link into a tab that already shows the page does not reload it, so handle the hash change.
 addEventListener("hashchange", () => void enter());
 await enter();
 render(<App />, document.body);

@@ -1,4 +1,4 @@
-/** One node: its faults, and its tabs. */
+/** The page of one node, with its faults and tabs. */
 import type { NodeRow, Tab } from "../model.ts";
 import { Apply } from "./apply.tsx";
 import { Faults } from "./faults.tsx";
@@ -11,7 +11,7 @@ import { ViewOf } from "./view.tsx";
 interface Props {
   node: NodeRow;
   tab: Tab;
-  /** How often Refresh was pressed. */
+  /** The number of times that Refresh was pressed. */
   refreshes: number;
 }
 
@@ -35,18 +35,18 @@ export function NodePage({ node, tab, refreshes }: Props) {
           </a>
         ))}
       </nav>
-      <Content key={tab} node={node} tab={tab} refreshes={refreshes} />
+      <TabContent key={tab} node={node} tab={tab} refreshes={refreshes} />
     </>
   );
 }
 
-function Content({ node, tab, refreshes }: Props) {
+function TabContent({ node, tab, refreshes }: Props) {
   if (tab === "apply") return <Apply node={node} />;
   if (tab === "logs" || tab === "events") return <Feed node={node.address} of={tab} />;
   return (
     <>
       <ViewOf node={node.address} view={tab} cause={node.looks} />
-      {/* The node reads every disk for this list, so it is not asked again by itself. */}
+      {/* Listing disks makes the node read every disk, so this view reloads only on Refresh. */}
       {tab === "storage" && <ViewOf node={node.address} view="disks" cause={refreshes} />}
     </>
   );

@@ -1,4 +1,4 @@
-/** One row a node. */
+/** The overview table, with one row per node. */
 import type { NodeRow } from "../model.ts";
 import { linkTo } from "./route.ts";
 import { State, Text } from "./text.tsx";

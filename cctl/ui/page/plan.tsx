@@ -21,7 +21,7 @@ export function PlanOf({ plan, within, editor }: Props) {
           <p>{text}</p>
           {line !== undefined && (
             <p>
-              <button onClick={() => editor.current && select(editor.current, line)}>line {line}</button>{" "}
+              <button onClick={() => editor.current && selectLine(editor.current, line)}>line {line}</button>{" "}
               <span class="code">{source}</span>
             </p>
           )}
@@ -33,7 +33,7 @@ export function PlanOf({ plan, within, editor }: Props) {
   );
 }
 
-function select(editor: HTMLTextAreaElement, line: number): void {
+function selectLine(editor: HTMLTextAreaElement, line: number): void {
   const lines = editor.value.split("\n");
   const start = lines.slice(0, line - 1).reduce((sum, text) => sum + text.length + 1, 0);
   editor.focus();

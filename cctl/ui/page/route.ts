@@ -1,4 +1,4 @@
-/** `#/ADDRESS/TAB` is a node; anything else is the overview. */
+/** Routes the page by URL fragment: `#/ADDRESS/TAB` shows a node, and anything else shows the overview. */
 import type { NodeRow, Tab } from "../model.ts";
 
 export const TABS: Readonly<Record<Tab, string>> = {

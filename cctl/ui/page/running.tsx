@@ -1,4 +1,4 @@
-/** What the nodes are doing, on every page: a change that waits must not be overlooked. */
+/** Shows the nodes' running operations on every page, so that a change awaiting confirmation is not overlooked. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import type { NodeRow, Running } from "../model.ts";
@@ -9,11 +9,11 @@ import { linkTo } from "./route.ts";
 import { call } from "./server.ts";
 import { Outcome } from "./text.tsx";
 
-type Said = Result<string, string>;
+type ActionResult = Result<string, string>;
 
 export function Operations({ nodes }: { nodes: readonly NodeRow[] }) {
   const hash = useHash();
-  const [outcome, setOutcome] = useState<{ readonly said: Said; readonly id: string; readonly hash: string }>();
+  const [outcome, setOutcome] = useState<{ readonly said: ActionResult; readonly id: string; readonly hash: string }>();
   const isOver = (id: string): boolean => outcome?.id === id && outcome.said.ok;
   if (outcome !== undefined && outcome.hash !== hash) setOutcome(undefined);
   return (
@@ -21,39 +21,47 @@ export function Operations({ nodes }: { nodes: readonly NodeRow[] }) {
       {nodes.map((node) => {
         const { running, name } = node;
         if (running === undefined || isOver(running.id)) return null;
-        const tell = (said: Said): void =>
+        const tell = (said: ActionResult): void =>
           setOutcome({
             said: said.ok ? ok(`${name}: ${said.value}`) : err(said.error),
             id: running.id,
             hash: location.hash,
           });
-        return <Operation key={`${node.address} ${running.id}`} node={node} running={running} tell={tell} />;
+        return <OperationBanner key={`${node.address} ${running.id}`} node={node} running={running} tell={tell} />;
       })}
       {outcome && <Outcome of={outcome.said} />}
     </div>
   );
 }
 
-function Operation({ node, running, tell }: { node: NodeRow; running: Running; tell: (said: Said) => void }) {
+function OperationBanner({
+  node,
+  running,
+  tell,
+}: {
+  node: NodeRow;
+  running: Running;
+  tell: (said: ActionResult) => void;
+}) {
   const [isBusy, setBusy] = useState(false);
   const section = useRef<HTMLElement>(null);
   const [draft, change] = useDraft(node.address);
-  // Whoever has just applied it is led here, from wherever the plan had them scroll.
+  // Move the focus here for the user who just applied the change, wherever they scrolled to read the plan.
   const isOwn = draft.waits === running.id && running.canKeep;
   useEffect(() => {
     if (!isOwn) return;
     if (document.activeElement?.matches(".outcome") === true) section.current?.querySelector("input")?.focus();
     change({ waits: undefined, outcome: undefined });
   }, [isOwn]);
-  const asks = { node: node.address, operation: running.id };
-  const say = async (word: () => Promise<Said>): Promise<void> => {
+  const request = { node: node.address, operation: running.id };
+  const runAction = async (action: () => Promise<ActionResult>): Promise<void> => {
     if (isBusy) return;
     setBusy(true);
-    tell(await word());
+    tell(await action());
     setBusy(false);
   };
-  const takeBack = running.canTakeBack && (
-    <button type="button" aria-disabled={isBusy} onClick={() => void say(() => call("undo", asks))}>
+  const rollbackButton = running.canTakeBack && (
+    <button type="button" aria-disabled={isBusy} onClick={() => void runAction(() => call("undo", request))}>
       Take back
     </button>
   );
@@ -65,25 +73,25 @@ function Operation({ node, running, tell }: { node: NodeRow; running: Running; t
     >
       <p>
         <a href={linkTo(node, "operations")}>{node.name}</a>: {running.text}
-        {running.leftMs !== undefined && <b role="timer">{left(running.leftMs)}</b>}
+        {running.leftMs !== undefined && <b role="timer">{formatTimeLeft(running.leftMs)}</b>}
       </p>
       {running.canKeep ? (
         <Consent
           name={node.name}
           verb="Keep"
           isBusy={isBusy}
-          onTyped={(typed) => say(() => call("keep", { ...asks, typed }))}
+          onTyped={(typed) => runAction(() => call("keep", { ...request, typed }))}
         >
-          {takeBack}
+          {rollbackButton}
         </Consent>
       ) : (
-        takeBack
+        rollbackButton
       )}
     </section>
   );
 }
 
-function left(ms: number): string {
+function formatTimeLeft(ms: number): string {
   const seconds = Math.floor(ms / 1000);
   if (seconds === 0) return "The time is over.";
   return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")} until it is taken back`;

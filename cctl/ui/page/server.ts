@@ -1,50 +1,50 @@
-/** The page's only way out: to the `cctl ui` that served it. */
+/** The page's HTTP client. It talks only to the `cctl ui` process that served the page. */
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { type Calls, type FeedLine, type FeedWish, KEY_HEADER, type Problem } from "../model.ts";
 
-const KEY = "key";
-const ENDED = "cctl ui does not answer: it has ended. Start it again.";
-const NO_SESSION = "This browser is not let in. Open the file that cctl ui has named.";
+const SESSION_STORAGE_KEY = "key";
+const SERVER_GONE_MESSAGE = "cctl ui does not answer: it has ended. Start it again.";
+const NO_SESSION_MESSAGE = "This browser is not let in. Open the file that cctl ui has named.";
 
-/** Trades the token of the link for a session, and takes it out of the address bar. */
+/** Exchanges the login link's token for a session, and removes the token from the address bar. */
 export async function enter(): Promise<void> {
   const token = /^#token=(.*)$/.exec(location.hash)?.[1];
   if (token === undefined) return;
   history.replaceState(null, "", "/");
-  const key = await ask<string>("/session", token);
-  if (key.ok) localStorage.setItem(KEY, key.value);
+  const key = await postJson<string>("/session", token);
+  if (key.ok) localStorage.setItem(SESSION_STORAGE_KEY, key.value);
 }
 
 function post(path: string, body: unknown, signal: AbortSignal | null): Promise<Response> {
-  const headers = { "content-type": "application/json", [KEY_HEADER]: localStorage.getItem(KEY) ?? "" };
+  const headers = { "content-type": "application/json", [KEY_HEADER]: localStorage.getItem(SESSION_STORAGE_KEY) ?? "" };
   return fetch(path, { method: "POST", headers, body: JSON.stringify(body), signal });
 }
 
-async function ask<T>(path: string, body: unknown, signal: AbortSignal | null = null): Promise<Result<T, string>> {
+async function postJson<T>(path: string, body: unknown, signal: AbortSignal | null = null): Promise<Result<T, string>> {
   try {
     const response = await post(path, body, signal);
-    if (response.status === 401) return err(NO_SESSION);
+    if (response.status === 401) return err(NO_SESSION_MESSAGE);
     const value: unknown = await response.json();
     return response.ok ? ok(value as T) : err((value as Problem).problem);
   } catch {
-    return err(ENDED);
+    return err(SERVER_GONE_MESSAGE);
   }
 }
 
-export const call = <Name extends keyof Calls>(name: Name, asks: Calls[Name]["asks"], signal?: AbortSignal) =>
-  ask<Calls[Name]["gets"]>(`/call/${name}`, asks, signal);
+export const call = <Name extends keyof Calls>(name: Name, request: Calls[Name]["asks"], signal?: AbortSignal) =>
+  postJson<Calls[Name]["gets"]>(`/call/${name}`, request, signal);
 
-/** Until the feed ends; says why it has. */
+/** Streams a log or event feed until it ends, and returns the reason why it ended. */
 export async function follow(
-  wish: FeedWish,
+  request: FeedWish,
   onLines: (lines: readonly FeedLine[]) => void,
   signal: AbortSignal,
 ): Promise<string> {
   try {
-    const reader = (await post("/feed", wish, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
+    const reader = (await post("/feed", request, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
     let rest = "";
-    for (let piece = await reader?.read(); piece?.done === false; piece = await reader?.read()) {
-      const texts = (rest + piece.value).split("\n");
+    for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
+      const texts = (rest + chunk.value).split("\n");
       rest = texts.pop() ?? "";
       const rows = texts.map((text) => JSON.parse(text) as FeedLine | Problem);
       onLines(rows.filter((row) => "text" in row));
@@ -53,6 +53,6 @@ export async function follow(
     }
     return "the node has ended the stream";
   } catch {
-    return ENDED;
+    return SERVER_GONE_MESSAGE;
   }
 }

@@ -1,4 +1,4 @@
-/** The small pieces that show text. */
+/** Small components that display text. */
 import type { Result } from "../../../lib/core/result.ts";
 import type { Line, Standing } from "../model.ts";
 import { useFocus } from "./hooks.ts";
@@ -35,7 +35,7 @@ export const Trouble = ({ text }: { text: string }) => (
   </p>
 );
 
-/** What came of a button. Takes the focus, since the button may be gone. */
+/** Shows the result of a button's action. It takes the focus, because the button may be gone. */
 export const Outcome = ({ of }: { of: Result<string, string> }) => (
   <p class="notice outcome" role="status" tabIndex={-1} ref={useFocus<HTMLParagraphElement>(of)}>
     <State standing={of.ok ? { word: of.value, tone: "good" } : { word: of.error, tone: "bad" }} />

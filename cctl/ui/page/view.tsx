@@ -1,4 +1,4 @@
-/** Sections as cctl has laid them out. */
+/** Renders the sections of a node's tab as the cctl server laid them out. */
 import { useState } from "preact/hooks";
 import type { Result } from "../../../lib/core/result.ts";
 import type { Section, View } from "../model.ts";
@@ -6,34 +6,34 @@ import { useWhileSeen } from "./hooks.ts";
 import { call } from "./server.ts";
 import { Listing, Text, Trouble } from "./text.tsx";
 
-/** A time or a name is not broken over lines; a sentence is. */
-const SHORT = 32;
+/** Cell text shorter than this, such as a time or a name, is not wrapped. Longer text is. */
+const NO_WRAP_MAX_LENGTH = 32;
 
-/** Is asked for anew when `cause` changes. */
+/** Fetches and shows one view of a node, and fetches it again when `cause` changes. */
 export function ViewOf({ node, view, cause }: { node: string; view: View; cause: number }) {
-  const [answer, setAnswer] = useState<Result<readonly Section[], string>>();
+  const [result, setResult] = useState<Result<readonly Section[], string>>();
   useWhileSeen(
     async (signal) => {
-      const got = await call("view", { node, view }, signal);
-      if (!signal.aborted) setAnswer(got);
+      const response = await call("view", { node, view }, signal);
+      if (!signal.aborted) setResult(response);
     },
     [cause],
   );
-  if (answer === undefined) return <p class="quiet">asking…</p>;
-  if (!answer.ok) return <Trouble text={answer.error} />;
+  if (result === undefined) return <p class="quiet">asking…</p>;
+  if (!result.ok) return <Trouble text={result.error} />;
   return (
     <>
-      {answer.value.map((section) => (
+      {result.value.map((section) => (
         <section key={section.title}>
           <h3>{section.title}</h3>
-          <Body section={section} />
+          <SectionBody section={section} />
         </section>
       ))}
     </>
   );
 }
 
-function Body({ section }: { section: Section }) {
+function SectionBody({ section }: { section: Section }) {
   if ("listing" in section) return <Listing lines={section.listing} />;
   if ("note" in section) return <Text line={section.note} />;
   if ("facts" in section) {
@@ -68,7 +68,7 @@ function Body({ section }: { section: Section }) {
               {row.map((cell, at) => (
                 <td
                   data-title={section.head[at]?.toLowerCase()}
-                  class={cell.every(({ text }) => text.length < SHORT) ? "short" : ""}
+                  class={cell.every(({ text }) => text.length < NO_WRAP_MAX_LENGTH) ? "short" : ""}
                 >
                   <Text line={cell} />
                 </td>

@@ -1,4 +1,4 @@
-/** What is wrong with a node, each with its cure: the node's own where it names one, else where to look next. */
+/** Lists a node's faults, each with a hint: the node's own advice if it gives any, otherwise where to look next. */
 import type { NodeAnswer } from "../../../api/wire.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Operation } from "../../../state/model.ts";
@@ -8,12 +8,12 @@ import { awaitsDocument, unsaidReasons } from "../../output/status.ts";
 import type { Fault, Tab } from "../model.ts";
 import { line, withCommands } from "./lines.ts";
 
-type Step = readonly [tab: Tab, cure: string];
+type NextStep = readonly [tab: Tab, cure: string];
 
-const ELSE: Step = ["events", "its events say when it began; `cctl logs NODE` says more"];
+const DEFAULT_STEP: NextStep = ["events", "its events say when it began; `cctl logs NODE` says more"];
 
-/** By the first word of a check's name. */
-const NEXT = new Map<string, Step>([
+/** The next step for a failed health check, keyed by the first word of the check's name. */
+const NEXT_STEP_BY_CHECK = new Map<string, NextStep>([
   ["k0s", ["logs", "its log says why it ended; then `cctl restart NODE UNIT`"]],
   ["node", ["logs", "the log of k0s says what the kubelet waits for"]],
   ["array", ["storage", "its members say which disk it lacks"]],
@@ -27,39 +27,40 @@ const NEXT = new Map<string, Step>([
 ]);
 
 export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
-  const fault = (subject: string, what: string, [tab, cure]: Step): Fault => ({
+  const fault = (subject: string, problem: string, [tab, hint]: NextStep): Fault => ({
     subject: printable(subject),
-    what: withCommands(what, name),
-    cure: withCommands(cure, name),
+    what: withCommands(problem, name),
+    cure: withCommands(hint, name),
     tab,
   });
   const unit = node.kubernetes?.service.replace(/\.service$/, "") ?? "UNIT";
   const failed = node.health.checks.filter(({ ok }) => !ok);
   const faults = failed.map(({ name: subject, message = "not ok" }) => {
-    const [tab, step] = NEXT.get(subject.split(" ")[0] ?? "") ?? ELSE;
+    const [tab, step] = NEXT_STEP_BY_CHECK.get(subject.split(" ")[0] ?? "") ?? DEFAULT_STEP;
     const next = step.replace("UNIT", () => unit);
-    const [what = "", ...rest] = message.split("; ");
-    if (rest.some((part) => /\bcctl /.test(part))) return fault(subject, what, [tab, rest.join("; ")]);
+    const [problem = "", ...rest] = message.split("; ");
+    if (rest.some((part) => /\bcctl /.test(part))) return fault(subject, problem, [tab, rest.join("; ")]);
     const array = node.storage.arrays.find((each) => subject === `array ${each.name}`);
     if (array !== undefined) {
-      const cure = cureOf(array, name)?.replace(/cctl disk replace .* --new SERIAL/, "`$&`");
-      return fault(subject, [withLevel(message, array), ...memberLines(array)].join("; "), [tab, cure ?? next]);
+      const hint = cureOf(array, name)?.replace(/cctl disk replace .* --new SERIAL/, "`$&`");
+      return fault(subject, [withLevel(message, array), ...memberLines(array)].join("; "), [tab, hint ?? next]);
     }
-    return fault(subject, message, message === "could not be read" ? ELSE : [tab, next]);
+    return fault(subject, message, message === "could not be read" ? DEFAULT_STEP : [tab, next]);
   });
   const { state } = node.config;
   if (awaitsDocument(node))
-    return [...faults, fault("configuration", "it has no document yet", ["status", NO_DOCUMENT])];
-  // A change that waits is pending too, and is said once.
-  const unsaid = unsaidReasons(node).filter((reason) => !reason.startsWith(`operation ${node.operation?.id} `));
-  if (unsaid.length === 0) return faults;
-  const cure = state === "drifted" ? DRIFTED : PENDING;
-  return [...faults, fault(`configuration ${state}`, unsaid.join("; "), ["configuration", cure])];
+    return [...faults, fault("configuration", "it has no document yet", ["status", NO_DOCUMENT_HINT])];
+  // A change awaiting confirmation also makes the configuration pending. It is shown as an operation, so it is left out
+  // here.
+  const driftReasons = unsaidReasons(node).filter((reason) => !reason.startsWith(`operation ${node.operation?.id} `));
+  if (driftReasons.length === 0) return faults;
+  const hint = state === "drifted" ? DRIFTED_HINT : PENDING_HINT;
+  return [...faults, fault(`configuration ${state}`, driftReasons.join("; "), ["configuration", hint])];
 }
 
-const NO_DOCUMENT = "`cctl apply NODE --file FILE` gives it one";
-const DRIFTED = "undo it on the node; a file below /etc that is no unit comes back with `cctl reboot NODE`";
-const PENDING = "apply the document that is meant; what no apply takes is marked as such";
+const NO_DOCUMENT_HINT = "`cctl apply NODE --file FILE` gives it one";
+const DRIFTED_HINT = "undo it on the node; a file below /etc that is no unit comes back with `cctl reboot NODE`";
+const PENDING_HINT = "apply the document that is meant; what no apply takes is marked as such";
 
 export const errorFault = (subject: string, { message, details = [], hint }: AppError): Fault => ({
   subject,
@@ -67,7 +68,9 @@ export const errorFault = (subject: string, { message, details = [], hint }: App
   cure: line((hint ?? "look at its console").replace(/\n\s*/g, " ")),
 });
 
-/** Without it a change that was taken back would leave nothing to see but a node that is well. */
+/**
+ * Reports a failed or rolled-back operation as a fault. Otherwise a rollback would leave only a healthy-looking node.
+ */
 export const endedFault = ({ id, kind, phase, failureReason = "no reason given" }: Operation, name: string): Fault => ({
   subject: printable(`${kind} ${phase}`),
   what: line(failureReason.split("\n", 1)[0]),

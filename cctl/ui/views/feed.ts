@@ -1,4 +1,4 @@
-/** Lines of logs and events. */
+/** Converts log entries and events to lines of the page's live feed. */
 import type { EventsLine, LogLine } from "../../../api/wire.ts";
 import { foldLine } from "../../../k0s/fold-line.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
@@ -23,7 +23,10 @@ export function ofLog(line: LogLine): FeedLine {
 export const ofEvent = ({ atMs, kind, severity, message }: EventsLine): FeedLine =>
   feedLine(new Date(atMs).toISOString(), kind, severity, message);
 
-/** Said by cctl among the node's lines, so that silence is not taken for calm. */
+/**
+ * Builds a feed line from cctl that reports lost or restored contact, so that an outage is not mistaken for a quiet
+ * node.
+ */
 export function contactLine(lost: AppError | undefined, nowMs: number): FeedLine {
   const at = new Date(nowMs).toISOString();
   if (lost === undefined) return feedLine(at, "cctl", "info", "the node answers again");

@@ -2,7 +2,7 @@ import { type Finding, formatFinding } from "../../../lib/core/finding.ts";
 import { printable } from "../../output/printable.ts";
 import type { PlacedFinding } from "../model.ts";
 
-/** Each with the line of the document that it is about. */
+/** Attaches to each finding the document line that it refers to. */
 export function placeFindings(findings: readonly Finding[], document: string): readonly PlacedFinding[] {
   const lines = document.split(/\r?\n/);
   return findings.map(({ file: _file, column: _column, line, ...finding }) => ({

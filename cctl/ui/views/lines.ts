@@ -1,4 +1,4 @@
-/** Text for the page. Everything that a node said passes here, and has its control characters made visible. */
+/** Builds styled text for the page. All text from a node passes through here, which escapes its control characters. */
 import { withOwnName } from "../../client/own-name.ts";
 import { printable } from "../../output/printable.ts";
 import type { Line, Span, Tone } from "../model.ts";
@@ -15,7 +15,10 @@ const TONES = new Map<string, Tone>([
   ["33", "warn"],
 ]);
 
-/** What cctl/output/ made with the paint `coloured`: the page says the same as the terminal. */
+/**
+ * Converts text that cctl/output/ colored with `ansiColor` into styled lines, so that the page shows the same as the
+ * terminal.
+ */
 export function linesOf(painted: string): readonly Line[] {
   return painted
     .trimEnd()
@@ -29,7 +32,7 @@ export function linesOf(painted: string): readonly Line[] {
     });
 }
 
-/** Commands stand between backticks, and call their node NODE or ADDR. */
+/** Styles the commands between backticks as code, and replaces their NODE or ADDR with the node's name. */
 export const withCommands = (text: string, name: string): Line =>
   withOwnName(text, name)
     .split("`")

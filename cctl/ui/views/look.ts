@@ -3,17 +3,20 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../state/model.ts";
 
-/** The last operation that was seen under way, as it was seen last: the node may be silent by now, or through with it. */
+/**
+ * The last known state of the operation most recently seen running on a node. The node may since have finished it or
+ * become unreachable.
+ */
 export interface Watched {
   readonly operation: Operation;
-  /** How far it is, in words. */
+  /** The operation's progress as text. */
   readonly doing: string;
   readonly atMs: number;
-  /** As it was at `atMs`. */
+  /** The confirmation state as of `atMs`. */
   readonly confirmation?: OperationAnswer["confirmation"];
 }
 
-/** What came of asking a node, and when by this machine's clocks. */
+/** The result of polling a node, with the time of the poll by this machine's clocks. */
 export interface Look {
   readonly status: Result<NodeAnswer, AppError>;
   readonly watched?: Watched | undefined;
@@ -25,7 +28,7 @@ export interface Seen {
   readonly address: string;
   readonly name: string;
   readonly looks: number;
-  /** The last one; undefined before the first. */
+  /** The latest poll result. Undefined before the first poll. */
   readonly look: Look | undefined;
   readonly ageMs: number;
   readonly isStale: boolean;

@@ -1,4 +1,7 @@
-/** The shared address and the overlays of a node. It knows the others by key and link address; here they have names. */
+/**
+ * Builds the Network tab: a node's virtual IP and overlays. The node knows its peers only by key and MAC address, so
+ * their names are added here.
+ */
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { formatSize } from "../../../disks/describe.ts";
 import { isQuiet } from "../../output/status.ts";
@@ -8,12 +11,13 @@ import type { Seen } from "./look.ts";
 import { statusFacts, table } from "./sections.ts";
 
 export function networkSections(node: NodeAnswer, all: readonly Seen[]): readonly Section[] {
-  const named = (is: (other: NodeAnswer) => boolean): string =>
+  const namesWhere = (matches: (other: NodeAnswer) => boolean): string =>
     all
-      .filter(({ look }) => look?.status.ok === true && is(look.status.value))
+      .filter(({ look }) => look?.status.ok === true && matches(look.status.value))
       .map(({ name }) => name)
       .join(" and ");
-  const ownerOf = (key: string): string => named(({ overlay }) => overlay.some(({ publicKey }) => publicKey === key));
+  const ownerOf = (key: string): string =>
+    namesWhere(({ overlay }) => overlay.some(({ publicKey }) => publicKey === key));
   const size = (bytes: number | undefined): Line => line(bytes === undefined ? undefined : formatSize(bytes));
   const overlays = node.overlay.flatMap(({ name, up, addresses, listenPort, publicKey, peers }): Section[] => [
     {
@@ -39,11 +43,15 @@ export function networkSections(node: NodeAnswer, all: readonly Seen[]): readonl
       ]),
     ),
   ]);
-  const shared = statusFacts(node, (label) => label === "address");
-  const holder = named(({ ha, cluster }) => ha?.holder === true && ha.vip === node.ha?.vip && cluster === node.cluster);
-  const held = holder === "" ? [] : [["holder", [line(holder, "strong")]] as const];
+  const vipFacts = statusFacts(node, (label) => label === "address");
+  const holder = namesWhere(
+    ({ ha, cluster }) => ha?.holder === true && ha.vip === node.ha?.vip && cluster === node.cluster,
+  );
+  const holderFacts = holder === "" ? [] : [["holder", [line(holder, "strong")]] as const];
   return [
-    shared.length > 0 ? { title: "Shared address", facts: [...shared, ...held] } : table("Shared address", [], []),
+    vipFacts.length > 0
+      ? { title: "Shared address", facts: [...vipFacts, ...holderFacts] }
+      : table("Shared address", [], []),
     ...(overlays.length > 0 ? overlays : [table("Overlay", [], [])]),
   ];
 }

@@ -7,7 +7,7 @@ import type { Line } from "../model.ts";
 import type { Look, Seen, Watched } from "./look.ts";
 import { overviewOf } from "./overview.ts";
 
-const well: NodeAnswer = {
+const healthyNode: NodeAnswer = {
   hostname: "n1",
   machineID: "",
   bootstrapped: true,
@@ -20,9 +20,9 @@ const well: NodeAnswer = {
   config: { state: "in-sync", reasons: [] },
 };
 
-function seen(look: Partial<Look>, name = "n1"): Seen {
-  const whole = { status: ok(well), atMs: 0, monotonicMs: 0, ...look };
-  return { address: name, name, looks: 1, look: whole, ageMs: 1_000, isStale: false };
+function cachedNode(look: Partial<Look>, name = "n1"): Seen {
+  const pollResult = { status: ok(healthyNode), atMs: 0, monotonicMs: 0, ...look };
+  return { address: name, name, looks: 1, look: pollResult, ageMs: 1_000, isStale: false };
 }
 
 function watching(more: Partial<Operation>, confirmation?: Watched["confirmation"]): Partial<Look> {
@@ -33,55 +33,60 @@ function watching(more: Partial<Operation>, confirmation?: Watched["confirmation
   };
 }
 
-const rowOf = (look: Partial<Look>) => overviewOf([seen(look)], "admin").nodes[0];
-const words = (line: Line): string => line.map(({ text }) => text).join("");
+const rowOf = (look: Partial<Look>) => overviewOf([cachedNode(look)], "admin").nodes[0];
+const textOf = (line: Line): string => line.map(({ text }) => text).join("");
 const faultsOf = (look: Partial<Look>) =>
-  rowOf(look)?.faults.map(({ subject, what, cure }) => [subject, words(what), words(cure)]);
+  rowOf(look)?.faults.map(({ subject, what, cure }) => [subject, textOf(what), textOf(cure)]);
 
-test("a fault has the node's own cure with its name put in, or else a next step; and is said once", () => {
+test("shows each fault once, with the node's own hint and name, or else a default next step", () => {
   const checks = [
     { name: "volume a", ok: false, message: "locked; `cctl luks unlock NODE a` opens it" },
     { name: "mount /a", ok: false, message: "not mounted" },
     { name: "new kind", ok: false, message: "red\u001b[31m" },
   ];
-  const health = { ...well.health, verdict: "degraded", checks } as const;
+  const health = { ...healthyNode.health, verdict: "degraded", checks } as const;
   const config = { state: "drifted", reasons: ["/a is not mounted"] } as const;
-  expect(faultsOf({ status: ok({ ...well, health, config }) })).toEqual([
+  expect(faultsOf({ status: ok({ ...healthyNode, health, config }) })).toEqual([
     ["volume a", "locked", "cctl luks unlock n1 a opens it"],
     ["mount /a", "not mounted", expect.stringContaining("cctl reboot n1")],
     ["new kind", "red\\x1b[31m", expect.stringContaining("cctl logs n1")],
   ]);
 });
 
-test("the cure for a k0s that has ended was a restart without its unit, which cctl refuses", () => {
-  const health = { ...well.health, checks: [{ name: "k0s", ok: false, message: "not active" }] };
+test("the hint for a stopped k0s names the unit to restart", () => {
+  const health = { ...healthyNode.health, checks: [{ name: "k0s", ok: false, message: "not active" }] };
   const kubernetes = { version: "v1", service: "k0sworker.service", active: false };
-  expect(faultsOf({ status: ok({ ...well, health, kubernetes }) })?.[0]?.[2]).toEndWith("cctl restart n1 k0sworker");
+  expect(faultsOf({ status: ok({ ...healthyNode, health, kubernetes }) })?.[0]?.[2]).toEndWith(
+    "cctl restart n1 k0sworker",
+  );
 });
 
-test("a node whose status is nonsense takes no other's row away", () => {
-  const { nodes } = overviewOf([seen({ status: ok({ hostname: 7 } as never) }), seen({}, "n2")], "admin");
+test("a malformed status from one node does not break the other rows", () => {
+  const { nodes } = overviewOf([cachedNode({ status: ok({ hostname: 7 } as never) }), cachedNode({}, "n2")], "admin");
   expect(nodes.map(({ state }) => state.word)).toEqual(["no status", "healthy"]);
   expect(nodes[0]?.faults[0]?.what).toEqual([{ text: "its status is not understood" }]);
 });
 
-test("controllers that disagree are not well, although each is", () => {
-  const of = (name: string): Seen =>
-    seen({ status: ok({ ...well, hostname: name, config: { ...well.config, clusterDigest: name } }) }, name);
-  const { verdict, faults } = overviewOf([of("a"), of("b")], "admin");
+test("reports a problem when healthy controllers disagree on cluster settings", () => {
+  const nodeNamed = (name: string): Seen =>
+    cachedNode(
+      { status: ok({ ...healthyNode, hostname: name, config: { ...healthyNode.config, clusterDigest: name } }) },
+      name,
+    );
+  const { verdict, faults } = overviewOf([nodeNamed("a"), nodeNamed("b")], "admin");
   expect(verdict.word).toBe("Not all is well: the controllers of a cluster disagree.");
-  expect(words(faults[0]?.cure ?? [])).toBe("cctl apply to all of them");
+  expect(textOf(faults[0]?.cure ?? [])).toBe("cctl apply to all of them");
 });
 
-test("a first boot is work, not a fault; a node that nobody gave a document is told how", () => {
-  const blank = { ...well, phase: "provisioning", config: { state: "unconfigured", reasons: [] } } as const;
+test("shows a first boot as in progress, and tells the operator to apply a document to an unconfigured node", () => {
+  const blank = { ...healthyNode, phase: "provisioning", config: { state: "unconfigured", reasons: [] } } as const;
   const status = ok({ ...blank, operation: { id: "op1", kind: "bootstrap" } });
-  const { verdict } = overviewOf([seen({ status, ...watching({ phase: "running" }) })], "admin");
+  const { verdict } = overviewOf([cachedNode({ status, ...watching({ phase: "running" }) })], "admin");
   expect(verdict.word).toBe("Not all is well: n1 is still at work.");
   expect(faultsOf({ status: ok(blank) })?.[0]?.[2]).toContain("cctl apply n1");
 });
 
-test("what this certificate can't confirm has no button for it", () => {
+test("offers no Keep button for a change that this certificate cannot confirm", () => {
   const running = (confirmation?: Watched["confirmation"]) => rowOf(watching({}, confirmation))?.running;
   expect(running({ leftMs: 60_000, needsNewCa: false })).toMatchObject({ leftMs: 59_000, canKeep: true });
   expect(running({ leftMs: 60_000, needsNewCa: true })).toMatchObject({ leftMs: 59_000, canKeep: false });
@@ -91,7 +96,7 @@ test("what this certificate can't confirm has no button for it", () => {
   });
 });
 
-test("the time runs on while the change has cut the node off, and that it was taken back is told", () => {
+test("keeps counting down while a change makes the node unreachable, and reports the rollback", () => {
   const cutOff = { ...watching({}, { leftMs: 60_000, needsNewCa: false }), status: fail("unreachable", "silent") };
   expect(rowOf(cutOff)?.running).toMatchObject({ leftMs: 59_000, canKeep: false, canTakeBack: false });
   expect(faultsOf(watching({ phase: "rolled-back", failureReason: "it was not confirmed in time" }))).toEqual([

@@ -1,4 +1,4 @@
-/** One row for each node, and one sentence for all. */
+/** Builds the overview: one row per node, and one summary sentence for all of them. */
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
 import type { OperatorRole } from "../../../lib/core/operator-role.ts";
@@ -12,41 +12,48 @@ import { line } from "./lines.ts";
 import { type Seen, hasFailed } from "./look.ts";
 import { runningOf } from "./running.ts";
 
-const ASKING: Standing = { word: "asking…", tone: "quiet" };
+const LOADING_BADGE: Standing = { word: "asking…", tone: "quiet" };
 
-interface Judged {
+interface EvaluatedNode {
   readonly row: NodeRow;
-  /** Absent where it gave none that is understood. */
+  /** Absent if the node gave no usable status. */
   readonly node?: NodeAnswer;
 }
 
-/** `warning`: as cctl prints it, with its hint on a second line. */
+/** Builds the page's overview. `warning` is in the form that cctl prints, with its hint on a second line. */
 export function overviewOf(all: readonly Seen[], role: OperatorRole | undefined, warning?: string): Overview {
-  const judged = all.map((seen) => judge(seen, role === "admin"));
-  const differing = clusterDifferences(judged.flatMap(({ node }) => node ?? []));
-  const faults = differing.map((text) => split("cluster", text, /; (?=cctl )/));
-  if (warning !== undefined) faults.push(split("certificate", warning.replace("cctl: warning: ", ""), /\n\s*hint: /));
-  const nodes = judged.map(({ row }) => row);
-  return { verdict: verdictOf(judged, differing.length > 0), nodes, faults, role: role ?? "no certificate", version };
+  const evaluated = all.map((seen) => evaluateNode(seen, role === "admin"));
+  const differing = clusterDifferences(evaluated.flatMap(({ node }) => node ?? []));
+  const faults = differing.map((text) => splitIntoFault("cluster", text, /; (?=cctl )/));
+  if (warning !== undefined)
+    faults.push(splitIntoFault("certificate", warning.replace("cctl: warning: ", ""), /\n\s*hint: /));
+  const nodes = evaluated.map(({ row }) => row);
+  return {
+    verdict: verdictOf(evaluated, differing.length > 0),
+    nodes,
+    faults,
+    role: role ?? "no certificate",
+    version,
+  };
 }
 
-function split(subject: string, text: string, at: RegExp): Fault {
+function splitIntoFault(subject: string, text: string, at: RegExp): Fault {
   const [what, cure] = text.trim().split(at);
   return { subject, what: line(what), cure: line(cure) };
 }
 
-function judge(seen: Seen, isAdmin: boolean): Judged {
+function evaluateNode(seen: Seen, isAdmin: boolean): EvaluatedNode {
   const { address, name, looks, look } = seen;
-  const bare = { address, name, looks, canChange: false, faults: [] };
-  const silent = (error: AppError): Judged => {
-    const state: Standing = { word: SILENCES.get(error.code) ?? "no status", tone: "bad" };
-    return { row: { ...bare, state, faults: [errorFault("no status", error)] } };
+  const baseRow = { address, name, looks, canChange: false, faults: [] };
+  const withoutStatus = (error: AppError): EvaluatedNode => {
+    const state: Standing = { word: STATE_BY_ERROR.get(error.code) ?? "no status", tone: "bad" };
+    return { row: { ...baseRow, state, faults: [errorFault("no status", error)] } };
   };
-  if (look === undefined) return { row: { ...bare, state: ASKING } };
+  if (look === undefined) return { row: { ...baseRow, state: LOADING_BADGE } };
   try {
     if (!look.status.ok) {
       const running = runningOf(seen, false);
-      return { row: { ...silent(look.status.error).row, ...(running && { running }) } };
+      return { row: { ...withoutStatus(look.status.error).row, ...(running && { running }) } };
     }
     const node = look.status.value;
     const skew = skewOf(version, node.os.booted.version);
@@ -56,15 +63,17 @@ function judge(seen: Seen, isAdmin: boolean): Judged {
     if (skew !== undefined) faults.push(errorFault("version", skew));
     const last = look.watched?.operation;
     if (last !== undefined && hasFailed(last)) faults.push(endedFault(last, name));
-    const state = seen.isStale ? ASKING : stateOf(node);
-    return { node, row: { ...bare, state, canChange, faults, facts: factsOf(node), ...(running && { running }) } };
+    const state = seen.isStale ? LOADING_BADGE : stateOf(node);
+    return { node, row: { ...baseRow, state, canChange, faults, facts: factsOf(node), ...(running && { running }) } };
   } catch {
-    // One node's answer must not take the rows of the others away.
-    return silent(appError("protocol", "its status is not understood", { hint: "is it of a much newer version?" }));
+    // A malformed response from one node must not break the rows of the others.
+    return withoutStatus(
+      appError("protocol", "its status is not understood", { hint: "is it of a much newer version?" }),
+    );
   }
 }
 
-const SILENCES = new Map([
+const STATE_BY_ERROR = new Map([
   ["unreachable", "unreachable"],
   ["wrong-peer", "another machine"],
   ["not-authorised", "not let in"],
@@ -89,7 +98,7 @@ function factsOf(node: NodeAnswer): NonNullable<NodeRow["facts"]> {
   };
 }
 
-/** The warmest sensor stands for all. */
+/** Summarizes CPU, memory and temperature. Only the hottest sensor is shown. */
 function loadOf({ usage }: NodeAnswer): string {
   const { processor, memory, temperatures = [] } = usage ?? {};
   const parts = [
@@ -100,33 +109,39 @@ function loadOf({ usage }: NodeAnswer): string {
   return parts.filter((part) => part !== false).join(", ");
 }
 
-/** Well is what `cctl status --check` calls so, and only where every node has just said it. */
-function verdictOf(all: readonly Judged[], doClustersDiffer: boolean): Standing {
-  const asked = all.filter(({ row }) => row.state === ASKING);
-  const known = all.filter((each) => !asked.includes(each));
+/**
+ * Builds the summary sentence. It reports all well only if every node has a fresh status that passes `cctl status
+ * --check`.
+ */
+function verdictOf(all: readonly EvaluatedNode[], doClustersDiffer: boolean): Standing {
+  const loading = all.filter(({ row }) => row.state === LOADING_BADGE);
+  const known = all.filter((each) => !loading.includes(each));
   const silent = known.filter(({ node }) => node === undefined);
   const waiting = known.filter(({ node, row }) => node !== undefined && row.running?.leftMs !== undefined);
-  const notAsWished = known.filter(({ node }) => node !== undefined && !isAsWished(node));
-  const unwell = notAsWished.filter(({ row }) => row.faults.length > 0 || row.running === undefined);
-  const busy = notAsWished.filter((each) => !unwell.includes(each) && !waiting.includes(each));
+  const notHealthy = known.filter(({ node }) => node !== undefined && !isAsWished(node));
+  const needingAttention = notHealthy.filter(({ row }) => row.faults.length > 0 || row.running === undefined);
+  const busy = notHealthy.filter((each) => !needingAttention.includes(each) && !waiting.includes(each));
   const clauses = [
     clause(silent, "gives no status", "give no status"),
-    clause(unwell, "needs attention", "need attention"),
+    clause(needingAttention, "needs attention", "need attention"),
     clause(waiting, "waits for a confirmation", "wait for a confirmation"),
     clause(busy, "is still at work", "are still at work"),
     doClustersDiffer ? "the controllers of a cluster disagree" : undefined,
   ].filter((text) => text !== undefined);
-  const open = clause(asked, "has not answered yet", "have not answered yet");
+  const loadingClause = clause(loading, "has not answered yet", "have not answered yet");
   if (clauses.length > 0) {
     const tone = known.some(({ row }) => row.state.tone === "bad") ? "bad" : "warn";
-    return { word: `Not all is well: ${[...clauses, ...(open === undefined ? [] : [open])].join(", ")}.`, tone };
+    return {
+      word: `Not all is well: ${[...clauses, ...(loadingClause === undefined ? [] : [loadingClause])].join(", ")}.`,
+      tone,
+    };
   }
-  if (open !== undefined) return { word: `No verdict so far: ${open}.`, tone: "quiet" };
+  if (loadingClause !== undefined) return { word: `No verdict so far: ${loadingClause}.`, tone: "quiet" };
   if (all.length === 0) return { word: "No node is known here any more.", tone: "quiet" };
   return { word: `All is well: ${clause(all, "is", "are")} healthy and in sync.`, tone: "good" };
 }
 
-function clause(nodes: readonly Judged[], one: string, several: string): string | undefined {
+function clause(nodes: readonly EvaluatedNode[], one: string, several: string): string | undefined {
   if (nodes.length === 0) return undefined;
   const who = nodes.length > 2 ? `${nodes.length} nodes` : nodes.map(({ row }) => row.name).join(" and ");
   return `${who} ${nodes.length === 1 ? one : several}`;

@@ -1,4 +1,4 @@
-/** The operation that a node is in the middle of, and what may be said to it. */
+/** Describes a node's running operation, and whether the user can confirm it or roll it back. */
 import { isOver } from "../../../state/model.ts";
 import { printable } from "../../output/printable.ts";
 import type { Running } from "../model.ts";
@@ -9,14 +9,16 @@ export function runningOf({ look, ageMs }: Seen, canChange: boolean): Running | 
   const { status, atMs } = look;
   const { operation, doing, confirmation: waiting, atMs: readAtMs } = look.watched;
   const id = printable(operation.id);
-  const told = (text: string): string => printable(status.ok ? text : `when it last answered: ${text}`);
-  const waits = operation.phase === "awaiting-confirmation";
-  // What waits without a time is one of several controllers: the cctl that wrote it says when k0s restarts.
-  if (waiting === undefined) return { id, text: told(doing), canKeep: false, canTakeBack: waits && canChange };
-  const how = waiting.needsNewCa ? " with a certificate of the new CA" : "";
+  const withStaleNote = (text: string): string => printable(status.ok ? text : `when it last answered: ${text}`);
+  const isPending = operation.phase === "awaiting-confirmation";
+  // A pending operation without a deadline is part of a multi-controller apply, where the cctl that started it decides
+  // when k0s restarts.
+  if (waiting === undefined)
+    return { id, text: withStaleNote(doing), canKeep: false, canTakeBack: isPending && canChange };
+  const caNote = waiting.needsNewCa ? " with a certificate of the new CA" : "";
   return {
     id,
-    text: told(`a change is made, and waits to be confirmed${how}`),
+    text: withStaleNote(`a change is made, and waits to be confirmed${caNote}`),
     leftMs: Math.max(0, waiting.leftMs - (atMs + ageMs - readAtMs)),
     canKeep: canChange && !waiting.needsNewCa,
     canTakeBack: canChange,

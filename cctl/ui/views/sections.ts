@@ -1,4 +1,4 @@
-/** The tabs of a node. */
+/** Builds the sections of a node's tabs. */
 import type { ConfigStatusAnswer, DiskAnswer, NodeAnswer } from "../../../api/wire.ts";
 import { countMembers } from "../../../raid/report.ts";
 import { type Operation, isOver } from "../../../state/model.ts";
@@ -10,11 +10,11 @@ import type { Fact, Line, Section, Tone } from "../model.ts";
 import { line, linesOf } from "./lines.ts";
 import { hasFailed } from "./look.ts";
 
-/** Labels of `cctl status` whose rows have a tab of their own. */
-const STORAGE = ["volume", "mount", "scrub", "trim", "disk"];
-const ELSEWHERE = [...STORAGE, "array", "overlay", "address"];
+/** The `cctl status` row labels that belong on the Storage tab. */
+const STORAGE_LABELS = ["volume", "mount", "scrub", "trim", "disk"];
+const LABELS_ON_OTHER_TABS = [...STORAGE_LABELS, "array", "overlay", "address"];
 
-/** Rows of `cctl status`; one without a label goes on with the one before it. */
+/** Returns the `cctl status` rows whose label is wanted. A row without a label is merged into the previous one. */
 export function statusFacts(node: NodeAnswer, isWanted: (label: string) => boolean, name?: string): readonly Fact[] {
   const facts: [string, Line[]][] = [];
   for (const [label, text] of statusRows(node, coloured, name)) {
@@ -29,27 +29,30 @@ export const table = (title: string, head: readonly string[], rows: readonly (re
   rows.length === 0 ? { title, note: line("none", "quiet") } : { title, head, rows };
 
 export const statusSections = (node: NodeAnswer, name: string): readonly Section[] => [
-  { title: "Status", facts: statusFacts(node, (label) => !ELSEWHERE.includes(label), name) },
+  { title: "Status", facts: statusFacts(node, (label) => !LABELS_ON_OTHER_TABS.includes(label), name) },
 ];
 
 export function storageSections(node: NodeAnswer): readonly Section[] {
   const rows = node.storage.arrays.flatMap((array) => {
     const { name, level, state, members = [], progressPercent } = array;
     const progress = progressPercent === undefined ? "" : `, ${progressPercent.toFixed(0)} %`;
-    const own = [
+    const arrayCells = [
       line(name, "strong"),
       line(level),
       line(`${state}, ${countMembers(array)}${progress}`, array.active < array.expected ? "bad" : undefined),
     ];
-    if (members.length === 0) return [[...own, [], [], []]];
-    return members.map(({ serial, device, state: is }, at) => [
-      ...(at === 0 ? own : [[], [], []]),
+    if (members.length === 0) return [[...arrayCells, [], [], []]];
+    return members.map(({ serial, device, state: memberState }, at) => [
+      ...(at === 0 ? arrayCells : [[], [], []]),
       line(serial, "code"),
       line(device),
-      line(is, is === "active" || is === "spare" ? undefined : is === "rebuilding" ? "warn" : "bad"),
+      line(
+        memberState,
+        memberState === "active" || memberState === "spare" ? undefined : memberState === "rebuilding" ? "warn" : "bad",
+      ),
     ]);
   });
-  const facts = statusFacts(node, (label) => STORAGE.includes(label));
+  const facts = statusFacts(node, (label) => STORAGE_LABELS.includes(label));
   return [
     table("Arrays", ["array", "level", "state", "serial", "device", "member"], rows),
     ...(facts.length === 0 ? [] : [{ title: "Filesystems and disk health", facts }]),
