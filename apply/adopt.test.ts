@@ -11,7 +11,7 @@ import { serveApply } from "./service/serve.ts";
 import type { ApplyDependencies } from "./service/model.ts";
 import { adoptBaseline, type AdoptOutcome } from "./adopt.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 afterEach(removeServices);
 
@@ -24,17 +24,17 @@ node: { name: n1 }
 ha: { enabled: true, virtualIP: 192.0.2.9/24, interface: eno1, authPass: s3cret-1, unicastPeers: [192.0.2.3] }
 `;
 
-interface Lost {
+interface NodeWithoutBaseline {
   readonly fake: ReturnType<typeof gateService>["fake"];
   readonly dependencies: ApplyDependencies;
   readonly state: State;
   readonly adopt: (document: string, isDryRun?: boolean) => Promise<AdoptOutcome>;
 }
 
-/** A node that runs this document, in whose database the row that says so is gone. */
-function lost(text: string, addresses: RecordedAddresses = {}): Lost {
-  const one = gateService(text);
-  const { fake } = one;
+/** Creates a node that runs this document but has lost the baseline row in its database. */
+function createNodeWithoutBaseline(text: string, addresses: RecordedAddresses = {}): NodeWithoutBaseline {
+  const node = gateService(text);
+  const { fake } = node;
   const { document } = parseDocument(text, { nowMs: 0 });
   if (document === undefined) throw new Error("not valid");
   for (const { path, content, mode } of renderNode({ document, hostname: "n1", machineId: "m", addresses }).files) {
@@ -47,124 +47,138 @@ function lost(text: string, addresses: RecordedAddresses = {}): Lost {
   fake.drop("/etc/corium/config.yaml");
   let row: Baseline | undefined;
   const baseline = { get: () => row, set: (next: Baseline) => void (row = next) };
-  const state: State = { ...one.state(), baseline };
-  const dependencies = { ...one.dependencies, state };
+  const state: State = { ...node.state(), baseline };
+  const dependencies = { ...node.dependencies, state };
   return {
     fake,
     dependencies,
     state,
-    adopt: (given, isDryRun = false) => adoptBaseline(dependencies, { text: given, isDryRun, requester }),
+    adopt: (documentText, isDryRun = false) => adoptBaseline(dependencies, { text: documentText, isDryRun, requester }),
   };
 }
 
-const writes = ({ fake }: Lost): readonly string[] =>
+const listWriteCalls = ({ fake }: NodeWithoutBaseline): readonly string[] =>
   fake.calls.filter((call) => /^files\.(write|remove|rename)|^systemd\.(re)?st/.test(call));
 
-test("the document that it runs becomes the record again: one operation, source 1, and nothing restarts", async () => {
-  const one = lost(PLAIN);
-  expect(await one.adopt(PLAIN, true)).toMatchObject({ answer: { status: "planned" } });
-  expect([writes(one), one.state.operations.list(), one.state.baseline.get()]).toEqual([[], [], undefined]);
-  expect(await one.adopt(PLAIN)).toMatchObject({ answer: { status: "adopted", operation: expect.any(String) } });
-  expect(writes(one)).toEqual(["files.write /etc/corium/config.yaml"]);
-  expect(one.state.operations.list()).toMatchObject([{ kind: "baseline-adopt", phase: "succeeded", requester }]);
-  const baseline = one.state.baseline.get();
+test("records the running document as the baseline in one operation, writes only config.yaml and restarts nothing", async () => {
+  const node = createNodeWithoutBaseline(PLAIN);
+  expect(await node.adopt(PLAIN, true)).toMatchObject({ answer: { status: "planned" } });
+  expect([listWriteCalls(node), node.state.operations.list(), node.state.baseline.get()]).toEqual([[], [], undefined]);
+  expect(await node.adopt(PLAIN)).toMatchObject({ answer: { status: "adopted", operation: expect.any(String) } });
+  expect(listWriteCalls(node)).toEqual(["files.write /etc/corium/config.yaml"]);
+  expect(node.state.operations.list()).toMatchObject([{ kind: "baseline-adopt", phase: "succeeded", requester }]);
+  const baseline = node.state.baseline.get();
   expect(baseline).toMatchObject({ hostname: "n1", machineId: "m", renderVersion: RENDER_VERSION, addresses: {} });
   expect(baseline?.document.text).toBe(PLAIN);
   expect(Object.keys(baseline?.rendered ?? {})).toContain(CONFIG);
-  // From here on it is a node as any other.
+  // After the adoption the node behaves like any other.
   const apply = { text: PLAIN, ownPatch: false, isDryRun: false, requester };
-  expect(await serveApply(one.dependencies, apply)).toMatchObject({ answer: { status: "unchanged" } });
+  expect(await serveApply(node.dependencies, apply)).toMatchObject({ answer: { status: "unchanged" } });
 });
 
-test("an operator adopted a document that turns the API off, and the API that was asked was closed by the next restart", async () => {
-  const one = lost(PLAIN);
+test("refuses an operator's document that turns off the API they are using", async () => {
+  const node = createNodeWithoutBaseline(PLAIN);
   const operator = { kind: "operator", name: "ann", role: "admin", fingerprint: "f", address: "192.0.2.7" } as const;
-  const asked = (isDryRun: boolean, document = `${PLAIN}api: { enabled: false }\n`) =>
-    adoptBaseline(one.dependencies, { text: document, isDryRun, requester: operator });
+  const adoptAsOperator = (isDryRun: boolean, document = `${PLAIN}api: { enabled: false }\n`) =>
+    adoptBaseline(node.dependencies, { text: document, isDryRun, requester: operator });
   for (const isDryRun of [true, false])
-    expect(await asked(isDryRun)).toMatchObject({ kind: "refused", status: 409, body: { reason: "closes-api" } });
-  expect([writes(one), one.state.baseline.get()]).toEqual([[], undefined]);
-  expect(await asked(false, PLAIN)).toMatchObject({ answer: { status: "adopted" } });
+    expect(await adoptAsOperator(isDryRun)).toMatchObject({
+      kind: "refused",
+      status: 409,
+      body: { reason: "closes-api" },
+    });
+  expect([listWriteCalls(node), node.state.baseline.get()]).toEqual([[], undefined]);
+  expect(await adoptAsOperator(false, PLAIN)).toMatchObject({ answer: { status: "adopted" } });
 });
 
-test("the addresses that it entered service with are read from its files", async () => {
+test("reads the addresses that the node was bootstrapped with from its files", async () => {
   const addresses = {
     apiAddress: "192.0.2.2",
     peerAddress: "192.0.2.2",
     nodeIp: "192.0.2.2",
     unicastSourceIp: "192.0.2.2",
   };
-  const one = lost(HA, addresses);
-  expect(await one.adopt(HA)).toMatchObject({ answer: { status: "adopted" } });
-  expect(one.state.baseline.get()?.addresses).toEqual(addresses);
-  expect(Object.keys(one.state.baseline.get()?.secretFingerprints ?? {})).toEqual(["ha.authPass"]);
+  const node = createNodeWithoutBaseline(HA, addresses);
+  expect(await node.adopt(HA)).toMatchObject({ answer: { status: "adopted" } });
+  expect(node.state.baseline.get()?.addresses).toEqual(addresses);
+  expect(Object.keys(node.state.baseline.get()?.secretFingerprints ?? {})).toEqual(["ha.authPass"]);
 });
 
-test("of a node with two families both addresses are read from its unit", async () => {
+test("reads both addresses of a dual-stack node from its unit", async () => {
   const text = `role: controller+worker
 k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } }
 `;
   const addresses = { apiAddress: "192.0.2.2", peerAddress: "192.0.2.2", nodeIp: "192.0.2.2", secondNodeIp: "fd00::2" };
-  const one = lost(text, addresses);
-  expect(await one.adopt(text)).toMatchObject({ answer: { status: "adopted" } });
-  expect(one.state.baseline.get()?.addresses).toEqual(addresses);
+  const node = createNodeWithoutBaseline(text, addresses);
+  expect(await node.adopt(text)).toMatchObject({ answer: { status: "adopted" } });
+  expect(node.state.baseline.get()?.addresses).toEqual(addresses);
 });
 
-describe("refused, and nothing is recorded", () => {
-  async function refusal(one: Lost, document: string) {
-    const outcome = await one.adopt(document);
-    expect([writes(one), one.state.operations.list(), one.state.baseline.get()]).toEqual([[], [], undefined]);
+describe("refuses and records nothing", () => {
+  async function expectRefusal(node: NodeWithoutBaseline, document: string) {
+    const outcome = await node.adopt(document);
+    expect([listWriteCalls(node), node.state.operations.list(), node.state.baseline.get()]).toEqual([
+      [],
+      [],
+      undefined,
+    ]);
     if (outcome.kind !== "refused") throw new Error("taken");
     return outcome;
   }
 
-  test("another document: what differs is named, each at once, with its diff", async () => {
-    const { status, body } = await refusal(lost(PLAIN), "role: single\nnode: {name: n1}\ncluster: {name: other}\n");
+  test("for a different document, listing every difference with its diff", async () => {
+    const { status, body } = await expectRefusal(
+      createNodeWithoutBaseline(PLAIN),
+      "role: single\nnode: {name: n1}\ncluster: {name: other}\n",
+    );
     expect([status, body.reason]).toEqual([409, "differs"]);
     expect(body.differences?.map(({ path }) => path)).toEqual([CONFIG, "/etc/systemd/system/k0scontroller.service"]);
     expect(body.differences?.[0]?.diff).toContain('-  name: "other"');
     expect(body.error).toContain(CONFIG);
   });
 
-  test("a file that somebody changed by hand, or that is gone", async () => {
-    const one = lost(PLAIN);
-    one.fake.put("/etc/hosts", "mine\n");
-    one.fake.drop(CONFIG);
-    const { body } = await refusal(one, PLAIN);
+  test("for a file that was edited by hand or is missing", async () => {
+    const node = createNodeWithoutBaseline(PLAIN);
+    node.fake.put("/etc/hosts", "mine\n");
+    node.fake.drop(CONFIG);
+    const { body } = await expectRefusal(node, PLAIN);
     expect(body.differences?.map(({ code, path }) => [code, path])).toEqual([
       ["file-changed", "/etc/hosts"],
       ["file-missing", CONFIG],
     ]);
   });
 
-  test("another password: neither of the two is told", async () => {
-    const { body } = await refusal(lost(HA, { unicastSourceIp: "192.0.2.2" }), HA.replace("s3cret-1", "s3cret-2"));
+  test("for a different password, revealing neither password", async () => {
+    const { body } = await expectRefusal(
+      createNodeWithoutBaseline(HA, { unicastSourceIp: "192.0.2.2" }),
+      HA.replace("s3cret-1", "s3cret-2"),
+    );
     expect(body.differences?.map(({ path }) => path)).toContain(CONFIG);
     expect(JSON.stringify(body)).not.toMatch(/s3cret-\d/);
   });
 
-  test("no role, and no document", async () => {
-    expect(await refusal(lost(PLAIN), "node: {name: n1}\n")).toMatchObject({ status: 409 });
-    const { status, body } = await refusal(lost(PLAIN), `${PLAIN}rolle: worker\n`);
+  test("for a document that has no role or is invalid", async () => {
+    expect(await expectRefusal(createNodeWithoutBaseline(PLAIN), "node: {name: n1}\n")).toMatchObject({ status: 409 });
+    const { status, body } = await expectRefusal(createNodeWithoutBaseline(PLAIN), `${PLAIN}rolle: worker\n`);
     expect([status, body.problems?.[0]?.message]).toEqual([400, expect.stringContaining("rolle")]);
   });
 
-  test("a k0s that can't be asked for its version", async () => {
-    const one = lost(PLAIN);
-    one.fake.programs.delete("k0s");
-    expect((await refusal(one, PLAIN)).status).toBe(503);
+  test("when the k0s version cannot be read", async () => {
+    const node = createNodeWithoutBaseline(PLAIN);
+    node.fake.programs.delete("k0s");
+    expect((await expectRefusal(node, PLAIN)).status).toBe(503);
   });
 });
 
-test("a call that fails, any of them: recorded whole or not at all, and it can be asked for again", async () => {
+test("records everything or nothing when any host call fails, and succeeds on retry", async () => {
   let isOver = false;
   for (let call = 1; !isOver; call += 1) {
-    const one = lost(PLAIN);
-    one.fake.failAt(call);
-    const outcome = await one.adopt(PLAIN);
+    const node = createNodeWithoutBaseline(PLAIN);
+    node.fake.failAt(call);
+    const outcome = await node.adopt(PLAIN);
     isOver = outcome.kind === "answer";
-    expect(one.state.operations.running()).toBeUndefined();
-    expect(one.state.baseline.get() === undefined).toBe(!isOver);
-    expect((await one.adopt(PLAIN)).kind).toBe("answer");
+    expect(node.state.operations.running()).toBeUndefined();
+    expect(node.state.baseline.get() === undefined).toBe(!isOver);
+    expect((await node.adopt(PLAIN)).kind).toBe("answer");
   }
 });

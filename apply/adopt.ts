@@ -1,6 +1,6 @@
 /**
- * The record of what a node runs was lost: a document that is named is checked against what is rendered on the node, and
- * becomes the record when nothing differs. No file but source 1 is written, and nothing restarts.
+ * Recovers a lost baseline (the record of what a node runs). The given document is compared with the rendered files on
+ * the node and becomes the baseline if nothing differs. Only /etc/corium/config.yaml is written, and nothing restarts.
  */
 import type { AdoptAnswer, ConfigReason } from "../api/wire.ts";
 import { parse } from "yaml";
@@ -44,7 +44,7 @@ export interface AdoptRequest {
 export type AdoptOutcome = { readonly kind: "answer"; readonly answer: AdoptAnswer } | Refused;
 
 export async function adoptBaseline(dependencies: ApplyDependencies, request: AdoptRequest): Promise<AdoptOutcome> {
-  // The document is to be recorded as what runs, whatever has ended since.
+  // Expiry dates are ignored: the document describes what already runs, even if something in it has expired since.
   const { findings, document } = dependencies.parse(request.text, ANY_TIME);
   if (document === undefined) {
     return refused(400, "invalid-document", "the document is not valid, and nothing was recorded; see problems", {
@@ -57,14 +57,14 @@ export async function adoptBaseline(dependencies: ApplyDependencies, request: Ad
       "differs",
       "role: the document gives the node none, so it is not what it runs; name the document that was applied last",
     );
-  // No file is rendered of it, so that nothing below would differ.
+  // api.enabled is not rendered into any file, so the comparison below would not notice it.
   if (request.requester.kind === "operator" && document.api?.enabled === false)
     return refused(
       409,
       "closes-api",
       "api.enabled: that document turns off the API that you ask through, and whoever lost the record would be locked out; name the document that was applied last, or adopt this one on the node's console",
     );
-  const found = await compare(dependencies, document);
+  const found = await compareNodeWithDocument(dependencies, document);
   if (!found.ok) return refused(503, found.error.code, `the node could not be compared: ${formatError(found.error)}`);
   const { differences } = found.value;
   if (differences.length > 0) {
@@ -76,7 +76,7 @@ export async function adoptBaseline(dependencies: ApplyDependencies, request: Ad
   const run = beginRun(dependencies, "baseline-adopt", request.requester);
   if (!run.ok) return busy(run.error);
   const operation = run.value.id;
-  const recorded = await record(dependencies, request, { ...found.value, document });
+  const recorded = await recordAdoptedBaseline(dependencies, request, { ...found.value, document });
   if (!recorded.ok) {
     const failureReason = formatError(recorded.error);
     run.value.fail(failureReason);
@@ -87,7 +87,7 @@ export async function adoptBaseline(dependencies: ApplyDependencies, request: Ad
   return { kind: "answer", answer: { status: "adopted", operation, warnings: findings } };
 }
 
-interface Compared {
+interface NodeComparison {
   readonly differences: readonly ConfigReason[];
   readonly node: NodeFacts;
   readonly k0sVersion: string;
@@ -95,8 +95,14 @@ interface Compared {
   readonly secrets: ReadonlyMap<string, Secret>;
 }
 
-/** By the addresses that the node was made with, as its files have them: of the candidates the one that fits best. */
-async function compare(dependencies: ApplyDependencies, document: Document): Promise<Result<Compared, AppError>> {
+/**
+ * Compares the node's files with the document once for each address that the node may have been bootstrapped with, and
+ * returns the comparison with the fewest differences.
+ */
+async function compareNodeWithDocument(
+  dependencies: ApplyDependencies,
+  document: Document,
+): Promise<Result<NodeComparison, AppError>> {
   const { host } = dependencies;
   const version = await readVersion(host);
   if (!version.ok) return version;
@@ -107,23 +113,26 @@ async function compare(dependencies: ApplyDependencies, document: Document): Pro
   const stored = await withStoredSecrets(host, inlineSecrets(document));
   if (!stored.ok) return stored;
   const secrets = await withStoredPasswords(host, document, stored.value);
-  let best: Compared | undefined;
-  const { candidates, second } = await ownAddresses(host, document);
+  let best: NodeComparison | undefined;
+  const { candidates, second } = await readAddressCandidates(host, document);
   for (const own of candidates) {
     const node = {
       hostname: hostname.value.trim(),
       machineId: machineId.value.trim(),
       addresses: addressesToRecord(document, own, second),
     };
-    const found = await compareWith(dependencies, document, node, secrets);
+    const found = await compareRenderedFiles(dependencies, document, node, secrets);
     const compared = { ...found, node, k0sVersion: version.value };
     if (best === undefined || compared.differences.length < best.differences.length) best = compared;
   }
   return best === undefined ? fail("adopt", "nothing to compare with") : ok(best);
 }
 
-/** None first: where k0s chose by itself nothing is in its files. */
-async function ownAddresses(
+/**
+ * Lists the addresses found in the node's files. The first candidate is undefined, because the files hold no address if
+ * k0s chose one itself.
+ */
+async function readAddressCandidates(
   host: Host,
   document: Document,
 ): Promise<{ readonly candidates: readonly (string | undefined)[]; readonly second?: string }> {
@@ -152,12 +161,12 @@ function readYaml(text: string): unknown {
   }
 }
 
-async function compareWith(
+async function compareRenderedFiles(
   { host, state }: ApplyDependencies,
   document: Document,
   node: NodeFacts,
   stored: ReadonlyMap<string, Secret>,
-): Promise<Pick<Compared, "differences" | "rendered" | "secrets">> {
+): Promise<Pick<NodeComparison, "differences" | "rendered" | "secrets">> {
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
   const handedOver = state.handover.done()?.stack;
   const expected = expectedNode({ document, node, owned: state.owned.list(), handedOver });
@@ -173,21 +182,26 @@ async function compareWith(
     }
     rendered[path] = sha256Of(found.value);
     const field = secretFieldOf(file);
-    // The whole file is a secret that may only be known to its source: as far as the document has it, it must be that.
+    // The whole file is a secret that may be known only to its source. It is compared only if the document holds the
+    // secret's value.
     const known = field === undefined ? undefined : stored.get(field)?.reveal().trim();
     if (field !== undefined) secrets.set(field, new Secret(field, found.value.trim()));
     if (field !== undefined && (known === undefined || known === found.value.trim())) continue;
     const filled = fillFiles([file], secrets);
     if (filled.ok && filled.value[0]?.content === found.value) continue;
-    const prints = secretFingerprints(secrets, fingerprintKey);
-    const diff = handEditDiff({ expected: file, found: found.value, secretFingerprints: prints, fingerprintKey });
+    const fingerprints = secretFingerprints(secrets, fingerprintKey);
+    const diff = handEditDiff({ expected: file, found: found.value, secretFingerprints: fingerprints, fingerprintKey });
     const message = `${path} differs from what that document renders`;
     differences.push({ code: "file-changed", message, path, ...(diff === undefined ? {} : { diff }) });
   }
-  return { differences: [...differences, ...(await unitDifference(host, document, expected))], rendered, secrets };
+  return { differences: [...differences, ...(await findUnitDifference(host, document, expected))], rendered, secrets };
 }
 
-async function unitDifference(host: Host, document: Document, { k0s }: ExpectedNode): Promise<readonly ConfigReason[]> {
+async function findUnitDifference(
+  host: Host,
+  document: Document,
+  { k0s }: ExpectedNode,
+): Promise<readonly ConfigReason[]> {
   const path = unitFile(unitOf(document));
   const text = await host.files.readText(path);
   const command = text.ok ? parseUnit(text.value) : undefined;
@@ -196,10 +210,10 @@ async function unitDifference(host: Host, document: Document, { k0s }: ExpectedN
   return [{ code: "unit-changed", message, path }];
 }
 
-async function record(
+async function recordAdoptedBaseline(
   { host, state, paths }: ApplyDependencies,
   request: AdoptRequest,
-  { document, node, k0sVersion, rendered, secrets }: Compared & { readonly document: Document },
+  { document, node, k0sVersion, rendered, secrets }: NodeComparison & { readonly document: Document },
 ): Promise<Result<void, AppError>> {
   const source = [{ path: paths.config, recorded: undefined, content: request.text }];
   const kept = await keepHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, source));
@@ -212,8 +226,8 @@ async function record(
   const { requester, text } = request;
   return recordTogether(state, () => {
     const stored = state.documents.add({ text, atMs, requester, origin: "apply" });
-    const made = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
-    state.baseline.set(newBaseline({ ...node, ...made }));
+    const baselineFields = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
+    state.baseline.set(newBaseline({ ...node, ...baselineFields }));
     if (state.meta.get("in-service-at-ms") === undefined) state.meta.set("in-service-at-ms", String(atMs));
   });
 }

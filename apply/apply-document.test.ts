@@ -15,7 +15,7 @@ import { planApply } from "./plan.ts";
 import { recoverApply } from "./undo/undo.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-/** A boot for each call, on a machine that may be busy. */
+/** These tests simulate one boot for each host call, on a machine that may be busy. */
 const MANY_BOOTS_MS = 120_000;
 
 const ingress = { name: "ingress", chart: "oci://registry.example.com/ingress", namespace: "default" };
@@ -28,7 +28,7 @@ const stack = (name: string, text = "a") => ({
     },
   ],
 });
-/** With a password that only its source knew. */
+/** The VRRP password comes from a file, so the document does not hold its value. */
 const ha = { enabled: true, virtualIP: "192.0.2.9/24", authPassFrom: { file: "/run/vrrp" }, unicastPeers: [] };
 
 const before = makeDocument({
@@ -49,7 +49,7 @@ const text = (document: Document): string => `# ${document.addons.length}\n${JSO
 const node = { hostname: "c1", machineId: "0123456789", addresses: { apiAddress: "192.0.2.2" } };
 const secrets = new Map([["ha.authPassFrom", new Secret("ha.authPassFrom", "s3cr3t")]]);
 
-/** A node in service with `before`; `recorded` is its database. */
+/** A bootstrapped node that runs the `before` document. `recorded` stands for its database. */
 class Node {
   readonly fake: FakeHost;
   readonly k0s: FakeK0s;
@@ -64,7 +64,7 @@ class Node {
       const file = fillSecrets(rendered, secrets);
       if (!file.ok) throw new Error(file.error.message);
       this.fake.put(file.value.path, file.value.content, { mode: file.value.mode });
-      // What is written through the port is durable and kept; the fixture does the same by hand.
+      // The host's file port also keeps a persistent copy of each file under /etc, so the fixture does the same.
       if (file.value.path.startsWith("/etc/")) {
         this.fake.put(`/var/lib/corium${file.value.path}`, file.value.content, { mode: file.value.mode });
       }
@@ -132,7 +132,7 @@ class Node {
     return done.value;
   }
 
-  /** Everything an operator could see of it, without what an undo keeps and what is in RAM. */
+  /** Returns the state that an operator can see, without undo snapshots and files in RAM. */
   shape(): Record<string, unknown> {
     const files = this.fake.paths().filter((path) => !/^\/(?:var\/lib\/corium\/undo|run)\//.test(path));
     const timer = this.fake.unitTable.get("corium-upgrade.timer");
@@ -145,14 +145,14 @@ class Node {
   }
 }
 
-const asBefore = new Node().shape();
-const asAfter = await (async () => {
+const stateBeforeApply = new Node().shape();
+const stateAfterApply = await (async () => {
   const done = new Node();
   expect((await done.apply()).status).toBe("reconciled");
   return done.shape();
 })();
 
-test("an apply writes what changed, restarts k0scontroller once, records, and keeps source 1", async () => {
+test("an apply writes the changed files, restarts k0scontroller once, records the baseline and updates config.yaml", async () => {
   const one = new Node();
   expect(await one.apply()).toEqual({
     status: "reconciled",
@@ -184,13 +184,13 @@ test("an apply writes what changed, restarts k0scontroller once, records, and ke
   ]);
 });
 
-test("unchanged: nothing is called at all", async () => {
+test("makes no host calls for an unchanged document", async () => {
   const one = new Node();
   expect(await one.apply(before)).toEqual({ status: "unchanged" });
   expect(one.fake.calls).toEqual([]);
 });
 
-test("manifests and timers alone restart nothing of k0s", async () => {
+test("does not restart k0s when only manifests and timers change", async () => {
   const one = new Node();
   const to = {
     ...before,
@@ -202,14 +202,14 @@ test("manifests and timers alone restart nothing of k0s", async () => {
   expect(one.fake.calls).toContain("systemd.restart corium-upgrade.timer");
 });
 
-test("refused: nothing is called at all", async () => {
+test("makes no host calls for a refused change", async () => {
   const one = new Node();
   expect((await one.apply(changeDocument(after, { node: { name: "other" } }))).status).toBe("failed");
   expect(one.fake.calls).toEqual([]);
 });
 
-describe("k0s does not come back", () => {
-  test("files restored, k0s restarted with the old ones, its last words told", async () => {
+describe("when k0s does not come back", () => {
+  test("restores the files, restarts k0s with them and reports its last log message", async () => {
     const one = new Node(fakeK0s({ slowness: 0, poison: "ingress" }));
     const outcome = await one.apply();
     expect(outcome.status).toBe("rolled-back");
@@ -219,24 +219,24 @@ describe("k0s does not come back", () => {
           "k0scontroller ends and is started again and again: failed to start controller node components: APIServer health-check timed out",
       },
     });
-    expect(one.shape()).toEqual(asBefore);
+    expect(one.shape()).toEqual(stateBeforeApply);
     expect(one.fake.calls.filter((call) => call === "systemd.restart k0scontroller.service")).toHaveLength(2);
     expect(await one.recover()).toEqual([]);
   });
 
-  test("a timer that never started does not keep k0s waiting for files that are all back", async () => {
+  test("completes the rollback even if a restored timer fails to start", async () => {
     const one = new Node(fakeK0s({ slowness: 0, poison: "ingress" }));
     const timer = one.fake.unitTable.get("corium-upgrade.timer");
     if (timer === undefined) throw new Error("no timer");
     let starts = 0;
-    // The timer takes the new schedule, and not the one from before.
+    // The timer starts with the new schedule and fails to start with the old one.
     timer.onStart = () => (++starts > 1 ? err(appError("systemd", "bad unit file setting")) : ok(undefined));
     const proposal = { ...after, upgrades: { automatic: "apply", schedule: "Sat 05:00" } as const };
     expect((await one.apply(proposal)).status).toBe("rolled-back");
     expect(starts).toBe(2);
   });
 
-  test("a timer and a stack that came go again, and the stack's folder stays until its objects are gone", async () => {
+  test("removes a new timer and a new stack, but keeps the stack's directory until its objects are deleted", async () => {
     const one = new Node(fakeK0s({ slowness: 0, poison: "ingress" }));
     one.fake.unitTable.delete("corium-upgrade.timer");
     for (const unit of ["service", "timer"]) {
@@ -245,45 +245,45 @@ describe("k0s does not come back", () => {
     }
     const baseline = { ...before, upgrades: { automatic: "none", schedule: "daily" } as const };
     const proposal = { ...after, upgrades: { automatic: "apply", schedule: "daily" } as const };
-    const asItWas = one.shape();
+    const originalState = one.shape();
     expect((await one.apply(proposal, { from: baseline })).status).toBe("rolled-back");
-    expect(one.shape()).toEqual(asItWas);
+    expect(one.shape()).toEqual(originalState);
     expect(one.fake.calls).toContain("systemd.enable corium-upgrade.timer");
     expect(one.fake.unitTable.get("corium-upgrade.timer")).toMatchObject({ isEnabled: false, activeState: "inactive" });
-    // Without it k0s would leave the stack's objects in the cluster for ever.
+    // Without the directory, k0s would leave the stack's objects in the cluster forever.
     expect(one.fake.calls).toContain("files.remove /var/lib/k0s/manifests/extra/ns.yaml");
     expect(one.fake.calls).not.toContain("files.remove /var/lib/k0s/manifests/extra");
   });
 
-  test("k0s refuses the config: nothing is changed, k0s keeps running", async () => {
+  test("changes nothing and leaves k0s running if k0s rejects the config", async () => {
     const one = new Node(fakeK0s({ slowness: 0, invalid: "ingress" }));
     expect(await one.apply()).toMatchObject({ status: "failed", error: { code: "k0s-config" } });
-    expect(one.shape()).toEqual(asBefore);
+    expect(one.shape()).toEqual(stateBeforeApply);
     expect(one.fake.calls.some((call) => call.startsWith("systemd."))).toBe(false);
   });
 
-  test("the baseline can't be recorded: everything is put back", async () => {
+  test("rolls everything back if the baseline cannot be recorded", async () => {
     const one = new Node();
     const outcome = await one.apply(after, { ports: { record: () => fail("state", "the disk is full") } });
     expect(outcome).toMatchObject({ status: "rolled-back", error: { message: "the disk is full" } });
-    expect(one.shape()).toEqual(asBefore);
+    expect(one.shape()).toEqual(stateBeforeApply);
   });
 });
 
-describe("the disk is full when the files are to be put back", () => {
-  /** What is written or removed from then on fails, until somebody makes room after this long. */
-  function full(one: Node, roomAfterMs: number): { readonly host: Host; readonly fill: () => void } {
+describe("when the disk is full during a rollback", () => {
+  /** After `fill` is called, writes fail until space is freed after the given time. */
+  function hostWithFullDisk(one: Node, freeSpaceAfterMs: number): { readonly host: Host; readonly fill: () => void } {
     let untilMs = 0;
     const { fake } = one;
     const write: Host["files"]["write"] = async (...given) =>
       fake.clock.monotonicMs() < untilMs ? fail("ENOSPC", "no space is left") : fake.files.write(...given);
     const fill = (): void => {
-      untilMs = fake.clock.monotonicMs() + roomAfterMs;
+      untilMs = fake.clock.monotonicMs() + freeSpaceAfterMs;
     };
     return { host: { ...fake, files: { ...fake.files, write } }, fill };
   }
-  async function applyOn(one: Node, roomAfterMs: number): Promise<ApplyEnd> {
-    const { host, fill } = full(one, roomAfterMs);
+  async function applyWithFullDisk(one: Node, freeSpaceAfterMs: number): Promise<ApplyEnd> {
+    const { host, fill } = hostWithFullDisk(one, freeSpaceAfterMs);
     const record: ApplyPorts["record"] = () => {
       fill();
       return fail("state", "the disk is full");
@@ -291,25 +291,28 @@ describe("the disk is full when the files are to be put back", () => {
     return one.apply(after, { host, ports: { record } });
   }
 
-  test("a change that nobody confirmed stayed half made until somebody came: it is put back when there is room", async () => {
+  test("retries the rollback until there is free space", async () => {
     const one = new Node();
-    expect(await applyOn(one, 90_000)).toMatchObject({ status: "rolled-back", error: { message: "the disk is full" } });
-    expect(one.shape()).toEqual(asBefore);
+    expect(await applyWithFullDisk(one, 90_000)).toMatchObject({
+      status: "rolled-back",
+      error: { message: "the disk is full" },
+    });
+    expect(one.shape()).toEqual(stateBeforeApply);
     expect(one.messages).toContain("the files can't be put back yet, and it is tried again: no space is left");
     expect(await one.recover()).toEqual([]);
   });
 
-  test("it stays full: the operation ends, and the next start puts it back", async () => {
+  test("ends the operation if the disk stays full, and rolls back at the next start", async () => {
     const one = new Node();
-    const outcome = await applyOn(one, 24 * 3600_000);
+    const outcome = await applyWithFullDisk(one, 24 * 3600_000);
     expect(outcome).toMatchObject({ status: "stuck", error: { cause: { message: "no space is left" } } });
-    expect(one.shape()).not.toEqual(asBefore);
+    expect(one.shape()).not.toEqual(stateBeforeApply);
     expect(await one.recover()).toEqual([expect.objectContaining({ outcome: "undone" })]);
-    expect(one.shape()).toEqual(asBefore);
+    expect(one.shape()).toEqual(stateBeforeApply);
   });
 });
 
-test("a file that can't be kept fails the apply before anything is replaced", async () => {
+test("fails before replacing anything if a file cannot be saved in the snapshot", async () => {
   const one = new Node();
   one.fake.drop("/var/lib/k0s/manifests/site/ns.yaml");
   one.fake.put("/var/lib/k0s/manifests/site/ns.yaml/inside", "x");
@@ -317,7 +320,7 @@ test("a file that can't be kept fails the apply before anything is replaced", as
   expect(one.fake.text("/etc/k0s/k0s.yaml")).not.toContain("ingress");
 });
 
-test("of finished sets the newest three stay", async () => {
+test("keeps the three newest finished undo snapshots", async () => {
   const one = new Node();
   for (let count = 0; count < 5; count += 1) {
     one.fake.setNow(Date.UTC(2026, 1, 1 + count));
@@ -334,25 +337,25 @@ test("of finished sets the newest three stay", async () => {
 describe("helm", () => {
   const single = (more: Partial<Document> = {}) => makeDocument({ role: "single", ...more });
 
-  test("an apply is over when the release is there", async () => {
+  test("an apply finishes when the release is installed", async () => {
     const one = new Node();
     expect(await one.apply(single({ addons: [ingress] }), { from: single() })).toMatchObject({ status: "reconciled" });
     expect(one.steps.at(-1)).toBe("apply:charts done");
     expect(one.fake.calls.filter((call) => call.includes("get charts.helm.k0sproject.io")).length).toBeGreaterThan(1);
   });
 
-  test("an apply cut off what helm was at for the one before it, which held up every later upgrade", async () => {
+  test("waits for a pending Helm upgrade before restarting k0s", async () => {
     const one = new Node();
-    const asked = one.fake.programs.get("k0s");
-    let looks = 0;
+    const originalProgram = one.fake.programs.get("k0s");
+    let pollCount = 0;
     one.fake.programs.set("k0s", (request, fake) => {
-      if (request.argv.includes("secrets") && (looks += 1) === 3) one.k0s.charts.pending.clear();
-      return asked?.(request, fake) ?? "";
+      if (request.argv.includes("secrets") && (pollCount += 1) === 3) one.k0s.charts.pending.clear();
+      return originalProgram?.(request, fake) ?? "";
     });
     const from = single({ addons: [{ ...ingress, version: "1.0.0" }] });
     expect(await one.apply(from, { from: single() })).toMatchObject({ status: "reconciled" });
     one.k0s.charts.pending.set("default ingress 2", one.fake.clock.nowMs());
-    looks = 0;
+    pollCount = 0;
     const earlier = one.fake.calls.length;
     const to = single({ addons: [{ ...ingress, version: "1.1.0" }] });
     expect(await one.apply(to, { from })).toMatchObject({ status: "reconciled" });
@@ -362,7 +365,7 @@ describe("helm", () => {
     expect(one.messages).toContain("waiting for helm before k0s restarts, two minutes at most: it upgrades ingress");
   });
 
-  test("a chart that fails by itself: helm's words, nothing undone", async () => {
+  test("reports Helm's error for a failing chart and rolls nothing back", async () => {
     const k0s = fakeK0s({ slowness: 0 });
     k0s.badChart = "ingress";
     const one = new Node(k0s);
@@ -375,7 +378,7 @@ describe("helm", () => {
     expect(await one.recover()).toEqual([]);
   });
 
-  test("another URL of a repository makes no release to wait for", () => {
+  test("does not wait for a release when only a repository URL changes", () => {
     const from = (url: string) =>
       single({ addons: [{ ...ingress, chart: "in/ingress", repository: { name: "in", url } }] });
     const plan = planApply({
@@ -388,7 +391,7 @@ describe("helm", () => {
   });
 });
 
-describe("died at any call, the node is as before or as after, never between", () => {
+describe("a crash at any host call leaves the node in either the old or the new state", () => {
   for (const when of ["before", "after"] as const) {
     test(
       `power lost ${when} the call`,
@@ -396,17 +399,19 @@ describe("died at any call, the node is as before or as after, never between", (
         for (let at = 1; ; at += 1) {
           const one = new Node();
           one.fake.dieAt(at, when);
-          let isThrough = true;
+          let hasCompleted = true;
           await one.apply().catch((error: unknown) => {
             if (!(error instanceof MachineDied)) throw error;
-            isThrough = false;
+            hasCompleted = false;
           });
-          if (!isThrough) {
+          if (!hasCompleted) {
             one.fake.boot();
             await one.recover();
           }
-          expect(one.shape()).toEqual(one.recorded.sha256 === sha256Of(text(after)) ? asAfter : asBefore);
-          if (isThrough) break;
+          expect(one.shape()).toEqual(
+            one.recorded.sha256 === sha256Of(text(after)) ? stateAfterApply : stateBeforeApply,
+          );
+          if (hasCompleted) break;
           expect(await one.recover()).toEqual([]);
           expect(at).toBeLessThan(300);
         }
@@ -422,11 +427,11 @@ describe("died at any call, the node is as before or as after, never between", (
         for (let second = 1; ; second += 1) {
           const one = new Node();
           one.fake.dieAt(first, "after");
-          const isThrough = await one.apply().then(
+          const hasCompleted = await one.apply().then(
             () => true,
             () => false,
           );
-          if (isThrough) return;
+          if (hasCompleted) return;
           one.fake.boot();
           one.fake.dieAt(second, "after");
           const isRecovered = await one.recover().then(
@@ -437,7 +442,9 @@ describe("died at any call, the node is as before or as after, never between", (
             one.fake.boot();
             await one.recover();
           }
-          expect(one.shape()).toEqual(one.recorded.sha256 === sha256Of(text(after)) ? asAfter : asBefore);
+          expect(one.shape()).toEqual(
+            one.recorded.sha256 === sha256Of(text(after)) ? stateAfterApply : stateBeforeApply,
+          );
           if (isRecovered) break;
         }
       }
@@ -446,26 +453,26 @@ describe("died at any call, the node is as before or as after, never between", (
   );
 
   test(
-    "the process killed, k0s going on",
+    "the process is killed while k0s keeps running",
     async () => {
       for (let at = 1; ; at += 1) {
         const one = new Node();
-        let isThrough = true;
-        await one.apply(after, { host: killedAt(one.fake, at) }).catch(() => (isThrough = false));
-        if (!isThrough) await one.recover();
-        expect(one.shape()).toEqual(one.recorded.sha256 === sha256Of(text(after)) ? asAfter : asBefore);
+        let hasCompleted = true;
+        await one.apply(after, { host: hostKilledAtCall(one.fake, at) }).catch(() => (hasCompleted = false));
+        if (!hasCompleted) await one.recover();
+        expect(one.shape()).toEqual(one.recorded.sha256 === sha256Of(text(after)) ? stateAfterApply : stateBeforeApply);
         expect(one.fake.unitTable.get("k0scontroller.service")?.activeState).toBe("active");
-        if (isThrough) break;
+        if (hasCompleted) break;
       }
     },
     MANY_BOOTS_MS,
   );
 });
 
-/** The same machine, seen by a process that is killed at its nth call. */
-function killedAt(fake: FakeHost, at: number): Host {
+/** Wraps the fake host so that the calling process is killed at its nth host call. */
+function hostKilledAtCall(fake: FakeHost, at: number): Host {
   let left = at;
-  const mortal = <T extends object>(port: T): T =>
+  const withKillSwitch = <T extends object>(port: T): T =>
     new Proxy(port, {
       get(target, name) {
         const member = Reflect.get(target, name) as unknown;
@@ -482,8 +489,8 @@ function killedAt(fake: FakeHost, at: number): Host {
       if ((left -= 1) <= 0) throw new Error("killed");
       return fake.exec(request);
     },
-    files: mortal(fake.files),
-    systemd: mortal(fake.systemd),
+    files: withKillSwitch(fake.files),
+    systemd: withKillSwitch(fake.systemd),
     clock: fake.clock,
   };
 }

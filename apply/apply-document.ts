@@ -1,8 +1,7 @@
 /**
- * The apply: all of a document's safe difference becomes true now, or nothing of it.
- *
- * check → snapshot → write → restart → wait until k0s answers → confirm → record. Until it is recorded every failure puts
- * the files back; `recoverApply` does the same for a process or a machine that died in between.
+ * Applies a document to a running node atomically: either every safe change takes effect or none does.
+ * The steps are: check → snapshot → write → restart → wait until k0s responds → confirm → record. Any failure before
+ * the record step restores the files. `recoverApply` does the same after the process or the machine died partway.
  */
 import { type AppError, appError, fail } from "../lib/core/app-error.ts";
 import type { Paths } from "../lib/core/paths.ts";
@@ -31,19 +30,22 @@ import { withPasswords } from "./passwords.ts";
 
 export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "text"> {
   readonly operation: string;
-  /** Resolved, by field path. A secret that only its source knew is taken from the file that is in place. */
+  /**
+   * The resolved secrets, by field path. A secret that was known only to its source is read from the file already on
+   * the node.
+   */
   readonly secrets: ReadonlyMap<string, Secret>;
   /** The file digests of the baseline. */
   readonly rendered: RenderedDigests;
-  /** The hash of the baseline's document, which source 1 holds. */
+  /** The hash of the baseline's document, which is also the content of /etc/corium/config.yaml. */
   readonly sourceSha256: string;
-  /** The number of the baseline's document. */
+  /** The database ID of the baseline's document. */
   readonly baselineId?: number;
-  /** What is recorded of all that was rendered with. */
+  /** Returns the summary of the render inputs that is stored in the baseline. */
   readonly inputsWith: (
     secrets: ReadonlyMap<string, Secret>,
   ) => Pick<Made, "inputHash" | "secretFingerprints" | "moved">;
-  /** How long k0s may take to answer before the files are put back. */
+  /** How long k0s may take to respond before the files are rolled back. */
   readonly timeoutMs?: number;
 }
 
@@ -52,40 +54,52 @@ export interface ApplyPorts {
   readonly paths: Pick<Paths, "stateDir" | "config">;
   readonly report: (message: string) => void;
   readonly onStep: (step: Pick<OperationStep, "id" | "title">, state: OperationStep["state"]) => void;
-  /** Document and baseline; durable when it returns. */
-  readonly record: (made: Made) => Result<void, AppError>;
-  /** Between writing and restarting, where other controllers must have their files first; an error takes it back. */
+  /** Stores the document and the new baseline. Both are durable when this returns. */
+  readonly record: (change: Made) => Result<void, AppError>;
+  /**
+   * Runs between writing and restarting, to wait until the other controllers have written their files. An error rolls
+   * the change back.
+   */
   readonly hold?: () => Promise<Result<void, AppError>>;
-  /** After `hold`: whether no other controller restarts after this one. Before that the leader may still run the old add-ons. */
+  /**
+   * Returns true if no other controller restarts after this one. Valid only after `hold`. Until the last restart, the
+   * leader may still run the old add-ons.
+   */
   readonly isLast?: () => boolean;
-  /** After the restart: until the cluster has this controller again. */
+  /** Waits after the restart until this controller has rejoined the cluster. */
   readonly settle?: () => Promise<Result<void, AppError>>;
-  /** After the record of a controller's move. */
+  /** Updates the etcd peer URL after a controller's address change has been recorded. */
   readonly tellEtcd?: () => Promise<Result<void, AppError>>;
-  /** Another controller leads: that one applies manifests, and alone knows what is refused of them. */
+  /**
+   * Set when another controller is the leader. Only the leader applies manifests and knows which objects the cluster
+   * rejects.
+   */
   readonly isFollower?: true;
-  /** Between the change and its record: until somebody says that it may stay; an error takes it back. */
-  readonly confirm?: (made: Made, record: UndoRecord) => Promise<Result<void, AppError>>;
+  /** Waits for an operator to confirm the change before it is recorded. An error rolls the change back. */
+  readonly confirm?: (change: Made, record: UndoRecord) => Promise<Result<void, AppError>>;
 }
 
-/** What became of the machine. */
+/** The state in which an apply left the node. */
 export type ApplyEnd =
   | { readonly status: "unchanged" }
   | { readonly status: "reconciled"; readonly restarted: readonly string[]; readonly written: readonly string[] }
-  /** The document is what the node runs, but helm could not make a release of it; nothing is undone. */
+  /** The node runs the document, but Helm failed to install or upgrade a release. Nothing is rolled back. */
   | { readonly status: "chart-failed"; readonly error: AppError }
-  /** The document is what the node runs, but the cluster refuses objects of its manifests; nothing is undone. */
+  /** The node runs the document, but the cluster rejects objects in its manifests. Nothing is rolled back. */
   | { readonly status: "manifests-refused"; readonly error: AppError }
-  /** The node has moved, but etcd has its old address still; nothing is undone. */
+  /** The node has its new address, but etcd still has the old one. Nothing is rolled back. */
   | { readonly status: "etcd-untold"; readonly error: AppError }
-  /** Nothing was changed. */
+  /** The apply failed before it changed anything. */
   | { readonly status: "failed"; readonly error: AppError }
-  /** The node was changed and is as before again. */
+  /** The apply changed the node, failed, and restored the previous state. */
   | { readonly status: "rolled-back"; readonly error: AppError }
-  /** The change could not be put back: `recoverApply` will try again, and nothing else is applied before. */
+  /** The rollback failed. `recoverApply` will retry it, and no other apply runs until it succeeds. */
   | { readonly status: "stuck"; readonly error: AppError };
 
-/** `plan` must be of this baseline and not refused; callers run `recoverApply` first and one apply at a time. */
+/**
+ * Executes an apply plan and rolls back on failure. The plan must be based on the current baseline and must not be
+ * refused. Callers run `recoverApply` first and run one apply at a time.
+ */
 export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promise<ApplyEnd> {
   const { plan } = input;
   const { host, paths } = ports;
@@ -93,16 +107,16 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
   if (plan.diff.result === "refused") {
     return { status: "failed", error: appError("not-applicable", "this change is refused") };
   }
-  const fresh = (plan.newSecrets ?? []).flatMap(({ field, secret }) => (secret ? [[field, secret] as const] : []));
-  const stored = await withStoredSecrets(host, new Map([...input.secrets, ...fresh]));
+  const newSecrets = (plan.newSecrets ?? []).flatMap(({ field, secret }) => (secret ? [[field, secret] as const] : []));
+  const stored = await withStoredSecrets(host, new Map([...input.secrets, ...newSecrets]));
   const keys = stored.ok ? await withOverlayKeys(ports, input.proposal, plan.files, stored.value) : stored;
   const secrets = keys.ok ? await withPasswords(ports, input.proposal, plan.diff.fields, keys.value) : keys;
   if (!secrets.ok) return { status: "failed", error: secrets.error };
-  const changes = await step(ports, STEPS.check, () => prepare(plan, secrets.value, host));
+  const changes = await runStep(ports, STEPS.check, () => prepareChanges(plan, secrets.value, host));
   if (!changes.ok) return { status: "failed", error: changes.error };
-  const snapshot = await step(ports, STEPS.snapshot, async () => {
-    const place = await checkSource(host, paths.config);
-    if (!place.ok) return place;
+  const snapshot = await runStep(ports, STEPS.snapshot, async () => {
+    const pathCheck = await checkConfigPath(host, paths.config);
+    if (!pathCheck.ok) return pathCheck;
     const kept = await keepHandEdits(host, paths.stateDir, plan.handEdits ?? []);
     if (!kept.ok) return kept;
     return takeSnapshot(host, {
@@ -117,23 +131,27 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
   });
   if (!snapshot.ok) return { status: "failed", error: snapshot.error };
   const chartsBefore = plan.charts.length === 0 ? undefined : await readCharts(host);
-  const runs = ports.hold === undefined ? new Map<K0sUnit, number>() : await readRuns(host, snapshot.value.restarts);
+  const runs =
+    ports.hold === undefined ? new Map<K0sUnit, number>() : await readMainPids(host, snapshot.value.restarts);
   const before = { record: snapshot.value, runs };
-  const written = await write(ports, changes.value);
+  const written = await writeChanges(ports, changes.value);
   if (!written.ok) return rollBack(ports, input, before, written.error);
   const charts = await chartsToAwait(ports, plan.charts, chartsBefore?.ok === true ? chartsBefore.value : new Map());
-  const done = await restart(input, ports, snapshot.value);
+  const done = await restartUnits(input, ports, snapshot.value);
   if (!done.ok) return rollBack(ports, input, before, done.error);
-  const made: Made = {
+  const change: Made = {
     text: input.text,
     rendered: digestsAfter(input.rendered, changes.value),
     ...input.inputsWith(secrets.value),
     charts,
   };
-  return concludeApply(input, ports, before, made);
+  return concludeApply(input, ports, before, change);
 }
 
-/** A chart whose earlier state is unknown counts as absent: a release that is there is then taken for the new one. */
+/**
+ * Returns the charts to wait for and their earlier states. A chart whose earlier state is unknown counts as absent, so
+ * any existing release is accepted as the new one.
+ */
 async function chartsToAwait(
   { host, isLast }: ApplyPorts,
   names: readonly string[],
@@ -141,60 +159,67 @@ async function chartsToAwait(
 ): Promise<Made["charts"]> {
   if (names.length === 0 || isLast?.() === false) return { names: [], before: [] };
   if (isLast === undefined) return { names, before: [...beforeWrite] };
-  // The other controllers have restarted meanwhile, and one of them may lead with the new add-ons already.
+  // The other controllers have restarted in the meantime, and one of them may already be the leader and run the new
+  // add-ons.
   const now = await readCharts(host);
-  const looks = now.ok ? [beforeWrite, now.value] : [beforeWrite];
-  return { names, before: [...statesBeforeChange(looks, await readAsked(host))] };
+  const snapshots = now.ok ? [beforeWrite, now.value] : [beforeWrite];
+  return { names, before: [...statesBeforeChange(snapshots, await readAsked(host))] };
 }
 
-/** From the change that is made to the record of it; also of one that an earlier process has made. */
+/**
+ * Runs the final steps of an apply whose files are in place: confirm, record, then wait for charts and manifests. Also
+ * resumes an apply that an earlier process started.
+ */
 export async function concludeApply(
   input: Pick<ApplyInput, "timeoutMs">,
   ports: ApplyPorts,
   before: Before,
-  made: Made,
+  change: Made,
 ): Promise<ApplyEnd> {
   const { record } = before;
   const { confirm } = ports;
   const confirmed =
-    confirm === undefined ? ok(undefined) : await step(ports, STEPS.confirm, () => confirm(made, record));
-  const recorded = confirmed.ok ? await step(ports, STEPS.record, async () => ports.record(made)) : confirmed;
+    confirm === undefined ? ok(undefined) : await runStep(ports, STEPS.confirm, () => confirm(change, record));
+  const recorded = confirmed.ok ? await runStep(ports, STEPS.record, async () => ports.record(change)) : confirmed;
   if (!recorded.ok) return rollBack(ports, input, before, recorded.error);
-  const finished = await finish(made.text, ports, record);
-  // Recorded: from here on it is what the node runs, and the next start finishes what is left.
+  const finished = await finishApply(change.text, ports, record);
+  // The change is recorded and can no longer be rolled back. The next start finishes any remaining cleanup.
   if (!finished.ok) ports.report(`recorded, but not yet tidied up: ${finished.error.message}`);
-  if (made.moved?.hasPeerAddress === true && ports.tellEtcd !== undefined) {
-    const told = await step(ports, STEPS.etcd, ports.tellEtcd);
+  if (change.moved?.hasPeerAddress === true && ports.tellEtcd !== undefined) {
+    const etcdResult = await runStep(ports, STEPS.etcd, ports.tellEtcd);
     const hint = "the node tries again by itself, and says so in an event; let no controller join before";
-    if (!told.ok) return { status: "etcd-untold", error: { ...told.error, hint } };
+    if (!etcdResult.ok) return { status: "etcd-untold", error: { ...etcdResult.error, hint } };
   }
-  const { names } = made.charts;
+  const { names } = change.charts;
   if (names.length > 0) {
-    const wanted = { names, before: new Map(made.charts.before) };
-    const released = await step(ports, STEPS.charts, () => waitForCharts(ports, wanted));
+    const wanted = { names, before: new Map(change.charts.before) };
+    const released = await runStep(ports, STEPS.charts, () => waitForCharts(ports, wanted));
     if (!released.ok) return { status: "chart-failed", error: released.error };
   }
   const stacks = stacksOf(record.files.filter(({ after }) => after !== undefined));
   if (stacks.length > 0 && ports.isFollower !== true) {
-    const applied = await step(ports, STEPS.manifests, () => waitForStacks(ports, { stacks, sinceMs: record.atMs }));
+    const applied = await runStep(ports, STEPS.manifests, () => waitForStacks(ports, { stacks, sinceMs: record.atMs }));
     if (!applied.ok) return { status: "manifests-refused", error: applied.error };
   }
   return { status: "reconciled", restarted: record.restarts, written: record.files.map(({ path }) => path) };
 }
 
-async function step<T>(
+async function runStep<T>(
   ports: ApplyPorts,
-  shown: Pick<OperationStep, "id" | "title">,
+  stepInfo: Pick<OperationStep, "id" | "title">,
   work: () => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
-  ports.onStep(shown, "running");
+  ports.onStep(stepInfo, "running");
   const result = await work();
-  ports.onStep(shown, result.ok ? "done" : "failed");
+  ports.onStep(stepInfo, result.ok ? "done" : "failed");
   return result;
 }
 
-/** Files with their secrets, checked by k0s itself. One that somebody has put in place already still needs its notice. */
-async function prepare(
+/**
+ * Fills the secrets into the files and has k0s validate the config. A file that already has the new content stays in
+ * the list, because its consumer still has to be notified.
+ */
+async function prepareChanges(
   plan: ApplyPlan,
   secrets: ReadonlyMap<string, Secret>,
   host: Host,
@@ -206,7 +231,10 @@ async function prepare(
   return ok(plan.files.map((change) => ({ ...change, file: byPath.get(change.path) ?? change.file })));
 }
 
-/** The source of a VRRP password that stays may be gone: the file in place has it. */
+/**
+ * Adds the VRRP password from the node's k0s.yaml to the secrets if they lack one, because the password's original
+ * source may no longer exist.
+ */
 export async function withStoredSecrets(
   host: Host,
   secrets: ReadonlyMap<string, Secret>,
@@ -227,29 +255,29 @@ export async function withStoredSecrets(
   return ok(new Map([...secrets, [field, new Secret(field, pass)]]));
 }
 
-/** A failure anywhere is undone by the caller. */
-async function write(ports: ApplyPorts, changes: readonly FileChange[]): Promise<Result<void, AppError>> {
+/** Writes the changed files and waits for the other controllers if needed. The caller rolls back on any failure. */
+async function writeChanges(ports: ApplyPorts, changes: readonly FileChange[]): Promise<Result<void, AppError>> {
   const { host, report: warn } = ports;
   const files = changes.map(({ action, path, file }) => (action === "remove" ? { path } : file));
-  const written = await step(ports, STEPS.write, () => changeParts({ host, reason: "apply", warn }, files));
+  const written = await runStep(ports, STEPS.write, () => changeParts({ host, reason: "apply", warn }, files));
   if (!written.ok) return written;
   const { hold } = ports;
-  return hold === undefined ? ok(undefined) : step(ports, STEPS.hold, hold);
+  return hold === undefined ? ok(undefined) : runStep(ports, STEPS.hold, hold);
 }
 
 function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): RenderedDigests {
   const digests = new Map(Object.entries(before));
-  for (const one of changes) {
-    if (one.action === "remove") digests.delete(one.path);
-    else if (one.isUnrecorded !== true) digests.set(one.path, sha256Of(one.file.content));
+  for (const change of changes) {
+    if (change.action === "remove") digests.delete(change.path);
+    else if (change.isUnrecorded !== true) digests.set(change.path, sha256Of(change.file.content));
   }
   return Object.fromEntries([...digests].toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-async function restart(input: ApplyInput, ports: ApplyPorts, record: UndoRecord): Promise<Result<void, AppError>> {
+async function restartUnits(input: ApplyInput, ports: ApplyPorts, record: UndoRecord): Promise<Result<void, AppError>> {
   for (const unit of record.restarts) {
-    const shown = { id: `apply:restart:${unit}`, title: `restart ${unit}` };
-    const done = await step(ports, shown, async () => {
+    const stepInfo = { id: `apply:restart:${unit}`, title: `restart ${unit}` };
+    const done = await runStep(ports, stepInfo, async () => {
       const wait = { unit, ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }) };
       if (input.plan.diff.charts.length > 0) await waitForHelm(ports);
       const restarted = await restartAndWait(ports, wait);
@@ -260,12 +288,19 @@ async function restart(input: ApplyInput, ports: ApplyPorts, record: UndoRecord)
   return ok(undefined);
 }
 
-async function finish(text: string, { host, paths }: ApplyPorts, record: UndoRecord): Promise<Result<void, AppError>> {
+async function finishApply(
+  text: string,
+  { host, paths }: ApplyPorts,
+  record: UndoRecord,
+): Promise<Result<void, AppError>> {
   const source = await replaceSource({ host, paths }, record, text);
   return source.ok ? closeRecord(host, paths.stateDir, record, "applied") : source;
 }
 
-/** What somebody has written there since the apply began is kept. */
+/**
+ * Writes the document to /etc/corium/config.yaml, first saving a copy of any manual edit made there since the apply
+ * began.
+ */
 export async function replaceSource(
   { host, paths }: Pick<ApplyPorts, "host" | "paths">,
   { sourceSha256 }: Pick<UndoRecord, "sourceSha256">,
@@ -279,12 +314,18 @@ export async function replaceSource(
   return writeSource(host, paths.config, text);
 }
 
-/** Source 1: the document as it was given, comments and all; it may hold secrets. */
+/**
+ * Writes the document verbatim, including comments, to the node's config file. The mode is 0600 because the document
+ * may hold secrets.
+ */
 export const writeSource = (host: Host, path: string, text: string): Promise<Result<void, AppError>> =>
   host.files.write(path, text, { mode: 0o600 });
 
-/** Before anything is changed: the document is written last, when nothing can be refused any more. */
-async function checkSource(host: Host, path: string): Promise<Result<void, AppError>> {
+/**
+ * Checks up front that the config file's path is not a directory. The file is written last, when it is too late to
+ * refuse the apply.
+ */
+async function checkConfigPath(host: Host, path: string): Promise<Result<void, AppError>> {
   const found = await host.files.stat(path, { noFollow: true });
   if (!found.ok) return found;
   if (found.value?.kind !== "directory") return ok(undefined);
@@ -293,12 +334,15 @@ async function checkSource(host: Host, path: string): Promise<Result<void, AppEr
 
 export interface Before {
   readonly record: UndoRecord;
-  /** Process by unit, as it was before anything was written. */
+  /** The main PID of each k0s unit before any file was written. */
   readonly runs: ReadonlyMap<K0sUnit, number>;
 }
 
-/** The process ids of units that run: one that does not has read nothing, but may be between two tries. */
-async function readRuns(host: Host, units: readonly K0sUnit[]): Promise<ReadonlyMap<K0sUnit, number>> {
+/**
+ * Reads the main PID of each running unit. Stopped units are left out: they have loaded no config, but may be between
+ * two restart attempts.
+ */
+async function readMainPids(host: Host, units: readonly K0sUnit[]): Promise<ReadonlyMap<K0sUnit, number>> {
   const runs = new Map<K0sUnit, number>();
   for (const unit of units) {
     const status = await host.systemd.status(service(unit));
@@ -307,7 +351,8 @@ async function readRuns(host: Host, units: readonly K0sUnit[]): Promise<Readonly
   return runs;
 }
 
-const TRIED_AGAIN = "the next apply, or the next start of the node, tries again first; until then nothing is applied";
+const ROLLBACK_RETRY_HINT =
+  "the next apply, or the next start of the node, tries again first; until then nothing is applied";
 
 async function rollBack(
   ports: ApplyPorts,
@@ -318,45 +363,48 @@ async function rollBack(
   const { host, paths } = ports;
   const { record } = before;
   ports.report("putting the files back");
-  // A start in the middle of it must not wait for a confirmation of what is half put back. Where no room is left for that
-  // mark, what is put back is worth more.
+  // Mark the record first, so that a start in the middle of the rollback does not wait for confirmation of a
+  // half-restored change. If the disk is too full for the mark, restoring the files matters more.
   if (ports.confirm !== undefined) await markAwaited(host, paths.stateDir, record);
-  const undone = await putBack(ports, input, before);
+  const undone = await restoreFilesAndRestart(ports, input, before);
   if (undone.ok) {
     const closed = await closeRecord(host, paths.stateDir, record, "undone");
     if (closed.ok) return { status: "rolled-back", error: cause };
     const message = `the change failed (${cause.message}) and was taken back, which could not be recorded`;
-    return { status: "stuck", error: appError("undo", message, { cause: closed.error, hint: TRIED_AGAIN }) };
+    return { status: "stuck", error: appError("undo", message, { cause: closed.error, hint: ROLLBACK_RETRY_HINT }) };
   }
   return {
     status: "stuck",
     error: appError("undo", `the change failed (${cause.message}) and could not be taken back`, {
       cause: undone.error,
-      hint: TRIED_AGAIN,
+      hint: ROLLBACK_RETRY_HINT,
     }),
   };
 }
 
-async function putBack(
+async function restoreFilesAndRestart(
   ports: ApplyPorts,
   input: Pick<ApplyInput, "timeoutMs">,
   { record, runs }: Before,
 ): Promise<Result<void, AppError>> {
   const restored = await restoreInTime(ports, ports.paths.stateDir, record);
   if (!restored.ok) return restored;
-  const running = runs.size === 0 ? runs : await readRuns(ports.host, record.restarts);
+  const running = runs.size === 0 ? runs : await readMainPids(ports.host, record.restarts);
   for (const unit of record.restarts) {
-    // The very process from before has never read what was taken back.
+    // A process that has run since before the apply never read the new files, so it needs no restart.
     if (runs.has(unit) && runs.get(unit) === running.get(unit)) continue;
     const wait = { unit, ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }) };
     const back = await (record.wasHeld ? holdAgain(ports.host, unit) : restartAndWait(ports, wait));
-    // The files are as before, and that is what can be done: k0s goes on trying by itself.
+    // The files are restored and nothing more can be done here. k0s keeps retrying by itself.
     if (!back.ok) ports.report(`${unit} does not answer with the old files either: ${back.error.message}`);
   }
   return ok(undefined);
 }
 
-/** For `recoverApply`: writes source 1 of a document that is already the baseline. */
+/**
+ * Writes /etc/corium/config.yaml for an interrupted apply whose document is already the baseline. Used by
+ * `recoverApply`.
+ */
 export async function finishRecorded(
   { host, paths }: Pick<ApplyPorts, "host" | "paths">,
   document: { readonly text: string; readonly sha256: string },

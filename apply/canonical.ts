@@ -1,4 +1,7 @@
-/** One text for equal data: keys sorted, absent and undefined alike. Order in lists counts. */
+/**
+ * Serializes a value so that equal data gives the same string: keys are sorted and undefined properties are omitted.
+ * Array order is significant.
+ */
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(",")}]`;
   if (typeof value === "bigint") return String(value);

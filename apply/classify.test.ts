@@ -18,7 +18,10 @@ const addon = (name: string, more: object = {}) => ({
   ...more,
 });
 
-/** A value other than what any document has, for each path of the shape: entries are named `x`. */
+/**
+ * Lists every classified field path in the schema, each with a function that builds a patch for that path. List entries
+ * are named `x`.
+ */
 function mutations(
   schema: z.core.$ZodType,
   path = "",
@@ -57,7 +60,7 @@ const full = {
   install: { disk: "/dev/vda", wipe: false },
 };
 
-test("a document without its install block was refused after the installation, which it was for", () => {
+test("accepts adding or dropping the install block after installation, but refuses a different disk", () => {
   const without = makeDocument();
   const installed = { ...without, install: { disk: "/dev/vda", wipe: true } };
   const wanted = ["install.disk", "install.wipe"].map((path) => ({ path, class: "spent" }));
@@ -75,7 +78,7 @@ test("a document without its install block was refused after the installation, w
   expect(diffDocuments(installed, moved, options)).toMatchObject({ result: "refused" });
 });
 
-describe("names in the certificate", () => {
+describe("subject alternative names", () => {
   const controller = (subjectAltNames: readonly string[], ha: object = {}) =>
     makeDocument({
       role: "controller",
@@ -84,7 +87,7 @@ describe("names in the certificate", () => {
     });
   const before = controller(["a.example.net", "b.example.net"]);
 
-  test("one more cost a reset of the node, where k0s only has to start again", () => {
+  test("can be changed with only a k0s restart", () => {
     expect(diffDocuments(before, controller(["a.example.net", "c.example.net"]), options)).toMatchObject({
       result: "reconcilable",
       fields: [{ path: "cluster.subjectAltNames", class: "safe" }],
@@ -92,7 +95,7 @@ describe("names in the certificate", () => {
     });
   });
 
-  test("another order of names or peers, and a default that is spelt out, are no change and restart nothing", () => {
+  test("reordering names or peers, or spelling out a default, is no change and restarts nothing", () => {
     const peers = { unicastPeers: ["192.0.2.3", "192.0.2.2"], virtualRouterID: 51 };
     const same = controller(["b.example.net", "a.example.net"], peers);
     expect(diffDocuments(before, same, options)).toMatchObject({ result: "unchanged", fields: [] });
@@ -105,19 +108,22 @@ describe("names in the certificate", () => {
   });
 });
 
-test("members of an array in another order were a change that no node takes", () => {
-  const of = (...serials: string[]): Document => {
+test("reordering the members of a RAID array is no change", () => {
+  const withArrayMembers = (...serials: string[]): Document => {
     const devices = serials.map((serial) => ({ serial }));
     const array = { name: "d", level: 1, devices, spares: [], filesystem: "ext4", wipe: false } as const;
     return makeDocument({ raid: [array] });
   };
-  expect(diffDocuments(of("A", "B"), of("B", "A"), options)).toMatchObject({ result: "unchanged", fields: [] });
-  expect(diffDocuments(of("A", "B"), of("C", "A"), options).result).toBe("refused");
+  expect(diffDocuments(withArrayMembers("A", "B"), withArrayMembers("B", "A"), options)).toMatchObject({
+    result: "unchanged",
+    fields: [],
+  });
+  expect(diffDocuments(withArrayMembers("A", "B"), withArrayMembers("C", "A"), options).result).toBe("refused");
 });
 
-describe("the dry run says 'no changes' while the apply changes something", () => {
+describe("the diff detects a change to every field", () => {
   for (const { path, class: wanted, patch } of mutations(documentSchema)) {
-    test(`a change of ${path} is found, and only it`, () => {
+    test(`reports exactly one change for ${path}`, () => {
       const changed = merge(full, patch("another")) as object;
       expect(diffFields(full, changed).changes.map((one) => ({ path: one.path, class: one.class }))).toEqual([
         { path, class: wanted as "safe" },
@@ -125,12 +131,12 @@ describe("the dry run says 'no changes' while the apply changes something", () =
     });
   }
 
-  test("every field of the schema is in the shape", () => {
+  test("the generated cases cover the whole schema", () => {
     expect(mutations(documentSchema).length).toBeGreaterThan(90);
   });
 });
 
-test("another namespace or chart of an add-on is refused with its hint, and taken once the old release is gone", () => {
+test("refuses a new namespace or chart for an add-on with a hint, until the old release is gone", () => {
   const before = makeDocument({ role: "single", addons: [addon("db"), addon("web")] });
   const moved = makeDocument({ role: "single", addons: [addon("db"), { ...addon("web"), namespace: "edge" }] });
   const refused = diffDocuments(before, moved, options);
@@ -144,7 +150,7 @@ test("another namespace or chart of an add-on is refused with its hint, and take
   }
 });
 
-test("dropping addons: is not read as 'remove everything': refused, naming each and the way", () => {
+test("refuses dropping the addons list, naming each add-on and how to uninstall it", () => {
   const baseline = makeDocument({ addons: [addon("cert-manager"), addon("metallb")] });
   const diff = diffDocuments(baseline, makeDocument(), options);
   expect(diff.result).toBe("refused");
@@ -153,17 +159,17 @@ test("dropping addons: is not read as 'remove everything': refused, naming each 
   expect(diff.restarts).toEqual([]);
 });
 
-describe("a chart that vanishes", () => {
+describe("a chart dropped from the document", () => {
   const both = makeDocument({ role: "controller", addons: [addon("cert-manager"), addon("metallb")] });
   const one = makeDocument({ role: "controller", addons: [addon("cert-manager")] });
-  const gate = (standing: ChartStanding | undefined, proposal = one) =>
+  const diffWithPresence = (presence: ChartStanding | undefined, proposal = one) =>
     diffDocuments(both, proposal, {
       ...options,
-      ...(standing === undefined ? {} : { standings: new Map([["metallb", standing]]) }),
+      ...(presence === undefined ? {} : { standings: new Map([["metallb", presence]]) }),
     });
 
-  test("goes once its Chart object is proven gone, and is a change like any other", () => {
-    expect(gate({ is: "gone" })).toMatchObject({
+  test("is a safe change once its Chart object is known to be gone", () => {
+    expect(diffWithPresence({ is: "gone" })).toMatchObject({
       result: "reconcilable",
       fields: [{ path: "addons[metallb]", class: "safe", old: { name: "metallb" } }],
       removed: [],
@@ -173,19 +179,19 @@ describe("a chart that vanishes", () => {
   });
 
   test.each([
-    ["it is there", { is: "there" }, "kubectl delete chart -n kube-system k0s-addon-chart-metallb"],
-    ["its uninstall is not over", { is: "leaving" }, "apply again when its Chart object is gone"],
-    ["nobody answers", { is: "unknown", why: "the connection was refused" }, "the connection was refused"],
-  ] as const)("stays refused while %s, and the hint says it", (_, standing, hint) => {
-    const diff = gate(standing);
+    ["it is still installed", { is: "there" }, "kubectl delete chart -n kube-system k0s-addon-chart-metallb"],
+    ["its uninstall is in progress", { is: "leaving" }, "apply again when its Chart object is gone"],
+    ["the cluster is unreachable", { is: "unknown", why: "the connection was refused" }, "the connection was refused"],
+  ] as const)("is refused while %s, with a matching hint", (_, standing, hint) => {
+    const diff = diffWithPresence(standing);
     expect(diff).toMatchObject({ result: "refused", removed: [{ path: "addons[metallb]" }], vanished: ["metallb"] });
     expect(diff.removed[0]?.hint).toContain(hint);
   });
 
-  test("by a patch that puts other charts in their place is refused naming each, until each is gone", () => {
+  test("by a patch that replaces the chart list is refused by name until every chart is gone", () => {
     const patch = { spec: { extensions: { helm: { charts: [{ name: "own", chartname: "oci://r/own" }] } } } };
     const replaced = makeDocument({ role: "controller", addons: both.addons, k0s: { patch } });
-    const refused = gate({ is: "gone" }, replaced);
+    const refused = diffWithPresence({ is: "gone" }, replaced);
     expect(refused.removed.map(({ path, name }) => `${path} ${name}`)).toEqual(["k0s.patch cert-manager"]);
     const gone = { is: "gone" } as const;
     const standings = new Map(["cert-manager", "metallb"].map((name) => [name, gone] as const));
@@ -193,7 +199,7 @@ describe("a chart that vanishes", () => {
   });
 });
 
-describe("a stack that was handed over", () => {
+describe("a stack that was handed over to GitOps", () => {
   const stack = (name: string, content = "{apiVersion: v1, kind: Namespace, metadata: {name: a}}") => ({
     name,
     files: [{ name: "a.yaml", content }],
@@ -209,7 +215,7 @@ describe("a stack that was handed over", () => {
   const diff = (from: Document, to: Document, handedOver?: string) =>
     diffDocuments(from, to, { ...options, ...(handedOver === undefined ? {} : { handedOver }) });
 
-  test("may go from the document, with what names it there, and nothing restarts", () => {
+  test("can be dropped together with network.handover, without a restart", () => {
     expect(diff(before, dropped).result).toBe("refused");
     const now = diff(before, dropped, "cni");
     expect(now).toMatchObject({ result: "reconcilable", removed: [], restarts: [] });
@@ -224,12 +230,12 @@ describe("a stack that was handed over", () => {
 
   test.each([
     [
-      "other content",
+      "changed content",
       before,
       makeDocument({ network: network(handover), manifests: [stack("cni", "{}"), stack("site")] }),
     ],
     [
-      "a file more",
+      "an added file",
       before,
       makeDocument({
         network: network(handover),
@@ -237,16 +243,16 @@ describe("a stack that was handed over", () => {
       }),
     ],
     [
-      "a file less",
+      "a removed file",
       before,
       makeDocument({ network: network(handover), manifests: [{ name: "cni", files: [] }, stack("site")] }),
     ],
-    ["its return after it was dropped", dropped, before],
-  ])("takes no edit: %s", (_, from, to) => {
+    ["adding it back after it was dropped", dropped, before],
+  ])("cannot be edited: %s", (_, from, to) => {
     expect(diff(from, to, "cni")).toMatchObject({ result: "refused", reason: "handed-over" });
   });
 
-  test("leaves the others as they are: another stack that goes is refused, another application too", () => {
+  test("does not allow dropping another stack or changing the application", () => {
     expect(
       diff(before, makeDocument({ network: network(handover), manifests: [stack("cni")] }), "cni").removed,
     ).toMatchObject([{ name: "site" }]);
@@ -257,13 +263,13 @@ describe("a stack that was handed over", () => {
   });
 });
 
-test("a worker's document on the only controller: refused, naming the role", () => {
+test("refuses a worker's document on a controller and names the role field", () => {
   const diff = diffDocuments(makeDocument({ role: "controller" }), makeDocument({ role: "worker" }), options);
   expect(diff.fields.map(({ path }) => path)).toContain("role");
   expect(diff.result).toBe("refused");
 });
 
-test("a moved object is not a removed one", () => {
+test("an object moved to another file of its stack does not count as removed", () => {
   const ns = "{apiVersion: v1, kind: Namespace, metadata: {name: a}}";
   const map = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a, namespace: a}}";
   const stack = (one: string, two: string) =>
@@ -285,7 +291,7 @@ test("a moved object is not a removed one", () => {
   ]);
 });
 
-test("an object in a List that vanishes is named", () => {
+test("names an object that is removed from a List", () => {
   const list = (...names: string[]) =>
     makeDocument({
       manifests: [
@@ -309,11 +315,11 @@ test("an object in a List that vanishes is named", () => {
   ]);
 });
 
-describe("a patch that reaches what Corium models", () => {
+describe("a k0s patch that overrides settings Corium manages", () => {
   const patched = (spec: object): Document => makeDocument({ role: "controller", k0s: { patch: { spec } } });
   const plain = makeDocument({ role: "controller" });
 
-  test("is refused unless owned; then its effect is named", () => {
+  test("is refused without ownPatch, and the overridden paths are listed", () => {
     const diff = diffDocuments(plain, patched({ storage: { type: "kine" } }), options);
     expect(diff).toMatchObject({
       result: "refused",
@@ -326,14 +332,14 @@ describe("a patch that reaches what Corium models", () => {
     expect(owned.reason).toBeUndefined();
   });
 
-  test("is no question when it was owned before", () => {
+  test("needs no new ownPatch when the override is unchanged", () => {
     const before = patched({ network: { podCIDR: "10.250.0.0/16" } });
     const next = patched({ network: { podCIDR: "10.250.0.0/16" }, konnectivity: { agentPort: 8232 } });
     expect(diffDocuments(before, next, options).result).toBe("reconcilable");
     expect(diffDocuments(before, plain, options).reason).toBe("patch-overrides");
   });
 
-  test("took names off the certificate, the shared address or an add-on's repository, and was called safe", () => {
+  test("is detected when it removes certificate names, the virtual IP or an add-on's repository", () => {
     const repository = { name: "r", url: "https://r.example.com" };
     const whole = makeDocument({
       role: "controller",
@@ -353,18 +359,18 @@ describe("a patch that reaches what Corium models", () => {
     expect(overridesOf({ network: { controlPlaneLoadBalancing: { enabled: false } } })).toEqual([
       "spec.network.controlPlaneLoadBalancing.enabled",
     ]);
-    // What the document itself changes is the document's, whatever else a patch does.
+    // A change made by the document's own fields is not an override, whatever else the patch does.
     const ha = { ...whole.ha, unicastPeers: ["192.0.2.2", "192.0.2.3"] };
     const cluster = { ...whole.cluster, subjectAltNames: ["c.example.net"] };
     expect(overridesOf({ api: { extraArgs: { v: "4" } } }, { ha, cluster })).toEqual([]);
   });
 
-  test("elsewhere is nobody's business", () => {
+  test("is not reported when the patch touches only other settings", () => {
     expect(diffDocuments(plain, patched({ api: { extraArgs: { v: "4" } } }), options).result).toBe("reconcilable");
   });
 });
 
-test("a reordered list beside a host change restarts nothing", () => {
+test("a reordered list together with a host change restarts nothing", () => {
   const baseline = makeDocument({ addons: [addon("a"), addon("b")] });
   const proposal = makeDocument({
     addons: [addon("b"), addon("a")],
@@ -373,7 +379,7 @@ test("a reordered list beside a host change restarts nothing", () => {
   expect(diffDocuments(baseline, proposal, options)).toMatchObject({ result: "reconcilable", restarts: [] });
 });
 
-test("another virtual address on a living cluster is refused by its field, and so is another link for it", () => {
+test("refuses a new virtual IP, or a new interface for it, on a running cluster", () => {
   const ha = (virtualIP: string, more: object = {}) =>
     makeDocument({ role: "controller", ha: { enabled: true, authPass: "x", virtualIP, ...more } });
   const refused = (proposal: ReturnType<typeof ha>) => {
@@ -381,11 +387,11 @@ test("another virtual address on a living cluster is refused by its field, and s
     return [result, ...fields.map(({ path, class: kind }) => `${path} ${kind}`)];
   };
   expect(refused(ha("10.0.0.6/24"))).toEqual(["refused", "ha.virtualIP immutable"]);
-  // A VLAN or a bridge put below it comes with another link.
+  // Adding a VLAN or a bridge underneath the virtual IP changes its interface.
   expect(refused(ha("10.0.0.5/24", { interface: "eth0.7" }))).toEqual(["refused", "ha.interface immutable"]);
 });
 
-test("secrets are shown as fingerprints, equal only for equal secrets, other under another key", () => {
+test("shows secrets as fingerprints that depend on the secret and the key", () => {
   const ha = (authPass: string) =>
     makeDocument({ role: "controller", ha: { enabled: true, authPass, virtualIP: "192.0.2.9/24" } });
   const diff = diffDocuments(ha("hunter22"), ha("swordfis"), options);
@@ -398,7 +404,7 @@ test("secrets are shown as fingerprints, equal only for equal secrets, other und
   );
 });
 
-test("a document that parses is unchanged against itself, with every optional block there", () => {
+test("a parsed document with every optional block is unchanged compared with itself", () => {
   const text = `role: controller
 backup: {enabled: true}
 network: {cni: custom, handover: {mode: manual, stack: cni}}
@@ -411,7 +417,7 @@ install: {disk: /dev/vda}
   expect(diffDocuments(document, document, options)).toMatchObject({ result: "unchanged", fields: [], removed: [] });
 });
 
-test("a manifest with more than a hundred aliases was valid and broke the comparison", () => {
+test("compares a manifest that has more than a hundred YAML aliases", () => {
   const content = `{apiVersion: v1, kind: List, x: &x {a: b}, y: [${"*x ,".repeat(300)}], items: []}`;
   const text = `role: single\nmanifests: [{name: a, files: [{name: a.yaml, content: '${content}'}]}]\n`;
   const { document } = parseDocument(text, { nowMs: 0 });

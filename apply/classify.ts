@@ -1,4 +1,7 @@
-/** The gate: which changes a node in service takes, all or nothing. */
+/**
+ * Compares a proposed document with the running one and decides whether a bootstrapped node accepts the changes. The
+ * node accepts all of them or none.
+ */
 import type { FieldChange, FieldClass, Removal } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
 import { withStandIns } from "../config/replaced.ts";
@@ -19,116 +22,134 @@ import { renderOutbound } from "../provision/outbound/render.ts";
 export interface DocumentDiff {
   readonly result: "unchanged" | "reconcilable" | "guarded" | "refused";
   /**
-   * The patch overrides what Corium models, and nobody owned that; or a stack that was handed over is edited. `fields`
-   * and `removed` may refuse it as well.
+   * Why the change is refused: k0s.patch overrides settings that Corium manages and `ownPatch` is not set, or the
+   * change edits a stack that was handed over to GitOps. `fields` and `removed` can also cause a refusal.
    */
   readonly reason?: "patch-overrides" | "handed-over";
-  /** Sorted by path; secrets as fingerprints. */
+  /** The changed fields, sorted by path. Secrets appear as fingerprints. */
   readonly fields: readonly FieldChange[];
-  /** Sorted by name. */
+  /** The add-ons, stacks and objects that the change would delete, sorted by name. */
   readonly removed: readonly Removal[];
-  /** What of k0s.yaml a patch now changes although Corium models it. */
+  /** The k0s.yaml paths that Corium manages and whose override by k0s.patch has changed. */
   readonly overrides: readonly string[];
-  /** By name, as the proposal's k0s.yaml has them. */
+  /** The names of the charts in the proposed k0s.yaml. */
   readonly charts: readonly string[];
-  /** Charts that the proposal no longer has, and whose release is not proven to be gone: what refuses it, by name. */
+  /**
+   * The names of charts that the proposal drops but whose release is not known to be uninstalled. Any entry refuses the
+   * change.
+   */
   readonly vanished: readonly string[];
-  /** Add-ons that become another release under the same name, while the old one is not proven to be gone. */
+  /**
+   * The add-ons whose namespace or chart changes, making a new release, while the old release is not known to be
+   * uninstalled.
+   */
   readonly moved: readonly string[];
-  /** Units, without suffix; empty when refused. */
+  /** The systemd units to restart, without the .service suffix. Empty when the change is refused. */
   readonly restarts: readonly string[];
 }
 
 export interface DiffOptions {
-  /** As recorded when the node entered service; offline none are known. */
+  /** The addresses recorded when the node was bootstrapped. Unknown in an offline diff. */
   readonly addresses?: RecordedAddresses;
-  /** The k0s that the node runs; offline it is not known. */
+  /** The k0s version that the node runs. Unknown in an offline diff. */
   readonly k0sVersion?: string | undefined;
-  /** Secret of the node (or of one run): keys the fingerprints. */
+  /** The secret key for computing fingerprints. It belongs to the node, or to a single run. */
   readonly fingerprintKey: string;
-  /** The operator owns what the patch overrides. */
+  /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
   readonly ownPatch?: boolean;
-  /** On this node: a document may name either of the two. */
+  /** The disks that were replaced on this node. A document may name either the old or the new disk. */
   readonly replaced?: readonly ReplacedDisk[];
-  /** What the live cluster says of charts that vanish; one that is gone there may go from the document. */
+  /**
+   * The state in the live cluster of each chart that the proposal drops. A chart may be dropped only if it is already
+   * uninstalled.
+   */
   readonly standings?: ReadonlyMap<string, ChartStanding>;
-  /** Stack that GitOps owns now: the document may drop it, and change nothing else about it. */
+  /** The manifest stack that GitOps now owns. The document may drop it but not otherwise change it. */
   readonly handedOver?: string;
-  /** Secrets that are others on the node than before, although the documents name the same source. */
+  /** The secrets whose values have changed although both documents name the same source. */
   readonly secretChanges?: readonly FieldChange[];
-  /** The node moves to another address. */
+  /** Set when the node moves to another IP address. */
   readonly addressChange?: FieldChange;
 }
 
-const OBJECT_HINT =
+const OBJECT_REMOVAL_HINT =
   "k0s would delete it, with what depends on it: keep it in the document; a workload that is not wanted can be scaled to 0";
 
-function chartHint(name: string, standing: ChartStanding | undefined, then = "the document may drop it"): string {
+function chartHint(name: string, presence: ChartStanding | undefined, then = "the document may drop it"): string {
   const uninstall = `kubectl delete chart -n kube-system k0s-addon-chart-${name}`;
-  switch (standing?.is) {
+  switch (presence?.is) {
     case "leaving":
       return `its uninstall is under way (${uninstall} was called): apply again when its Chart object is gone`;
     case "unknown":
-      return `whether it is uninstalled is not known (${standing.why}), so it counts as there: ${uninstall}; once that is proven gone ${then}`;
+      return `whether it is uninstalled is not known (${presence.why}), so it counts as there: ${uninstall}; once that is proven gone ${then}`;
     case "gone":
     case "there":
     case undefined:
       return `uninstall it first: cctl addon remove ADDR ${name} (or ${uninstall}); once it is gone ${then}`;
     default:
-      return standing satisfies never;
+      return presence satisfies never;
   }
 }
 
-/** A file lies in a stack, so what lies in a stack that is gone is not named again. */
-function removalOf(gone: Gone, { standings }: DiffOptions): Removal {
+/** Describes a removed add-on, stack or manifest file. The files of a removed stack are not listed separately. */
+function describeRemoval(gone: Gone, { standings }: DiffOptions): Removal {
   const { path, name } = gone;
   if (gone.list === "addons") return { path, name, hint: chartHint(name, standings?.get(name)) };
-  if (gone.list === "manifests") return { path, name, hint: OBJECT_HINT };
+  if (gone.list === "manifests") return { path, name, hint: OBJECT_REMOVAL_HINT };
   const stack = /^manifests\[(.*)\]\.files\[/.exec(path)?.[1] ?? "";
-  return { path, name: `${stack}/${name}`, hint: OBJECT_HINT };
+  return { path, name: `${stack}/${name}`, hint: OBJECT_REMOVAL_HINT };
 }
 
-/** Another namespace or chart: helm moves nothing, so it is another release, and the old one has to go first. */
-const movedAddon = (path: string): string | undefined => /^addons\[(.+)\]\.(?:namespace|chart)$/.exec(path)?.[1];
+/**
+ * Returns the add-on's name if the path is its namespace or chart. Helm cannot move a release, so such a change makes a
+ * new release and the old one must be uninstalled first.
+ */
+const movedAddonName = (path: string): string | undefined => /^addons\[(.+)\]\.(?:namespace|chart)$/.exec(path)?.[1];
 
-const isGone = (name: string | undefined, { standings }: DiffOptions): boolean =>
+const isChartUninstalled = (name: string | undefined, { standings }: DiffOptions): boolean =>
   name !== undefined && standings?.get(name)?.is === "gone";
 
-/** What leaves nothing behind when it is dropped is a change like any other. */
-function letGo({ changes, gone }: FieldDiff, options: DiffOptions): FieldDiff {
+/** Reclassifies removals that delete nothing from the cluster as ordinary safe changes. */
+function allowHarmlessRemovals({ changes, gone }: FieldDiff, options: DiffOptions): FieldDiff {
   const { handedOver } = options;
-  const isFree = ({ list, name }: Gone): boolean =>
-    list === "addons" ? isGone(name, options) : list === "manifests" && name === handedOver;
-  const freed = gone.filter(isFree).map(({ path, list, entry }): Change => ({
+  const isHarmless = ({ list, name }: Gone): boolean =>
+    list === "addons" ? isChartUninstalled(name, options) : list === "manifests" && name === handedOver;
+  const harmlessRemovals = gone.filter(isHarmless).map(({ path, list, entry }): Change => ({
     path,
     class: "safe",
     name: list,
     old: entry,
   }));
-  // The stack can only be dropped together with what names it.
-  const eased = changes.map((change) =>
+  // A handed-over stack can only be dropped together with the network.handover fields that refer to it.
+  const relaxed = changes.map((change) =>
     handedOver !== undefined && change.path.startsWith("network.handover.") && !("new" in change)
       ? { ...change, class: "host" as const }
-      : isGone(movedAddon(change.path), options)
+      : isChartUninstalled(movedAddonName(change.path), options)
         ? { ...change, class: "safe" as const }
         : change,
   );
   return {
-    changes: [...eased, ...freed].toSorted((a, b) => (a.path < b.path ? -1 : 1)),
-    gone: gone.filter((one) => !isFree(one)),
+    changes: [...relaxed, ...harmlessRemovals].toSorted((a, b) => (a.path < b.path ? -1 : 1)),
+    gone: gone.filter((entry) => !isHarmless(entry)),
   };
 }
 
-/** An upgrade has moved k0s on, and the document follows: that is recorded, and nothing is done. */
-function followUpgrade(found: FieldDiff, proposal: Document, { k0sVersion }: DiffOptions): FieldDiff {
+/**
+ * Accepts a change of kubernetes.version that only catches up with an upgrade already done. The change is recorded and
+ * triggers no action.
+ */
+function allowUpgradedVersion(found: FieldDiff, proposal: Document, { k0sVersion }: DiffOptions): FieldDiff {
   if (k0sVersion === undefined || namesOtherK0s(proposal, k0sVersion)) return found;
-  const eased = (change: Change): Change =>
+  const relaxed = (change: Change): Change =>
     change.path === "kubernetes.version" ? { ...change, class: "spent" } : change;
-  return { ...found, changes: found.changes.map(eased) };
+  return { ...found, changes: found.changes.map(relaxed) };
 }
 
-/** GitOps has it: what the document says of it from now on would be read by nobody. Dropping it is fine. */
-const isEdited = (stack: string | undefined, { changes, gone }: FieldDiff): boolean => {
+/**
+ * Returns true if the change edits the stack that GitOps owns. Such an edit would have no effect. Dropping the stack is
+ * allowed.
+ */
+const isHandedOverStackEdited = (stack: string | undefined, { changes, gone }: FieldDiff): boolean => {
   const at = `manifests[${stack}]`;
   return (
     stack !== undefined &&
@@ -143,22 +164,22 @@ function findRemoved(
   vanished: readonly string[],
   options: DiffOptions,
 ): Removal[] {
-  const removed = gone.map((one) => removalOf(one, options));
+  const removed = gone.map((entry) => describeRemoval(entry, options));
   for (const { stack, file, object } of goneObjects(running.manifests, proposal.manifests)) {
     removed.push({
       path: `manifests[${stack}].files[${file}].content`,
       name: `${stack}/${file}/${object}`,
-      hint: OBJECT_HINT,
+      hint: OBJECT_REMOVAL_HINT,
     });
   }
   for (const name of vanished) {
-    if (gone.some((one) => one.list === "addons" && one.name === name)) continue;
+    if (gone.some((entry) => entry.list === "addons" && entry.name === name)) continue;
     removed.push({ path: "k0s.patch", name, hint: chartHint(name, options.standings?.get(name)) });
   }
   return removed.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function vanishedCharts(
+function findDroppedCharts(
   gone: readonly Gone[],
   { before, after }: { readonly before: readonly string[]; readonly after: readonly string[] },
   { standings }: DiffOptions,
@@ -168,13 +189,13 @@ function vanishedCharts(
   return [...new Set([...addons, ...left])];
 }
 
-/** A worker has no k0s.yaml, and a node without a role has nothing yet. */
-const configOf = (document: Document, addresses: RecordedAddresses): unknown =>
+/** Returns the document's k0s.yaml content, or undefined for a worker or a node without a role, which have none. */
+const k0sConfigOf = (document: Document, addresses: RecordedAddresses): unknown =>
   document.role === undefined || document.role === "worker" ? undefined : clusterConfig(document, addresses);
 
 const withoutPatch = (document: Document): Document => ({ ...document, k0s: { patch: {} } });
 
-const publicChange = (
+const toPublicChange = (
   { name, path, class: fieldClass, ...sides }: Change,
   key: string,
   options: DiffOptions,
@@ -187,11 +208,14 @@ const publicChange = (
 });
 
 function hintOf(path: string, fieldClass: FieldClass, { standings }: DiffOptions): Pick<FieldChange, "hint"> {
-  const name = fieldClass === "immutable" ? movedAddon(path) : undefined;
+  const name = fieldClass === "immutable" ? movedAddonName(path) : undefined;
   return name === undefined ? {} : { hint: chartHint(name, standings?.get(name), "this apply installs it anew") };
 }
 
-/** What is rendered has a placeholder for it, and so does not show its change. */
+/**
+ * Returns true for password fields. Rendered files hold a placeholder for a password, so comparing them does not reveal
+ * its change.
+ */
 const isPassword = ({ path }: FieldChange): boolean =>
   path === "ha.authPass" || path === "ha.authPassFrom" || path.startsWith("proxy.password");
 
@@ -199,27 +223,27 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const replaced = options.replaced ?? [];
   const before = withStandIns(running, replaced);
   const after = wordedAs(before, withStandIns(proposal, replaced), options.k0sVersion);
-  const found = letGo(followUpgrade(diffFields(before, after), after, options), options);
+  const found = allowHarmlessRemovals(allowUpgradedVersion(diffFields(before, after), after, options), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};
-  const configs = { running: configOf(running, addresses), proposal: configOf(proposal, addresses) };
+  const configs = { running: k0sConfigOf(running, addresses), proposal: k0sConfigOf(proposal, addresses) };
   const charts = chartNames(configs.proposal);
-  const vanished = vanishedCharts(gone, { before: chartNames(configs.running), after: charts }, options);
+  const vanished = findDroppedCharts(gone, { before: chartNames(configs.running), after: charts }, options);
   const removed = findRemoved({ running, proposal }, gone, vanished, options);
   const isRefusedClass = changes.some((change) => change.class === "immutable" || change.class === "own-verb");
   const isPatched = changes.some((change) => change.path === "k0s.patch");
   const overrides = isPatched
     ? changedOverrides(
-        { config: configs.running, plain: configOf(withoutPatch(running), addresses) },
-        { config: configs.proposal, plain: configOf(withoutPatch(proposal), addresses) },
+        { config: configs.running, plain: k0sConfigOf(withoutPatch(running), addresses) },
+        { config: configs.proposal, plain: k0sConfigOf(withoutPatch(proposal), addresses) },
       )
     : [];
   const mustOwn = overrides.length > 0 && options.ownPatch !== true;
-  const isHandedOverEdited = isEdited(options.handedOver, found);
+  const isHandedOverEdited = isHandedOverStackEdited(options.handedOver, found);
   const isRefused = isRefusedClass || removed.length > 0 || mustOwn || isHandedOverEdited;
   const reason = isHandedOverEdited ? "handed-over" : mustOwn ? "patch-overrides" : undefined;
   const fields = changes
-    .map((change) => publicChange(change, options.fingerprintKey, options))
+    .map((change) => toPublicChange(change, options.fingerprintKey, options))
     .concat(options.secretChanges ?? [], options.addressChange ?? [])
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
   const isSameForK0s = (): boolean =>
@@ -229,19 +253,19 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
     isSame(renderKubelet(running, addresses), renderKubelet(proposal, addresses));
   const doesRestart = fields.length > 0 && !isRefused && (fields.some(isPassword) || !isSameForK0s());
   return {
-    result: resultOf(fields, isRefused),
+    result: diffResultOf(fields, isRefused),
     ...(reason === undefined ? {} : { reason }),
     fields,
     removed,
     overrides,
     charts,
     vanished,
-    moved: [...new Set(fields.flatMap(({ path, hint }) => (hint === undefined ? [] : (movedAddon(path) ?? []))))],
+    moved: [...new Set(fields.flatMap(({ path, hint }) => (hint === undefined ? [] : (movedAddonName(path) ?? []))))],
     restarts: doesRestart ? [unitOf(proposal)] : [],
   };
 }
 
-function resultOf(changes: readonly FieldChange[], isRefused: boolean): DocumentDiff["result"] {
+function diffResultOf(changes: readonly FieldChange[], isRefused: boolean): DocumentDiff["result"] {
   if (isRefused) return "refused";
   if (changes.length === 0) return "unchanged";
   return changes.some((change) => change.class === "guarded") ? "guarded" : "reconcilable";

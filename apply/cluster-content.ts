@@ -1,4 +1,6 @@
-/** What of a document is one for all controllers of a cluster, because k0s's leader applies its own. */
+/**
+ * Matches the document fields that must be identical on all controllers, because k0s applies only the leader's copy.
+ */
 import { createHmac } from "node:crypto";
 import type { FieldChange } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
@@ -7,34 +9,38 @@ import { canonicalJson } from "./canonical.ts";
 import { diffFields, meaningAt } from "./fields.ts";
 import { withSortedFiles } from "./input-hash.ts";
 
-const CONTENT = /^(?:addons\[|manifests\[|k0s\.patch$)/;
-/** What else must be the same everywhere, though each document has its own. */
-const CLUSTER_WIDE = /^(?:cluster|network|storage)\./;
+const CLUSTER_CONTENT_PATHS = /^(?:addons\[|manifests\[|k0s\.patch$)/;
+/** Matches the other document fields that must be identical on all controllers. */
+const CLUSTER_WIDE_PATHS = /^(?:cluster|network|storage)\./;
 
-/** `handedOver`: a stack that k0s reads on no controller any more. */
+/**
+ * Returns true if any change affects add-ons, manifests or k0s.patch. The `handedOver` stack is ignored, because k0s no
+ * longer reads it on any controller.
+ */
 export const changesContent = (fields: readonly FieldChange[], handedOver?: string): boolean =>
-  fields.some(({ path }) => CONTENT.test(path) && path !== `manifests[${handedOver}]`);
+  fields.some(({ path }) => CLUSTER_CONTENT_PATHS.test(path) && path !== `manifests[${handedOver}]`);
 
-/** Only etcd takes a second controller. */
+/** Returns true for a controller that uses etcd, the only storage type that supports a second controller. */
 export const mayBeSeveral = ({ role, storage }: Document): boolean =>
   (role === "controller" || role === "controller+worker") && storage.type === "etcd";
 
 /**
- * HMAC-SHA-256 in hex over the cluster-wide part, defaults filled in: equal on two controllers when that part says the
- * same. `key` is one that all controllers share and readers of a status do not have, so that nobody can try passwords
- * of add-on values until the digest fits. `handedOver`: a stack that no k0s reads any more; some may have dropped it.
+ * Computes a hex HMAC-SHA-256 of the document's cluster-wide fields, with defaults filled in, so that controllers can
+ * check that they agree. All controllers share `key` but readers of a status do not have it, so they cannot guess
+ * passwords in add-on values from the digest. The `handedOver` stack is left out, because k0s no longer reads it and
+ * some documents may have dropped it.
  */
 export function clusterDigest(document: Document, key: string, handedOver?: string): string {
-  const isOver = (path: string): boolean =>
+  const isHandedOverPath = (path: string): boolean =>
     handedOver !== undefined && (path === `manifests[${handedOver}]` || path.startsWith("network.handover."));
-  const part = diffFields({}, document).changes.flatMap(({ path, name, new: value }) => {
-    if (isOver(path) || (!CONTENT.test(path) && !CLUSTER_WIDE.test(path))) return [];
+  const sharedFields = diffFields({}, document).changes.flatMap(({ path, name, new: value }) => {
+    if (isHandedOverPath(path) || (!CLUSTER_CONTENT_PATHS.test(path) && !CLUSTER_WIDE_PATHS.test(path))) return [];
     return [[path, name === "manifests" ? withSortedFiles(value) : meaningAt(path, value)]];
   });
-  return createHmac("sha256", key).update(canonicalJson(part)).digest("hex");
+  return createHmac("sha256", key).update(canonicalJson(sharedFields)).digest("hex");
 }
 
-/** This node, as its k0s knows it. */
+/** Returns the hostname and etcd peer address by which k0s identifies this node. */
 export const ownOf = ({
   hostname,
   addresses: { peerAddress },

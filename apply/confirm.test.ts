@@ -1,4 +1,7 @@
-/** A change that has to be confirmed: kept, taken back, waited for by the next process, undone by the next boot. */
+/**
+ * Tests changes that need confirmation: confirming, rolling back, resuming the wait after a process restart, and
+ * rolling back after a reboot.
+ */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../lib/host/random.ts";
 import { mintAuthority } from "../lib/pki/issue.ts";
@@ -11,20 +14,20 @@ import type { ApplyDependencies, ApplyOutcome, ApplyRequest } from "./service/mo
 import { confirmByConnection, newCaOf, resumeApply } from "./waiting.ts";
 import { goOnWaiting } from "./operation.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
 const BEFORE = "role: single\nnode: {name: n1}\n";
 const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com/ingress"}\n`;
 const STACK = `${BEFORE}manifests:\n  - name: site\n    files:\n      - {name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}\n`;
-const OFF = `${BEFORE}api: {enabled: false}\n`;
+const API_DISABLED = `${BEFORE}api: {enabled: false}\n`;
 const CONFIG = "/etc/k0s/k0s.yaml";
 const requester = { kind: "local" } as const;
-const fresh = { connection: 2, isOfNewCa: false } as const;
+const newConnection = { connection: 2, isOfNewCa: false } as const;
 afterEach(removeServices);
 
-/** Time passes when `pass` is called, and not by itself. */
-class Window {
+/** Drives a node through a confirmation window. The deadline expires only when `pass` is called. */
+class ConfirmationWindow {
   readonly one: GateService;
   #late = Promise.withResolvers<void>();
 
@@ -43,7 +46,7 @@ class Window {
     return serveApply(this.one.dependencies, request);
   }
 
-  /** Made and waiting: the operation. */
+  /** Applies the document, expects it to await confirmation, and returns the operation ID. */
   async open(document: string): Promise<string> {
     const outcome = await this.post(document);
     expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
@@ -53,7 +56,7 @@ class Window {
   tell(
     id: string,
     word: "confirm" | "take-back" = "confirm",
-    teller = fresh as { connection: number; isOfNewCa: boolean },
+    teller = newConnection as { connection: number; isOfNewCa: boolean },
   ) {
     return resumeApply(this.one.dependencies, id, { word, teller });
   }
@@ -64,7 +67,7 @@ class Window {
     this.#late = Promise.withResolvers();
   }
 
-  /** The program was killed and is started again. */
+  /** Simulates a kill and restart of the daemon. */
   async restart(bootId?: string): Promise<void> {
     const dependencies = this.fit(this.one.reopen(bootId));
     Object.assign(this.one.dependencies, dependencies);
@@ -76,7 +79,7 @@ class Window {
     return this.one.state().operations.get(id)?.phase;
   }
 
-  /** All that an undo has to bring back, byte for byte. */
+  /** Returns everything that a rollback must restore byte for byte. */
   shape(): unknown {
     const { fake } = this.one;
     const state = this.one.state();
@@ -85,9 +88,9 @@ class Window {
   }
 }
 
-describe("the change is made, and waits", () => {
-  test("confirmed: it is what the node runs, and source 1 says so", async () => {
-    const window = new Window();
+describe("a change awaiting confirmation", () => {
+  test("becomes the baseline and updates config.yaml when confirmed", async () => {
+    const window = new ConfirmationWindow();
     const id = await window.open(ADDON);
     expect(window.one.fake.text(CONFIG)).toContain("ingress");
     expect(window.one.state().baseline.get()?.document.text).toBe(BEFORE);
@@ -102,8 +105,8 @@ describe("the change is made, and waits", () => {
     expect(await window.tell(id)).toMatchObject({ status: 409, body: { reason: "not-waiting" } });
   });
 
-  test.each([ADDON, STACK, OFF])("not confirmed: everything is as before, byte for byte", async (document) => {
-    const window = new Window();
+  test.each([ADDON, STACK, API_DISABLED])("is rolled back byte for byte when not confirmed", async (document) => {
+    const window = new ConfirmationWindow();
     const before = window.shape();
     const id = await window.open(document);
     await window.pass();
@@ -113,85 +116,85 @@ describe("the change is made, and waits", () => {
     });
     expect(window.shape()).toEqual(before);
     expect(window.one.state().documents.list()).toHaveLength(1);
-    // The undo of it is over: a later one goes through.
+    // The rollback is complete, so a later apply succeeds.
     const later = await window.open(ADDON);
     await window.tell(later);
     expect(window.phase(later)).toBe("succeeded");
   });
 
-  describe("edited by hand while it waited: that was overwritten, and kept nowhere", () => {
-    const kept = ({ one: { fake } }: Window): readonly string[] =>
+  describe("saves a copy of manual edits made during the wait", () => {
+    const savedHandEdits = ({ one: { fake } }: ConfirmationWindow): readonly string[] =>
       fake.paths("/var/lib/corium/by-hand").map((path) => fake.text(path) ?? "");
 
-    test("a file that the undo puts back, and one that it removes", async () => {
-      const window = new Window();
+    test("to a file that the rollback restores and to one that it removes", async () => {
+      const window = new ConfirmationWindow();
       const id = await window.open(`${ADDON}${STACK.slice(BEFORE.length)}`);
       const stack = "/var/lib/k0s/manifests/site/a.yaml";
       for (const path of [CONFIG, stack]) window.one.fake.put(path, `# mine: ${path}`);
       await window.tell(id, "take-back");
       expect(window.one.fake.text(CONFIG)).not.toContain("mine");
       expect(window.one.fake.text(stack)).toBeUndefined();
-      expect(kept(window).toSorted()).toEqual([`# mine: ${CONFIG}`, `# mine: ${stack}`]);
+      expect(savedHandEdits(window).toSorted()).toEqual([`# mine: ${CONFIG}`, `# mine: ${stack}`]);
     });
 
-    test("the same by the next boot", async () => {
-      const window = new Window();
+    test("when the next boot rolls the change back", async () => {
+      const window = new ConfirmationWindow();
       await window.open(ADDON);
       for (const path of [CONFIG, `/var/lib/corium${CONFIG}`]) window.one.fake.put(path, "# mine");
       window.one.fake.sync();
       window.one.fake.boot();
       await window.restart("the next boot");
       expect(window.one.fake.text(CONFIG)).not.toContain("mine");
-      expect(kept(window)).toEqual(["# mine"]);
+      expect(savedHandEdits(window)).toEqual(["# mine"]);
     });
 
-    test("source 1, when it is confirmed", async () => {
-      const window = new Window();
+    test("to config.yaml when the change is confirmed", async () => {
+      const window = new ConfirmationWindow();
       const id = await window.open(ADDON);
       window.one.fake.put("/etc/corium/config.yaml", `${BEFORE}# mine`);
       await window.tell(id);
       expect(window.one.fake.text("/etc/corium/config.yaml")).toBe(ADDON);
-      expect(kept(window)).toEqual([`${BEFORE}# mine`]);
+      expect(savedHandEdits(window)).toEqual([`${BEFORE}# mine`]);
     });
 
-    test("for contrast: nothing edited, nothing kept", async () => {
-      const window = new Window();
+    test("and saves nothing if nothing was edited", async () => {
+      const window = new ConfirmationWindow();
       await window.tell(await window.open(ADDON), "take-back");
       await window.tell(await window.open(`${ADDON}${STACK.slice(BEFORE.length)}`));
-      expect(kept(window)).toEqual([]);
+      expect(savedHandEdits(window)).toEqual([]);
     });
   });
 
   test.each([false, true])(
-    "while it was taken back it was said to wait for a confirmation (restarted: %p)",
+    "is reported as running while it is being rolled back (restarted: %p)",
     async (isRestarted) => {
-      const window = new Window();
+      const window = new ConfirmationWindow();
       const id = await window.open(ADDON);
       if (isRestarted) await window.restart();
       const { fake } = window.one;
-      const seen: unknown[] = [];
+      const phasesDuringRollback: unknown[] = [];
       const write = fake.files.write.bind(fake.files);
       Object.assign(fake.files, {
-        write: (...given: Parameters<typeof fake.files.write>) => {
-          if (given[0] === CONFIG) seen.push(window.phase(id));
-          return write(...given);
+        write: (...args: Parameters<typeof fake.files.write>) => {
+          if (args[0] === CONFIG) phasesDuringRollback.push(window.phase(id));
+          return write(...args);
         },
       });
       await window.pass();
-      expect([seen, window.phase(id)]).toEqual([["running"], "rolled-back"]);
+      expect([phasesDuringRollback, window.phase(id)]).toEqual([["running"], "rolled-back"]);
     },
   );
 
-  test("cancelled: undone at once", async () => {
-    const window = new Window();
+  test("is rolled back immediately when cancelled", async () => {
+    const window = new ConfirmationWindow();
     const before = window.shape();
     const id = await window.open(ADDON);
     expect(await window.tell(id, "take-back")).toMatchObject({ body: { reason: "taken-back" } });
     expect([window.phase(id), window.shape()]).toEqual(["cancelled", before]);
   });
 
-  test("over a connection that is older than the change it does not count", async () => {
-    const window = new Window();
+  test("cannot be confirmed over a connection that is older than the change", async () => {
+    const window = new ConfirmationWindow();
     const id = await window.open(ADDON);
     const old = await window.tell(id, "confirm", { connection: 1, isOfNewCa: false });
     expect(old).toMatchObject({ status: 409, body: { reason: "old-connection" } });
@@ -199,15 +202,15 @@ describe("the change is made, and waits", () => {
     await window.tell(id);
   });
 
-  test("k0s does not come back: undone without waiting for anybody", async () => {
-    const window = new Window(BEFORE, fakeK0s({ slowness: 0, poison: "ingress" }));
+  test("is rolled back without waiting if k0s does not come back", async () => {
+    const window = new ConfirmationWindow(BEFORE, fakeK0s({ slowness: 0, poison: "ingress" }));
     const before = window.shape();
     expect(await window.post(ADDON)).toMatchObject({ status: 409, body: { reason: "rolled-back" } });
     expect(window.shape()).toEqual(before);
   });
 
-  test("meanwhile no other change, a document like the old one included; dry runs disturb nothing", async () => {
-    const window = new Window();
+  test("blocks other applies, even of the old document, but allows dry runs", async () => {
+    const window = new ConfirmationWindow();
     const id = await window.open(ADDON);
     const calls = window.one.fake.calls.length;
     for (const document of [STACK, BEFORE]) {
@@ -219,9 +222,9 @@ describe("the change is made, and waits", () => {
   });
 });
 
-describe("the program dies while it waits", () => {
-  test("started again in time it waits on, and is confirmed", async () => {
-    const window = new Window();
+describe("the daemon dies while a change awaits confirmation", () => {
+  test("a restart before the deadline resumes the wait and accepts a confirmation", async () => {
+    const window = new ConfirmationWindow();
     const id = await window.open(ADDON);
     await window.restart();
     expect([window.phase(id), window.one.state().baseline.get()?.document.text]).toEqual([
@@ -233,8 +236,8 @@ describe("the program dies while it waits", () => {
     expect(window.one.state().documents.list()[0]?.requester).toEqual(requester);
   });
 
-  test("started again in time it waits on, and nobody confirms", async () => {
-    const window = new Window();
+  test("a restart before the deadline resumes the wait and rolls back without a confirmation", async () => {
+    const window = new ConfirmationWindow();
     const before = window.shape();
     const id = await window.open(ADDON);
     await window.restart();
@@ -242,8 +245,8 @@ describe("the program dies while it waits", () => {
     expect([window.phase(id), window.shape()]).toEqual(["rolled-back", before]);
   });
 
-  test("started again when the time is over it undoes it", async () => {
-    const window = new Window();
+  test("a restart after the deadline rolls the change back", async () => {
+    const window = new ConfirmationWindow();
     const before = window.shape();
     const id = await window.open(ADDON);
     await window.one.fake.clock.sleep(60_001);
@@ -253,9 +256,9 @@ describe("the program dies while it waits", () => {
   });
 
   test.each([0, 3_600_000])(
-    "another boot undoes it before k0s reads it, whatever its clock says (%i ms later)",
+    "a reboot rolls the change back before k0s reads it, regardless of the clock (%i ms later)",
     async (later) => {
-      const window = new Window();
+      const window = new ConfirmationWindow();
       const before = window.shape();
       const id = await window.open(ADDON);
       window.one.fake.boot();
@@ -266,38 +269,39 @@ describe("the program dies while it waits", () => {
   );
 });
 
-describe("a change of api", () => {
+describe("a change to the api block", () => {
   const ca = async (name: string): Promise<string> =>
     (await mintAuthority({ commonName: name, nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
   const withCa = (pem: string): string =>
     `${BEFORE}api:\n  enabled: true\n  operatorCA: |\n    ${pem.trim().replaceAll("\n", "\n    ")}\n`;
-  async function rotating(): Promise<{ window: Window; old: string; next: string }> {
+  async function setUpCaRotation(): Promise<{ window: ConfirmationWindow; old: string; next: string }> {
     const [old, next] = [await ca("old"), await ca("next")];
-    const window = new Window(withCa(old));
+    const window = new ConfirmationWindow(withCa(old));
     const fingerprint = fingerprintOfPem(old) ?? "";
     window.one.state().claim.record({ operatorCA: old, fingerprint, atMs: 1, by: "document" });
     return { window, old, next };
   }
 
-  test("needs a confirmation, and the refusal says how to ask for one; a plan needs none", async () => {
-    const window = new Window();
-    const refused = await window.post(OFF, { confirmWithinMs: undefined as unknown as number });
+  test("is refused without --confirm-within, except in a dry run", async () => {
+    const window = new ConfirmationWindow();
+    const refused = await window.post(API_DISABLED, { confirmWithinMs: undefined as unknown as number });
     expect(refused).toMatchObject({ status: 409, body: { reason: "needs-confirmation" } });
     expect(refused.kind === "refused" ? refused.body.error : "").toContain("--confirm-within 2m");
     const { confirmWithinMs: _none, ...plain } = { confirmWithinMs: 0, isDryRun: true };
     expect(
-      await serveApply(window.one.dependencies, { text: OFF, requester, ownPatch: false, ...plain }),
+      await serveApply(window.one.dependencies, { text: API_DISABLED, requester, ownPatch: false, ...plain }),
     ).toMatchObject({
       answer: { status: "planned", consequences: [expect.stringContaining("--confirm-within"), expect.any(String)] },
     });
   });
 
-  test("a new CA: its operator confirms it, the old one's can't, and then it alone is obeyed", async () => {
-    const { window, old, next } = await rotating();
+  test("a new CA must be confirmed by an operator of that CA, and then replaces the old one", async () => {
+    const { window, old, next } = await setUpCaRotation();
     const id = await window.open(withCa(next));
     expect(newCaOf(window.one.state())).toBe(next);
     expect(window.one.state().claim.get()?.operatorCA).toBe(old);
-    // A person of the old CA was sent to a newer connection first, and then refused for another reason without a cure.
+    // An operator of the old CA gets the old-ca error on any connection, instead of being sent to a newer connection in
+    // vain.
     for (const connection of [1, 2]) {
       expect(await window.tell(id, "confirm", { connection, isOfNewCa: false })).toMatchObject({
         status: 409,
@@ -316,16 +320,16 @@ describe("a change of api", () => {
     ).toBe(true);
   });
 
-  test("a CA that nobody has a certificate of undoes itself", async () => {
-    const { window, next } = await rotating();
+  test("a new CA is rolled back if no operator confirms it", async () => {
+    const { window, next } = await setUpCaRotation();
     const before = window.shape();
     await window.open(withCa(next));
     await window.pass();
     expect([newCaOf(window.one.state()), window.shape()]).toEqual([undefined, before]);
   });
 
-  test("a new CA is let in by the program that is started again, too", async () => {
-    const { window, next } = await rotating();
+  test("a new CA is still accepted after the daemon restarts", async () => {
+    const { window, next } = await setUpCaRotation();
     const id = await window.open(withCa(next));
     await window.restart();
     expect(newCaOf(window.one.state())).toBe(next);
@@ -333,8 +337,8 @@ describe("a change of api", () => {
     expect(window.one.state().claim.get()?.operatorCA).toBe(next);
   });
 
-  test("asked for with a proof: the first connection of the new CA confirms it, and without one it undoes itself", async () => {
-    const { window, next } = await rotating();
+  test("with confirmation by connection, the first connection from the new CA confirms it and otherwise it rolls back", async () => {
+    const { window, next } = await setUpCaRotation();
     const before = window.shape();
     const rotate = async (): Promise<void> => {
       const outcome = await window.post(withCa(next), { isConfirmedByConnection: true });
@@ -352,8 +356,8 @@ describe("a change of api", () => {
     expect(window.one.state().operations.running()).toBeUndefined();
   });
 
-  test("nobody claims a node in service by a document", async () => {
-    const window = new Window();
+  test("a document cannot set the operator CA of an unclaimed, bootstrapped node", async () => {
+    const window = new ConfirmationWindow();
     expect(await window.post(withCa(await ca("eve")))).toMatchObject({ status: 409, body: { reason: "unclaimed" } });
     expect(window.one.state().operations.list()).toEqual([]);
   });

@@ -1,20 +1,23 @@
-/** A change that is made, and that the node takes back by itself unless somebody confirms it in time. */
+/** Rules for changes that the node applies and then rolls back by itself unless an operator confirms them in time. */
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import { parseDuration } from "../config/duration.ts";
 import { REACH_FILE } from "../provision/parts/host-files.ts";
 import type { Teller } from "./hold.ts";
 import type { Awaited, UndoRecord } from "./undo/model.ts";
 
-/** Shorter, and a slow link alone would undo it; longer, and nobody remembers what is still open. */
+/**
+ * The allowed range of --confirm-within. With less time, a slow link alone would cause a rollback. With more, operators
+ * forget that a change is pending.
+ */
 export const CONFIRM_WITHIN = { minMs: 5_000, maxMs: 3_600_000, words: "from 5s to 1h, e.g. 30s, 2m, 1m30s" } as const;
 
-/** The milliseconds of `confirmWithin`; undefined for what is no duration, or beyond the bounds. */
+/** Parses a `confirmWithin` duration into milliseconds. Returns undefined if it is invalid or out of range. */
 export function parseConfirmWithin(text: string): number | undefined {
   const ms = parseDuration(text);
   return ms === undefined || ms < CONFIRM_WITHIN.minMs || ms > CONFIRM_WITHIN.maxMs ? undefined : ms;
 }
 
-/** Nobody said that it is good. */
+/** The error code for a change that was not confirmed before its deadline. */
 export const NOT_CONFIRMED = "not-confirmed";
 
 export const notConfirmed = (): AppError =>
@@ -27,11 +30,14 @@ export interface Now {
   readonly monotonicMs: number;
 }
 
-/** A change of this boot whose time is not over: a program that was started again goes on waiting for it. */
+/**
+ * Returns true if the change was made during this boot and its confirmation deadline has not passed. A restarted daemon
+ * keeps waiting for such a change.
+ */
 export const isAwaited = ({ state, awaited }: UndoRecord, now: Now): boolean =>
   state === "open" && awaited !== undefined && awaited.bootId === now.bootId && awaited.untilMs > now.monotonicMs;
 
-/** What the operation says while it waits. `untilMs`: of the wall clock. */
+/** Formats the message of an operation that awaits confirmation. `untilMs` is a wall-clock time. */
 export function waitingMessage(
   operation: string,
   { newCa, isByConnection }: Pick<Awaited, "newCa" | "isByConnection">,
@@ -44,13 +50,19 @@ export function waitingMessage(
   return `made; it is taken back at ${until} unless somebody confirms it ${how}: cctl confirm ADDR ${operation}`;
 }
 
-/** What `waitingMessage` has said on a node whose answers have no `confirmation`; undefined for any other message. */
+/**
+ * Parses a message from `formatAwaitingConfirmation`, for nodes whose responses have no `confirmation` field. Returns
+ * undefined for any other message.
+ */
 export function readWaiting(message: string): { readonly untilMs: number; readonly needsNewCa: boolean } | undefined {
   const untilMs = Date.parse(/^made; it is taken back at (\S+) /.exec(message)?.[1] ?? "");
   return Number.isNaN(untilMs) ? undefined : { untilMs, needsNewCa: message.includes("of the new CA") };
 }
 
-/** The local socket, and whoever else is let in by an exception, proves nothing of new limits. */
+/**
+ * Returns an error if the change sets new API access limits and the confirmation did not pass through them. The local
+ * socket and other exempt clients do not prove that the new limits work.
+ */
 export function objectionToReach({ isInReach }: Teller, { files }: Pick<UndoRecord, "files">): AppError | undefined {
   if (isInReach === true || !files.some(({ path, after }) => path === REACH_FILE && after !== undefined))
     return undefined;
@@ -62,15 +74,15 @@ export function objectionToReach({ isInReach }: Teller, { files }: Pick<UndoReco
 }
 
 /**
- * That the very connection that made the change still works proves nothing: the next one may be refused. `since`: the last
- * one that was opened before the change was made.
+ * Returns an error if a confirmation comes from the wrong CA or over a connection that predates the change. An old
+ * connection that still works proves nothing, because the next one may be refused.
  */
 export function objectionTo(
   { connection, isOfNewCa }: Teller,
   { newCa }: Pick<Awaited, "newCa">,
-  since: number,
+  lastConnectionBeforeChange: number,
 ): AppError | undefined {
-  // Said first: over a connection of the old CA no confirmation counts, and a newer one would be a vain try.
+  // The CA is checked first: no confirmation from the old CA counts, so suggesting a newer connection would be useless.
   if (newCa !== undefined && !isOfNewCa) {
     return appError(
       "old-ca",
@@ -78,6 +90,6 @@ export function objectionTo(
       { hint: "cctl --dir FOLDER confirm ADDR ID, where FOLDER holds the new CA's certificate" },
     );
   }
-  if (connection > since) return undefined;
+  if (connection > lastConnectionBeforeChange) return undefined;
   return appError("old-connection", "this connection is older than the change; confirm it over a new one");
 }

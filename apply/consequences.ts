@@ -1,4 +1,6 @@
-/** The plan in sentences: what a person would notice, and what an undo would take back. */
+/**
+ * Describes an apply plan in sentences: the effects that an operator would notice, and what a rollback would revert.
+ */
 import type { Addon, Document } from "../config/document.ts";
 import { upgradeDutyOf } from "../config/upgrade-duty.ts";
 import { usableRecipients } from "../config/age-key.ts";
@@ -8,7 +10,7 @@ import { bundlesOf, isSameBundle } from "../provision/images/model.ts";
 import type { Part } from "../provision/parts/table.ts";
 import { withKey } from "../wireguard/peer-changes.ts";
 
-const named = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
+const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
   list.find((one) => one.name === name);
 
 function describeAddon(addon: Addon, before: Addon | undefined): string | undefined {
@@ -28,7 +30,7 @@ function describeAddon(addon: Addon, before: Addon | undefined): string | undefi
 
 function describePeers(running: Document, proposal: Document): readonly string[] {
   return proposal.wireguard.flatMap(({ name, peers }) => {
-    const before = named(running.wireguard, name)?.peers ?? [];
+    const before = findByName(running.wireguard, name)?.peers ?? [];
     return [...new Set([...before, ...peers].map(({ publicKey }) => publicKey))].flatMap((key) => {
       const [old, next] = [withKey(before, key), withKey(peers, key)];
       const what = old === undefined ? "added" : next === undefined ? "removed" : "changed";
@@ -50,13 +52,13 @@ function describeUpgrades(running: Document, proposal: Document): readonly strin
   if (isSame(running.upgrades, proposal.upgrades)) return [];
   const duty = upgradeDutyOf(proposal.upgrades);
   if (duty === undefined) return upgradeDutyOf(running.upgrades) === undefined ? [] : ["the upgrade timer goes away"];
-  const does = {
+  const action = {
     look: "says which release it would take",
     download: "stages the newest release that it may take",
     apply: "stages the newest release that it may take, and restarts into it",
   }[duty === "apply" && proposal.role === "worker" ? "download" : duty];
   return [
-    `the upgrade timer runs at "${schedule}": the node ${source === undefined ? "has no source to look at" : does}`,
+    `the upgrade timer runs at "${schedule}": the node ${source === undefined ? "has no source to look at" : action}`,
   ];
 }
 
@@ -66,12 +68,12 @@ function describeBackups(running: Document, { backup }: Document): readonly stri
   const { length } = usableRecipients(backup.recipients);
   if (length === 0) return ["no backup is made: backup.recipients has no operator's key"];
   const { path, s3, receiver } = backup;
-  const places = [path, s3 && `the bucket ${s3.bucket}`, receiver && `the node ${receiver.address}`]
+  const destinations = [path, s3 && `the bucket ${s3.bucket}`, receiver && `the node ${receiver.address}`]
     .filter(Boolean)
     .join(" and ");
   const keys = length === 1 ? "1 key" : `${length} keys`;
   return [
-    `backups for ${keys} go to ${places} at "${backup.schedule}", and all but the newest ${backup.keep} are removed`,
+    `backups for ${keys} go to ${destinations} at "${backup.schedule}", and all but the newest ${backup.keep} are removed`,
   ];
 }
 
@@ -86,7 +88,7 @@ function describeImages(running: Document, proposal: Document): readonly string[
   ];
 }
 
-function describeStore(running: Document, { backupStore }: Document): readonly string[] {
+function describeBackupStore(running: Document, { backupStore }: Document): readonly string[] {
   if (isSame(running.backupStore, backupStore)) return [];
   const senders = backupStore?.senders.map(({ name }) => name).join(", ") ?? "";
   if (senders === "") return ["no other node may keep backups here; those that are there stay"];
@@ -120,7 +122,7 @@ function describeHost(running: Document, { node, access, logs }: Document): read
   return lines;
 }
 
-/** What a person would notice of a difference that is not refused. */
+/** Lists, in sentences, the effects that an operator would notice from an accepted change. */
 export function describeConsequences(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
   if (diff.restarts.length > 0) {
@@ -131,19 +133,20 @@ export function describeConsequences(running: Document, proposal: Document, diff
     );
   }
   for (const addon of proposal.addons) {
-    const line = describeAddon(addon, named(running.addons, addon.name));
+    const line = describeAddon(addon, findByName(running.addons, addon.name));
     if (line !== undefined) lines.push(line);
   }
   for (const { name } of running.addons) {
-    if (named(proposal.addons, name) === undefined) {
+    if (findByName(proposal.addons, name) === undefined) {
       lines.push(`${name} leaves k0s.yaml; it is uninstalled already, so the cluster loses nothing`);
     }
   }
   for (const stack of proposal.manifests) {
-    if (!isSame(stack, named(running.manifests, stack.name))) lines.push(`k0s applies the manifests of ${stack.name}`);
+    if (!isSame(stack, findByName(running.manifests, stack.name)))
+      lines.push(`k0s applies the manifests of ${stack.name}`);
   }
   lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));
-  lines.push(...describeBackups(running, proposal), ...describeStore(running, proposal));
+  lines.push(...describeBackups(running, proposal), ...describeBackupStore(running, proposal));
   lines.push(...describeRegistries(running, proposal, diff));
   lines.push(...describeImages(running, proposal));
   lines.push(...describeHost(running, proposal));

@@ -1,4 +1,4 @@
-/** What of a node is otherwise than it was recorded although nobody asked for it. Named, never corrected. */
+/** Reports drift: the ways in which a node differs from its recorded state. Drift is only reported, never corrected. */
 import type { ConfigReason } from "../api/wire.ts";
 import type { UnitStatus } from "../lib/core/ports.ts";
 import { countMembers } from "../raid/report.ts";
@@ -12,13 +12,13 @@ export interface FoundFile {
 export interface FoundUnit {
   readonly name: string;
   readonly status: Pick<UnitStatus, "loadState" | "activeState" | "unitFileState">;
-  /** k0s runs another command than the one it was installed with. */
+  /** True if the k0s unit runs a different command than it was installed with. */
   readonly isOther?: boolean;
-  /** A running operation may have stopped the unit, or not let it start yet. */
+  /** True if a running operation may have stopped the unit or delayed its start. */
   readonly mayBeStopped?: boolean;
 }
 
-/** Undefined: that was not looked at, or could not be told. */
+/** The observed state of a node. An undefined field was not inspected or could not be determined. */
 export interface FoundNode {
   readonly hostname?: string;
   readonly files: readonly FoundFile[];
@@ -78,19 +78,19 @@ function fileReason({ path, is, diff }: FoundFile): readonly ConfigReason[] {
   }
 }
 
-/** On its way up, or being restarted: not stopped by anybody. */
-const RUNNING = new Set(["active", "activating", "reloading", "deactivating"]);
+/** The systemd states of a unit that is running, starting or restarting, and so was not stopped by anyone. */
+const NOT_STOPPED_STATES = new Set(["active", "activating", "reloading", "deactivating"]);
 
 function unitReason(unit: FoundUnit): readonly ConfigReason[] {
-  const [{ name }, is] = [unit, differenceOf(unit)];
-  return is === undefined ? [] : [{ code: "unit-changed", message: `${name} ${is}`, path: name }];
+  const [{ name }, difference] = [unit, describeUnitDrift(unit)];
+  return difference === undefined ? [] : [{ code: "unit-changed", message: `${name} ${difference}`, path: name }];
 }
 
-function differenceOf({ status, isOther, mayBeStopped }: FoundUnit): string | undefined {
+function describeUnitDrift({ status, isOther, mayBeStopped }: FoundUnit): string | undefined {
   const { loadState, activeState, unitFileState } = status;
   if (loadState === "not-found") return "is gone";
   if (loadState === "masked") return "is masked";
   if (isOther === true) return "runs another command than it was installed with";
   if (unitFileState !== "enabled") return `is ${unitFileState || "not enabled"}, it was enabled`;
-  return RUNNING.has(activeState) || mayBeStopped === true ? undefined : `is ${activeState}, it was active`;
+  return NOT_STOPPED_STATES.has(activeState) || mayBeStopped === true ? undefined : `is ${activeState}, it was active`;
 }

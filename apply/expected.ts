@@ -1,4 +1,6 @@
-/** What of a node was recorded, rendered again from its baseline: to compare with, and to say what differs. */
+/**
+ * The files and units that a node should have, rendered again from its baseline for comparison with the actual node.
+ */
 import type { Document } from "../config/document.ts";
 import { installArgv } from "../k0s/argv.ts";
 import { wantedCommand } from "../k0s/unit.ts";
@@ -11,18 +13,18 @@ import type { NodeUuids } from "../provision/storage/render.ts";
 
 export interface ExpectedNode {
   readonly files: ReadonlyMap<string, RenderedFile>;
-  /** Those that are enabled, mounts aside: k0s and timers. */
+  /** The enabled units (k0s and timers), excluding mounts. */
   readonly units: readonly string[];
-  /** What the unit of k0s runs. */
+  /** The command that the k0s unit should run. */
   readonly k0s?: UnitCommand;
 }
 
 export interface ExpectedInput {
   readonly document: Document;
-  /** As recorded. */
+  /** The node's facts as recorded in the baseline. */
   readonly node: NodeFacts;
   readonly owned: readonly OwnedStorage[];
-  /** Stack that GitOps owns now. */
+  /** The manifest stack that GitOps now owns. */
   readonly handedOver?: string | undefined;
 }
 

@@ -1,4 +1,7 @@
-/** Two documents, field by field along the schema: what changed, came or went, each as the smallest thing. */
+/**
+ * Compares two documents field by field along the schema, and reports each change, addition or removal at its most
+ * specific path.
+ */
 import type * as z from "zod";
 import { type FieldClass, metaOf } from "../config/schema/meta.ts";
 import { documentSchema } from "../config/schema/root.ts";
@@ -9,13 +12,13 @@ import { canonicalJson, isSame } from "./canonical.ts";
 export interface Change {
   readonly path: string;
   readonly class: FieldClass;
-  /** The last name of the path. */
+  /** The last segment of the path. */
   readonly name: string;
   readonly old?: unknown;
   readonly new?: unknown;
 }
 
-/** An entry of a removable list that is gone. */
+/** An add-on, manifest stack or manifest file that the proposed document no longer has. */
 export interface Gone {
   readonly list: "addons" | "manifests" | "files";
   readonly path: string;
@@ -28,28 +31,31 @@ export interface FieldDiff {
   readonly gone: readonly Gone[];
 }
 
-type Plain = Readonly<Record<string, unknown>>;
+type PlainObject = Readonly<Record<string, unknown>>;
 
-const SETS = patternsWhere(({ isSet }) => isSet === true);
+const UNORDERED_LIST_PATHS = patternsWhere(({ isSet }) => isSet === true);
 
-/** What is compared of the value at a path: the same for all ways to say the same. What is in order already stays as it is. */
+/**
+ * Normalizes a field's value for comparison: lists whose order has no meaning are sorted and deduplicated. Other
+ * values, and lists that are already sorted, come out unchanged.
+ */
 export function meaningAt(path: string, value: unknown): unknown {
-  if (!Array.isArray(value) || !SETS.includes(path.replace(/\[[^\]]*\]/g, "[]"))) return value;
+  if (!Array.isArray(value) || !UNORDERED_LIST_PATHS.includes(path.replace(/\[[^\]]*\]/g, "[]"))) return value;
   const items = new Map(value.map((item: unknown) => [canonicalJson(item), item]));
   return [...items].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, item]) => item);
 }
 
-/** Absent, for each of these: an empty map or list, a switch that is off, what is nobody's choice. */
-const isNothing = (value: unknown): boolean =>
+/** Returns true for values that count as absent: undefined, null, false, and an empty map or list. */
+const isEmptyValue = (value: unknown): boolean =>
   value === undefined ||
   value === null ||
   value === false ||
   (typeof value === "object" && Object.keys(value).length === 0);
 
-const asBlock = (value: unknown): Plain =>
-  typeof value === "object" && value !== null && !Array.isArray(value) ? (value as Plain) : {};
+const asBlock = (value: unknown): PlainObject =>
+  typeof value === "object" && value !== null && !Array.isArray(value) ? (value as PlainObject) : {};
 
-const namesOf = (entries: unknown): Map<string, Plain> =>
+const entriesByName = (entries: unknown): Map<string, PlainObject> =>
   new Map(
     (Array.isArray(entries) ? entries : []).map((entry: unknown) => [
       String(asBlock(entry)["name"] ?? asBlock(entry)["host"]),
@@ -61,24 +67,27 @@ export function diffFields(running: object, proposal: object): FieldDiff {
   const changes: Change[] = [];
   const gone: Gone[] = [];
 
-  /** `whole`: the class of the block around it, when that came or went. */
-  function compare(path: string, schema: z.core.$ZodType, old: unknown, next: unknown, whole?: FieldClass): void {
+  /**
+   * Collects the changes under a path. `blockClass` is the class of the enclosing block if that block was added or
+   * removed.
+   */
+  function compare(path: string, schema: z.core.$ZodType, old: unknown, next: unknown, blockClass?: FieldClass): void {
     const [meta, shape] = [metaOf(schema), shapeOf(schema)];
     const name = path.slice(path.lastIndexOf(".") + 1);
     if (meta.class !== undefined) {
-      // A switch that is on by default says something when it is off.
-      const isEqual = meta.default === true ? isSame : isSameOrNothing;
+      // For a boolean that defaults to true, false is not the same as absent.
+      const isEqual = meta.default === true ? isSame : isSameOrBothEmpty;
       if (isEqual(meaningAt(path, old), meaningAt(path, next))) return;
       const sides = { ...(old === undefined ? {} : { old }), ...(next === undefined ? {} : { new: next }) };
-      changes.push({ path, class: whole ?? meta.class, name, ...sides });
+      changes.push({ path, class: blockClass ?? meta.class, name, ...sides });
     } else if (shape.kind === "map") {
-      const filled = (block: unknown): Plain => ({ ...meta.assumed, ...asBlock(block) });
+      const filled = (block: unknown): PlainObject => ({ ...meta.assumed, ...asBlock(block) });
       const entry = old === undefined || next === undefined ? meta.entry : undefined;
       for (const [key, field] of Object.entries(shape.fields)) {
         compare(path === "" ? key : `${path}.${key}`, field, filled(old)[key], filled(next)[key], entry);
       }
     } else if (shape.kind === "list" && meta.entry !== undefined) {
-      const [before, after] = [namesOf(old), namesOf(next)];
+      const [before, after] = [entriesByName(old), entriesByName(next)];
       for (const [key, entry] of before) {
         const at = `${path}[${key}]`;
         if (after.has(key)) compare(at, shape.item, entry, after.get(key));
@@ -95,4 +104,4 @@ export function diffFields(running: object, proposal: object): FieldDiff {
   return { changes: changes.toSorted((a, b) => (a.path < b.path ? -1 : 1)), gone };
 }
 
-const isSameOrNothing = (a: unknown, b: unknown): boolean => (isNothing(a) && isNothing(b)) || isSame(a, b);
+const isSameOrBothEmpty = (a: unknown, b: unknown): boolean => (isEmptyValue(a) && isEmptyValue(b)) || isSame(a, b);

@@ -1,4 +1,7 @@
-/** What a node in service refuses of new peers of the shared address. Pure. */
+/**
+ * Returns the reason why a bootstrapped node refuses a change of ha.unicastPeers, or undefined if it accepts the
+ * change.
+ */
 import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { isSameAddress } from "../provision/machine/addresses.ts";
@@ -7,14 +10,14 @@ import { isSame } from "./canonical.ts";
 export function objectionToPeers(
   running: Document,
   { ha: { unicastPeers } }: Document,
-  { unicastSourceIp: own }: RecordedAddresses,
+  { unicastSourceIp: ownAddress }: RecordedAddresses,
 ): string | undefined {
   if (unicastPeers.length === 0 || isSame(running.ha.unicastPeers.toSorted(), unicastPeers.toSorted()))
     return undefined;
-  if (own === undefined) {
+  if (ownAddress === undefined) {
     return "ha.unicastPeers: this node entered service with multicast, and has recorded no address to send from; it stays with multicast, where a new controller needs no entry";
   }
-  return unicastPeers.some((peer) => isSameAddress(peer, own))
-    ? `ha.unicastPeers: '${own}' is the address of this node itself; name the other controllers only`
+  return unicastPeers.some((peer) => isSameAddress(peer, ownAddress))
+    ? `ha.unicastPeers: '${ownAddress}' is the address of this node itself; name the other controllers only`
     : undefined;
 }

@@ -1,4 +1,7 @@
-/** A rendered file that somebody changed: what was recorded against what is there, without secrets. */
+/**
+ * The expected and the actual content of a rendered file that was edited by hand, with the data needed to mask its
+ * secrets.
+ */
 import { parse, parseAllDocuments } from "yaml";
 import { K0S_CONFIG, K0S_MANIFESTS } from "../k0s/paths.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
@@ -6,7 +9,7 @@ import { fingerprint } from "./fingerprint.ts";
 import { unifiedDiff } from "./show.ts";
 
 export interface HandEdit {
-  /** As the renderer makes it: secrets stand as `<secret:FIELD>`. */
+  /** The file as rendered, with each secret shown as `<secret:FIELD>`. */
   readonly expected: RenderedFile;
   readonly found: string;
   /** The fingerprints of the baseline, by field path. */
@@ -14,41 +17,54 @@ export interface HandEdit {
   readonly fingerprintKey: string;
 }
 
-const SECRET = /<secret:[^>]+>/;
+const SECRET_PLACEHOLDER = /<secret:[^>]+>/;
 
-/** By hand anything may stand anywhere: what follows such a name on its line is one, in YAML and in unit files. */
+/**
+ * Matches a secret-like key and its value, in YAML and in unit files. A manual edit can put a secret anywhere, so the
+ * whole rest of the line counts as the secret.
+ */
 const SECRET_LINE =
   /^(.*?(?:pass|password|passwd|passphrase|secret|token|api[_-]?key|private[_-]?key|preshared[_-]?key)["']?[ \t]*[:=][ \t]*)(\S.*)$/gim;
 
-/** Undefined where nothing of it can be shown: the whole file is a secret, or it is broken so that none can be told. */
+/**
+ * Returns a diff of a manual edit with secrets masked. Returns undefined if nothing is safe to show: the whole file is
+ * a secret, or it is too malformed to find the secrets in it.
+ */
 export function handEditDiff({ expected, found, secretFingerprints, fingerprintKey }: HandEdit): string | undefined {
   const { path, content } = expected;
-  // Also where a user's manifest only says so: what was typed in that place is likely a secret.
-  if (path !== K0S_CONFIG && SECRET.test(content)) return undefined;
-  if (isBroken(path, found)) return undefined;
-  const known = new Map(Object.entries(secretFingerprints).map(([field, print]) => [print, field]));
+  // This includes a user's manifest that merely contains the placeholder text: whatever was typed in its place is
+  // probably a secret.
+  if (path !== K0S_CONFIG && SECRET_PLACEHOLDER.test(content)) return undefined;
+  if (isInvalidManifest(path, found)) return undefined;
+  const fieldByFingerprint = new Map(Object.entries(secretFingerprints).map(([field, digest]) => [digest, field]));
   const masked = (text: string): string =>
     text.replace(SECRET_LINE, (_line, head: string, value: string) => {
       const scalar = scalarOf(value);
-      if (SECRET.test(scalar)) return `${head}"${scalar}"`;
-      const print = fingerprint(fingerprintKey, scalar);
-      const field = known.get(print);
-      return `${head}"${field === undefined ? print : `<secret:${field}>`}"`;
+      if (SECRET_PLACEHOLDER.test(scalar)) return `${head}"${scalar}"`;
+      const digest = fingerprint(fingerprintKey, scalar);
+      const field = fieldByFingerprint.get(digest);
+      return `${head}"${field === undefined ? digest : `<secret:${field}>`}"`;
     });
   return unifiedDiff(path, masked(content), masked(found), fingerprintKey);
 }
 
-/** k0s.yaml with the secret that it was rendered with put back to its place holder: to compare with what is rendered. */
+/**
+ * Replaces the known VRRP password in the text of k0s.yaml with its placeholder, so that the text can be compared with
+ * a freshly rendered file.
+ */
 export function withPlaceholders(found: string, edit: Pick<HandEdit, "secretFingerprints" | "fingerprintKey">): string {
-  const known = new Map(Object.entries(edit.secretFingerprints).map(([field, print]) => [print, field]));
+  const fieldByFingerprint = new Map(Object.entries(edit.secretFingerprints).map(([field, digest]) => [digest, field]));
   return found.replace(/^([ \t]*(?:- )?authPass: )(\S.*)$/gm, (line, head: string, value: string) => {
-    const field = known.get(fingerprint(edit.fingerprintKey, scalarOf(value)));
+    const field = fieldByFingerprint.get(fingerprint(edit.fingerprintKey, scalarOf(value)));
     return field === undefined ? line : `${head}"<secret:${field}>"`;
   });
 }
 
-/** Values of a Secret are told by its kind, which only whole YAML has. */
-const isBroken = (path: string, text: string): boolean =>
+/**
+ * Returns true for a manifest with YAML errors. A Secret's values are recognized by the object's kind, which requires
+ * valid YAML.
+ */
+const isInvalidManifest = (path: string, text: string): boolean =>
   path.startsWith(`${K0S_MANIFESTS}/`) &&
   parseAllDocuments(text, { uniqueKeys: false }).some((document) => "errors" in document && document.errors.length > 0);
 

@@ -1,58 +1,59 @@
 /**
- * An apply that waits for a word: to restart, because other controllers must have their files first, or to keep what it
- * has changed. It waits in this process; what a later one finds, apply/recover.ts decides.
+ * Pauses an apply until an operator confirms or cancels it: either before the restart, while other controllers write
+ * their files, or after the change, to decide whether to keep it. The wait lives in this process. apply/recover.ts
+ * decides what a later process does with it.
  */
 import { type AppError, appError, fail } from "../lib/core/app-error.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
 import type { Run } from "../state/runner.ts";
 
-/** The operator took it back. */
+/** The error code for an apply that an operator cancelled. */
 export const TAKEN_BACK = "taken-back";
 
 export type Word = "confirm" | "take-back";
 
-/** Who gives the word. */
+/** Describes the client that confirms or cancels a waiting apply. */
 export interface Teller {
-  /** Connections are numbered as they are opened. */
+  /** The connection's number. Connections are numbered in the order in which they are opened. */
   readonly connection: number;
-  /** The certificate is of the CA that only the change makes valid. */
+  /** True if the client's certificate is from the new CA that this change introduces. */
   readonly isOfNewCa: boolean;
-  /** The call came to an address of `api.listen`, from one of `api.allowFrom`. */
+  /** True if the request arrived at an `api.listen` address and came from an `api.allowFrom` address. */
   readonly isInReach?: boolean;
-  /** In a coordinated apply, every other controller runs the document already. */
+  /** True in a coordinated apply if every other controller already runs the document. */
   readonly isLast?: boolean;
 }
 
 export interface Wait {
-  /** Over when nobody said anything for too long, or when aborted. */
+  /** Resolves when the wait times out or the signal aborts. */
   readonly sleep: (signal: AbortSignal) => Promise<void>;
-  /** What the operation shows meanwhile. */
+  /** The message that the operation shows while it waits. */
   readonly message: string;
-  /** Until it is taken back; absent where cctl itself gives the word. */
+  /** Returns the time left until the rollback. Absent when cctl itself sends the decision. */
   readonly leftMs?: () => number;
-  /** Why it is given up when the sleep is over. */
+  /** The error to report when the wait times out. */
   readonly late: AppError;
-  /** Why a confirmation does not count that comes from there. */
-  readonly objection?: (teller: Teller) => AppError | undefined;
-  /** PEM of the CA whose operators are let in while it waits. */
+  /** Returns an error if a confirmation from this sender must be rejected. */
+  readonly objection?: (sender: Teller) => AppError | undefined;
+  /** The PEM certificate of the new CA, whose operators are admitted during the wait. */
   readonly newCa?: string;
-  /** The first connection of one of them confirms it. */
+  /** If set, the first connection from an operator of the new CA confirms the change. */
   readonly isByConnection?: true;
 }
 
 export interface Hold {
-  /** Called once, by the apply: resolves when it is told something, or the time is over. */
+  /** Waits for a decision or the timeout. The apply calls this once. */
   readonly wait: (run: Run, wait: Wait) => Promise<Result<void, AppError>>;
-  /** The wait, for as long as it lasts. */
+  /** Returns the options of the wait in progress, or undefined if the apply is not waiting. */
   readonly current: () => Wait | undefined;
-  readonly tell: (word: Word, teller: Teller) => Result<void, AppError>;
-  /** Whether the confirmation said that this controller is the last one to restart. */
+  readonly tell: (decision: Word, sender: Teller) => Result<void, AppError>;
+  /** Returns true if the confirmation marked this controller as the last one to restart. */
   readonly isLast: () => boolean;
 }
 
-/** `onWait` is called when the apply begins to wait. */
+/** Creates the handle on which an apply waits for an operator's decision. `onWait` is called when the wait begins. */
 export function newHold(onWait: (run: Run) => void): Hold {
-  const told = Promise.withResolvers<Word>();
+  const decided = Promise.withResolvers<Word>();
   let current: Wait | undefined;
   let isLast = false;
   return {
@@ -63,27 +64,27 @@ export function newHold(onWait: (run: Run) => void): Hold {
       run.report(wait.message);
       current = wait;
       onWait(run);
-      const ending = new AbortController();
-      const late = wait.sleep(ending.signal).then(() => "late" as const);
-      const word = await Promise.race([told.promise, late]);
+      const sleepAbort = new AbortController();
+      const late = wait.sleep(sleepAbort.signal).then(() => "late" as const);
+      const decision = await Promise.race([decided.promise, late]);
       current = undefined;
-      ending.abort();
-      if (word === "confirm") return ok(undefined);
-      // Taking it back may take minutes: whoever comes too late must not read that it still waits.
+      sleepAbort.abort();
+      if (decision === "confirm") return ok(undefined);
+      // A rollback can take minutes, and an operator who arrives too late must not see the operation as still waiting.
       run.phase("running");
-      return err(word === "late" ? wait.late : appError(TAKEN_BACK, "it was taken back on request"));
+      return err(decision === "late" ? wait.late : appError(TAKEN_BACK, "it was taken back on request"));
     },
-    tell(word, teller) {
+    tell(decision, sender) {
       if (current === undefined) return fail(NOT_WAITING, "it does not wait");
-      const objection = word === "confirm" ? current.objection?.(teller) : undefined;
+      const objection = decision === "confirm" ? current.objection?.(sender) : undefined;
       if (objection !== undefined) return err(objection);
       current = undefined;
-      isLast = teller.isLast === true;
-      told.resolve(word);
+      isLast = sender.isLast === true;
+      decided.resolve(decision);
       return ok(undefined);
     },
   };
 }
 
-/** Error code: the apply waits no longer, or not yet. */
+/** The error code for a decision sent to an apply that is not waiting, either not yet or no longer. */
 export const NOT_WAITING = "not-waiting";

@@ -17,7 +17,7 @@ const inputs = (more: Partial<HashedInputs> = {}): HashedInputs => ({
 });
 const secret = (field: string, text: string) => secretFingerprints(new Map([[field, new Secret(field, text)]]), "key");
 
-test("another order of a named list, or a spelt-out default, is the same input", () => {
+test("reordering a named list or spelling out a default gives the same hash", () => {
   const reordered = makeDocument({ addons: [addon("b"), addon("a")] });
   expect(inputHash(inputs({ document: reordered }))).toBe(inputHash(inputs()));
   const spelt = {
@@ -41,7 +41,7 @@ test.each([
   [`${BUNDLE}, url: 'http://d.lan/a'}]`, `${BUNDLE}, url: 'http://D.lan:80/a'}]`],
   ["logs: {upload: 'https://l.lan'}", "logs: {upload: 'HTTPS://L.lan:443/'}"],
   [`access: {ssh: [${KEY} ann]}`, `access: {ssh: ["${KEY}\\tann\\r\\n"]}`],
-])("%s counted as a change when it was spelt %s", (one, other) => {
+])("%s has the same hash as %s", (one, other) => {
   const hashes = [one, other].map((blocks) => {
     const { document, findings } = parseDocument(`role: single\n${blocks}`, { nowMs: 0 });
     expect(findings).toEqual([]);
@@ -50,7 +50,7 @@ test.each([
   expect(hashes[1]).toBe(hashes[0] ?? "no document");
 });
 
-test("each input counts", () => {
+test("every input affects the hash", () => {
   const others: Partial<HashedInputs>[] = [
     { document: makeDocument({ addons: [addon("a")] }) },
     { secrets: secret("ha.authPassFrom", "x") },
@@ -64,7 +64,7 @@ test("each input counts", () => {
   expect(hashes.size).toBe(others.length + 1);
 });
 
-test("a rotated secret counts, a first-boot one never", () => {
+test("a rotated secret changes the hash, but a first-boot secret does not", () => {
   const hash = (field: string, text: string) => inputHash(inputs({ secrets: secret(field, text) }));
   expect(hash("ha.authPassFrom", "a")).not.toBe(hash("ha.authPassFrom", "b"));
   expect(hash("join.tokenFrom", "a")).toBe(inputHash(inputs()));

@@ -1,4 +1,7 @@
-/** One hash over everything that rendering reads: what differs now is pending, what does not is drift. */
+/**
+ * Everything that rendering reads. A changed hash of these inputs means a pending change. Files that differ under the
+ * same hash are drift.
+ */
 import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { Secret } from "../lib/core/secret.ts";
@@ -10,27 +13,33 @@ import { sha256Of } from "../lib/core/sha256.ts";
 
 export interface HashedInputs {
   readonly document: Document;
-  /** Fingerprints by field path, as `secretFingerprints` makes them. */
+  /** The secrets' fingerprints by field path, from `computeSecretFingerprints`. */
   readonly secrets: Readonly<Record<string, string>>;
-  /** Secret of the node: without it a hash says nothing about a password. */
+  /** The node's secret key. Without it, the hash reveals nothing about a password. */
   readonly fingerprintKey: string;
   readonly addresses: RecordedAddresses;
   readonly hostname: string;
   readonly k0sVersion: string;
-  /** The CNI was handed over: its bootstrap stack is no longer rendered. */
+  /** True if the CNI was handed over to GitOps, so that its bootstrap stack is no longer rendered. */
   readonly isHandedOver?: boolean;
   readonly renderVersion?: number;
 }
 
-/** Used up at the first boot; a token that expired since, or a changed passphrase file, changes nothing here. */
-const isFirstBoot = (field: string): boolean => /^join\.|^luks\[/.test(field);
-
-/** Whether a change of this secret is a change of the node. That of the backups' store is fetched anew for each of them. */
-export const isRecorded = (field: string): boolean => !isFirstBoot(field) && !field.startsWith("backup.");
+/**
+ * Returns true for join tokens and LUKS passphrases, which only the first boot uses. An expired token or a changed
+ * passphrase file does not change the node.
+ */
+const isFirstBootSecret = (field: string): boolean => /^join\.|^luks\[/.test(field);
 
 /**
- * The document by what it says, not by how: against an empty one each field that is not nothing is a change, named
- * lists go by name, and a block of defaults is as good as none.
+ * Returns true if a change of this secret counts as a change of the node. Backup credentials do not count, because each
+ * backup fetches them again.
+ */
+export const isRecorded = (field: string): boolean => !isFirstBootSecret(field) && !field.startsWith("backup.");
+
+/**
+ * Returns a canonical form of the document that ignores spelling: the non-empty fields, with named lists keyed by name
+ * and blocks of defaults treated as absent.
  */
 function canonicalDocument(document: Document, key: string): unknown {
   return diffFields({}, document).changes.map(({ path, name, new: value }) => [
@@ -39,13 +48,13 @@ function canonicalDocument(document: Document, key: string): unknown {
   ]);
 }
 
-/** k0s takes the files of a stack in no order. */
+/** Sorts a stack's files by name, because their order does not matter to k0s. */
 export function withSortedFiles(stack: unknown): unknown {
   const { files, ...rest } = stack as { readonly files: readonly { readonly name: string }[] };
   return { ...rest, files: files.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 
-/** The fingerprints of resolved secrets by field path, without those that only the first boot needs. */
+/** Returns the fingerprints of resolved secrets by field path, leaving out first-boot and backup secrets. */
 export function secretFingerprints(
   secrets: ReadonlyMap<string, Secret>,
   key: string,
@@ -57,7 +66,7 @@ export function secretFingerprints(
   );
 }
 
-/** SHA-256 in hex. */
+/** Returns the hex SHA-256 of everything that rendering reads. */
 export function inputHash(inputs: HashedInputs): string {
   const { fingerprintKey } = inputs;
   const canonical = canonicalJson({

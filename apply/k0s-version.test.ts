@@ -1,4 +1,4 @@
-/** `kubernetes.version` on a node whose image changes. */
+/** Tests `kubernetes.version` on a node whose image is upgraded. */
 import { afterEach, expect, test } from "bun:test";
 import { RELEASE_FILE } from "../lib/bundle/model.ts";
 import { beginRun } from "../state/runner.ts";
@@ -10,14 +10,14 @@ import { serveApply } from "./service/serve.ts";
 
 afterEach(removeServices);
 
-/** The fake's k0s is `NEW`. */
+/** The simulator reports the version `NEW`. */
 const [OLD, NEW, NEXT] = ["v1.36.1+k0s.0", "v1.36.3+k0s.2", "v1.36.4+k0s.1"];
-const pinning = (version?: string): string =>
+const documentWithVersion = (version?: string): string =>
   `role: single\nnode: {name: n1}\n${version === undefined ? "" : `kubernetes: {version: ${version}}\n`}`;
 
-/** Installed with `OLD`, which its document names, and now booted into another image. */
-function upgraded() {
-  const { dependencies, fake } = gateService(pinning(OLD));
+/** Creates a node that was installed with `OLD`, which its document still names, and has booted into a new image. */
+function createUpgradedNode() {
+  const { dependencies, fake } = gateService(documentWithVersion(OLD));
   const { state } = dependencies;
   const baseline = state.baseline.get();
   if (baseline === undefined) throw new Error("no baseline");
@@ -37,8 +37,8 @@ function upgraded() {
   };
 }
 
-test("another k0s with the same renderer stayed pending for ever", async () => {
-  const node = upgraded();
+test("records a new k0s version once and clears the pending reason", async () => {
+  const node = createUpgradedNode();
   const before = node.state.baseline.get()?.inputHash;
   expect(await node.reasons()).toEqual(["k0s-version"]);
   await node.start();
@@ -48,35 +48,37 @@ test("another k0s with the same renderer stayed pending for ever", async () => {
   expect(node.state.events.last().map(({ kind }) => kind)).toEqual(["k0s-changed"]);
 });
 
-test("a boot with the k0s of the last one does not start that program", async () => {
-  const node = upgraded();
+test("does not run k0s when its version is unchanged since the last boot", async () => {
+  const node = createUpgradedNode();
   await node.start(`${OLD}-sim`);
   expect(node.fake.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
 });
 
-test("an older minor version is not recorded, and neither is the k0s of a release on trial", async () => {
-  const node = upgraded();
+test("records neither an older minor version nor the k0s of a trial boot", async () => {
+  const node = createUpgradedNode();
   await node.start("v1.35.8+k0s.1");
   beginRun({ host: node.fake, state: node.state, version: "1" }, "upgrade", { kind: "local" });
   await node.start();
   expect(node.state.baseline.get()?.k0sVersion).toBe(OLD);
 });
 
-test("the document that the upgrade left behind is still taken, with a warning", async () => {
-  const node = upgraded();
+test("accepts a document that still names the pre-upgrade version, with a warning", async () => {
+  const node = createUpgradedNode();
   await node.start();
   const warnings = [{ code: "k0s-version", hint: expect.stringContaining(`write ${NEW}`) }];
-  expect(await node.apply(pinning(OLD))).toMatchObject({ answer: { status: "unchanged", warnings } });
+  expect(await node.apply(documentWithVersion(OLD))).toMatchObject({ answer: { status: "unchanged", warnings } });
 });
 
 test.each([[NEW], [undefined]])(
-  "a document that follows the upgrade (%s) is recorded, and restarts nothing",
+  "records a document that catches up with the upgrade (%s) without a restart",
   async (to) => {
-    const node = upgraded();
+    const node = createUpgradedNode();
     await node.start();
     const fields = [{ path: "kubernetes.version", class: "spent" }];
-    expect(await node.apply(pinning(to))).toMatchObject({ answer: { fields, restarted: [], warnings: [] } });
-    expect(node.state.baseline.get()?.document.text).toBe(pinning(to));
+    expect(await node.apply(documentWithVersion(to))).toMatchObject({
+      answer: { fields, restarted: [], warnings: [] },
+    });
+    expect(node.state.baseline.get()?.document.text).toBe(documentWithVersion(to));
   },
 );
 
@@ -87,14 +89,14 @@ test.each([
     `k0s comes with the image, and no newer release in the index of 1970-01-01T00:00:00.000Z has ${NEXT}`,
   ],
   [[listed("1.2.0", { k0sVersion: NEXT }), listed("1.1.0")], `${NEXT} comes with release 1.2.0: cctl upgrade to it`],
-])("another version is refused with the way to it, which is no reset (%#)", async (releases, hint) => {
-  const node = upgraded();
+])("refuses any other version with a hint to upgrade, not to reset (%#)", async (releases, hint) => {
+  const node = createUpgradedNode();
   await node.start();
   if (releases !== undefined) {
     const index = indexOf(releases, 0);
     node.state.meta.set("index", JSON.stringify({ ...index, source: "https://r.example/", fetchedAt: index.issuedAt }));
   }
-  const refused = JSON.stringify(await node.apply(pinning(NEXT)));
+  const refused = JSON.stringify(await node.apply(documentWithVersion(NEXT)));
   expect(JSON.parse(refused)).toMatchObject({ kind: "refused", status: 409 });
   expect(refused).toContain(`"hint":"${hint}"`);
   expect(refused).not.toContain("reset");

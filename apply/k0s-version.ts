@@ -1,30 +1,35 @@
-/** What an apply says of a `kubernetes.version` that is not the k0s of the node. */
+/** Hints and warnings for a document whose `kubernetes.version` differs from the node's k0s. */
 import type { KeptIndex } from "../lib/bundle/index-model.ts";
 import type { Document } from "../config/document.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import { namesOtherK0s, plainK0s } from "./same-meaning.ts";
 
-/** The way to a k0s: by the release that carries it, as far as the last index knows. */
+/**
+ * Returns a hint on how to get a k0s version, naming the releases that include it according to the last fetched index.
+ */
 export function wayToK0s(wanted: string, index: KeptIndex | undefined): string {
   if (index === undefined) return `k0s comes with the image: cctl upgrade to a release that has ${wanted}`;
-  const carrying = index.releases.filter(({ k0sVersion }) => plainK0s(k0sVersion) === wanted);
-  const versions = [...new Set(carrying.map(({ version }) => version))];
+  const matchingReleases = index.releases.filter(({ k0sVersion }) => plainK0s(k0sVersion) === wanted);
+  const versions = [...new Set(matchingReleases.map(({ version }) => version))];
   return versions.length === 0
     ? `k0s comes with the image, and no newer release in the index of ${index.issuedAt} has ${wanted}`
     : `${wanted} comes with release ${versions.join(" or ")}: cctl upgrade to it`;
 }
 
-/** A document that an upgrade has left behind is still taken, since it asks for no change. */
+/**
+ * Warns about a document that still names the k0s version from before an upgrade. It is only a warning because the
+ * document requests no change.
+ */
 export function lintLeftBehind(proposal: Document, k0sVersion: string): readonly Finding[] {
   if (!namesOtherK0s(proposal, k0sVersion)) return [];
-  const runs = plainK0s(k0sVersion);
+  const runningVersion = plainK0s(k0sVersion);
   return [
     {
       severity: "warning",
       code: "k0s-version",
       path: "kubernetes.version",
-      message: `the node runs ${runs} since its image was changed, not ${proposal.kubernetes.version ?? ""}`,
-      hint: `write ${runs}, or take it out: a first boot of this image would refuse it`,
+      message: `the node runs ${runningVersion} since its image was changed, not ${proposal.kubernetes.version ?? ""}`,
+      hint: `write ${runningVersion}, or take it out: a first boot of this image would refuse it`,
     },
   ];
 }

@@ -1,4 +1,4 @@
-/** What somebody changed by hand and an operation replaces: said beforehand, and kept for whoever misses it. */
+/** Finds manual edits that an operation would overwrite, so that they can be reported in advance and saved. */
 import type { AppError } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
@@ -6,28 +6,28 @@ import { sha256Of } from "../lib/core/sha256.ts";
 
 export interface HandEdit {
   readonly path: string;
-  /** Where it is kept before it is replaced. */
+  /** The path where the edited file is saved before it is overwritten. */
   readonly copy: string;
 }
 
-/** Named by their content: the same edit is kept once, however often it is replaced. */
-const KEPT = 20;
+/** Copies are named by their content, so the same edit is saved only once however often it is overwritten. */
+const MAX_SAVED_COPIES = 20;
 
-const folderOf = (stateDir: string): string => `${stateDir}/by-hand`;
+const handEditsDirectory = (stateDir: string): string => `${stateDir}/by-hand`;
 
-function copyOf(stateDir: string, path: string, digest: string): string {
-  return `${folderOf(stateDir)}/${path.slice(1).replaceAll("/", "-")}.${digest.slice(0, 12)}`;
+function savedCopyPath(stateDir: string, path: string, digest: string): string {
+  return `${handEditsDirectory(stateDir)}/${path.slice(1).replaceAll("/", "-")}.${digest.slice(0, 12)}`;
 }
 
 export interface Replacement {
   readonly path: string;
-  /** Digest of what was there when it was recorded; undefined: nothing was. */
+  /** The file's recorded digest, or undefined if none was recorded. */
   readonly recorded: string | undefined;
-  /** Undefined: it is removed. */
+  /** The new content, or undefined if the file is being removed. */
   readonly content: string | undefined;
 }
 
-/** Those whose file is neither absent, nor what was recorded, nor what will be there. Changes nothing. */
+/** Returns the files that exist and match neither their recorded digest nor their new content. Changes nothing. */
 export async function findHandEdits(
   host: Host,
   stateDir: string,
@@ -39,12 +39,15 @@ export async function findHandEdits(
     if (!found.ok) continue;
     const digest = sha256Of(found.value);
     if (digest === recorded || (content !== undefined && digest === sha256Of(content))) continue;
-    edits.push({ path, copy: copyOf(stateDir, path, digest) });
+    edits.push({ path, copy: savedCopyPath(stateDir, path, digest) });
   }
   return edits;
 }
 
-/** Durable before anything is replaced. They may hold secrets, so that only root reads them. */
+/**
+ * Durably saves a copy of each edited file before it is overwritten. Only root can read the copies, because they may
+ * hold secrets.
+ */
 export async function keepHandEdits(
   host: Host,
   stateDir: string,
@@ -55,26 +58,33 @@ export async function keepHandEdits(
     const found = await host.files.read(path);
     if (!found.ok && found.error.code === "ENOENT") continue;
     if (!found.ok) return found;
-    const copy = copyOf(stateDir, path, sha256Of(found.value));
-    const kept = await host.files.write(copy, found.value, { mode: 0o600 });
-    if (!kept.ok) return kept;
+    const copy = savedCopyPath(stateDir, path, sha256Of(found.value));
+    const saved = await host.files.write(copy, found.value, { mode: 0o600 });
+    if (!saved.ok) return saved;
     copies.add(copy);
   }
-  return edits.length === 0 ? ok(undefined) : dropOldest(host, folderOf(stateDir), copies);
+  return edits.length === 0 ? ok(undefined) : pruneOldestCopies(host, handEditsDirectory(stateDir), copies);
 }
 
-/** By the clock, which may have gone back: those that were made just now stay in any case. */
-async function dropOldest(host: Host, folder: string, made: ReadonlySet<string>): Promise<Result<void, AppError>> {
-  const names = await host.files.list(folder);
+/**
+ * Removes the oldest copies by modification time. The copies just made are always kept, because the clock may have gone
+ * back.
+ */
+async function pruneOldestCopies(
+  host: Host,
+  directory: string,
+  newCopies: ReadonlySet<string>,
+): Promise<Result<void, AppError>> {
+  const names = await host.files.list(directory);
   if (!names.ok) return names;
   const aged: { readonly path: string; readonly atMs: number }[] = [];
   for (const name of names.value) {
-    const path = `${folder}/${name}`;
+    const path = `${directory}/${name}`;
     const stat = await host.files.stat(path);
     if (stat.ok && stat.value !== null) aged.push({ path, atMs: stat.value.mtimeMs });
   }
-  const isNew = ({ path }: { readonly path: string }): number => (made.has(path) ? 1 : 0);
-  for (const { path } of aged.toSorted((a, b) => isNew(b) - isNew(a) || b.atMs - a.atMs).slice(KEPT)) {
+  const isNew = ({ path }: { readonly path: string }): number => (newCopies.has(path) ? 1 : 0);
+  for (const { path } of aged.toSorted((a, b) => isNew(b) - isNew(a) || b.atMs - a.atMs).slice(MAX_SAVED_COPIES)) {
     const removed = await host.files.remove(path);
     if (!removed.ok) return removed;
   }

@@ -1,4 +1,4 @@
-/** `links`, `dns` and `time` on a node in service. */
+/** Tests changes to `links`, `dns` and `time` on a bootstrapped node. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { DNS_FILE, TIME_FILE, timeWaitPath } from "../provision/network/render.ts";
@@ -13,9 +13,9 @@ setDefaultTimeout(60_000);
 afterEach(removeServices);
 
 const documentWith = (fields: string): string => `role: single\nnode: {name: n1}\n${fields}\n`;
-const OWN = "{match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.1}";
-const stacked = (mode: string, id: number): string =>
-  `links: [${OWN}, {name: bond0, bond: {members: [eno2], mode: ${mode}}},
+const PRIMARY_LINK = "{match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.1}";
+const linksWithBondAndVlan = (mode: string, id: number): string =>
+  `links: [${PRIMARY_LINK}, {name: bond0, bond: {members: [eno2], mode: ${mode}}},
     {name: v, vlan: {link: bond0, id: ${id}}, addresses: [198.51.100.2/24]}]`;
 
 function nodeWith(fields: string, addresses: RecordedAddresses = { nodeIp: "192.0.2.10" }) {
@@ -35,49 +35,49 @@ function nodeWith(fields: string, addresses: RecordedAddresses = { nodeIp: "192.
   return { service, fake, network: fakeNetwork(fake), post, tell };
 }
 
-test("links change only with a confirmation", async () => {
-  const { post } = nodeWith(`links: [${OWN}]`);
-  expect(await post(stacked("802.3ad", 7), {})).toMatchObject({ body: { reason: "needs-confirmation" } });
+test("a change to links needs confirmation", async () => {
+  const { post } = nodeWith(`links: [${PRIMARY_LINK}]`);
+  expect(await post(linksWithBondAndVlan("802.3ad", 7), {})).toMatchObject({ body: { reason: "needs-confirmation" } });
 });
 
-test("another mode and tag reach the devices, an undo too, and what is removed is gone", async () => {
-  const { post, tell, network } = nodeWith(stacked("802.3ad", 7));
+test("applies and rolls back a new bond mode and VLAN ID, and deletes removed devices", async () => {
+  const { post, tell, network } = nodeWith(linksWithBondAndVlan("802.3ad", 7));
   const settings = () => [...network.devices.values()].join("").match(/Mode=.*|Id=.*/g);
-  const changed = await post(stacked("balance-xor", 8));
+  const changed = await post(linksWithBondAndVlan("balance-xor", 8));
   expect(settings()).toEqual(["Mode=balance-xor", "Id=8"]);
   await tell(changed, "take-back");
   expect(settings()).toEqual(["Mode=802.3ad", "Id=7"]);
-  await tell(await post(`links: [${OWN}]`), "confirm");
+  await tell(await post(`links: [${PRIMARY_LINK}]`), "confirm");
   expect([...network.devices.keys()]).toEqual([]);
 });
 
-test("networkd makes a VLAN and fills a bond only when the file of the link below has changed", async () => {
-  const outcome = await nodeWith(stacked("802.3ad", 7)).post(stacked("balance-xor", 8));
+test("also rewrites the parent links' files, without which networkd would not recreate a VLAN or fill a bond", async () => {
+  const outcome = await nodeWith(linksWithBondAndVlan("802.3ad", 7)).post(linksWithBondAndVlan("balance-xor", 8));
   const names = outcome.kind === "answer" ? outcome.answer.files.map(({ path }) => path.split("corium-")[1]) : [];
   expect(names).toEqual(["bond0.netdev", "bond0.network", "eno2.network", "v.netdev"]);
 });
 
-test("an MTU that is taken back does not stay", async () => {
-  const { post, tell, network } = nodeWith(`links: [${OWN}]`);
-  const changed = await post(`links: [${OWN}, {match: "${CARDS.eno2}", mtu: 9000}]`);
+test("a rollback restores the MTU", async () => {
+  const { post, tell, network } = nodeWith(`links: [${PRIMARY_LINK}]`);
+  const changed = await post(`links: [${PRIMARY_LINK}, {match: "${CARDS.eno2}", mtu: 9000}]`);
   expect(network.mtus.get("eno2")).toBe(9000);
   await tell(changed, "take-back");
   expect(network.mtus.get("eno2")).toBe(1500);
 });
 
-test("a link that does not come up is taken back at once, unless it is optional", async () => {
-  const { post, network } = nodeWith(`links: [${OWN}]`);
+test("rolls back immediately if a link does not come up, unless it is optional", async () => {
+  const { post, network } = nodeWith(`links: [${PRIMARY_LINK}]`);
   network.unplugged = ["eno2"];
   const second = "match: eno2, addresses: [198.51.100.2/24]";
-  expect(await post(`links: [${OWN}, {${second}}]`)).toMatchObject({
+  expect(await post(`links: [${PRIMARY_LINK}, {${second}}]`)).toMatchObject({
     body: { reason: "rolled-back", error: expect.stringContaining("eno2 has no carrier") },
   });
-  expect(await post(`links: [${OWN}, {${second}, optional: true}]`)).toMatchObject({ kind: "answer" });
+  expect(await post(`links: [${PRIMARY_LINK}, {${second}, optional: true}]`)).toMatchObject({ kind: "answer" });
 });
 
-test("after a power cut what was not confirmed is gone, though networkd had started with it", async () => {
-  const { post, network, fake, service } = nodeWith(`links: [${OWN}]`);
-  await post(stacked("802.3ad", 7));
+test("removes unconfirmed links after a power loss, even though networkd started with them", async () => {
+  const { post, network, fake, service } = nodeWith(`links: [${PRIMARY_LINK}]`);
+  await post(linksWithBondAndVlan("802.3ad", 7));
   fake.boot();
   network.boot();
   expect([...network.devices.keys()]).toEqual(["bond0", "v"]);
@@ -93,25 +93,31 @@ const OTHER_GATEWAY = "links: [{match: eno2, addresses: [198.51.100.2/24], gatew
 test.each([
   [
     "another address",
-    `links: [${OWN}]`,
+    `links: [${PRIMARY_LINK}]`,
     "links: [{match: eno1, addresses: [192.0.2.11/24]}]",
     undefined,
     "known-address",
   ],
-  ["no links at all", `links: [${OWN}]`, "", undefined, "known-address"],
+  ["no links at all", `links: [${PRIMARY_LINK}]`, "", undefined, "known-address"],
   [
-    "a leased card as a member",
+    "an interface with a DHCP lease as a bond member",
     "",
     "links: [{name: b, bond: {members: [eno1]}, dhcp4: true}]",
     LEASED,
     "known-address",
   ],
-  ["another address than k0s chose", "", `links: [${OWN}]`, {}, "known-address"],
-  ["a gateway that makes k0s choose anew", "", OTHER_GATEWAY, {}, "known-address"],
-  ["a card that is not there", "", "links: [{match: eno9}]", LEASED, "no-card"],
-  ["one card by name and MAC", "", `links: [{match: eno2}, {match: "${CARDS.eno2}"}]`, LEASED, "link-taken"],
+  ["another address than k0s chose", "", `links: [${PRIMARY_LINK}]`, {}, "known-address"],
+  ["a gateway that makes k0s choose another address", "", OTHER_GATEWAY, {}, "known-address"],
+  ["an interface that does not exist", "", "links: [{match: eno9}]", LEASED, "no-card"],
+  [
+    "one interface matched by both name and MAC",
+    "",
+    `links: [{match: eno2}, {match: "${CARDS.eno2}"}]`,
+    LEASED,
+    "link-taken",
+  ],
   ["the name of k0s's bridge", "", "links: [{name: kube-bridge, bond: {members: [eno2]}}]", LEASED, "link-taken"],
-])("refused, with nothing changed: %s", async (_, before, after, addresses, code) => {
+])("refuses and changes nothing: %s", async (_, before, after, addresses, code) => {
   const { post, fake } = nodeWith(before, addresses);
   expect(await post(after)).toMatchObject({ status: 400, body: { problems: [{ code }] } });
   expect(fake.calls.filter((call) => /files\.(?:write|remove)|reload/.test(call))).toEqual([]);
@@ -121,12 +127,12 @@ test.each([
   ["the lease as a fixed address", "links: [{match: eno1, addresses: [192.0.2.50/24]}]"],
   ["the lease on a bond", "links: [{name: b, bond: {members: [eno1]}, addresses: [192.0.2.50/24]}]"],
   ["a second address beside the lease", "links: [{match: eno1, dhcp4: true, addresses: [198.51.100.2/24]}]"],
-  ["a gateway on another card", OTHER_GATEWAY],
-])("the recorded address stays: %s", async (_, after) => {
+  ["a gateway on another interface", OTHER_GATEWAY],
+])("accepts links that keep the recorded address: %s", async (_, after) => {
   expect(await nodeWith("", LEASED).post(after)).toMatchObject({ answer: { status: "awaiting-confirmation" } });
 });
 
-test("other spellings change nothing", async () => {
+test("equivalent spellings are no change", async () => {
   const { post } = nodeWith(`links:
   - {name: b, bond: {members: [eno1, "52:54:00:00:00:0a"]}, addresses: ["2001:db8::a/64"], gateway: "2001:db8::1"}
   - {match: eno2, routes: [{to: 198.51.100.0/24}]}

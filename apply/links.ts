@@ -1,4 +1,4 @@
-/** What an apply asks of the node before it changes its links. */
+/** Checks changed `links` against the node's actual network. Returns a refusal, or undefined if they can be applied. */
 import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -23,10 +23,10 @@ export async function refuseLinks(
     ...lintCards(document, network),
     ...lintOverlay(document, foreseeNetwork(document, network), { answering: [] }),
   ];
-  // A card that has died since is no reason to refuse another change.
-  const known = new Set(lint(running).map(({ message }) => message));
+  // Problems that the running document already has, such as a failed interface, do not block another change.
+  const existingProblems = new Set(lint(running).map(({ message }) => message));
   const problems = [
-    ...lint(proposal).filter(({ message }) => !known.has(message)),
+    ...lint(proposal).filter(({ message }) => !existingProblems.has(message)),
     ...lintKnownAddresses({ running, proposal, recorded, network }),
   ];
   if (problems.length === 0) return undefined;

@@ -1,4 +1,7 @@
-/** The record of what a node runs, made anew: at its bootstrap, and when a document is adopted for one that was lost. */
+/**
+ * The input for a new baseline (the record of what a node runs), which is created at bootstrap and when a document is
+ * adopted to replace a lost one.
+ */
 import type { Document } from "../config/document.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import type { Baseline } from "../state/model.ts";

@@ -1,7 +1,7 @@
 /**
- * Secrets that a node in service gets anew: the VRRP password, the keys of its overlays, the passwords of proxy and
- * registries. A document does not show all of them, because the file that it names may have another content by now, and a
- * rotation brings the new one along.
+ * Finds the secrets that change on a bootstrapped node: the VRRP password, WireGuard keys, and proxy and registry
+ * passwords. Comparing documents does not reveal them all, because a referenced file may have new content and a
+ * rotation request carries the new secret itself.
  */
 import type { Document } from "../config/document.ts";
 import { nameAt, SECRETS_FOLDER } from "../config/secret-files.ts";
@@ -27,7 +27,7 @@ import { fingerprint } from "./fingerprint.ts";
 import type { NewSecret } from "./plan.ts";
 import type { ApplyRequest } from "./service/model.ts";
 
-interface Comparison extends ApplyRequest {
+interface SecretComparison extends ApplyRequest {
   readonly running: Document;
   readonly proposal: Document;
   readonly baseline: Baseline;
@@ -35,22 +35,28 @@ interface Comparison extends ApplyRequest {
 }
 
 interface UsedSecret extends SecretField {
-  /** The file from which k0s, containerd or networkd reads it. */
+  /** The file from which k0s, containerd or networkd reads the secret. */
   readonly usedIn: string;
 }
 
 export interface NewSecrets {
   readonly taken: readonly NewSecret[];
-  /** For changed files that this apply cannot take. They stay a difference, and keep no other change from being made. */
+  /**
+   * Warnings about changed secret files that this apply cannot use. They remain a pending difference and do not block
+   * other changes.
+   */
   readonly warnings: readonly Finding[];
 }
 
-/** A rotation names a secret alike wherever the document has it from. */
-const nameOf = (path: string): string => path.replace(/From$/, "");
+/**
+ * Returns the name by which a rotation request refers to a secret. It is the same for an inline secret and for a
+ * `…From` source.
+ */
+const rotationNameOf = (path: string): string => path.replace(/From$/, "");
 
 function usedSecrets(document: Document): readonly UsedSecret[] {
   const keyFiles = keyPathsOf(document);
-  // A patch may replace keepalived's instances, and the password with them.
+  // A k0s patch may replace keepalived's VRRP instances, and with them the password.
   const isRendered = (path: string): boolean =>
     path.startsWith("ha.") && JSON.stringify(clusterConfig(document, {})).includes(`<secret:${path}>`);
   return secretFields(document).flatMap((field) => {
@@ -60,41 +66,42 @@ function usedSecrets(document: Document): readonly UsedSecret[] {
   });
 }
 
-/** Looks, and changes nothing. */
-export async function findNewSecrets(host: Host, input: Comparison): Promise<Result<NewSecrets, AppError>> {
+/** Finds the secrets that an apply would change, without changing anything. */
+export async function findNewSecrets(host: Host, input: SecretComparison): Promise<Result<NewSecrets, AppError>> {
   const { proposal, rotate = {}, fingerprintKey } = input;
   const [before, after] = [usedSecrets(input.running), usedSecrets(proposal)];
   const taken: NewSecret[] = [];
   const warnings: Finding[] = [];
-  for (const [name, given] of Object.entries(rotate)) {
+  for (const [name, newValue] of Object.entries(rotate)) {
     const overlay = proposal.wireguard.find((one) => one.generateKey && name === `wireguard[${one.name}].privateKey`);
-    if (given === null && overlay !== undefined) taken.push(madeKey(host, overlay.name));
-    else if (given === null || !after.some(({ path }) => nameOf(path) === name)) {
-      const what = given === null ? "no key that the node makes itself" : "no secret that the node is given and uses";
+    if (newValue === null && overlay !== undefined) taken.push(generateOverlayKey(host, overlay.name));
+    else if (newValue === null || !after.some(({ path }) => rotationNameOf(path) === name)) {
+      const what =
+        newValue === null ? "no key that the node makes itself" : "no secret that the node is given and uses";
       return fail("not-rotated", `${JSON.stringify(name.slice(0, 80))} is ${what}`);
     }
   }
   for (const field of after) {
-    const earlier = before.find(({ usedIn }) => usedIn === field.usedIn);
-    if (earlier === undefined) continue;
-    const wanted = await wantedSecret(host, field, earlier, input);
+    const previous = before.find(({ usedIn }) => usedIn === field.usedIn);
+    if (previous === undefined) continue;
+    const wanted = await wantedSecret(host, field, previous, input);
     if (!wanted.ok) return wanted;
     if (wanted.value === undefined) continue;
     const secret = new Secret(field.path, wanted.value.reveal().trim());
-    const [old, next] = [await presentFingerprint(host, earlier, input), fingerprint(fingerprintKey, secret.reveal())];
+    const [old, next] = [await currentFingerprint(host, previous, input), fingerprint(fingerprintKey, secret.reveal())];
     if (old === next) continue;
-    const isRotated = nameOf(field.path) in rotate;
-    const isOnlyItsFile = !isRotated && field.source !== undefined && isSame(field.source, earlier.source);
-    const checked = checkForm(host, field, secret);
-    if (isOnlyItsFile) {
-      const objection = checked.ok ? await objectionTo(host, field, input) : checked.error;
-      if (objection !== undefined) {
-        warnings.push(leftOut(field, objection));
+    const isRotated = rotationNameOf(field.path) in rotate;
+    const isFileContentChange = !isRotated && field.source !== undefined && isSame(field.source, previous.source);
+    const checked = checkSecretFormat(host, field, secret);
+    if (isFileContentChange) {
+      const skipReason = checked.ok ? await findSkipReason(host, field, input) : checked.error;
+      if (skipReason !== undefined) {
+        warnings.push(skippedSecretWarning(field, skipReason));
         continue;
       }
     }
     if (!checked.ok) return checked;
-    const path = isRotated ? ownFile(field) : undefined;
+    const path = isRotated ? managedSourceFile(field) : undefined;
     const isWritten = path !== undefined && !taken.some(({ file }) => file?.path === path);
     taken.push({
       usedIn: field.usedIn,
@@ -107,19 +114,19 @@ export async function findNewSecrets(host: Host, input: Comparison): Promise<Res
   return ok({ taken, warnings });
 }
 
-function checkForm({ clock }: Host, { path, usedIn }: UsedSecret, secret: Secret): Result<unknown, AppError> {
+function checkSecretFormat({ clock }: Host, { path, usedIn }: UsedSecret, secret: Secret): Result<unknown, AppError> {
   if (usedIn === K0S_CONFIG && /^[#!]/.test(secret.reveal()))
     return fail("secret-form", `${path} begins with # or !, a comment to keepalived`);
   return checkResolvedSecret(path, secret, { nowMs: clock.nowMs() });
 }
 
-type Objection = Pick<AppError, "message" | "hint">;
+type SkipReason = Pick<AppError, "message" | "hint">;
 
-async function objectionTo(
+async function findSkipReason(
   host: Host,
   { path, usedIn }: UsedSecret,
-  input: Comparison,
-): Promise<Objection | undefined> {
+  input: SecretComparison,
+): Promise<SkipReason | undefined> {
   if (isPasswordField(path)) return undefined;
   if (usedIn !== K0S_CONFIG) {
     if (input.confirmWithinMs !== undefined) return undefined;
@@ -134,7 +141,7 @@ async function objectionTo(
   };
 }
 
-const leftOut = ({ path, source }: SecretField, { message, hint }: Objection): Finding => ({
+const skippedSecretWarning = ({ path, source }: SecretField, { message, hint }: SkipReason): Finding => ({
   severity: "warning",
   code: "secret-changed",
   path,
@@ -142,8 +149,10 @@ const leftOut = ({ path, source }: SecretField, { message, hint }: Objection): F
   ...(hint === undefined ? {} : { hint }),
 });
 
-/** Such a key is rendered from no document, so its file is written as it is. */
-function madeKey({ random }: Host, overlay: string): NewSecret {
+/**
+ * Generates a new WireGuard private key. The key is not rendered from the document, so its file is written directly.
+ */
+function generateOverlayKey({ random }: Host, overlay: string): NewSecret {
   const file = {
     path: privateKeyPath(overlay),
     mode: keyMode,
@@ -153,84 +162,84 @@ function madeKey({ random }: Host, overlay: string): NewSecret {
   return { usedIn: file.path, field: `wireguard[${overlay}].generateKey`, change: { new: "a new key" }, file };
 }
 
-/** The source, where it is one that Corium writes. */
-const ownFile = ({ source }: SecretField): string | undefined =>
+/** Returns the secret's source file if it is in the directory that Corium manages. */
+const managedSourceFile = ({ source }: SecretField): string | undefined =>
   source?.file?.startsWith(`${SECRETS_FOLDER}/`) === true ? source.file : undefined;
 
-/** Undefined: the node keeps the one it has. */
+/** Returns the value that the secret should have, or undefined if the node keeps its current one. */
 async function wantedSecret(
   host: Host,
   field: UsedSecret,
-  earlier: UsedSecret,
-  input: Comparison,
+  previous: UsedSecret,
+  input: SecretComparison,
 ): Promise<Result<Secret | undefined, AppError>> {
-  const given = input.rotate?.[nameOf(field.path)];
-  if (typeof given === "string") return rotatedSecret(host, field, given, input);
+  const newValue = input.rotate?.[rotationNameOf(field.path)];
+  if (typeof newValue === "string") return rotatedSecret(host, field, newValue, input);
   if (field.inline !== undefined) return ok(field.inline);
-  if (!isSame(field.source, earlier.source)) {
-    // The others are fetched when their files are written (overlay.ts, passwords.ts).
+  if (!isSame(field.source, previous.source)) {
+    // Secrets other than the VRRP password are fetched when their files are written (overlay.ts, passwords.ts).
     if (field.usedIn !== K0S_CONFIG) return ok(undefined);
-    const fetched = await readOnce(host, field, input);
-    // Its file may come with the apply itself.
+    const fetched = await readSecretWithoutWaiting(host, field, input);
+    // A dry run tolerates a missing source file, because the real apply may upload it.
     return fetched.ok || !input.isDryRun ? fetched : ok(undefined);
   }
-  // A change of several nodes, or of the CA, takes nothing along that nobody has seen in a plan.
+  // A multi-node change or a CA rotation must not pick up a changed secret file that no operator has seen in a plan.
   const isPlain = ![input.isCoordinated, input.isInTurn, input.isConfirmedByConnection].includes(true);
   if (field.source?.file === undefined || !isPlain) return ok(undefined);
-  const read = await readOnce(host, field, input);
-  // A file that is gone says nothing.
+  const read = await readSecretWithoutWaiting(host, field, input);
+  // A missing source file does not count as a change.
   return read.ok ? read : ok(undefined);
 }
 
 async function rotatedSecret(
   host: Host,
   field: UsedSecret,
-  given: string,
-  input: Comparison,
+  newValue: string,
+  input: SecretComparison,
 ): Promise<Result<Secret | undefined, AppError>> {
-  const file = ownFile(field);
+  const file = managedSourceFile(field);
   if (file === undefined) {
-    const there = await readOnce(host, field, input);
-    if (!there.ok || there.value?.reveal().trim() === given.trim()) return there;
+    const current = await readSecretWithoutWaiting(host, field, input);
+    if (!current.ok || current.value?.reveal().trim() === newValue.trim()) return current;
     return fail("not-rotated", `${field.path} holds another secret than the new one`, {
       hint: `the node writes only below ${SECRETS_FOLDER}: put the new one into its source first`,
     });
   }
   const other = secretFields(input.proposal).find(
-    ({ path, source }) => source?.file === file && input.rotate?.[nameOf(path)] !== given,
+    ({ path, source }) => source?.file === file && input.rotate?.[rotationNameOf(path)] !== newValue,
   );
-  if (other === undefined) return ok(new Secret(field.path, given));
+  if (other === undefined) return ok(new Secret(field.path, newValue));
   return fail("not-rotated", `${file} is also the source of ${other.path}, which would change unasked`, {
     hint: "apply a document first in which each has a file of its own",
   });
 }
 
-async function readOnce(
+async function readSecretWithoutWaiting(
   host: Host,
   { path, inline, source }: SecretField,
-  { secrets = {} }: Comparison,
+  { secrets = {} }: SecretComparison,
 ): Promise<Result<Secret | undefined, AppError>> {
   if (source === undefined) return ok(inline);
-  const [, coming] = Object.entries(secrets).find(([name]) => name === nameAt(source.file ?? "")) ?? [];
-  if (coming !== undefined) return ok(new Secret(path, coming));
-  const { waitFor: _, ...now } = source;
-  const fetched = await resolveSecrets(host, [{ path, source: now }], { report: () => undefined });
+  const [, uploaded] = Object.entries(secrets).find(([name]) => name === nameAt(source.file ?? "")) ?? [];
+  if (uploaded !== undefined) return ok(new Secret(path, uploaded));
+  const { waitFor: _, ...immediateSource } = source;
+  const fetched = await resolveSecrets(host, [{ path, source: immediateSource }], { report: () => undefined });
   return fetched.ok ? ok(fetched.value.get(path)) : fetched;
 }
 
-/** As it was recorded; where it was not, as it is in the file that is in use. */
-async function presentFingerprint(
+/** Returns the recorded fingerprint of the secret, or else the fingerprint of the value currently in use. */
+async function currentFingerprint(
   host: Host,
   field: UsedSecret,
-  { baseline, fingerprintKey }: Comparison,
+  { baseline, fingerprintKey }: SecretComparison,
 ): Promise<string | undefined> {
   const recorded = field.inline === undefined ? baseline.secretFingerprints[field.path] : undefined;
   if (recorded !== undefined) return recorded;
-  const text = field.inline?.reveal() ?? (await readUsed(host, field));
+  const text = field.inline?.reveal() ?? (await readSecretInUse(host, field));
   return text === undefined ? undefined : fingerprint(fingerprintKey, text.trim());
 }
 
-async function readUsed(host: Host, { path, usedIn }: UsedSecret): Promise<string | undefined> {
+async function readSecretInUse(host: Host, { path, usedIn }: UsedSecret): Promise<string | undefined> {
   if (isPasswordField(path)) return (await readStoredPassword(host, path))?.reveal();
   if (usedIn === K0S_CONFIG) {
     const stored = await withStoredSecrets(host, new Map());

@@ -1,11 +1,11 @@
-/** The Kubernetes objects in manifest files, as k0s's deployer tells them apart when it prunes. */
+/** Identifies the Kubernetes objects in manifest files the way k0s's manifest deployer does when it prunes. */
 import type { ManifestStack } from "../config/document.ts";
 import { objectsIn, shownName } from "../k0s/objects/wanted.ts";
 
-/** `KIND/[NAMESPACE/]NAME` */
+/** Identifies a Kubernetes object as `KIND/[NAMESPACE/]NAME`. */
 export type ObjectName = string;
 
-/** The objects of a file that parses; validation refuses the others. */
+/** Lists the objects in a manifest file. The file is assumed to parse, because validation refuses those that do not. */
 export const objectsInFile = (content: string): readonly ObjectName[] => objectsIn(content).map(shownName);
 
 export interface GoneObject {
@@ -14,7 +14,10 @@ export interface GoneObject {
   readonly object: ObjectName;
 }
 
-/** What stays a stack but lost an object: not even another file of it has that object now. */
+/**
+ * Finds the objects removed from stacks that both documents have. An object that moved to another file of its stack
+ * does not count.
+ */
 export function goneObjects(
   running: readonly ManifestStack[],
   proposal: readonly ManifestStack[],
@@ -22,15 +25,20 @@ export function goneObjects(
   return running.flatMap((stack) => {
     const next = proposal.find((one) => one.name === stack.name);
     if (next === undefined) return [];
-    const lost = stack.files.flatMap((file) => lostIn(file, next).map((object) => ({ file: file.name, object })));
+    const lost = stack.files.flatMap((file) =>
+      objectsRemovedFromFile(file, next).map((object) => ({ file: file.name, object })),
+    );
     if (lost.length === 0) return [];
-    const left = new Set(next.files.flatMap((file) => objectsInFile(file.content)));
-    return lost.filter(({ object }) => !left.has(object)).map((one) => ({ stack: stack.name, ...one }));
+    const remaining = new Set(next.files.flatMap((file) => objectsInFile(file.content)));
+    return lost.filter(({ object }) => !remaining.has(object)).map((one) => ({ stack: stack.name, ...one }));
   });
 }
 
-/** Which objects of a file its next version does not have. Only a file that changed is parsed: a stack may have thousands. */
-function lostIn(file: ManifestStack["files"][number], next: ManifestStack): readonly ObjectName[] {
+/**
+ * Lists the objects that a file's next version no longer has. Only changed files are parsed, because a stack may be
+ * very large.
+ */
+function objectsRemovedFromFile(file: ManifestStack["files"][number], next: ManifestStack): readonly ObjectName[] {
   const after = next.files.find((one) => one.name === file.name);
   if (after === undefined || after.content === file.content) return [];
   const kept = new Set(objectsInFile(after.content));

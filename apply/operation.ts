@@ -1,4 +1,7 @@
-/** One apply as an operation: begun, carried out, waiting where it has to, and ended with what became of it. */
+/**
+ * Runs an apply as a tracked operation: starts it, executes it, waits for confirmation if needed and records its
+ * outcome.
+ */
 import { inlineSecrets, secretFields } from "../config/secrets.ts";
 import type { Document } from "../config/document.ts";
 import { type AppError, appError, formatError } from "../lib/core/app-error.ts";
@@ -20,21 +23,21 @@ import type { Awaited, Made, NewCa, UndoRecord } from "./undo/model.ts";
 import { untilItWaits } from "./waiting.ts";
 import { recordTogether } from "./transaction.ts";
 
-const HOLD_MS = 60 * 60_000;
+const COORDINATED_WAIT_TIMEOUT_MS = 60 * 60_000;
 
-/** `hold`: for a request that is coordinated, or to be confirmed. */
+/** Runs a planned apply as an operation. Pass `hold` for a coordinated apply or one that needs confirmation. */
 export async function runOperation(
   dependencies: ApplyDependencies,
   planned: PlannedApply,
   hold?: Hold,
 ): Promise<ApplyOutcome> {
   const { requester, isCoordinated, confirmWithinMs } = planned;
-  const waits = isCoordinated === true ? "hold" : confirmWithinMs === undefined ? undefined : "confirm";
-  const run = beginRun(dependencies, "apply", requester, applySteps(planned.plan, waits, isFollower(planned)));
+  const waitKind = isCoordinated === true ? "hold" : confirmWithinMs === undefined ? undefined : "confirm";
+  const run = beginRun(dependencies, "apply", requester, applySteps(planned.plan, waitKind, isFollower(planned)));
   if (!run.ok) return busy(run.error);
-  const end = await recoverAndApply(dependencies, run.value, planned, hold);
-  const outcome = endOperation(run.value, end, planned.answer);
-  if (planned.isInTurn === true && end.status === "reconciled") {
+  const result = await recoverAndApply(dependencies, run.value, planned, hold);
+  const outcome = endOperation(run.value, result, planned.answer);
+  if (planned.isInTurn === true && result.status === "reconciled") {
     const { host, state } = dependencies;
     const message = `changed in turn with other nodes: ${planned.answer.fields.map(({ path }) => path).join(", ")}`;
     state.events.add({ atMs: host.clock.nowMs(), kind: "cluster-changed", severity: "info", message });
@@ -52,19 +55,19 @@ async function recoverAndApply(
   const { baseline, proposal } = planned;
   const recovered = await recoverApplies(dependencies);
   if (!recovered.ok) return { status: "failed", error: recovered.error };
-  // What was finished just now is another baseline than the one that was planned on.
+  // Recovery may have just finished an earlier apply, which replaces the baseline that this plan was made for.
   if (state.baseline.get()?.document.id !== baseline.document.id) {
     return { status: "failed", error: appError("changed-in-between", "somebody applied in between; plan again") };
   }
   const ports = {
-    ...portsOf(dependencies, run, planned),
-    ...(hold === undefined ? {} : waitingPorts(dependencies, run, planned, hold)),
+    ...createApplyPorts(dependencies, run, planned),
+    ...(hold === undefined ? {} : createWaitingPorts(dependencies, run, planned, hold)),
   };
-  const before = planned.answer.controlPlane?.members;
+  const members = planned.answer.controlPlane?.members;
   const { move } = planned.plan;
-  const arrive =
+  const waitForAddress =
     move && (() => waitForArrival(ports, { document: proposal, hostname: baseline.hostname, to: move.to }));
-  const settle = arrive ?? (before && (() => waitForMembers(ports, before)));
+  const settle = waitForAddress ?? (members && (() => waitForMembers(ports, members)));
   return applyDocument(
     {
       ...planned,
@@ -73,7 +76,7 @@ async function recoverAndApply(
       rendered: baseline.rendered,
       sourceSha256: baseline.document.sha256,
       baselineId: baseline.document.id,
-      inputsWith: (secrets) => inputsOf(dependencies, planned, secrets),
+      inputsWith: (secrets) => summarizeRenderInputs(dependencies, planned, secrets),
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
     },
     {
@@ -84,7 +87,10 @@ async function recoverAndApply(
   );
 }
 
-/** Whether another of the controllers that get the document leads afterwards: a leader that restarts leads no more. */
+/**
+ * Returns true if another controller will be the leader after a coordinated apply. A leader that restarts loses its
+ * leadership.
+ */
 function isFollower({ isCoordinated, baseline, plan, answer }: PlannedApply): boolean {
   if (isCoordinated !== true) return false;
   return answer.controlPlane?.leader?.toLowerCase() !== baseline.hostname.toLowerCase() || plan.restarts.length > 0;
@@ -93,18 +99,21 @@ function isFollower({ isCoordinated, baseline, plan, answer }: PlannedApply): bo
 const newCaIn = ({ newCa }: { readonly newCa?: NewCa }): { readonly newCa?: NewCa } =>
   newCa === undefined ? {} : { newCa };
 
-function portsOf(
+function createApplyPorts(
   dependencies: ApplyDependencies,
   { report, onStep }: Run,
   author: Pick<PlannedApply, "requester" | "newCa">,
 ): ApplyPorts {
   const { host, paths, state } = dependencies;
-  const record: ApplyPorts["record"] = (made) => recordBaseline(dependencies, author, made);
+  const record: ApplyPorts["record"] = (change) => recordBaseline(dependencies, author, change);
   return { host, paths, report, onStep, record, tellEtcd: () => tellEtcd(host, state) };
 }
 
-/** Where it waits, and for what. */
-function waitingPorts(
+/**
+ * Creates the ports that pause the apply: for the other controllers in a coordinated apply, or else for an operator's
+ * confirmation.
+ */
+function createWaitingPorts(
   dependencies: ApplyDependencies,
   run: Run,
   planned: PlannedApply,
@@ -116,16 +125,16 @@ function waitingPorts(
     const late = appError("given-up", "nobody said that k0s may restart with it", {
       hint: "the other controllers may have it already: apply to all of them again",
     });
-    const sleep = holdFor ?? ((signal) => host.clock.sleep(HOLD_MS, signal));
+    const sleep = holdFor ?? ((signal) => host.clock.sleep(COORDINATED_WAIT_TIMEOUT_MS, signal));
     const message = "written; waiting until every controller has it";
     return { hold: () => hold.wait(run, { sleep, late, message }), isLast: hold.isLast };
   }
   return {
-    async confirm(made, record) {
+    async confirm(change, record) {
       const untilMs = host.clock.monotonicMs() + confirmWithinMs;
       const byConnection = planned.isConfirmedByConnection === true ? ({ isByConnection: true } as const) : {};
       const awaited: Awaited = {
-        ...made,
+        ...change,
         requester,
         bootId: state.bootId,
         untilMs,
@@ -134,28 +143,28 @@ function waitingPorts(
       };
       const marked = await markAwaited(host, paths.stateDir, record, awaited);
       if (!marked.ok) return marked;
-      return hold.wait(run, confirmationOf(dependencies, record, awaited));
+      return hold.wait(run, confirmationWaitOptions(dependencies, record, awaited));
     },
   };
 }
 
-function confirmationOf(dependencies: ApplyDependencies, record: UndoRecord, awaited: Awaited): Wait {
+function confirmationWaitOptions(dependencies: ApplyDependencies, record: UndoRecord, awaited: Awaited): Wait {
   const { host, holdFor, lastConnection } = dependencies;
-  const left = (): number => awaited.untilMs - host.clock.monotonicMs();
-  const leftMs = left();
+  const remainingMs = (): number => awaited.untilMs - host.clock.monotonicMs();
+  const leftMs = remainingMs();
   const since = lastConnection?.() ?? 0;
   return {
     sleep: holdFor ?? ((signal) => host.clock.sleep(leftMs, signal)),
-    leftMs: left,
+    leftMs: remainingMs,
     late: notConfirmed(),
     message: waitingMessage(record.operation, awaited, host.clock.nowMs() + leftMs),
-    objection: (teller) => objectionTo(teller, awaited, since) ?? objectionToReach(teller, record),
+    objection: (sender) => objectionTo(sender, awaited, since) ?? objectionToReach(sender, record),
     ...(awaited.newCa === undefined ? {} : { newCa: awaited.newCa.operatorCA }),
     ...(awaited.isByConnection === undefined ? {} : { isByConnection: true as const }),
   };
 }
 
-/** At the start of the program: waits on for what an earlier one of this boot has made. */
+/** At daemon start, resumes waiting for the confirmation of changes that an earlier process made during this boot. */
 export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void> {
   const { host, state, paths, timeoutMs } = dependencies;
   const records = await readRecords(host, paths.stateDir);
@@ -177,27 +186,29 @@ export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void
       answer,
       run: async (hold) => {
         const ports: ApplyPorts = {
-          ...portsOf(dependencies, run, awaited),
-          confirm: () => hold.wait(run, confirmationOf(dependencies, record, awaited)),
+          ...createApplyPorts(dependencies, run, awaited),
+          confirm: () => hold.wait(run, confirmationWaitOptions(dependencies, record, awaited)),
         };
         const before = { record, runs: new Map() };
-        const end = await concludeApply(timeoutMs === undefined ? {} : { timeoutMs }, ports, before, awaited);
-        return endOperation(run, end, answer);
+        const result = await concludeApply(timeoutMs === undefined ? {} : { timeoutMs }, ports, before, awaited);
+        return endOperation(run, result, answer);
       },
     });
   }
 }
 
-const fieldsOf = (proposal: Document): ReadonlySet<string> => new Set(secretFields(proposal).map(({ path }) => path));
+const secretFieldPaths = (proposal: Document): ReadonlySet<string> =>
+  new Set(secretFields(proposal).map(({ path }) => path));
 
-function inputsOf(
+function summarizeRenderInputs(
   { host, state }: ApplyDependencies,
   { baseline, proposal, plan: { move } }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
 ): Pick<Made, "inputHash" | "secretFingerprints" | "moved"> {
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
-  // What an apply neither reads nor writes is as it was: keys of overlays, and files that an older release rendered.
-  const known = Object.entries(baseline.secretFingerprints).filter(([field]) => fieldsOf(proposal).has(field));
+  // Secrets that the apply neither reads nor writes keep their recorded fingerprints: overlay keys, and files that an
+  // older release rendered.
+  const known = Object.entries(baseline.secretFingerprints).filter(([field]) => secretFieldPaths(proposal).has(field));
   const fingerprints = { ...Object.fromEntries(known), ...secretFingerprints(secrets, fingerprintKey) };
   const isHandedOver = state.handover.done() !== undefined;
   const node = { ...baseline, addresses: move?.addresses ?? baseline.addresses };
@@ -206,7 +217,7 @@ function inputsOf(
   return { inputHash: hash, secretFingerprints: fingerprints, ...moved };
 }
 
-/** Document, baseline and, with a new CA, the claim: one moment. */
+/** Records the document, the baseline and any new operator CA in one transaction. */
 function recordBaseline(
   { host, state }: ApplyDependencies,
   { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
@@ -227,37 +238,37 @@ function recordBaseline(
   });
 }
 
-/** Ends the operation, and answers with `answer` or with why it did not succeed. */
-function endOperation(run: Run, end: ApplyEnd, answer: PlannedApply["answer"]): ApplyOutcome {
+/** Ends the operation and returns `answer` on success, or otherwise a refusal that explains the failure. */
+function endOperation(run: Run, result: ApplyEnd, answer: PlannedApply["answer"]): ApplyOutcome {
   const operation = run.id;
-  if (end.status === "reconciled" || end.status === "unchanged") {
+  if (result.status === "reconciled" || result.status === "unchanged") {
     run.succeed({ kind: "applied", severity: "info", message: `operation ${operation} applied a document` });
     return { kind: "answer", answer: { ...answer, operation } };
   }
-  const failureReason = formatError(end.error);
-  const isTakenBack = end.status === "rolled-back" && end.error.code === TAKEN_BACK;
-  const phase = isTakenBack ? "cancelled" : end.status === "rolled-back" ? "rolled-back" : "failed";
-  const message = `operation ${operation} ${phase}: ${end.error.message}`;
+  const failureReason = formatError(result.error);
+  const isCancelled = result.status === "rolled-back" && result.error.code === TAKEN_BACK;
+  const phase = isCancelled ? "cancelled" : result.status === "rolled-back" ? "rolled-back" : "failed";
+  const message = `operation ${operation} ${phase}: ${result.error.message}`;
   run.end({ phase, failureReason }, { kind: "apply-failed", severity: "error", message });
-  switch (end.status) {
+  switch (result.status) {
     case "rolled-back":
-      return refused(409, isTakenBack ? TAKEN_BACK : "rolled-back", `the change was taken back: ${failureReason}`, {
+      return refused(409, isCancelled ? TAKEN_BACK : "rolled-back", `the change was taken back: ${failureReason}`, {
         operation,
       });
     case "chart-failed":
     case "etcd-untold":
     case "manifests-refused":
-      return refused(409, end.status, `the document is applied, but ${failureReason}`, { operation });
+      return refused(409, result.status, `the document is applied, but ${failureReason}`, { operation });
     case "stuck":
       return refused(503, "stuck", failureReason, { operation });
     case "failed":
       return refused(
-        end.error.code === "k0s-config" ? 400 : 503,
-        end.error.code,
+        result.error.code === "k0s-config" ? 400 : 503,
+        result.error.code,
         `nothing was changed: ${failureReason}`,
         { operation },
       );
     default:
-      return end satisfies never;
+      return result satisfies never;
   }
 }

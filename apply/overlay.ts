@@ -1,4 +1,4 @@
-/** What an apply asks of the node before it changes the peers of an overlay. */
+/** Checks and secret handling for an apply that changes the peers of a WireGuard overlay. */
 import type { Document } from "../config/document.ts";
 import { checkResolvedSecret, secretFields } from "../config/secrets.ts";
 import type { AppError } from "../lib/core/app-error.ts";
@@ -14,7 +14,9 @@ import { keyPathsOf } from "../wireguard/render.ts";
 import { isSame } from "./canonical.ts";
 import type { FileChange } from "./plan.ts";
 
-/** What the first boot would refuse of the new peers. A dry run asks no name server. */
+/**
+ * Runs the first boot's overlay checks on the new peers and returns only new findings. A dry run makes no DNS queries.
+ */
 export async function lintNewPeers(
   host: Host,
   running: Document,
@@ -23,16 +25,17 @@ export async function lintNewPeers(
 ): Promise<readonly Finding[]> {
   if (isSame(running.wireguard, proposal.wireguard)) return [];
   const read = await readNetwork(host);
-  // Links that can't be read leave the confirmation as the only guard of the node's own network.
+  // If the links cannot be read, only the confirmation step protects the node's own network.
   const network = read.ok ? read.value : { links: [], routes: [] };
   const probes = isDryRun ? { answering: [] } : await probeNetwork(host, proposal, network, false);
-  const known = new Set(lintOverlay(running, network, probes).map(({ message }) => message));
-  return lintOverlay(proposal, network, probes).filter(({ message }) => !known.has(message));
+  const existingProblems = new Set(lintOverlay(running, network, probes).map(({ message }) => message));
+  return lintOverlay(proposal, network, probes).filter(({ message }) => !existingProblems.has(message));
 }
 
 /**
- * Adds the keys that have a source. Only a new one is fetched. Other preshared ones are read from their files: the source
- * may be gone, and their fingerprints go by the peer's position in the list, which may be another by now.
+ * Adds the WireGuard keys that come from a source to the known secrets. Only new keys are fetched. Existing preshared
+ * keys are read from their files, because the source may be gone and their fingerprints are keyed by the peer's list
+ * position, which may have changed.
  */
 export async function withOverlayKeys(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },

@@ -1,10 +1,16 @@
-/** What `k0s.patch` does to things that Corium models as immutable: not judged, but it must be owned. */
+/**
+ * Detects when `k0s.patch` overrides settings that Corium treats as immutable. Corium does not validate such overrides,
+ * but the operator must accept them with --own-patch.
+ */
 import { K0S_ROUTER_ID } from "../config/schema/service.ts";
 import { isMap, valueAt } from "../k0s/merge.ts";
 import { canonicalJson, isSame } from "./canonical.ts";
 
-/** A changed datastore comes up healthy and empty; the others break the cluster more visibly. */
-const MODELLED: readonly (readonly string[])[] = [
+/**
+ * The k0s.yaml settings that Corium manages. A changed datastore is the most dangerous, because it comes up healthy but
+ * empty. The others break the cluster more visibly.
+ */
+const MANAGED_PATHS: readonly (readonly string[])[] = [
   ["metadata", "name"],
   ["spec", "storage"],
   ["spec", "network", "provider"],
@@ -20,30 +26,33 @@ const MODELLED: readonly (readonly string[])[] = [
   ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"],
 ];
 
-/** Lists that a patch may add to, while what the document has in them must stay: a patch puts its own in their place. */
-const LISTS: readonly (readonly string[])[] = [
+/** The lists that a patch may extend as long as it keeps the document's entries. A patch replaces a list as a whole. */
+const MANAGED_LIST_PATHS: readonly (readonly string[])[] = [
   ["spec", "api", "sans"],
   ["spec", "extensions", "helm", "repositories"],
 ];
 
-/** k0s.yaml as it is rendered, and as the document alone would have it. */
+/** The k0s.yaml content with `k0s.patch` applied (`config`) and without it (`plain`). */
 export interface Patched {
   readonly config: unknown;
   readonly plain: unknown;
 }
 
-/** Paths in k0s.yaml that the two configurations have differently, or where the new patch loses what the document has. */
+/**
+ * Returns the managed k0s.yaml paths that differ between the two configurations, and the lists from which the new patch
+ * drops entries of the document.
+ */
 export function changedOverrides(running: Patched, proposal: Patched): readonly string[] {
-  const [before, after] = [normalConfig(running.config), normalConfig(proposal.config)];
-  const changed = MODELLED.filter((path) => !isSame(valueAt(before, path), valueAt(after, path)));
-  const lost = LISTS.filter((path) => {
-    const known = lostBy(running, path);
-    return lostBy(proposal, path).some((item) => !known.includes(item));
+  const [before, after] = [normalizeConfig(running.config), normalizeConfig(proposal.config)];
+  const changed = MANAGED_PATHS.filter((path) => !isSame(valueAt(before, path), valueAt(after, path)));
+  const lost = MANAGED_LIST_PATHS.filter((path) => {
+    const known = itemsDroppedByPatch(running, path);
+    return itemsDroppedByPatch(proposal, path).some((item) => !known.includes(item));
   });
   return [...changed, ...lost].map((path) => path.join("."));
 }
 
-function lostBy({ config, plain }: Patched, path: readonly string[]): readonly string[] {
+function itemsDroppedByPatch({ config, plain }: Patched, path: readonly string[]): readonly string[] {
   const itemsOf = (side: unknown): readonly string[] => {
     const list = valueAt(side, path);
     return Array.isArray(list) ? list.map(canonicalJson) : [];
@@ -52,7 +61,7 @@ function lostBy({ config, plain }: Patched, path: readonly string[]): readonly s
   return itemsOf(plain).filter((item) => !kept.includes(item));
 }
 
-/** Charts by name in a rendered ClusterConfig. */
+/** Returns the names of the Helm charts in a rendered ClusterConfig. */
 export function chartNames(config: unknown): readonly string[] {
   const charts = valueAt(config, ["spec", "extensions", "helm", "charts"]);
   return (Array.isArray(charts) ? charts : []).flatMap((chart: unknown) =>
@@ -70,11 +79,11 @@ const nameOf = (item: unknown): string => (isMap(item) ? String(item["name"]) : 
 const asSet = (list: unknown): unknown =>
   Array.isArray(list) ? [...new Set(list.map((item) => canonicalJson(item)))].toSorted() : list;
 
-/** A copy in which what says the same to k0s is the same. */
-function normalConfig(config: unknown): unknown {
+/** Returns a normalized copy of a k0s config, so that equivalent configs compare equal. */
+function normalizeConfig(config: unknown): unknown {
   const copy = structuredClone(config);
-  const change = (map: unknown, key: string, by: (value: unknown) => unknown): void => {
-    if (isMap(map) && map[key] !== undefined) map[key] = by(map[key]);
+  const change = (map: unknown, key: string, transform: (value: unknown) => unknown): void => {
+    if (isMap(map) && map[key] !== undefined) map[key] = transform(map[key]);
   };
   const helm = valueAt(copy, ["spec", "extensions", "helm"]);
   for (const key of ["charts", "repositories"]) change(helm, key, byName);
@@ -87,5 +96,8 @@ function normalConfig(config: unknown): unknown {
   return copy;
 }
 
-/** The same to k0s: another order of charts or names, and a default that is spelt out, are no change. */
-export const isSameConfig = (a: unknown, b: unknown): boolean => isSame(normalConfig(a), normalConfig(b));
+/**
+ * Returns true if two configs mean the same to k0s. The order of charts or names and spelled-out defaults make no
+ * difference.
+ */
+export const isSameConfig = (a: unknown, b: unknown): boolean => isSame(normalizeConfig(a), normalizeConfig(b));

@@ -1,4 +1,4 @@
-/** The passwords of proxy and registries in an apply: where each comes from. */
+/** Resolves the proxy and registry passwords for an apply. */
 import type { Document } from "../config/document.ts";
 import type { FieldChange } from "../api/wire.ts";
 import type { AppError } from "../lib/core/app-error.ts";
@@ -9,7 +9,7 @@ import { resolveSecrets } from "../provision/first-boot/gather.ts";
 import { changesPassword, passwordFields } from "../provision/outbound/passwords.ts";
 import { readStoredPassword } from "../provision/outbound/read.ts";
 
-/** Adds those that have a source and are not known, as the node works with them. */
+/** Adds the node's stored copy of each proxy or registry password that comes from a source and is not in `known`. */
 export async function withStoredPasswords(
   host: Host,
   document: Document,
@@ -23,7 +23,10 @@ export async function withStoredPasswords(
   return secrets;
 }
 
-/** The same, but those that `fields` change, or that the node has lost, are fetched from their sources. */
+/**
+ * Adds the stored proxy and registry passwords to `known`, but fetches from its source any password that `fields`
+ * changes or that the node has lost.
+ */
 export async function withPasswords(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
   proposal: Document,

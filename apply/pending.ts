@@ -1,4 +1,7 @@
-/** What is wished otherwise than it was last applied, and what making it true would take. Nothing is changed by it. */
+/**
+ * Describes pending changes: how the desired configuration differs from what was last applied, and what applying it
+ * would require. Nothing here changes the node.
+ */
 import type { ConfigReason, EffectClass } from "../api/wire.ts";
 import { type Finding, formatFinding } from "../lib/core/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
@@ -7,8 +10,8 @@ import { isRecorded } from "./input-hash.ts";
 import { partOf } from "../provision/parts/table.ts";
 import { homeOf, isPasswordField } from "../provision/outbound/passwords.ts";
 
-/** From what an apply does at once to what none takes. */
-const BY_WEIGHT: readonly EffectClass[] = [
+/** The effect classes in order, from changes that an apply makes immediately to changes that no apply accepts. */
+const EFFECTS_BY_SEVERITY: readonly EffectClass[] = [
   "reboot-free",
   "restarts-k0s",
   "needs-reboot",
@@ -16,34 +19,37 @@ const BY_WEIGHT: readonly EffectClass[] = [
   "unsupported",
 ];
 
-const heaviest = (classes: readonly EffectClass[]): EffectClass =>
-  BY_WEIGHT.findLast((each) => classes.includes(each)) ?? "reboot-free";
+const mostDisruptive = (classes: readonly EffectClass[]): EffectClass =>
+  EFFECTS_BY_SEVERITY.findLast((each) => classes.includes(each)) ?? "reboot-free";
 
-/** What the gate would make of it. */
+/** Returns the most disruptive effect that applying the diff would have. */
 function effectOf({ fields, removed, reason, restarts }: DocumentDiff): EffectClass {
   const classes: EffectClass[] = removed.length > 0 || reason !== undefined ? ["unsupported"] : [];
   for (const field of fields) {
     if (field.class === "own-verb") classes.push("unsupported");
     else if (field.class === "immutable" || field.class === "spent") classes.push("install-time-only");
   }
-  return heaviest([...classes, ...(restarts.length > 0 ? (["restarts-k0s"] as const) : [])]);
+  return mostDisruptive([...classes, ...(restarts.length > 0 ? (["restarts-k0s"] as const) : [])]);
 }
 
-/** What a renderer's change of this file takes. */
+/** Returns what it takes for a re-rendered file to take effect. */
 function effectOfFile(path: string): EffectClass {
   const part = partOf(path);
   if (part?.isRerendered !== true) return "needs-reboot";
   return part.notice === "restart-k0s" ? "restarts-k0s" : "reboot-free";
 }
 
-/** Source 1 as it is now, when it is not the text that was applied. */
+/** The state of /etc/corium/config.yaml when it no longer holds the text that was applied. */
 export type SourceOne =
   | { readonly is: "deleted" }
   | { readonly is: "unreadable"; readonly why: string }
   | { readonly is: "invalid"; readonly first: Finding | undefined }
   | { readonly is: "edited"; readonly diff: DocumentDiff };
 
-/** Undefined where it says the same: comments, order and spelling are nobody's wish. */
+/**
+ * Describes an edit of the node's config file as a pending change. Returns undefined if only comments, order or
+ * spelling changed.
+ */
 export function documentEdited(path: string, source: SourceOne): ConfigReason | undefined {
   const reason = (message: string, effect: EffectClass): ConfigReason => ({
     code: "document-edited",
@@ -77,7 +83,7 @@ export function documentEdited(path: string, source: SourceOne): ConfigReason | 
   }
 }
 
-/** Fields whose secret is in a file of this node, which may have another content by now. */
+/** Lists the secret fields whose source is a file on this node, and whose content may therefore change. */
 export const watchedSecrets = (
   fields: readonly SecretField[],
 ): readonly { readonly path: string; readonly file: string }[] =>
@@ -85,7 +91,10 @@ export const watchedSecrets = (
     source?.file === undefined || !isRecorded(path) ? [] : [{ path, file: source.file }],
   );
 
-/** The next apply takes it. Others share it, so the cure is the verb that gives it to all of them. */
+/**
+ * Reports a secret whose source file has new content, which the next apply picks up. A VRRP password is shared, so its
+ * hint names the command that updates all controllers.
+ */
 export function secretChanged(field: string, file: string): ConfigReason {
   if (isPasswordField(field)) {
     const message = `${field}: ${file} holds another password than the node works with; \`cctl apply\` the document again`;
@@ -115,22 +124,27 @@ export const k0sChanged = (now: string, recorded: string): ConfigReason => ({
   class: "restarts-k0s",
 });
 
-/** What was applied by another release, whose fields this one does not know: nothing can be rendered of it. */
+/**
+ * Reports that this release cannot parse, and so cannot render, the running document. Another release applied it with
+ * fields that this one does not know.
+ */
 export const documentNotTaken = (first: Finding): ConfigReason => ({
   code: "renderer-changed",
   message: `this release does not take the document that the node runs (${formatFinding(first).split("\n")[0] ?? ""}); k0s goes on with the files as they are; start the release that took it, and apply one there that is valid for both`,
   class: "unsupported",
 });
 
-/** Wished, because GitOps has shown that it has the CNI, but k0s still reads the stack. */
+/** Reports a pending handover: GitOps has taken over the CNI, but k0s still reads the bootstrap stack. */
 export const handoverWaits = (message: string): ConfigReason => ({ code: "handover", message, class: "restarts-k0s" });
 
-/** `paths`: what this release would write otherwise. */
+/**
+ * Reports that this release has a different render version. `paths` lists the files that it would write differently.
+ */
 export function rendererChanged(now: number, recorded: number, paths: readonly string[]): ConfigReason {
   const what = paths.length === 0 ? "and writes the same" : `and writes ${paths.toSorted().join(", ")} otherwise`;
   return {
     code: "renderer-changed",
     message: `this release renders in another way (${now}, was ${recorded}) ${what}`,
-    class: heaviest(paths.map(effectOfFile)),
+    class: mostDisruptive(paths.map(effectOfFile)),
   };
 }

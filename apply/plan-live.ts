@@ -1,4 +1,4 @@
-/** The plan of an apply on the node itself: with what it has recorded, and what its cluster says of charts that vanish. */
+/** Plans an apply on the node itself, using its recorded state and the cluster's view of any dropped charts. */
 import type { Host } from "../lib/core/ports.ts";
 import { readChartStandings } from "../k0s/objects/ask.ts";
 import type { Baseline } from "../state/model.ts";
@@ -27,20 +27,23 @@ export async function planOnNode(
     replaced: state.replacements.done(),
     ...(handedOver === undefined ? {} : { handedOver }),
   };
-  const first = planApply(input);
-  // The cluster is asked only where its answer counts; a proposal that drops nothing needs no k0s.
-  const leaving = [...new Set([...first.diff.vanished, ...first.diff.moved])];
-  if (leaving.length === 0) return first;
-  return planApply({ ...input, standings: await readChartStandings(host, leaving) });
+  const offlinePlan = planApply(input);
+  // The cluster is queried only when needed, so a proposal that drops no chart can be planned without k0s.
+  const droppedCharts = [...new Set([...offlinePlan.diff.vanished, ...offlinePlan.diff.moved])];
+  if (droppedCharts.length === 0) return offlinePlan;
+  return planApply({ ...input, standings: await readChartStandings(host, droppedCharts) });
 }
 
-/** With what somebody changed by hand in the files that it replaces, source 1 included. */
+/** Adds to the plan the manual edits that the apply would overwrite, including any in /etc/corium/config.yaml. */
 export async function withHandEdits(
   { host, paths, state }: LiveNode,
   plan: ApplyPlan,
-  { baseline, text }: { readonly baseline: Baseline; /** Becomes source 1. */ readonly text: string },
+  {
+    baseline,
+    text,
+  }: { readonly baseline: Baseline; /** The new content of /etc/corium/config.yaml. */ readonly text: string },
 ): Promise<ApplyPlan> {
-  // What an operation has written meanwhile is nobody's edit.
+  // Files written by a running operation must not be mistaken for manual edits.
   if (plan.diff.result === "unchanged" || state.operations.running() !== undefined) return plan;
   const replaced: readonly Replacement[] = [
     ...plan.files

@@ -13,7 +13,7 @@ const addon = (more: object) => ({
   ...more,
 });
 
-test("a chart version: one file, one restart, both named before they happen", () => {
+test("a new chart version plans one file and one restart, and describes both", () => {
   const found = plan(
     makeDocument({ addons: [addon({ version: "1.0" })] }),
     makeDocument({ addons: [addon({ version: "1.1" })] }),
@@ -36,12 +36,12 @@ test("a chart version: one file, one restart, both named before they happen", ()
   expect(found.consequences[1]).toBe("helm moves ingress from 1.0 to 1.1");
 });
 
-test("the undo of a new add-on would uninstall it: said before", () => {
+test("the plan warns that a rollback would uninstall a new add-on", () => {
   const found = plan(makeDocument(), makeDocument({ addons: [addon({})] }));
   expect(found.undo.at(-1)).toContain("uninstall ingress");
 });
 
-test("the plan says that a node will restart by itself", () => {
+test("the plan warns that automatic upgrades will restart the node", () => {
   const upgrades = { automatic: "apply", schedule: "weekly", source: { url: "https://r.example/" } } as const;
   const found = plan(makeDocument(), makeDocument({ upgrades }));
   expect(found.consequences).toContain(
@@ -55,13 +55,13 @@ test("the plan says that a node will restart by itself", () => {
   expect(partsOf(found.files).map(({ notice }) => notice)).toEqual(["timers"]);
 });
 
-test("a refused or unchanged document plans no file", () => {
+test("a refused or unchanged document plans no file changes", () => {
   expect(plan(makeDocument(), makeDocument()).files).toEqual([]);
   expect(plan(makeDocument(), makeDocument({ node: { name: "x" } })).files).toEqual([]);
 });
 
-describe("diffs hold no secret", () => {
-  test("of a Kubernetes Secret", () => {
+describe("diffs mask secrets", () => {
+  test("in a Kubernetes Secret", () => {
     const stack = (password: string) =>
       makeDocument({
         manifests: [
@@ -80,11 +80,11 @@ describe("diffs hold no secret", () => {
     const shown = plan(stack("hunter22"), stack("swordfish")).files[0]?.diff ?? "";
     expect(shown).not.toMatch(/hunter22|swordfish/);
     expect(shown).toMatch(/-\s+anything: hmac-sha256:[0-9a-f]{16}/);
-    // The file itself must hold it.
+    // The file to be written must still hold the real secret.
     expect(text).toContain("swordfish");
   });
 
-  test("of what looks like one in chart values", () => {
+  test("in chart values that look like secrets", () => {
     const values = (password: string) =>
       makeDocument({ addons: [addon({ values: { auth: { adminPassword: password }, secretName: "tls" } })] });
     const shown = plan(values("hunter22"), values("swordfish")).files[0]?.diff ?? "";

@@ -1,4 +1,7 @@
-/** What an apply would do, in full and without doing it: classes, files, restarts, and what a person would notice. */
+/**
+ * Plans an apply without executing it: the class of each change, the files, the restarts and the effects that an
+ * operator would notice.
+ */
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
@@ -23,7 +26,7 @@ import { keyFieldOf } from "../wireguard/render.ts";
 import { isSame } from "./canonical.ts";
 import { changesPassword, isPasswordField, passwordsIn } from "../provision/outbound/passwords.ts";
 
-/** As recorded in the baseline; never derived again. */
+/** The node's identity and addresses as recorded in the baseline. They are never detected again. */
 export interface NodeFacts {
   readonly hostname: string;
   readonly machineId: string;
@@ -35,11 +38,11 @@ export interface PlanInput {
   readonly running: Document;
   readonly proposal: Document;
   readonly node: NodeFacts;
-  /** Secret of the node; keys the fingerprints that stand for secrets. */
+  /** The node's secret key for computing the fingerprints that replace secrets. */
   readonly fingerprintKey: string;
-  /** The operator owns what the patch overrides. */
+  /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
   readonly ownPatch?: boolean;
-  /** The change is taken back unless somebody confirms it. */
+  /** True if the change needs confirmation and rolls back without it. */
   readonly isConfirmed?: boolean;
   readonly replaced?: readonly ReplacedDisk[];
   readonly standings?: ReadonlyMap<string, ChartStanding>;
@@ -48,50 +51,53 @@ export interface PlanInput {
   readonly move?: Move;
 }
 
-/** A password or a key of an overlay, where it is to be another one than the node has. */
+/** A password or WireGuard key that the apply replaces with a new value. */
 export interface NewSecret {
   readonly field: string;
-  /** The file from which k0s, containerd or networkd reads it. */
+  /** The file from which k0s, containerd or networkd reads the secret. */
   readonly usedIn: string;
-  /** For the field's placeholder; absent where the node has made it. */
+  /** The value for the field's placeholder. Absent if the node generated the secret itself. */
   readonly secret?: Secret;
-  /** As the plan shows it; absent where the documents show it themselves. */
+  /** The change as the plan shows it. Absent if the document diff already shows it. */
   readonly change?: Pick<FieldChange, "old" | "new">;
-  /** Holds it and is rendered from no document, but is written and put back with those that are. */
+  /**
+   * A file that holds the secret. It is not rendered from the document, but is written and rolled back with the
+   * rendered files.
+   */
   readonly file?: RenderedFile;
 }
 
 export interface FileChange {
   readonly action: "write" | "remove";
   readonly path: string;
-  /** What is written; where it is removed, what the baseline renders. */
+  /** The file to write or, for a removal, the file as the baseline renders it. */
   readonly file: RenderedFile;
   readonly diff: string;
-  /** The file is not rendered, and so no part of the baseline. */
+  /** Set if the file is not rendered from the document, and so is not recorded in the baseline. */
   readonly isUnrecorded?: true;
 }
 
 export interface ApplyPlan {
   readonly diff: DocumentDiff;
-  /** Sorted by path; empty when refused or unchanged. */
+  /** The file changes, sorted by path. Empty when the document is refused or unchanged. */
   readonly files: readonly FileChange[];
   readonly newSecrets?: readonly NewSecret[];
   readonly move?: Move;
-  /** Charts that helm has to install or upgrade for it. */
+  /** The charts that Helm must install or upgrade. */
   readonly charts: readonly string[];
-  /** Services, without suffix. */
+  /** The k0s services to restart, without the .service suffix. */
   readonly restarts: readonly K0sUnit[];
   readonly consequences: readonly string[];
-  /** Found on the node: what somebody changed by hand and this replaces. */
+  /** The manual edits found on the node that this apply would overwrite. */
   readonly handEdits?: readonly HandEdit[];
-  /** What an undo would do, when k0s does not come back. */
+  /** Describes what a rollback would do, for example if k0s does not come back. */
   readonly undo: readonly string[];
   readonly warnings: readonly Finding[];
 }
 
 export function planApply(input: PlanInput): ApplyPlan {
   const { running, proposal, fingerprintKey, newSecrets = [], move } = input;
-  // Picked one by one: a recorded baseline passes for NodeFacts and has a document of its own.
+  // The fields are picked one by one because callers may pass a whole baseline, which has a `document` of its own.
   const { hostname, machineId, addresses } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
   const render = (document: Document, at = addresses): RenderedNode =>
@@ -111,10 +117,10 @@ export function planApply(input: PlanInput): ApplyPlan {
     ...(input.standings === undefined ? {} : { standings: input.standings }),
     ...handedOver,
   });
-  const nothing = { files: [], charts: [], restarts: [], consequences: [], undo: [] };
-  if (diff.result === "unchanged") return { diff, ...nothing, warnings: [] };
+  const emptyPlan = { files: [], charts: [], restarts: [], consequences: [], undo: [] };
+  if (diff.result === "unchanged") return { diff, ...emptyPlan, warnings: [] };
   const after = render(proposal, move?.addresses);
-  if (diff.result === "refused") return { diff, ...nothing, warnings: after.findings };
+  if (diff.result === "refused") return { diff, ...emptyPlan, warnings: after.findings };
   const before = render(running);
   const files = changedFiles(before, after, input, diff);
   return {
@@ -146,10 +152,10 @@ function changedFiles(
   const next = new Map(after.files.map((file) => [file.path, file]));
   const changes: FileChange[] = [];
   for (const [path, file] of next) {
-    const known = old.get(path);
+    const oldFile = old.get(path);
     const hasNewPassword = passwordsIn(file).some((field) => changesPassword(fields, field));
-    if (known !== undefined && !hasNewPassword && isSameFile(known, file, input)) continue;
-    changes.push({ action: "write", path, file, diff: unifiedDiff(path, known?.content, file.content, key) });
+    if (oldFile !== undefined && !hasNewPassword && isSameFile(oldFile, file, input)) continue;
+    changes.push({ action: "write", path, file, diff: unifiedDiff(path, oldFile?.content, file.content, key) });
   }
   for (const [path, file] of old) {
     if (!next.has(path)) {
@@ -167,23 +173,30 @@ function changedFiles(
   return changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-/** The key, or its source, that a key file stands for: the rendered text only says where the document has it. */
-function keyOf(file: RenderedFile, document: Document): unknown {
+/**
+ * Returns the key in a key file, or the key's source. The rendered text holds only a placeholder that names the
+ * document field.
+ */
+function keyOrSourceOf(file: RenderedFile, document: Document): unknown {
   const field = secretFields(document).find(({ path }) => path === keyFieldOf(file));
   return field?.inline?.reveal() ?? field?.source;
 }
 
 function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal, newSecrets = [] }: PlanInput): boolean {
   if (newSecrets.some(({ usedIn }) => usedIn === a.path)) return false;
-  if (keyFieldOf(a) !== undefined) return isSame(keyOf(a, running), keyOf(b, proposal));
+  if (keyFieldOf(a) !== undefined) return isSame(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));
   if (a.content === b.content && a.mode === b.mode) return true;
-  return a.path === K0S_CONFIG && a.mode === b.mode && isSameConfig(parseOwn(a.content), parseOwn(b.content));
+  return (
+    a.path === K0S_CONFIG &&
+    a.mode === b.mode &&
+    isSameConfig(parseRenderedConfig(a.content), parseRenderedConfig(b.content))
+  );
 }
 
-/** The writer of k0s.yaml makes no key twice, and the library would compare each with all others. */
-const parseOwn = (text: string): unknown => parse(text, { uniqueKeys: false });
+/** Skips the duplicate-key check, which takes quadratic time. Corium never writes duplicate keys to k0s.yaml. */
+const parseRenderedConfig = (text: string): unknown => parse(text, { uniqueKeys: false });
 
-/** Another URL of a repository alone makes no release. */
+/** Lists the charts that need a new release. Changing only a repository's URL does not create one. */
 function changedCharts(diff: DocumentDiff): readonly string[] {
   if (diff.restarts.length === 0) return [];
   const rendered = new Set(diff.charts);

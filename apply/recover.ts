@@ -1,4 +1,4 @@
-/** What a crash or a power cut left of applies, at the start of the program and before each apply. */
+/** Recovers from applies that a crash or power loss interrupted. Runs at daemon start and before each apply. */
 import { ANY_TIME } from "../config/load.ts";
 import { mountPointsOf } from "../config/mount-points.ts";
 import { type AppError, appError } from "../lib/core/app-error.ts";
@@ -15,14 +15,14 @@ import { readRecords, type Recovery, recoverApply } from "./undo/undo.ts";
 import type { UndoRecord } from "./undo/model.ts";
 
 /**
- * At each start before k0s is up: what a crash or a power cut left of an apply is undone or finished, and its
- * operation is ended with what became of it.
+ * Rolls back or finishes each interrupted apply and ends its operation with that outcome. At startup this runs before
+ * k0s is up.
  */
 export async function recoverApplies(dependencies: ApplyDependencies): Promise<Result<readonly Recovery[], AppError>> {
   const { host, paths, state } = dependencies;
   const baseline = state.baseline.get();
   const render = parseRenderRecord(state.meta.get("rendered"));
-  // A render of its own writes no source 1: recorded, there is nothing left to finish.
+  // A re-render does not write config.yaml, so there is nothing left to finish once it is recorded.
   const rendered = render === undefined ? undefined : renderMark(render.operation);
   const recovered = await recoverApply({
     host,
@@ -32,7 +32,7 @@ export async function recoverApplies(dependencies: ApplyDependencies): Promise<R
     mountPoints: baseline === undefined ? [] : mountPointsIn(dependencies, baseline.document.text),
     isRecorded: (hash, before) =>
       (baseline?.document.sha256 === hash && baseline.document.id !== before) || hash === rendered,
-    isAwaited: (record) => isAwaitedHere(dependencies, record),
+    isAwaited: (record) => isStillAwaitingConfirmation(dependencies, record),
     finish: (record) =>
       record.documentSha256 === rendered
         ? Promise.resolve(ok(undefined))
@@ -45,15 +45,15 @@ export async function recoverApplies(dependencies: ApplyDependencies): Promise<R
   if (!records.ok) return records;
   for (const operation of cutOff(state).filter(({ settledBy }) => settledBy === "undo-record")) {
     const record = records.value.find((one) => one.operation === operation.id);
-    if (record !== undefined && isAwaitedHere(dependencies, record)) continue;
+    if (record !== undefined && isStillAwaitingConfirmation(dependencies, record)) continue;
     const recovery = recovered.value.find((one) => one.operation === operation.id);
-    endCutOff(dependencies, operation, { record, wasAwaited: recovery?.wasAwaited === true });
+    endInterruptedOperation(dependencies, operation, { record, wasAwaited: recovery?.wasAwaited === true });
   }
   return recovered;
 }
 
-/** What its operation has been ended for is not waited for any more. */
-function isAwaitedHere({ host, state }: ApplyDependencies, record: UndoRecord): boolean {
+/** Returns true if the change still awaits confirmation and its operation has not already ended. */
+function isStillAwaitingConfirmation({ host, state }: ApplyDependencies, record: UndoRecord): boolean {
   const phase = state.operations.get(record.operation)?.phase;
   const now = { bootId: state.bootId, monotonicMs: host.clock.monotonicMs() };
   return phase !== undefined && !isOver(phase) && isAwaited(record, now);
@@ -64,26 +64,34 @@ function mountPointsIn({ parse }: ApplyDependencies, text: string): readonly str
   return document === undefined ? [] : mountPointsOf(document);
 }
 
-/** By its undo record, which is closed by now: also when only the operation's own end was missing. */
-function endCutOff(
+/**
+ * Ends an interrupted operation according to its undo record, which is closed by now. This also covers an operation
+ * that lacked only its final status.
+ */
+function endInterruptedOperation(
   dependencies: ApplyDependencies,
   { id, kind, steps }: Operation,
   { record, wasAwaited }: { readonly record: UndoRecord | undefined; readonly wasAwaited: boolean },
 ): void {
-  const isOpen = (wanted: string): boolean => steps.some((step) => step.id === wanted && step.state !== "done");
-  const applied = isOpen(STEPS.charts.id) ? "unreleased" : isOpen(STEPS.manifests.id) ? "unseen" : "applied";
-  const [phase, became] = ENDINGS[record?.state === "applied" ? applied : (record?.state ?? "open")];
-  const why = wasAwaited ? "it was not confirmed before the node or its program stopped" : STOPPED;
-  const outcome = phase === "succeeded" ? { phase } : { phase, failureReason: `${why}; ${became}` };
-  const message = `the ${kind} ${id} was cut off; ${became}`;
+  const isUnfinished = (wanted: string): boolean => steps.some((step) => step.id === wanted && step.state !== "done");
+  const applied = isUnfinished(STEPS.charts.id)
+    ? "unreleased"
+    : isUnfinished(STEPS.manifests.id)
+      ? "unseen"
+      : "applied";
+  const [phase, explanation] = OUTCOMES_BY_STATE[record?.state === "applied" ? applied : (record?.state ?? "open")];
+  const why = wasAwaited ? "it was not confirmed before the node or its program stopped" : INTERRUPTED_REASON;
+  const outcome = phase === "succeeded" ? { phase } : { phase, failureReason: `${why}; ${explanation}` };
+  const message = `the ${kind} ${id} was cut off; ${explanation}`;
   takeOver(dependencies, id).end(outcome, { kind: "apply-recovered", severity: "warning", message });
 }
 
-const STOPPED = "the node or its program stopped in the middle";
+const INTERRUPTED_REASON = "the node or its program stopped in the middle";
 
-const ENDINGS = {
+const OUTCOMES_BY_STATE = {
   applied: ["succeeded", "it had been recorded and was finished"],
-  // Succeeded only when the release is there: whoever waited for it has died, and helm goes on without.
+  // An apply succeeds only once the release is installed. The process that waited for it has died, and Helm continues
+  // unobserved.
   unreleased: [
     "failed",
     "it had been recorded and is what the node runs, but nobody waited for helm any more; what became of the add-ons: `cctl status`",

@@ -1,4 +1,7 @@
-/** What the gate refuses of a plan, everything at once and each with the way to do it properly. */
+/**
+ * Builds the refusal for a plan that may not be applied. It lists all problems at once, each with the proper way to
+ * make the change.
+ */
 import type { KeptIndex } from "../lib/bundle/index-model.ts";
 import type { FieldChange } from "../api/wire.ts";
 import { CONFIRM_WITHIN } from "./confirmation.ts";
@@ -7,10 +10,10 @@ import type { ApplyPlan } from "./plan.ts";
 import { type Refused, refused, type ApplyRequest } from "./service/model.ts";
 import { partsOf } from "../provision/parts/table.ts";
 
-interface Asked extends Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
-  /** Stack that GitOps owns now. */
+interface RefusalContext extends Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
+  /** The manifest stack that GitOps now owns. */
   readonly handedOver?: string;
-  /** The last index of releases, asked for only when a k0s is refused. */
+  /** Returns the last fetched release index. Called only when a k0s version change is refused. */
   readonly index: () => KeptIndex | undefined;
 }
 
@@ -19,16 +22,16 @@ const isMovedAddon = (field: FieldChange): boolean => field.class === "immutable
 const isNewStorage = (field: FieldChange): boolean =>
   /^(?:disks|raid|luks)\[[^\]]+\]$/.test(field.path) && field.old === undefined;
 
-export function refusalOf({ diff, files }: ApplyPlan, asked: Asked): Refused | undefined {
-  const { isDryRun, confirmWithinMs, isCoordinated } = asked;
+export function refusalOf({ diff, files }: ApplyPlan, context: RefusalContext): Refused | undefined {
+  const { isDryRun, confirmWithinMs, isCoordinated } = context;
   if (diff.reason === "handed-over") {
-    const at = `manifests[${asked.handedOver}]`;
+    const at = `manifests[${context.handedOver}]`;
     const error = `${at} was handed over to GitOps and is no longer read here: change it there; this document may only leave it as it was, or drop it`;
     const fields = diff.fields.filter(({ path }) => path.startsWith(at));
     return refused(409, "handed-over", error, { refused: { fields, removed: diff.removed } });
   }
   const fields = diff.fields.flatMap((field) => {
-    if (field.class === "own-verb") return { ...field, hint: wayToK0s(String(field.new), asked.index()) };
+    if (field.class === "own-verb") return { ...field, hint: wayToK0s(String(field.new), context.index()) };
     return field.class === "immutable" ? field : [];
   });
   const [first] = fields;
@@ -66,8 +69,8 @@ export function refusalOf({ diff, files }: ApplyPlan, asked: Asked): Refused | u
     );
   }
   const isGuarded = diff.result === "guarded";
-  const mayCutOff = isGuarded || partsOf(files).some((part) => part.mayCutOff);
-  if (!mayCutOff || isDryRun || confirmWithinMs !== undefined) return undefined;
+  const mayLockOut = isGuarded || partsOf(files).some((part) => part.mayCutOff);
+  if (!mayLockOut || isDryRun || confirmWithinMs !== undefined) return undefined;
   const guarded = diff.fields.filter((field) => !isGuarded || field.class === "guarded");
   const error = `a change of ${guarded.map(({ path }) => path).join(", ")} could lock you out, so it is taken back unless somebody confirms it: say within which time with --confirm-within 2m (confirmWithin, ${CONFIRM_WITHIN.words}); nothing was changed`;
   return refused(409, "needs-confirmation", error, { refused: { fields: guarded, removed: [] } });

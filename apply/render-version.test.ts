@@ -1,7 +1,7 @@
 /**
- * What is rendered, pinned together with renderVersion. If this fails, the same document renders otherwise than in the
- * last release: raise RENDER_VERSION, and only then take the new fingerprint over (before the first release there is
- * nothing to raise it over). Inputs are widened when a change was missed.
+ * Pins the rendered output to the render version. If this test fails, the same document renders differently than in the
+ * last release: raise RENDER_VERSION first, then update the fingerprint. (Before the first release there is no need to
+ * raise it.) Extend the inputs whenever the test misses a change.
  */
 import { expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
@@ -32,7 +32,7 @@ const secretsOf = (mark: string): Secrets => ({
 const addon = { name: "a", chart: "oci://r.example.com/a", namespace: "default" };
 const disk = { filesystem: "ext4", wipe: false } as const;
 
-/** A controller with everything, a worker that joins, and a node alone with both families. */
+/** Returns a controller with every feature, a joining worker and a dual-stack single node. */
 const documents = ({ authPass, privateKey, presharedKey, passphrase, token }: Secrets): readonly Document[] => [
   makeDocument({
     role: "controller+worker",
@@ -110,7 +110,7 @@ const addresses = {
 
 type Renderer = (input: RenderInput) => RenderedNode;
 
-/** Each value of what is rendered by where it stands: `0.files./etc/hosts.mode`. */
+/** Returns every rendered value, keyed by a path such as `0.files./etc/hosts.mode`. */
 function valuesOf(render: Renderer, secrets: Secrets): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
   for (const [at, document] of documents(secrets).entries()) {
@@ -124,7 +124,10 @@ function valuesOf(render: Renderer, secrets: Secrets): ReadonlyMap<string, strin
   return values;
 }
 
-/** The fingerprint of what two renderings under two different secrets agree on; the rest is named. */
+/**
+ * Renders twice with different secrets. Returns a fingerprint of the values that match and the paths of those that
+ * differ.
+ */
 function fingerprintOf(render: Renderer): { readonly fingerprint: string; readonly differing: readonly string[] } {
   const [one, two] = [valuesOf(render, secretsOf("one")), valuesOf(render, secretsOf("two"))];
   const paths = [...new Set([...one.keys(), ...two.keys()])].toSorted();
@@ -136,14 +139,14 @@ function fingerprintOf(render: Renderer): { readonly fingerprint: string; readon
   };
 }
 
-test("the same inputs render the same as in the last release, or renderVersion is raised", () => {
+test("rendered output matches the fingerprint pinned for this render version", () => {
   const { fingerprint, differing } = fingerprintOf(renderNode);
-  // No secret is in what the renderer makes, so nothing may differ.
+  // Rendered output holds no secrets, so nothing may differ.
   expect(differing).toEqual([]);
   expect({ renderVersion: RENDER_VERSION, fingerprint }).toEqual(PINNED);
 });
 
-test("every room that renders is among the inputs", () => {
+test("the inputs cover every module that renders files", () => {
   const paths = [...valuesOf(renderNode, secretsOf("one")).keys()].join("\n");
   for (const part of [
     "k0s.yaml",
@@ -175,24 +178,24 @@ test.each<readonly [string, Renderer]>([
     onFiles((files) => files.map((file) => ({ ...file, content: file.content.replace("k8s", "K8s") }))),
   ],
   [
-    "a line at an end",
+    "a trailing newline",
     onFiles((files) => files.map((file, at) => (at === 3 ? { ...file, content: `${file.content}\n` } : file))),
   ],
   ["a mode", onFiles((files) => files.map((file) => ({ ...file, mode: file.mode === 0o640 ? 0o600 : file.mode })))],
   ["an owner", onFiles((files) => files.map(({ path, mode, content }) => ({ path, mode, content })))],
-  ["a file more", onFiles((files) => [...files, { path: "/etc/corium/new", mode: 0o644, content: "" }])],
-  ["a file less", onFiles((files) => files.slice(1))],
+  ["an added file", onFiles((files) => [...files, { path: "/etc/corium/new", mode: 0o644, content: "" }])],
+  ["a removed file", onFiles((files) => files.slice(1))],
   ["another path", onFiles((files) => files.map((file) => ({ ...file, path: file.path.replace("50-", "51-") })))],
   [
     "an argument of k0s",
     (input) => ({ ...renderNode(input), argv: renderNode(input).argv.map((one) => [...one, "--debug"]) }),
   ],
   ["a unit", (input) => ({ ...renderNode(input), units: renderNode(input).units.slice(1) })],
-])("a renderer that was changed has another fingerprint: %s", (_what, mutated) => {
+])("the fingerprint detects a change in the renderer: %s", (_what, mutated) => {
   expect(fingerprintOf(mutated).fingerprint).not.toBe(PINNED.fingerprint);
 });
 
-test("a renderer that lets a secret out is found by it", () => {
+test("the check detects a renderer that leaks a secret", () => {
   const leaking: Renderer = (input) => {
     const node = renderNode(input);
     const content = input.document.ha.authPass ?? "";

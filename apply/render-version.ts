@@ -1,5 +1,5 @@
 /**
- * Raised by every release that renders other output for the same document: such a change is wanted by nobody on the
- * node, and `renderer-changed` says where it comes from. A test pins it together with what is rendered.
+ * The version of the rendered output. Raise it in every release that renders the same document differently, so that the
+ * `renderer-changed` reason can explain a change that no operator requested. A test pins it to the rendered output.
  */
 export const RENDER_VERSION = 3;

@@ -28,7 +28,7 @@ test.each([
   ["the version that runs, written out", "", version(RUNS)],
   ["the version that runs, left out", version(RUNS), ""],
   ["the system's mirror in the other order", system("A", "B"), system("B", "A")],
-])("%s was refused as a change", async (_, running, proposed) => {
+])("%s is not a change", async (_, running, proposed) => {
   expect(await apply(running, proposed)).toMatchObject({ answer: { status: "unchanged" } });
 });
 

@@ -1,18 +1,21 @@
-/** Ways to say the same that no single field shows. */
+/** Recognizes equivalent documents in cases that a field-by-field comparison would miss. */
 import type { Document } from "../config/document.ts";
 import { isSame } from "./canonical.ts";
 
-/** The stand-in for tests adds to the version that it stands for. */
+/** Strips the `-sim` suffix that the simulator appends to its k0s version. */
 export const plainK0s = (version: string): string => version.replace(/-sim$/, "");
 
-/** Whether the document names another k0s than runs. A document that the node has comes to that by an upgrade. */
+/**
+ * Returns true if the document names a k0s version other than the running one. This happens to a node's own document
+ * after an upgrade.
+ */
 export function namesOtherK0s({ kubernetes: { version } }: Document, k0sVersion: string): boolean {
   return version !== undefined && version !== plainK0s(k0sVersion);
 }
 
 /**
- * The proposal with the baseline's wording where both mean the same: the two system disks in the other order, and the
- * version of k0s that runs, written out or left out. Without `k0sVersion` nobody knows which one runs.
+ * Returns the proposal with the running document's wording wherever both mean the same: the two system disks in swapped
+ * order, or the running k0s version written out or omitted. The version is aligned only if `k0sVersion` is known.
  */
 export function wordedAs(running: Document, proposal: Document, k0sVersion: string | undefined): Document {
   const [old, next] = [running.install, proposal.install];

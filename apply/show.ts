@@ -1,16 +1,16 @@
-/** Rendered files as people may see them: unified diffs without secrets. */
+/** Formats unified diffs of rendered files with the secrets masked. */
 import { createTwoFilesPatch } from "diff";
 import { type Document, isMap, isScalar, parseAllDocuments, visit } from "yaml";
 import { K0S_MANIFESTS } from "../k0s/paths.ts";
 import { fingerprint, maskText } from "./fingerprint.ts";
 
 const SECRET_DATA = ["data", "stringData"] as const;
-/** A document that would grow beyond all bounds was refused when it was read. */
-const MOST_ALIASES = 100_000;
+/** The limit can be high because parsing the document has already refused manifests that expand without bound. */
+const MAX_ALIASES = 100_000;
 
-/** The values of a Kubernetes Secret are secrets, whatever their keys are called. */
+/** Masks all values of a Kubernetes Secret, whatever their keys are called. */
 function maskManifest(text: string, key: string): string {
-  // Only an escape can spell that kind in another way.
+  // Only an escape sequence can spell the kind `Secret` in another way.
   if (!/Secret|\\/.test(text)) return text;
   const documents = parseAllDocuments(text, { uniqueKeys: false });
   const secrets = documents.filter((document) => document.get("kind") === "Secret");
@@ -43,9 +43,12 @@ function hasAlias(document: Document): boolean {
   return found;
 }
 
-/** An alias may carry a value of the Secret anywhere, or bring it in: written out, and masked wherever it stands. */
+/**
+ * Expands the aliases and masks the Secret's values wherever they appear, because an alias can copy a value into or out
+ * of the Secret's data.
+ */
 function maskAliased(document: Document, key: string): void {
-  const plain = document.toJS({ maxAliasCount: MOST_ALIASES }) as Readonly<Record<string, unknown>>;
+  const plain = document.toJS({ maxAliasCount: MAX_ALIASES }) as Readonly<Record<string, unknown>>;
   const values = new Set(SECRET_DATA.flatMap((field) => Object.values(plain[field] ?? {}).map(String)));
   const masked = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(masked);
@@ -56,13 +59,13 @@ function maskAliased(document: Document, key: string): void {
   document.contents = document.createNode(masked(plain), { aliasDuplicateObjects: false });
 }
 
-const shown = (path: string, text: string, key: string): string =>
+const maskFile = (path: string, text: string, key: string): string =>
   maskText(path.startsWith(`${K0S_MANIFESTS}/`) ? maskManifest(text, key) : text, key);
 
-/** Lines that came or went. The search takes the square of it. */
-const MOST_EDITS = 3000;
+/** The most added or removed lines that the diff searches for. The search takes quadratic time. */
+const MAX_EDIT_LENGTH = 3000;
 
-/** All of one side, where the two have too little in common to look for it. */
+/** Formats a whole file as one removed or added hunk, for files that differ too much to diff. */
 function wholeHunk(sign: "-" | "+", text: string): string {
   if (text === "") return "";
   const lines = text.replace(/\n$/, "").split("\n");
@@ -71,7 +74,10 @@ function wholeHunk(sign: "-" | "+", text: string): string {
   return `@@ ${range} @@\n${lines.map((line) => `${sign}${line}\n`).join("")}${end}`;
 }
 
-/** `undefined`: the file is not there. Paths as git writes them; no time stamps, so equal input gives equal text. */
+/**
+ * Formats a unified diff with secrets masked. Pass undefined for a file that does not exist. Paths are in git's style
+ * and there are no timestamps, so equal input gives equal output.
+ */
 export function unifiedDiff(
   path: string,
   old: string | undefined,
@@ -79,10 +85,10 @@ export function unifiedDiff(
   fingerprintKey: string,
 ): string {
   const names = [old === undefined ? "/dev/null" : `a${path}`, next === undefined ? "/dev/null" : `b${path}`] as const;
-  const before = old === undefined ? "" : shown(path, old, fingerprintKey);
-  const after = next === undefined ? "" : shown(path, next, fingerprintKey);
+  const before = old === undefined ? "" : maskFile(path, old, fingerprintKey);
+  const after = next === undefined ? "" : maskFile(path, next, fingerprintKey);
   const text =
-    createTwoFilesPatch(...names, before, after, "", "", { context: 3, maxEditLength: MOST_EDITS }) ??
+    createTwoFilesPatch(...names, before, after, "", "", { context: 3, maxEditLength: MAX_EDIT_LENGTH }) ??
     `--- ${names[0]}\n+++ ${names[1]}\n${wholeHunk("-", before)}${wholeHunk("+", after)}`;
   return text.replace(/^=+\n/, "").replace(/^((?:---|\+\+\+) .*)\t$/gm, "$1");
 }

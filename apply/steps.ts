@@ -1,4 +1,4 @@
-/** The steps of an apply, as its operation shows them. */
+/** The steps that an apply operation reports. */
 import { K0S_MANIFESTS } from "../k0s/paths.ts";
 import type { OperationStep } from "../state/model.ts";
 import type { ApplyPlan } from "./plan.ts";
@@ -15,24 +15,24 @@ export const STEPS = {
   record: { id: "apply:record", title: "record what the node runs" },
 } as const;
 
-/** Those that an operation shows from the start. */
+/** Lists the steps that an apply operation shows from its start. */
 export function applySteps(
   plan: ApplyPlan,
-  waits?: "hold" | "confirm",
+  waitKind?: "hold" | "confirm",
   isFollower = false,
 ): readonly Pick<OperationStep, "id" | "title">[] {
   const restarts = plan.restarts.map((unit) => ({ id: `apply:restart:${unit}`, title: `restart ${unit}` }));
-  // In a coordinated apply only the last controller waits for helm, and which that is becomes known later.
-  const charts = plan.charts.length === 0 || waits === "hold" ? [] : [STEPS.charts];
-  const held = waits === "hold" ? [STEPS.hold] : [];
-  const confirmed = waits === "confirm" ? [STEPS.confirm] : [];
+  // In a coordinated apply only the last controller waits for Helm, and which one is last is not known yet.
+  const charts = plan.charts.length === 0 || waitKind === "hold" ? [] : [STEPS.charts];
+  const held = waitKind === "hold" ? [STEPS.hold] : [];
+  const confirmed = waitKind === "confirm" ? [STEPS.confirm] : [];
   const written = plan.files.filter(({ action }) => action === "write");
   const manifests = isFollower || stacksOf(written).length === 0 ? [] : [STEPS.manifests];
   const end = [STEPS.record, ...(plan.move?.hasPeerAddress === true ? [STEPS.etcd] : []), ...charts, ...manifests];
   return [STEPS.check, STEPS.snapshot, STEPS.write, ...held, ...restarts, ...confirmed, ...end];
 }
 
-/** Manifest stacks that these files are of. */
+/** Returns the names of the manifest stacks that these files belong to. */
 export function stacksOf(files: readonly { readonly path: string }[]): readonly string[] {
   const inStacks = files.filter(({ path }) => path.startsWith(`${K0S_MANIFESTS}/`));
   return [...new Set(inStacks.map(({ path }) => path.slice(K0S_MANIFESTS.length + 1).split("/")[0] ?? ""))];

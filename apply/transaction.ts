@@ -2,7 +2,7 @@ import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { State } from "../state/open.ts";
 
-/** All of it is recorded or nothing; a database that fails is an error like any other. */
+/** Runs `work` in one database transaction, and returns a database failure as an error instead of throwing. */
 export function recordTogether(state: Pick<State, "transaction">, work: () => void): Result<void, AppError> {
   try {
     state.transaction(work);

@@ -1,4 +1,4 @@
-/** Applies that wait for a word in this process: where they are found, and how they go on. */
+/** Tracks the apply that is waiting in this process for an operator's decision, and delivers that decision. */
 import type { ApplyAnswer, OperationAnswer } from "../api/wire.ts";
 import type { Operation } from "../state/model.ts";
 import type { State } from "../state/open.ts";
@@ -12,38 +12,41 @@ interface WaitingApply {
   readonly outcome: () => Promise<ApplyOutcome>;
 }
 
-/** The last apply that began to wait in this process, until it is over. The state stands for the node. */
+/** Holds each node's most recent waiting apply until it ends. The `State` object identifies the node. */
 const waiting = new WeakMap<State, WaitingApply>();
 
-/** Carries an apply out; resolves with `answer` when it waits, or with its outcome when it ends without waiting. */
+/**
+ * Runs an apply. Resolves with `answer` as soon as the apply starts waiting, or with its outcome if it ends without
+ * waiting.
+ */
 export function untilItWaits(
   state: State,
   apply: { readonly answer: ApplyAnswer; readonly run: (hold: Hold) => Promise<ApplyOutcome> },
 ): Promise<ApplyOutcome> {
-  const waits = Promise.withResolvers<ApplyOutcome>();
+  const startedWaiting = Promise.withResolvers<ApplyOutcome>();
   const hold: Hold = newHold((run) => {
     waiting.set(state, { run, hold, outcome: () => outcome });
-    waits.resolve({ kind: "answer", answer: { ...apply.answer, operation: run.id } });
+    startedWaiting.resolve({ kind: "answer", answer: { ...apply.answer, operation: run.id } });
   });
   const outcome = apply.run(hold).finally(() => {
     if (waiting.get(state)?.hold === hold) waiting.delete(state);
   });
-  return Promise.race([outcome, waits.promise]);
+  return Promise.race([outcome, startedWaiting.promise]);
 }
 
-/** Goes on with an apply that waits, or takes it back; answers when that is done. */
+/** Confirms or cancels a waiting apply, and resolves when the apply has finished. */
 export async function resumeApply(
   { state }: Pick<ApplyDependencies, "state">,
   operation: string,
   { word, teller }: { readonly word: Word; readonly teller: Teller },
 ): Promise<ApplyOutcome> {
   const apply = waiting.get(state);
-  const told = apply?.run.id === operation ? apply.hold.tell(word, teller) : undefined;
-  if (told?.ok === false && told.error.code !== NOT_WAITING) {
-    const { code, message, hint } = told.error;
+  const delivered = apply?.run.id === operation ? apply.hold.tell(word, teller) : undefined;
+  if (delivered?.ok === false && delivered.error.code !== NOT_WAITING) {
+    const { code, message, hint } = delivered.error;
     return refused(409, code, hint === undefined ? message : `${message}; ${hint}`, { operation });
   }
-  if (apply === undefined || told?.ok !== true) {
+  if (apply === undefined || delivered?.ok !== true) {
     const phase = state.operations.get(operation)?.phase ?? "unknown";
     return refused(409, NOT_WAITING, `operation ${operation} does not wait to be confirmed: it is ${phase}`, {
       operation,
@@ -54,10 +57,13 @@ export async function resumeApply(
   return apply.outcome();
 }
 
-/** The CA that becomes the node's if the change that waits is confirmed: its operators are let in until then. */
+/**
+ * Returns the new operator CA of the change that awaits confirmation, if any. Its operators are admitted during the
+ * wait.
+ */
 export const newCaOf = (state: State): string | undefined => waiting.get(state)?.hold.current()?.newCa;
 
-/** With the time that is left to confirm it, where it waits for that. */
+/** Adds the time left for confirmation to an operation that awaits one. */
 export function withConfirmation(state: State, operation: Operation): OperationAnswer {
   const apply = waiting.get(state);
   const wait = apply?.run.id === operation.id ? apply.hold.current() : undefined;
@@ -66,7 +72,10 @@ export function withConfirmation(state: State, operation: Operation): OperationA
   return { ...operation, confirmation: { leftMs, needsNewCa: wait.newCa !== undefined } };
 }
 
-/** Somebody came with a certificate of the new CA: where that alone is what is waited for, it is done when this resolves. */
+/**
+ * Handles a connection from an operator of the new CA. If the waiting change needs only that, it is confirmed and
+ * finished when this resolves.
+ */
 export async function confirmByConnection(
   dependencies: Pick<ApplyDependencies, "state">,
   connection: number,

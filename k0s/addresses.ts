@@ -13,17 +13,23 @@ const overlayAddresses = (document: Document): readonly string[] =>
     return ip === undefined || !isLinkLocal(ip);
   });
 
-/** Among several overlay addresses the first of podCIDR's family is the node address. */
+/**
+ * Returns the node address that a WireGuard overlay provides, if any. Among several, the first in podCIDR's address
+ * family wins.
+ */
 export function overlayAddress(document: Document): string | undefined {
   const addresses = overlayAddresses(document);
   return addresses.find((address) => isV6(address) === isV6(document.network.podCIDR)) ?? addresses[0];
 }
 
-/** Pods with an address of each family. A worker's document says it too: its kubelet does not start with one address less. */
+/**
+ * Returns true if pods get both an IPv4 and an IPv6 address. A worker's document must enable this too, because its
+ * kubelet does not start with only one address.
+ */
 export const isDualStack = (document: Document): boolean =>
   valueAt(document.k0s.patch, ["spec", "network", "dualStack", "enabled"]) === true;
 
-/** What the kubelet is told of the node's addresses: none where k0s may choose. */
+/** Returns the addresses for the kubelet's --node-ip, or an empty list if k0s may choose. */
 export function nodeIps(document: Document, recorded: RecordedAddresses): readonly string[] {
   const overlay = overlayAddress(document);
   const first = overlay ?? recorded.nodeIp;
@@ -38,19 +44,23 @@ export function nodeIps(document: Document, recorded: RecordedAddresses): readon
 export const runsControlPlane = (document: Document): boolean => document.role !== "worker";
 
 /**
- * What a node with the document and this own address (of its VRRP interface, or of its default route; absent where
- * k0s may choose) records when it enters service. An overlay that is the node address wins; only VRRP stays on
- * the link its peers are on. `second`: its address of the other family, which only a cluster of two families asks for.
+ * Returns the addresses that a node records at bootstrap. `ownAddress` is that of its VRRP interface or default route,
+ * or undefined if k0s may choose. An overlay with `nodeAddress` takes precedence, except for VRRP, which stays on its
+ * peers' link. `second` is the address in the other family, needed only by a dual-stack cluster.
  */
-export function addressesToRecord(document: Document, own: string | undefined, second?: string): RecordedAddresses {
+export function addressesToRecord(
+  document: Document,
+  ownAddress: string | undefined,
+  second?: string,
+): RecordedAddresses {
   const overlay = overlayAddress(document);
-  const address = overlay ?? own;
+  const address = overlay ?? ownAddress;
   if (address === undefined) return {};
-  const isUnicast = document.ha.enabled && document.ha.unicastPeers.length > 0 && own !== undefined;
+  const isUnicast = document.ha.enabled && document.ha.unicastPeers.length > 0 && ownAddress !== undefined;
   return {
     ...(runsControlPlane(document) ? { apiAddress: address, peerAddress: address } : {}),
     nodeIp: address,
     ...(second === undefined || overlay !== undefined || !isDualStack(document) ? {} : { secondNodeIp: second }),
-    ...(isUnicast ? { unicastSourceIp: own } : {}),
+    ...(isUnicast ? { unicastSourceIp: ownAddress } : {}),
   };
 }

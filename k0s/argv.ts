@@ -3,11 +3,11 @@ import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { nodeIps } from "./addresses.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, type K0sUnit } from "./paths.ts";
 
-const writeTaint = (taint: Taint): string =>
+const formatTaint = (taint: Taint): string =>
   `${taint.key}${taint.value === undefined || taint.value === "" ? "" : `=${taint.value}`}:${taint.effect}`;
 
-/** In k0s's own order: by the whole text. */
-const writeLabels = (labels: Readonly<Record<string, string>>): string =>
+/** Sorts the labels as k0s does, by the whole `key=value` text. */
+const formatLabels = (labels: Readonly<Record<string, string>>): string =>
   Object.entries(labels)
     .map(([key, value]) => `${key}=${value}`)
     .toSorted()
@@ -35,17 +35,20 @@ export const unitOf = (document: Document): K0sUnit => (document.role === "worke
 export const joins = (document: Document): boolean =>
   document.join?.token !== undefined || document.join?.tokenFrom !== undefined;
 
-/** The arguments of `k0s`, from `install` on; null while the node has no role. Never a secret: the token is a file. */
+/**
+ * Returns the arguments of `k0s`, starting with `install`, or null if the node has no role. They hold no secret,
+ * because the join token is passed as a file.
+ */
 export function installArgv(document: Document, addresses: RecordedAddresses): string[] | null {
   if (document.role === undefined) return null;
   const argv = [...roleArgv(document)];
-  // The prober asks k0s's makers for newer versions, whatever `telemetry` says.
+  // The update prober contacts the k0s project for newer versions regardless of the `telemetry` setting.
   if (document.role !== "worker") argv.push("--disable-components", "update-prober");
   if (joins(document)) argv.push("--token-file", K0S_JOIN_TOKEN);
   const ips = nodeIps(document, addresses);
   if (ips.length > 0) argv.push("--kubelet-extra-args", `--node-ip=${ips.join(",")}`);
   const { labels, taints } = document.node;
-  if (Object.keys(labels).length > 0) argv.push("--labels", writeLabels(labels));
-  if (taints.length > 0) argv.push("--taints", taints.map(writeTaint).join(","));
+  if (Object.keys(labels).length > 0) argv.push("--labels", formatLabels(labels));
+  if (taints.length > 0) argv.push("--taints", taints.map(formatTaint).join(","));
   return argv;
 }

@@ -1,6 +1,6 @@
 /**
- * The load balancer that k0s runs on each node with pods, in front of all controllers. k0s reads whether there is to be one
- * only when it starts; what has changed since is in the ConfigMap that it reads then.
+ * Inspects the node-local load balancer that k0s runs in front of the controllers on each node with pods. k0s reads
+ * whether to run it only at startup, so the ConfigMap that it reads may have changed since.
  */
 import { parse } from "yaml";
 import { getAt } from "../config/path.ts";
@@ -14,23 +14,26 @@ import { K0S_DATA } from "./paths.ts";
 const TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 5_000;
 
-/** There while k0s keeps one running, of whatever kind it is. */
-const ITS_KUBECONFIG = "/run/k0s/nllb/kubeconfig.yaml";
-/** k0s's copy of the ConfigMap as it last read it. The balancer has the controllers that are listed there. */
+/** This file exists while k0s runs a node-local load balancer of any type. */
+const BALANCER_KUBECONFIG = "/run/k0s/nllb/kubeconfig.yaml";
+/** k0s's cached copy of the worker ConfigMap. The balancer forwards to the controllers listed in it. */
 const CACHED_PROFILE = `${K0S_DATA}/worker-profile.yaml`;
 
-/** Undefined where it can't be told. `k0sVersion`: of this node, `v1.36.3+k0s.2`. */
+/**
+ * Returns true if the cluster enables node-local load balancing but this node runs no balancer, or undefined if that
+ * cannot be determined. `k0sVersion` is this node's version, such as `v1.36.3+k0s.2`.
+ */
 export async function lacksBalancer(host: Host, k0sVersion: string): Promise<boolean | undefined> {
-  const own = await host.files.stat(ITS_KUBECONFIG);
-  if (!own.ok) return undefined;
-  if (own.value !== null) return false;
-  const profile = await readProfile(host, k0sVersion);
+  const kubeconfig = await host.files.stat(BALANCER_KUBECONFIG);
+  if (!kubeconfig.ok) return undefined;
+  if (kubeconfig.value !== null) return false;
+  const profile = await readWorkerProfile(host, k0sVersion);
   return profile === undefined ? undefined : getAt(settingOf(profile, "nodeLocalLoadBalancing"), ["enabled"]) === true;
 }
 
 /** Sends a request through the balancer. Returns undefined on a node that has none. */
 export async function probeBalancer(host: Host): Promise<Result<void, AppError> | undefined> {
-  const response = await askAs(host, ITS_KUBECONFIG, "/version", { timeoutMs: PROBE_TIMEOUT_MS });
+  const response = await askAs(host, BALANCER_KUBECONFIG, "/version", { timeoutMs: PROBE_TIMEOUT_MS });
   return response?.ok === true ? ok(undefined) : response;
 }
 
@@ -44,9 +47,12 @@ export async function readBalancerTargets(host: Host): Promise<readonly string[]
   }
 }
 
-/** Returns the controllers that the balancer would get if k0s started now, asking at the address that the node joined with. */
+/**
+ * Returns the controllers that the balancer would get if k0s started now. The query goes to the address that the node
+ * joined with.
+ */
 export const readPublishedControllers = async (host: Host, k0sVersion: string): Promise<readonly string[]> =>
-  controllersIn(await readProfile(host, k0sVersion));
+  controllersIn(await readWorkerProfile(host, k0sVersion));
 
 function settingOf(profile: unknown, key: string): unknown {
   const setting = getAt(profile, ["data", key]);
@@ -58,14 +64,14 @@ function controllersIn(profile: unknown): readonly string[] {
   return Array.isArray(addresses) ? addresses.filter((each) => typeof each === "string") : [];
 }
 
-/** Returns undefined where the cluster does not answer with such a ConfigMap. */
-async function readProfile(host: Host, k0sVersion: string): Promise<unknown> {
+/** Fetches k0s's worker ConfigMap, or returns undefined if the cluster does not return it. */
+async function readWorkerProfile(host: Host, k0sVersion: string): Promise<unknown> {
   const minor = /^v(\d+\.\d+)\./.exec(k0sVersion)?.[1];
   if (minor === undefined) return undefined;
   const path = `/api/v1/namespaces/kube-system/configmaps/worker-config-default-${minor}`;
-  const answer = await askAsKubelet(host, path, TIMEOUT_MS);
-  if (answer?.ok !== true || answer.value.status !== 200) return undefined;
-  const profile = parseJson(new TextDecoder().decode(answer.value.body));
+  const response = await askAsKubelet(host, path, TIMEOUT_MS);
+  if (response?.ok !== true || response.value.status !== 200) return undefined;
+  const profile = parseJson(new TextDecoder().decode(response.value.body));
   const data = getAt(profile, ["data"]);
   return typeof data === "object" && data !== null ? profile : undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * `k0s backup`, which copies the datastore into its temporary directory and packs every image bundle. So a unit of its own runs
- * it, which sees no bundles and works in a private directory on the datastore's filesystem.
+ * Runs `k0s backup`. The command copies the datastore into its temporary directory and packs every image bundle, so it
+ * runs in a dedicated unit that sees no bundles and works in a private directory on the datastore's filesystem.
  */
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -15,7 +15,7 @@ export const BACKUP_UNIT = "corium-k0s-backup.service";
  */
 export const STAGING_LINK = "/run/corium/backup";
 
-/** The unit's standard output, in the staging directory. */
+/** The name of the file in the staging directory that receives the backup unit's standard output. */
 export const K0S_ARCHIVE_NAME = "k0s.tar.gz";
 
 const DATASTORE_FILES = { etcd: ["etcd/member/snap/db"], sqlite: ["db/state.db", "db/state.db-wal"] } as const;
@@ -24,11 +24,14 @@ export type Datastore = keyof typeof DATASTORE_FILES;
 
 /** Returns the staging directory that is on the same filesystem as the datastore. */
 export function stagingDirectory(datastore: Datastore, mountPoints: readonly string[]): string {
-  const own = `${K0S_DATA}/${datastore === "etcd" ? "etcd" : "db"}`;
-  return `${mountPoints.includes(own) ? own : K0S_DATA}/backup-staging`;
+  const datastoreDirectory = `${K0S_DATA}/${datastore === "etcd" ? "etcd" : "db"}`;
+  return `${mountPoints.includes(datastoreDirectory) ? datastoreDirectory : K0S_DATA}/backup-staging`;
 }
 
-/** Estimates the size of k0s's copy. SQLite's log holds the same pages as its database, after kine's start all of them. */
+/**
+ * Estimates the size of k0s's copy of the datastore. It takes the largest file and not the sum, because SQLite's
+ * write-ahead log repeats pages of the database (all of them after kine starts).
+ */
 export async function readDatastoreBytes({ files }: Host, datastore: Datastore): Promise<Result<number, AppError>> {
   let sizeBytes = 0;
   for (const name of DATASTORE_FILES[datastore]) {
@@ -39,7 +42,7 @@ export async function readDatastoreBytes({ files }: Host, datastore: Datastore):
   return ok(sizeBytes);
 }
 
-/** Removes a staging directory, and first stops a run that a killed program has left behind. */
+/** Removes a staging directory, first stopping any backup that a killed daemon left running. */
 export async function removeStaging(host: Host, directory: string): Promise<Result<void, AppError>> {
   const found = await host.files.stat(directory);
   if (found.ok && found.value === null) return ok(undefined);
@@ -49,18 +52,21 @@ export async function removeStaging(host: Host, directory: string): Promise<Resu
   return stopped.ok ? removed : stopped;
 }
 
-/** Returns the path of k0s's archive. The caller removes the directory, whatever the result. */
+/**
+ * Runs `k0s backup` in a staging directory and returns the archive's path. The caller removes the directory, whatever
+ * the result.
+ */
 export async function takeK0sBackup(host: Host, directory: string): Promise<Result<string, AppError>> {
-  const made = await host.files.mkdir(directory, { mode: 0o700 });
-  const linked = made.ok ? await host.files.symlink(directory, STAGING_LINK) : made;
+  const created = await host.files.mkdir(directory, { mode: 0o700 });
+  const linked = created.ok ? await host.files.symlink(directory, STAGING_LINK) : created;
   if (!linked.ok) return linked;
-  const ran = await host.systemd.start(BACKUP_UNIT);
+  const started = await host.systemd.start(BACKUP_UNIT);
   await host.files.remove(STAGING_LINK);
-  if (ran.ok) return ok(`${directory}/${K0S_ARCHIVE_NAME}`);
-  return fail("k0s-backup", `k0s backup failed: ${(await lastError(host)) ?? ran.error.message}`);
+  if (started.ok) return ok(`${directory}/${K0S_ARCHIVE_NAME}`);
+  return fail("k0s-backup", `k0s backup failed: ${(await lastError(host)) ?? started.error.message}`);
 }
 
-/** What k0s or systemd said of the last run. */
+/** Returns the error that k0s or systemd logged for the last backup run. */
 async function lastError(host: Host): Promise<string | undefined> {
   const tail = await host.systemd.journalTail(BACKUP_UNIT, 20);
   const lines = tail.ok ? tail.value : [];

@@ -1,4 +1,4 @@
-/** What k0s would choose otherwise, and chooses badly on a node. */
+/** Tests the k0s defaults that Corium overrides because they work badly on a node. */
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
@@ -12,7 +12,7 @@ function render(document: Partial<Document>) {
   return { spec: getAt(parse(text), ["spec"]), argv: installArgv ?? [] };
 }
 
-test("Calico took the address of the first card that it found, not the one that the node has in the cluster", () => {
+test("Calico uses the node's Kubernetes address instead of the first interface it finds", () => {
   const network = { ...makeDocument({}).network, cni: "calico" } as const;
   const method = "kubernetes-internal-ip";
   const calico = ["network", "calico"];
@@ -24,7 +24,7 @@ test("Calico took the address of the first card that it found, not the one that 
   });
 });
 
-test("k0s asked its makers for newer versions each half hour, with telemetry off", () => {
+test("disables telemetry and the k0s update prober", () => {
   for (const role of ["single", "controller", "controller+worker"] as const) {
     const { argv, spec } = render({ role });
     expect(argv.slice(argv.indexOf("--disable-components")).slice(0, 2)).toEqual([
@@ -37,7 +37,7 @@ test("k0s asked its makers for newer versions each half hour, with telemetry off
   expect(render({ role: "worker" }).argv).not.toContain("--disable-components");
 });
 
-test("an add-on with a volume claim could never be upgraded: k0s replaces objects by force unless it is told not to", () => {
+test("turns off forced upgrades, which fail for an add-on with a volume claim", () => {
   const addon = { name: "db", chart: "oci://registry.example.com/db", version: "1.2.3", namespace: "db" };
   const { spec } = render({ role: "single", addons: [addon] });
   expect(getAt(spec, ["extensions", "helm", "charts", 0, "forceUpgrade"])).toBe(false);

@@ -4,31 +4,36 @@ import { isDualStack, overlayAddress } from "./addresses.ts";
 import { mergePatch, type Plain, valueAt } from "./merge.ts";
 import { quote, writeYaml } from "./yaml.ts";
 
-/** An IPv4 pod packet needs 50 bytes of VXLAN around it, and the overlay is 1420 unless told otherwise. */
+/** WireGuard's default MTU. VXLAN adds 50 bytes to each IPv4 pod packet inside it. */
 const WIREGUARD_MTU = 1420;
 const VXLAN_BYTES = 50;
 
 const unique = <T>(items: readonly T[]): T[] => [...new Set(items)];
 
-/** Only what is there: k0s takes an empty value for a given one. */
-const given = (map: Plain): Plain => Object.fromEntries(Object.entries(map).filter(([, value]) => value !== undefined));
+/** Drops undefined entries, because k0s treats an empty value as one that was set. */
+const withoutUndefined = (map: Plain): Plain =>
+  Object.fromEntries(Object.entries(map).filter(([, value]) => value !== undefined));
 
-const orAbsent = (map: Plain): Plain | undefined => (Object.keys(map).length === 0 ? undefined : map);
+const undefinedIfEmpty = (map: Plain): Plain | undefined => (Object.keys(map).length === 0 ? undefined : map);
 
 function apiSection(document: Document, addresses: RecordedAddresses): Plain {
   const { endpoint, subjectAltNames } = document.cluster;
   const { ha } = document;
   const overlay = overlayAddress(document);
   const sans = unique([endpoint, ...subjectAltNames, overlay].filter((name) => name !== undefined));
-  return given({
+  return withoutUndefined({
     address: overlay ?? addresses.apiAddress,
-    // With it agents dial one controller only, and nobody else can serve logs, exec and webhooks.
+    // With an external address, konnectivity agents connect to only one controller, and the others cannot serve logs,
+    // exec or webhooks.
     externalAddress: ha.enabled ? undefined : endpoint,
     sans: sans.length === 0 ? undefined : sans,
   });
 }
 
-/** Over the overlay the CNI must wrap pod packets itself: bare ones are not in allowedIPs and are dropped. */
+/**
+ * On a WireGuard overlay the CNI must encapsulate pod packets, because pod addresses are not in allowedIPs and would be
+ * dropped.
+ */
 function cniSection(document: Document): Plain {
   const overlay = document.wireguard.find((link) => link.nodeAddress);
   switch (document.network.cni) {
@@ -36,10 +41,10 @@ function cniSection(document: Document): Plain {
       return overlay === undefined ? {} : { kuberouter: { extraArgs: { "overlay-type": "full" } } };
     case "calico": {
       const mtu = overlay === undefined ? undefined : (overlay.mtu ?? WIREGUARD_MTU) - VXLAN_BYTES;
-      // Else Calico takes the first card it finds.
+      // Without this, Calico uses the first network interface that it finds.
       const method = "kubernetes-internal-ip";
       const ipV6AutodetectionMethod = isDualStack(document) ? method : undefined;
-      return { calico: given({ mtu, ipAutodetectionMethod: method, ipV6AutodetectionMethod }) };
+      return { calico: withoutUndefined({ mtu, ipAutodetectionMethod: method, ipV6AutodetectionMethod }) };
     }
     case "custom":
       return {};
@@ -52,7 +57,7 @@ function loadBalancing(document: Document, addresses: RecordedAddresses): Plain 
   const { ha } = document;
   if (!ha.enabled) return undefined;
   const isUnicast = ha.unicastPeers.length > 0;
-  const instance = given({
+  const instance = withoutUndefined({
     virtualIPs: [ha.virtualIP],
     authPass: `<secret:${ha.authPassFrom === undefined ? "ha.authPass" : "ha.authPassFrom"}>`,
     interface: ha.interface,
@@ -67,12 +72,13 @@ function storageSection(document: Document, addresses: RecordedAddresses): Plain
   // kine without a dataSource is k0s's own SQLite file.
   if (document.storage.type === "sqlite") return { type: "kine" };
   const peerAddress = overlayAddress(document) ?? addresses.peerAddress;
-  return given({ type: "etcd", etcd: peerAddress === undefined ? undefined : { peerAddress } });
+  return withoutUndefined({ type: "etcd", etcd: peerAddress === undefined ? undefined : { peerAddress } });
 }
 
 /**
- * With ha each node reaches all controllers by itself, through its loopback. k0s's own port there is that of our API. Who gives
- * an external address in the patch wants that: k0s refuses the two together.
+ * With HA, each node reaches all controllers through a load balancer on its loopback address. k0s's default port for it
+ * is the port of Corium's API, so another is used. It stays off if the patch sets an external address, because k0s
+ * refuses the two together.
  */
 function nodeLocalBalancing({ ha, k0s }: Document): Plain | undefined {
   const external = valueAt(k0s.patch, ["spec", "api", "externalAddress"]);
@@ -81,11 +87,11 @@ function nodeLocalBalancing({ ha, k0s }: Document): Plain | undefined {
 }
 
 /**
- * k0s writes name, namespace and version into the text of its Chart object as they are: a version needs quotes of its
- * own, else `1.10` is a number there. Volume claims would not survive the replacing that a forced upgrade is.
+ * k0s pastes name, namespace and version verbatim into its Chart object's YAML, so a version needs its own quotes or
+ * `1.10` becomes a number. Forced upgrades are off because they replace objects, which volume claims do not survive.
  */
 const chart = (addon: Addon): Plain =>
-  given({
+  withoutUndefined({
     name: addon.name,
     chartname: addon.chart,
     version: addon.version === undefined ? undefined : quote(addon.version),
@@ -101,24 +107,24 @@ function extensionsSection(addons: readonly Addon[]): Plain | undefined {
       repositories.set(repository.name, { name: repository.name, url: repository.url });
     }
   }
-  const helm = given({
+  const helm = withoutUndefined({
     repositories: repositories.size === 0 ? undefined : [...repositories.values()],
     charts: addons.length === 0 ? undefined : addons.map(chart),
   });
-  return orAbsent(helm) === undefined ? undefined : { helm };
+  return undefinedIfEmpty(helm) === undefined ? undefined : { helm };
 }
 
-/** The ClusterConfig as Corium means it, before the operator's patch. */
+/** Builds the k0s ClusterConfig from the document's fields, before `k0s.patch` is applied. */
 export function modelledConfig(document: Document, addresses: RecordedAddresses): Plain {
   const { network } = document;
   return {
     apiVersion: "k0s.k0sproject.io/v1beta1",
     kind: "ClusterConfig",
     metadata: { name: document.cluster.name },
-    spec: given({
-      api: orAbsent(apiSection(document, addresses)),
+    spec: withoutUndefined({
+      api: undefinedIfEmpty(apiSection(document, addresses)),
       extensions: extensionsSection(document.addons),
-      network: given({
+      network: withoutUndefined({
         provider: network.cni,
         podCIDR: network.podCIDR,
         serviceCIDR: network.serviceCIDR,
@@ -132,7 +138,7 @@ export function modelledConfig(document: Document, addresses: RecordedAddresses)
   };
 }
 
-/** The ClusterConfig that k0s gets: the model with `k0s.patch` merged last. Secrets stand as placeholders. */
+/** Builds the ClusterConfig that k0s gets, with `k0s.patch` merged last. Secrets appear as placeholders. */
 export function clusterConfig(document: Document, addresses: RecordedAddresses): Plain {
   return mergePatch(modelledConfig(document, addresses), document.k0s.patch) as Plain;
 }

@@ -1,6 +1,6 @@
 /**
- * A command line in a unit file, as systemd reads it: quotes and backslashes first, then `%` specifiers, then `$` variables.
- * Pure.
+ * Parses and escapes a unit file's command line as systemd reads it: quotes and backslashes first, then `%` specifiers,
+ * then `$` variables.
  */
 
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -16,18 +16,24 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '"': '"',
   "'": "'",
 };
-const CODE = /^(?:x([\dA-Fa-f]{2})|u([\dA-Fa-f]{4})|U([\dA-Fa-f]{8})|([0-7]{3}))/;
+const NUMERIC_ESCAPE = /^(?:x([\dA-Fa-f]{2})|u([\dA-Fa-f]{4})|U([\dA-Fa-f]{8})|([0-7]{3}))/;
 
-/** Text as the bytes of its UTF-8, one character each: `\xc3\xa4` is one letter. */
+/**
+ * Converts text to a string with one character for each UTF-8 byte, because escapes work on bytes: `\xc3\xa4` is a
+ * single letter.
+ */
 const toBytes = (text: string): string => Buffer.from(text, "utf8").toString("latin1");
 const fromBytes = (bytes: string): string => Buffer.from(bytes, "latin1").toString("utf8");
 
-/** The first one of a unit. Lines end where they end for systemd: U+2028 is a character like any other, and not to `.` and `$`. */
+/**
+ * Matches the first ExecStart= line of a unit. It avoids `.` and `$`, which treat U+2028 as a line end although systemd
+ * does not.
+ */
 export const EXEC_START = /(?<=^|\n)ExecStart=([^\r\n]+)/;
 
-/** What stands behind a backslash, and how long it is; an unknown escape stays as it is. */
+/** Decodes the escape after a backslash and returns its value and length. An unknown escape stays as it is. */
 function readEscape(rest: string): readonly [value: string, length: number] {
-  const [whole = "", byte, short, long, octal] = CODE.exec(rest) ?? [];
+  const [whole = "", byte, short, long, octal] = NUMERIC_ESCAPE.exec(rest) ?? [];
   const point = short ?? long;
   if (point !== undefined) return [toBytes(String.fromCodePoint(Number.parseInt(point, 16))), whole.length];
   if (byte !== undefined) return [String.fromCharCode(Number.parseInt(byte, 16)), whole.length];
@@ -59,17 +65,26 @@ function splitWords(line: string): readonly string[] {
   return words.map(fromBytes);
 }
 
-/** `%h`, `${HOME}` anywhere, `$HOME` as a word of its own: filled in by systemd, so nobody here knows with what. */
-const FILLED_IN = /^(?:[^%]|%%|%(?![A-Za-z%]))*%[A-Za-z]|^\$[^{$]|^(?:[^$]|\$\$|\$(?![{$]))*\$\{/s;
+/**
+ * Matches a word in which systemd would substitute a value unknown here: `%h` or `${HOME}` anywhere, or `$HOME` as a
+ * whole word.
+ */
+const HAS_SUBSTITUTION = /^(?:[^%]|%%|%(?![A-Za-z%]))*%[A-Za-z]|^\$[^{$]|^(?:[^$]|\$\$|\$(?![{$]))*\$\{/s;
 
-/** The arguments that the program gets; undefined where systemd would fill something in. */
+/**
+ * Splits a unit's command line into the arguments that the program receives. Returns undefined if systemd would
+ * substitute a specifier or variable.
+ */
 export function readCommandLine(line: string): readonly string[] | undefined {
   const words = splitWords(line);
-  if (words.some((word) => FILLED_IN.test(word))) return undefined;
+  if (words.some((word) => HAS_SUBSTITUTION.test(word))) return undefined;
   return words.map((word) => word.replaceAll("%%", "%").replaceAll("$$", "$"));
 }
 
-/** A word that comes out of a unit as it went in. Spaces are left to who writes the line: k0s escapes them, and nothing else. */
+/**
+ * Escapes an argument so that systemd passes it on unchanged. Spaces are left to the caller, because k0s escapes them
+ * itself (and nothing else).
+ */
 export const escapeWord = (word: string): string =>
   word
     .replaceAll(/["'\\]/g, String.raw`\$&`)

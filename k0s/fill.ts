@@ -5,30 +5,36 @@ import type { Secret } from "../lib/core/secret.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN } from "./paths.ts";
 import { quote } from "./yaml.ts";
 
-/** The only fields whose secrets k0s's files may hold; the same text in a manifest or in chart values stays text. */
-const FIELDS = /^(?:ha\.authPass(?:From)?|join\.token(?:From)?)$/;
+/**
+ * The only secret fields that are filled into k0s's files. The same placeholder text in a manifest or in chart values
+ * is left as it is.
+ */
+const SECRET_FIELDS = /^(?:ha\.authPass(?:From)?|join\.token(?:From)?)$/;
 
-/** What is written to disk: k0s.yaml and the token with their secrets, everything else as it was rendered. */
+/**
+ * Replaces the secret placeholders in k0s.yaml or the join token file with their values. Any other file is returned
+ * unchanged.
+ */
 export function fillSecrets(file: RenderedFile, secrets: ReadonlyMap<string, Secret>): Result<RenderedFile, AppError> {
   if (file.path !== K0S_CONFIG && file.path !== K0S_JOIN_TOKEN) return ok(file);
   const missing: string[] = [];
-  const put = (write: (secret: string) => string) => (placeholder: string, field: string) => {
-    if (!FIELDS.test(field)) return placeholder;
+  const replaceWith = (write: (secret: string) => string) => (placeholder: string, field: string) => {
+    if (!SECRET_FIELDS.test(field)) return placeholder;
     const secret = secrets.get(field);
     if (secret === undefined) missing.push(field);
     return secret === undefined ? placeholder : write(secret.reveal());
   };
-  // A password may hold quotes and backslashes, so it goes in as a whole YAML scalar. A token is wrapped by mail
-  // programs and ends in a line break when it comes from a file: base64 has no white space.
+  // A password may hold quotes and backslashes, so it is inserted as a whole YAML scalar. Whitespace is stripped from a
+  // token: base64 has none, but mail programs wrap lines and files end in a newline.
   const content =
     file.path === K0S_CONFIG
       ? file.content.replace(
           /"<secret:([^>]+)>"/g,
-          put((pass) => quote(pass.trim())),
+          replaceWith((pass) => quote(pass.trim())),
         )
       : file.content.replace(
           /<secret:([^>]+)>/g,
-          put((token) => token.replace(/\s+/g, "")),
+          replaceWith((token) => token.replace(/\s+/g, "")),
         );
   const [first] = missing;
   if (first !== undefined) return fail("secret-missing", `the secret of ${first} is not known`);
@@ -37,13 +43,13 @@ export function fillSecrets(file: RenderedFile, secrets: ReadonlyMap<string, Sec
 
 const escapeRegExp = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
 
-/** A tool's own words without any secret that it was given, plain or as it stood in YAML. */
+/** Removes the given secrets from a tool's output, both in plain form and as escaped in YAML. */
 export function withoutSecrets(text: string, secrets: ReadonlyMap<string, Secret>): string {
   let masked = text;
   for (const secret of secrets.values()) {
     for (const form of new Set([secret.reveal(), quote(secret.reveal()).slice(1, -1)])) {
       if (form === "") continue;
-      // A short one is masked where it stands alone, else hardly a word would be left.
+      // A short secret is masked only as a whole word, or most of the text would be masked.
       const pattern = form.length < 4 ? `(?<![\\w])${escapeRegExp(form)}(?![\\w])` : escapeRegExp(form);
       masked = masked.replace(new RegExp(pattern, "g"), () => secret.toString());
     }

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { foldLine, type Level } from "./fold-line.ts";
 
 const fold = (message: string) => foldLine({ unit: "k0scontroller.service", message, level: "info" });
-/** As k0s hands on a line of one of its programs. */
+/** Wraps a line the way k0s logs the output of a program that it runs. */
 const wrapped = (part: string, line: string): string =>
   `time="2026-12-24 17:39:22" level=info msg=${JSON.stringify(line)} component=${part} stream=stderr`;
 
@@ -52,7 +52,7 @@ test.each<[string, string, Level, string]>([
   ["level=with words between=them", "k0s", "info", "level=with words between=them"],
 ])("%s", (message, part, level, text) => expect(fold(message)).toMatchObject({ part, level, text }));
 
-test("the lines of other units, and what systemd says of k0s, keep their text and their level", () => {
+test("lines from other units and systemd's own messages keep their text and level", () => {
   const message = 'level=error msg="x"';
   expect(foldLine({ unit: "rauc.service", message, level: "info" })).toEqual({
     part: "rauc",
@@ -78,22 +78,22 @@ test("a field name may contain a space", () => {
   expect(fold(line)).toEqual({ part: "autopilot", level: "warning", text: "Starting workers worker count=1" });
 });
 
-test("no line of a real k0s keeps a wrapper, a header or a colour", async () => {
+test("removes every wrapper, header and colour from a real k0s journal", async () => {
   const lines = (await Bun.file(`${import.meta.dir}/testdata/k0s-journal-varied.txt`).text()).trimEnd().split("\n");
   const unfolded = lines.map(fold).filter(({ text }) => /^time=|^[IWEF]\d{4} |^\{"level"|\\x1b/.test(text));
   expect(unfolded).toEqual([]);
 });
 
-test("a line that continues a message keeps the level that the node gave it", () => {
+test("a continuation line keeps the level that it came with", () => {
   const message = wrapped("kube-apiserver", "\tError updating APIService");
   expect(foldLine({ unit: "k0scontroller.service", message, level: "error" })).toMatchObject({ level: "error" });
 });
 
-test("any text of a part comes out as it went in", () => {
+test("any text from a component is unwrapped unchanged", () => {
   fc.assert(fc.property(fc.string(), (text) => fold(wrapped("p", `> ${text} <`)).text === `> ${text} <`));
 });
 
-test("a number of 64 bits in a line of etcd was shown rounded", () => {
+test("does not round a 64-bit number in an etcd line", () => {
   const line = String.raw`{"level":"warn","msg":"said \"id\":1234567890123456789, and waits","id":9007199254740993123}`;
   expect(fold(wrapped("etcd", line)).text).toBe('said "id":1234567890123456789, and waits id=9007199254740993123');
 });

@@ -1,17 +1,20 @@
 /**
- * A line of k0s without its wrappings. k0s writes logrus's `time=… level=… msg=…`, and hands on each line of the programs
- * that it runs as the `msg` of one of its own, always at `level=info`: klog, etcd's JSON, or logrus again. Pure.
+ * Unwraps k0s log lines. k0s writes logrus's `time=… level=… msg=…` format, and logs each line of the programs that it
+ * runs as the `msg` of its own line, always at `level=info`. The inner line is klog, etcd's JSON or logrus again.
  */
 import { parseJson } from "../lib/core/json.ts";
 
-/** From the least to the most grave. */
+/** The log levels, from least to most severe. */
 export const LEVELS = ["debug", "info", "warning", "error"] as const;
 export type Level = (typeof LEVELS)[number];
 
 export interface FoldedLine {
-  /** The part of k0s that spoke: `etcd`, `kubelet`, or `k0s` itself. Other lines have their unit, without `.service`. */
+  /**
+   * The component that logged the line, such as `etcd`, `kubelet` or `k0s` itself. For other units it is the unit's
+   * name without `.service`.
+   */
   readonly part: string;
-  /** The innermost that the line names, else the one that it came with. */
+  /** The level named inside the line, or else the level that the journal gave it. */
   readonly level: Level | undefined;
   readonly text: string;
   /** The line has no header of its own, so it continues the previous line of its part and has that line's level. */
@@ -19,22 +22,22 @@ export interface FoldedLine {
 }
 
 type Fields = Map<string, string>;
-type Said = Pick<FoldedLine, "level" | "text">;
+type LevelAndText = Pick<FoldedLine, "level" | "text">;
 
-const NAMES: Readonly<Record<Level, readonly string[]>> = {
+const LEVEL_ALIASES: Readonly<Record<Level, readonly string[]>> = {
   debug: ["debug", "trace", "debu", "trac"],
   info: ["info", "notice", "i"],
   warning: ["warning", "warn", "w"],
   error: ["error", "err", "fatal", "panic", "dpanic", "erro", "fata", "pani", "e", "f"],
 };
 
-/** By any name that one of these programs has for it, in any case. */
+/** Parses a log level from any name that k0s's components use for it, ignoring case. */
 export const levelNamed = (name = ""): Level | undefined =>
-  LEVELS.find((level) => NAMES[level].includes(name.toLowerCase()));
+  LEVELS.find((level) => LEVEL_ALIASES[level].includes(name.toLowerCase()));
 
-export const isAtLeast = (level: Level, least: Level): boolean => LEVELS.indexOf(level) >= LEVELS.indexOf(least);
+export const isAtLeast = (level: Level, minimum: Level): boolean => LEVELS.indexOf(level) >= LEVELS.indexOf(minimum);
 
-/** A line of any unit; only those of k0s are changed. */
+/** Extracts the component, level and text from a journal line. Only the lines of k0s units are unwrapped. */
 export function foldLine(line: {
   readonly unit: string;
   readonly message: string;
@@ -47,46 +50,52 @@ export function foldLine(line: {
   const fields = logrusFields(message);
   const part = fields?.get("component") ?? "k0s";
   fields?.delete("component");
-  const isOfProgram = fields?.delete("stream") === true;
+  const isFromChildProcess = fields?.delete("stream") === true;
   const text = fields === undefined ? message : (fields.get("msg") ?? "");
   const inner = unwrap(text);
-  const said = fields === undefined ? inner : ofFields(fields, inner);
+  const merged = fields === undefined ? inner : mergeFields(fields, inner);
   const isContinuation =
-    inner.level === undefined && (isOfProgram ? !STAMP.test(text) : fields === undefined && KLOG_REST.test(text));
-  if (isContinuation) return { part, level: level ?? said.level, text: said.text, isContinuation };
-  return { part, level: said.level ?? level, text: said.text };
+    inner.level === undefined &&
+    (isFromChildProcess ? !TIMESTAMP_PREFIX.test(text) : fields === undefined && KLOG_CONTINUATION.test(text));
+  if (isContinuation) return { part, level: level ?? merged.level, text: merged.text, isContinuation };
+  return { part, level: merged.level ?? level, text: merged.text };
 }
 
-/** `E1224 17:39:22.378370   19044 file.go:155] ` */
+/** Matches a klog header such as `E1224 17:39:22.378370   19044 file.go:155] `. */
 const KLOG = /^([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ +\d+ [^\s\]]+\] ?/;
-/** klog indents the further lines of a value, and closes it with ` >`. */
-const KLOG_REST = /^(?:\t| >)/;
-/** Terminal colours, as they are or as k0s quotes them. */
+/** klog indents the continuation lines of a multi-line value and closes it with ` >`. */
+const KLOG_CONTINUATION = /^(?:\t| >)/;
+/** Matches terminal colour codes, raw or as k0s escapes them. */
 // oxlint-disable-next-line no-control-regex
 const COLOUR = /(?:\u001b|\\x1b)\[[\d;]*m/g;
 /** `WARN[2026-12-26T16:52:11.415799744Z] ` is logrus's format for terminals, which kine always uses. */
 const LOGRUS_TERMINAL = /^(TRAC|DEBU|INFO|WARN|ERRO|FATA|PANI)\[[^\]]*\] /;
-/** `Thu Dec 24 17:39:22 2026: ` of keepalived, and `2026/12/24 17:39:22 ` of Go's own logger. */
-const STAMP = /^(?:\w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}:|\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d) /;
-/** The last words of a Go program. */
-const LAST_WORDS = /^(?:Error|panic|fatal error): /;
+/**
+ * Matches keepalived's timestamp (`Thu Dec 24 17:39:22 2026: `) and that of Go's standard logger (`2026/12/24 17:39:22
+ * `).
+ */
+const TIMESTAMP_PREFIX = /^(?:\w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4}:|\d{4}\/\d\d\/\d\d \d\d:\d\d:\d\d) /;
+/** Matches the message that a Go program prints when it exits with an error. */
+const GO_FATAL_PREFIX = /^(?:Error|panic|fatal error): /;
 
-function unwrap(text: string): Said {
+function unwrap(text: string): LevelAndText {
   const klog = KLOG.exec(text);
   if (klog !== null) return { level: levelNamed(klog[1]), text: withoutQuotes(text.slice(klog[0].length)) };
   const plain = text.replace(COLOUR, "");
   const terminal = LOGRUS_TERMINAL.exec(plain);
   if (terminal !== null) return { level: levelNamed(terminal[1]), text: plain.slice(terminal[0].length) };
   const fields = logrusFields(text) ?? jsonFields(text);
-  if (fields !== undefined) return ofFields(fields, { level: undefined, text: fields.get("msg") ?? "" });
-  return { level: LAST_WORDS.test(text) ? "error" : undefined, text: text.replace(STAMP, "") };
+  if (fields !== undefined) return mergeFields(fields, { level: undefined, text: fields.get("msg") ?? "" });
+  return { level: GO_FATAL_PREFIX.test(text) ? "error" : undefined, text: text.replace(TIMESTAMP_PREFIX, "") };
 }
 
-const FOLDED = new Set(["time", "ts", "level", "msg", "caller"]);
+const HEADER_FIELDS = new Set(["time", "ts", "level", "msg", "caller"]);
 
-function ofFields(fields: Fields, inner: Said): Said {
-  const rest = [...fields].filter(([name]) => !FOLDED.has(name)).map(([name, value]) => `${name}=${quoted(value)}`);
-  // A part's line is always wrapped at info; any other level is k0s's own judgement.
+function mergeFields(fields: Fields, inner: LevelAndText): LevelAndText {
+  const rest = [...fields]
+    .filter(([name]) => !HEADER_FIELDS.has(name))
+    .map(([name, value]) => `${name}=${quoted(value)}`);
+  // k0s always wraps a component's line at level info, so any other outer level is k0s's own and takes precedence.
   const outer = levelNamed(fields.get("level"));
   const level = outer === undefined || outer === "info" ? (inner.level ?? outer) : outer;
   return { level, text: [inner.text, ...rest].join(" ").trim() };
@@ -94,7 +103,7 @@ function ofFields(fields: Fields, inner: Said): Said {
 
 const quoted = (value: string): string => (/^[^\s"]+$/.test(value) ? value : `"${value}"`);
 
-/** klog puts the message of a structured line in quotes, before its fields. */
+/** Unquotes the message of a structured klog line, which comes before its fields. */
 function withoutQuotes(text: string): string {
   const end = text.startsWith('"') ? closingQuote(text, 0) : -1;
   return end === -1 ? text : unescaped(text.slice(1, end)) + text.slice(end + 1);
@@ -105,13 +114,14 @@ function closingQuote(text: string, opening: number): number {
   return -1;
 }
 
-/** Go's escapes of other characters stay as they are written. */
+/** Decodes quotes, backslashes, newlines and tabs. Go's other escapes stay as they are. */
 const unescaped = (text: string): string =>
   text.replace(/\\(["\\nt])/g, (_, character: string) => ({ n: "\n", t: "\t" })[character] ?? character);
 
 /**
- * Undefined unless all of it is `name=value`. logrus does not quote names, so one that follows `time` or `msg` may have spaces
- * (`worker count=1`). The journal cuts a long line, so the last quote may be missing.
+ * Parses a logrus line, or returns undefined unless it consists entirely of `name=value` pairs. logrus does not quote
+ * names, so a name after `time` or `msg` may contain spaces (`worker count=1`). The journal truncates long lines, so
+ * the last quote may be missing.
  */
 function logrusFields(text: string): Fields | undefined {
   if (!/^(?:time|level)=/.test(text)) return undefined;
@@ -131,7 +141,7 @@ function logrusFields(text: string): Fields | undefined {
   return fields.has("level") ? fields : undefined;
 }
 
-/** etcd's ids have 64 bits, and would be rounded. */
+/** Quotes long integers before parsing, because etcd's 64-bit IDs would be rounded. */
 const withLongNumbersQuoted = (json: string): string => json.replace(/(?<=[^\\]":)-?\d{16,}(?=[,}])/g, '"$&"');
 
 function jsonFields(text: string): Fields | undefined {

@@ -1,4 +1,4 @@
-/** What holds k0s back at each start. Pure. */
+/** Renders the systemd drop-in that delays each start of k0s until the node has its recorded addresses. */
 import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
@@ -6,12 +6,13 @@ import { overlayAddress } from "./addresses.ts";
 import { unitOf } from "./argv.ts";
 import { UNIT_FOLDER } from "./paths.ts";
 
-/** The units that a drop-in of `addressHold` waits for. */
+/** Lists the corium-address@ units that a drop-in from `renderAddressWaitDropIn` waits for. */
 export const waitsIn = (text = ""): readonly string[] => [...new Set(text.match(/corium-address@\S+\.service/g))];
 
 /**
- * k0s is not started while an address is gone that this node was bootstrapped with: it would take another one, and etcd and
- * the certificates have the old one. corium-address@.service waits for it. That of an overlay has its own wait.
+ * Renders a drop-in that makes k0s wait, through corium-address@.service, for each address that the node was
+ * bootstrapped with. Otherwise k0s would choose another address while etcd and the certificates still have the old one.
+ * An overlay's address has its own wait.
  */
 export function addressHold(document: Document, recorded: RecordedAddresses): readonly RenderedFile[] {
   if (document.role === undefined) return [];

@@ -6,7 +6,7 @@ const ETCD =
   'Error: failed to start controller node components: failed to sync etcd config: failed to synchronize etcd config with existing cluster via https://10.99.0.1:9443: an error on the server ("etcd member add as learner failed: etcdserver: ';
 const END = '") has prevented the request from succeeding';
 
-describe("a refused join had one cause for all of its texts, or none: each has its own", () => {
+describe("each k0s join error is mapped to its own cause", () => {
   test.each([
     [`${JOIN}the server has asked for the client to provide credentials`, "join-refused", "expired, or was revoked"],
     [
@@ -45,9 +45,9 @@ describe("a refused join had one cause for all of its texts, or none: each has i
       "join-silent",
       "https://10.99.0.9:9443 does not answer",
     ],
-  ])("%s", (line, code, says) => {
+  ])("%s", (line, code, expectedText) => {
     const problem = joinProblem(["level=info msg=x", line, "k0scontroller.service: Failed with result 'exit-code'."]);
-    expect(problem).toMatchObject({ code, message: expect.stringContaining(says) });
+    expect(problem).toMatchObject({ code, message: expect.stringContaining(expectedText) });
   });
 
   test.each([
@@ -55,11 +55,11 @@ describe("a refused join had one cause for all of its texts, or none: each has i
     "took 401 ms",
     "403 Forbidden",
     'failed to pull image "r.example.net/x": tls: failed to verify certificate: x509: certificate signed by unknown authority',
-  ])("no fault of the join: %s", (line) => {
+  ])("is not a join problem: %s", (line) => {
     expect(joinProblem([line])).toBeUndefined();
   });
 
-  test("what an earlier token left behind does not count", () => {
+  test("ignores journal lines left by an earlier token", () => {
     expect(joinProblem(["status: 401"], ["status: 401"])).toBeUndefined();
   });
 });

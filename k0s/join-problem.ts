@@ -1,14 +1,14 @@
-/** What k0s's journal says of a join that can't go on, in words and with the way out. Pure. */
+/** A reason why a node cannot join its cluster, recognized in the k0s journal, with a hint on how to fix it. */
 
 export interface JoinProblem {
   readonly code: string;
   readonly message: string;
   readonly hint: string;
-  /** Time may mend it: k0s joins by itself as soon as it is gone. */
+  /** Set if the problem may be temporary. k0s joins by itself as soon as it is gone. */
   readonly isPassing?: true;
 }
 
-interface Known extends Omit<JoinProblem, "message"> {
+interface KnownProblem extends Omit<JoinProblem, "message"> {
   readonly says: RegExp;
   readonly message: string | ((found: readonly string[]) => string);
 }
@@ -20,19 +20,21 @@ export const TOKEN_REFUSED_HINT =
 export const JOIN_VERSION_HINT =
   "install this node with an image of the controllers' minor version; controllers are upgraded first, workers after them";
 
-const NEW_TOKEN = "make a new one on a controller (`cctl join-token`) and give it to this node in its document, whole";
+const NEW_TOKEN_HINT =
+  "make a new one on a controller (`cctl join-token`) and give it to this node in its document, whole";
 
-const KNOWN: readonly Known[] = [
+const KNOWN_PROBLEMS: readonly KnownProblem[] = [
   {
     code: "join-refused",
-    // The words of Kubernetes' client, of the join API, and of the API server that a kubelet asks for its certificate.
+    // These are the messages of the Kubernetes client, the join API, and the API server when a kubelet requests its
+    // certificate.
     says: /asked for the client to provide credentials|\b401 Unauthorized\b|\bstatus:? 401\b|: Unauthorized\b/,
     message: TOKEN_REFUSED,
     hint: TOKEN_REFUSED_HINT,
   },
   {
     code: "join-untrusted",
-    // A registry of images may have such a certificate too.
+    // The pattern requires a join context, because an image registry can cause the same certificate error.
     says: /(?:join|apiserver|bootstrap).*certificate signed by unknown authority/i,
     message: "the join token is of another cluster than the one that answers: its certificate is of another authority",
     hint: "make a new token on a controller of this cluster (`cctl join-token`); check where cluster.endpoint leads",
@@ -40,21 +42,21 @@ const KNOWN: readonly Known[] = [
   {
     code: "join-role",
     says: /wrong token type (\w+)-bootstrap, expected type: (\w+)-bootstrap/,
-    message: ([, given = "", wanted = ""]) =>
-      `the join token is for a ${roleOf(given)}, and this node is a ${roleOf(wanted)}`,
+    message: ([, actual = "", wanted = ""]) =>
+      `the join token is for a ${roleOf(actual)}, and this node is a ${roleOf(wanted)}`,
     hint: "make one for its role (`cctl join-token CONTROLLER --role controller`, or worker) and give it to this node",
   },
   {
     code: "join-damaged",
     says: /failed to decode (?:join )?token/,
     message: "the join token is damaged: k0s can't read it",
-    hint: NEW_TOKEN,
+    hint: NEW_TOKEN_HINT,
   },
   {
     code: "join-damaged",
     says: /token file "[^"]*" is empty/,
     message: "the join token's file is empty",
-    hint: NEW_TOKEN,
+    hint: NEW_TOKEN_HINT,
   },
   {
     code: "half-member",
@@ -89,14 +91,17 @@ const KNOWN: readonly Known[] = [
 
 const roleOf = (type: string): string => (type === "kubelet" ? "worker" : type);
 
-/** The latest of them. `before`: what stood there when the wait began, which may be of an earlier token. */
+/**
+ * Finds the latest known join problem in the k0s journal. The lines in `before` are ignored: they predate this wait and
+ * may be about an earlier token.
+ */
 export function joinProblem(
   journal: readonly string[],
   before: readonly string[] = [],
 ): (JoinProblem & { readonly line: string }) | undefined {
   for (const line of journal.toReversed()) {
     if (before.includes(line)) continue;
-    for (const { says, message, ...known } of KNOWN) {
+    for (const { says, message, ...known } of KNOWN_PROBLEMS) {
       const found = says.exec(line);
       if (found === null) continue;
       return { ...known, message: typeof message === "string" ? message : message(found), line };
@@ -105,8 +110,8 @@ export function joinProblem(
   return undefined;
 }
 
-/** What k0s said, in our words where they are known, with the way out. */
-export function explainJoin(said: string): string {
-  const problem = joinProblem([said]);
-  return problem === undefined ? said : `${problem.message}; ${problem.hint}`;
+/** Returns an explanation and a hint for a known k0s join error, or the original message for any other. */
+export function explainJoin(k0sMessage: string): string {
+  const problem = joinProblem([k0sMessage]);
+  return problem === undefined ? k0sMessage : `${problem.message}; ${problem.hint}`;
 }

@@ -1,6 +1,7 @@
 /**
- * `node.kubelet` as arguments of the kubelet. A worker profile would be the cluster's, and no worker could give itself one.
- * They are in a drop-in that repeats k0s's command, so that the unit stays as `k0s install` wrote it.
+ * Renders `node.kubelet` as kubelet arguments. A k0s worker profile would not work, because profiles are cluster-wide
+ * and a worker cannot define its own. The arguments go in a drop-in that repeats k0s's command, so the unit stays as
+ * `k0s install` wrote it.
  */
 import type { Document } from "../config/document.ts";
 import { parseMebibytes } from "../config/size.ts";
@@ -13,14 +14,14 @@ import { unitFile } from "./paths.ts";
 import { execStart, wantedCommand } from "./unit.ts";
 
 export const KUBELET_DROP_IN = "60-corium-kubelet.conf";
-const EXTRA = "kubelet-extra-args";
-const LEAST_FOR_PODS_MIB = 256;
+const EXTRA_ARGS_FLAG = "kubelet-extra-args";
+const MIN_POD_MEMORY_MIB = 256;
 
 function kubeletArgs({ role, node: { kubelet = {} } }: Document): readonly string[] {
   if (role === "controller") return [];
   const { maxPods, reserved = {}, eviction = {} } = kubelet;
-  const kept = Object.entries(reserved).map(([name, amount]) => `${name}=${amount}`);
-  // A threshold that is not named would be 0, and not its default.
+  const reservations = Object.entries(reserved).map(([name, amount]) => `${name}=${amount}`);
+  // All thresholds are listed, because one that is omitted becomes 0 instead of its default.
   const thresholds = [
     `memory.available<${eviction.memory ?? "100Mi"}`,
     `nodefs.available<${eviction.disk ?? "10%"}`,
@@ -30,7 +31,7 @@ function kubeletArgs({ role, node: { kubelet = {} } }: Document): readonly strin
   ];
   return [
     ...(maxPods === undefined ? [] : [`--max-pods=${maxPods}`]),
-    ...(kept.length === 0 ? [] : [`--system-reserved=${kept.toSorted().join(",")}`]),
+    ...(reservations.length === 0 ? [] : [`--system-reserved=${reservations.toSorted().join(",")}`]),
     ...(Object.keys(eviction).length === 0 ? [] : [`--eviction-hard=${thresholds.join(",")}`]),
   ];
 }
@@ -39,8 +40,8 @@ export function renderKubelet(document: Document, addresses: RecordedAddresses):
   const [argv, args] = [installArgv(document, addresses), kubeletArgs(document)];
   if (argv === null || args.length === 0) return [];
   const command = wantedCommand(argv);
-  const extra = [command.flags.get(EXTRA) ?? [], args].flat().join(" ");
-  const line = execStart({ ...command, flags: new Map([...command.flags, [EXTRA, extra]]) });
+  const extra = [command.flags.get(EXTRA_ARGS_FLAG) ?? [], args].flat().join(" ");
+  const line = execStart({ ...command, flags: new Map([...command.flags, [EXTRA_ARGS_FLAG, extra]]) });
   const content = `# Written by corium from the node's document.\n[Service]\nExecStart=\n${line}\n`;
   return [{ path: `${unitFile(unitOf(document))}.d/${KUBELET_DROP_IN}`, mode: 0o644, content }];
 }
@@ -50,16 +51,21 @@ export interface Capacity {
   readonly memoryMiB: number;
 }
 
-/** A kubelet that is to keep more than there is ends at its start, again and again, while k0s answers as if all were well. */
+/**
+ * Checks that the kubelet's reservations leave CPU and memory for pods. A kubelet that reserves more than the machine
+ * has crashes in a loop while k0s still reports that it is healthy.
+ */
 export function checkRoomForPods(dropIn: string, { processors, memoryMiB }: Capacity): Result<void, AppError> {
   const sizes = dropIn.match(/(?<=memory=|memory\.available<)\d+[MG]i/g) ?? [];
-  const keptMiB = sizes.reduce((sum, size) => sum + (parseMebibytes(size) ?? 0), 0);
-  const [, thousandths = "0"] = /cpu=(\d+)m/.exec(dropIn) ?? [];
+  const reservedMiB = sizes.reduce((sum, size) => sum + (parseMebibytes(size) ?? 0), 0);
+  const [, millicores = "0"] = /cpu=(\d+)m/.exec(dropIn) ?? [];
   const refuse = (what: string): Result<void, AppError> =>
     fail("k0s-config", `node.kubelet leaves too little for pods: ${what}`, { hint: "keep less" });
-  if (Number(thousandths) >= processors * 1000)
-    return refuse(`it reserves ${thousandths}m of processors, and this machine has ${processors}`);
-  if (keptMiB > memoryMiB - LEAST_FOR_PODS_MIB)
-    return refuse(`it keeps ${keptMiB}Mi of this machine's ${memoryMiB}Mi, and ${LEAST_FOR_PODS_MIB}Mi must be left`);
+  if (Number(millicores) >= processors * 1000)
+    return refuse(`it reserves ${millicores}m of processors, and this machine has ${processors}`);
+  if (reservedMiB > memoryMiB - MIN_POD_MEMORY_MIB)
+    return refuse(
+      `it keeps ${reservedMiB}Mi of this machine's ${memoryMiB}Mi, and ${MIN_POD_MEMORY_MIB}Mi must be left`,
+    );
   return ok(undefined);
 }

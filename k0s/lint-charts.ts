@@ -1,6 +1,6 @@
 /**
- * Charts as k0s takes them: it writes the fields of a chart and of its repository as they are into the text of an object,
- * which is then read as YAML 1.1. One that is no text there stops every add-on of the cluster, in silence.
+ * Lints Helm charts and repositories. k0s pastes their fields verbatim into an object that is then parsed as YAML 1.1.
+ * A value that does not parse as a string there silently stops every add-on in the cluster.
  */
 import type { Document } from "../config/document.ts";
 import { formatPath, getAt } from "../config/path.ts";
@@ -11,11 +11,11 @@ import { isMap, valueAt } from "./merge.ts";
 const CHARTS = ["spec", "extensions", "helm", "charts"];
 const REPOSITORIES = ["spec", "extensions", "helm", "repositories"];
 
-/** As a chart says it of itself: only then is what is installed what is written. */
-const EXACT = /^v?\d+\.\d+\.\d+(?:-[\dA-Za-z.-]+)?(?:\+[\dA-Za-z.-]+)?$/;
+/** Matches a full version as a chart declares it. Only such a version pins what gets installed. */
+const EXACT_VERSION = /^v?\d+\.\d+\.\d+(?:-[\dA-Za-z.-]+)?(?:\+[\dA-Za-z.-]+)?$/;
 
-/** The text that k0s's reader finds; undefined for what is none. */
-function textOf(pasted: string): string | undefined {
+/** Returns the string that k0s's YAML parser reads from a pasted value, or undefined if it would not be a string. */
+function parsePastedString(pasted: string): string | undefined {
   const [quoted] = /^"(?:[^"\\]|\\.)*"$/.exec(pasted) ?? [];
   if (quoted !== undefined) {
     try {
@@ -29,11 +29,14 @@ function textOf(pasted: string): string | undefined {
   return isSyntax || !isPlainText(pasted) ? undefined : pasted;
 }
 
-/** A version that is blank or `~` is none. What is no text at all is the schema's to say. */
-const isNone = (version: unknown): boolean =>
+/** A blank version or `~` counts as unset. Values that are not strings are reported by the schema check. */
+const isVersionUnset = (version: unknown): boolean =>
   version === undefined || version === null || version === "" || version === "~";
 
-/** `patch`: the operator's, which has its own charts where it has any. */
+/**
+ * Warns about chart fields that k0s would misread and about inexact versions. If `patch` has charts, they replace the
+ * add-ons and the findings point into the patch.
+ */
 export function lintCharts(config: unknown, patch: unknown): readonly Finding[] {
   const charts = valueAt(config, CHARTS);
   const isPatched = getAt(patch, CHARTS) !== undefined;
@@ -45,7 +48,12 @@ export function lintCharts(config: unknown, patch: unknown): readonly Finding[] 
       void findings.push({ severity: "warning", path: formatPath([...start, key]), ...found });
     for (const key of ["name", "chartname", "namespace", "version"]) {
       const value = chart[key];
-      if (typeof value !== "string" || (key === "version" && isNone(value)) || textOf(value) !== undefined) continue;
+      if (
+        typeof value !== "string" ||
+        (key === "version" && isVersionUnset(value)) ||
+        parsePastedString(value) !== undefined
+      )
+        continue;
       const shown = JSON.stringify(value);
       const message = `k0s does not read ${shown} as text, and then installs, upgrades and removes no add-on at all`;
       const hint =
@@ -55,8 +63,8 @@ export function lintCharts(config: unknown, patch: unknown): readonly Finding[] 
       warn(key, { code: "chart-not-text", message, hint });
     }
     const version = chart["version"];
-    const read = typeof version === "string" && !isNone(version) ? textOf(version) : undefined;
-    if (isNone(version) || (read !== undefined && !EXACT.test(read))) {
+    const read = typeof version === "string" && !isVersionUnset(version) ? parsePastedString(version) : undefined;
+    if (isVersionUnset(version) || (read !== undefined && !EXACT_VERSION.test(read))) {
       const what = read === undefined ? "no version" : `no exact version (${read})`;
       const message = `${what}: k0s upgrades ${String(chart["name"])} at each of its starts, to whatever is there by then`;
       const hint = "give the whole version that the chart has, e.g. 1.2.3";
@@ -66,7 +74,9 @@ export function lintCharts(config: unknown, patch: unknown): readonly Finding[] 
   return findings;
 }
 
-/** No value is quoted in these findings: it may be a password. */
+/**
+ * Warns about repository fields that k0s would misread. The findings never quote a value, because it may be a password.
+ */
 export function lintRepositories(config: unknown, { addons, k0s }: Document): readonly Finding[] {
   const repositories = valueAt(config, REPOSITORIES);
   const isPatched = getAt(k0s.patch, REPOSITORIES) !== undefined;
@@ -77,7 +87,7 @@ export function lintRepositories(config: unknown, { addons, k0s }: Document): re
     const start = isPatched ? ["k0s", "patch", ...REPOSITORIES, index] : ["addons", addon, "repository"];
     for (const key of ["url", "username", "password", "caFile", "certFile", "keyfile"]) {
       const value = repository[key];
-      if (typeof value !== "string" || value === "" || textOf(value) !== undefined) continue;
+      if (typeof value !== "string" || value === "" || parsePastedString(value) !== undefined) continue;
       findings.push({
         severity: "warning",
         code: "chart-not-text",

@@ -1,10 +1,13 @@
-/** Parts of k0s that would listen where something else does already: k0s takes the configuration, and one of them never starts. */
+/**
+ * Warns about k0s components whose ports collide. k0s accepts such a configuration, but one of the components never
+ * starts.
+ */
 import { formatPath, getAt } from "../config/path.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import { valueAt } from "./merge.ts";
 
-/** Ours: the API of this node listens there on every address. */
-const API_PORT = 7443;
+/** Corium's own API listens on this port on every address. */
+const CORIUM_API_PORT = 7443;
 
 interface Listener {
   readonly what: string;
@@ -14,12 +17,15 @@ interface Listener {
 
 const BALANCER = ["spec", "network", "nodeLocalLoadBalancing"];
 
-/** What controllers run, and what each node with pods runs; k0s's own ports where none is given. */
+/**
+ * Returns two groups of listeners: those on controllers and those on every node with pods. Unset ports get k0s's
+ * defaults.
+ */
 function listenersOf(config: unknown): readonly (readonly Listener[])[] {
-  const listener = (what: string, at: readonly string[], usual: number): Listener => ({
+  const listener = (what: string, at: readonly string[], defaultPort: number): Listener => ({
     what,
     at,
-    port: valueAt(config, at) ?? usual,
+    port: valueAt(config, at) ?? defaultPort,
   });
   const controllers = [
     listener("the API server", ["spec", "api", "port"], 6443),
@@ -30,13 +36,13 @@ function listenersOf(config: unknown): readonly (readonly Listener[])[] {
   if (valueAt(config, [...BALANCER, "enabled"]) !== true) return [controllers];
   const proxy = [...BALANCER, valueAt(config, [...BALANCER, "type"]) === "Traefik" ? "traefik" : "envoyProxy"];
   const nodes = [
-    listener("node-local load balancing", [...proxy, "apiServerBindPort"], API_PORT),
+    listener("node-local load balancing", [...proxy, "apiServerBindPort"], CORIUM_API_PORT),
     listener("node-local load balancing of konnectivity", [...proxy, "konnectivityServerBindPort"], 7132),
   ];
   return [controllers, nodes];
 }
 
-/** Where the patch says it, else its nearest part that does. */
+/** Returns the document path of a setting in the patch, or of its nearest parent that the patch contains. */
 function pathIn(patch: unknown, at: readonly string[]): string {
   let length = at.length;
   while (length > 1 && getAt(patch, at.slice(0, length)) === undefined) length--;
@@ -45,22 +51,22 @@ function pathIn(patch: unknown, at: readonly string[]): string {
 
 export function lintPorts(config: unknown, patch: unknown): readonly Finding[] {
   return listenersOf(config).flatMap((listeners) => {
-    const taken = new Map<unknown, Listener | undefined>([[API_PORT, undefined]]);
-    return listeners.flatMap((one): readonly Finding[] => {
-      if (!taken.has(one.port)) {
-        taken.set(one.port, one);
+    const taken = new Map<unknown, Listener | undefined>([[CORIUM_API_PORT, undefined]]);
+    return listeners.flatMap((current): readonly Finding[] => {
+      if (!taken.has(current.port)) {
+        taken.set(current.port, current);
         return [];
       }
-      const first = taken.get(one.port);
-      // Where two ports collide, the one that the patch moved is named.
-      const at = first !== undefined && getAt(patch, one.at) === undefined ? first.at : one.at;
+      const first = taken.get(current.port);
+      // When two ports collide, the finding points at the one that the patch changed.
+      const at = first !== undefined && getAt(patch, current.at) === undefined ? first.at : current.at;
       const owner = first?.what ?? "the API of the node";
       return [
         {
           severity: "warning",
           code: "port-taken",
           path: pathIn(patch, at),
-          message: `${one.what} would listen on ${String(one.port)}, where ${owner} is`,
+          message: `${current.what} would listen on ${String(current.port)}, where ${owner} is`,
           hint: "give another port, for example 7445",
         },
       ];

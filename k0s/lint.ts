@@ -1,4 +1,7 @@
-/** The rendered ClusterConfig against k0s's schema: k0s silently drops most misspelt keys, so Corium says them. */
+/**
+ * Checks the rendered ClusterConfig against k0s's schema. k0s silently drops most misspelled keys, so Corium warns
+ * about them.
+ */
 import type { Document } from "../config/document.ts";
 import { nearest } from "../config/names.ts";
 import { formatPath, getAt, type Path } from "../config/path.ts";
@@ -10,11 +13,11 @@ import { clusterConfigViolations, type SchemaPath, type Violation } from "./sche
 
 const VRRP = "spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances[0]";
 
-/** What a resolved secret is at most; the placeholder is longer than what the schema allows. */
+/** A stand-in value of the maximum secret length, because the placeholder is longer than the schema allows. */
 const SECRET_SAMPLE = "xxxxxxxx";
 
-/** Fields of the document that k0s.yaml is made of: where they stand there, and where people wrote them. */
-const ORIGINS: readonly (readonly [string, Path])[] = [
+/** Maps paths in k0s.yaml to the document fields that they are rendered from. */
+const DOCUMENT_PATHS: readonly (readonly [string, Path])[] = [
   ["metadata.name", ["cluster", "name"]],
   ["spec.api.externalAddress", ["cluster", "endpoint"]],
   ["spec.api.sans", ["cluster", "subjectAltNames"]],
@@ -31,7 +34,10 @@ const ORIGINS: readonly (readonly [string, Path])[] = [
   ["spec.storage", ["storage", "type"]],
 ];
 
-/** Where the document says it: in the patch, in the field that the model made it of, or else nearest in the patch. */
+/**
+ * Translates a k0s.yaml path to a document path: in the patch if the patch sets it or its parent, otherwise the field
+ * it is rendered from, and as a fallback in the patch.
+ */
 function pathInDocument(patch: unknown, path: SchemaPath): Path {
   const inPatch = ["k0s", "patch", ...path];
   if (getAt(patch, path) !== undefined) return inPatch;
@@ -39,15 +45,15 @@ function pathInDocument(patch: unknown, path: SchemaPath): Path {
   const text = formatPath(path);
   const isBelow = (start: string): boolean =>
     text === start || text.startsWith(`${start}.`) || text.startsWith(`${start}[`);
-  return ORIGINS.find(([start]) => isBelow(start))?.[1] ?? inPatch;
+  return DOCUMENT_PATHS.find(([start]) => isBelow(start))?.[1] ?? inPatch;
 }
 
-/** The cure for an unknown key: it is misspelt, or a block of `spec` at another level. */
+/** Suggests a fix for an unknown key, which is either misspelled or a `spec` block at the wrong level. */
 function hintFor(key: string, known: readonly string[]): string | undefined {
   const near = nearest(key, known);
   if (near !== undefined) return `did you mean ${near}?`;
-  const isOfSpec = !clusterConfigViolations({ spec: { [key]: {} } }).some(({ kind }) => kind === "unknown-key");
-  return isOfSpec ? `${key} belongs directly below spec` : undefined;
+  const belongsUnderSpec = !clusterConfigViolations({ spec: { [key]: {} } }).some(({ kind }) => kind === "unknown-key");
+  return belongsUnderSpec ? `${key} belongs directly below spec` : undefined;
 }
 
 function toFinding(patch: unknown, violation: Violation): Finding {
@@ -68,17 +74,23 @@ function toFinding(patch: unknown, violation: Violation): Finding {
   };
 }
 
-/** Kubernetes shares a range out among nodes by 16 bits at most; k0s gives each node of IPv6 a /117. */
+/**
+ * Kubernetes allows at most 16 bits between the cluster's pod range and a node's range. k0s gives each node an IPv6
+ * /117.
+ */
 const NODE_BITS = 16;
 const NODE_MASK = 117;
 
-/** With another range the controller manager restarts for ever: no node joins, no deployment works. */
+/**
+ * Warns about an IPv6 pod range that cannot be split among nodes. The controller manager would crash in a loop, so no
+ * node would join and no deployment would work.
+ */
 function lintPodRange(config: unknown): readonly Finding[] {
   const at = ["spec", "network", "dualStack"];
   const range = valueAt(config, [...at, "IPv6podCIDR"]);
   if (valueAt(config, [...at, "enabled"]) !== true || typeof range !== "string") return [];
-  const given = valueAt(config, ["spec", "controllerManager", "extraArgs", "node-cidr-mask-size-ipv6"]);
-  const mask = given === undefined ? NODE_MASK : Number(given);
+  const configuredMask = valueAt(config, ["spec", "controllerManager", "extraArgs", "node-cidr-mask-size-ipv6"]);
+  const mask = configuredMask === undefined ? NODE_MASK : Number(configuredMask);
   const [network = "", length] = range.split("/");
   const prefix = Number(length);
   if (prefix <= mask && mask - prefix <= NODE_BITS) return [];
@@ -94,8 +106,8 @@ function lintPodRange(config: unknown): readonly Finding[] {
 }
 
 /**
- * Several controllers need something that leads to all of them: otherwise agents reach
- * the one that they joined by. Only a controller that joins is known to be one of several.
+ * Warns if nothing balances traffic across several controllers, in which case agents reach only the one that they
+ * joined through. Only a joining controller is known to have peers.
  */
 export function lintReach(document: Document, config: unknown): readonly Finding[] {
   const network = ["spec", "network"];
@@ -133,14 +145,15 @@ const withSampleSecrets = (value: unknown): unknown =>
   );
 
 /**
- * Warnings only: k0s has the last word (`k0s config validate`, on the node). Paths are those of the document, so that
- * every command says the same of it. `isAddressKnown`: else what only the node knows is not said to be missing.
+ * Lints a rendered ClusterConfig. All findings are warnings, because `k0s config validate` on the node makes the final
+ * decision. Paths refer to the document, so every command reports the same. If `isAddressKnown` is false, the address
+ * that only the node knows is not reported as missing.
  */
 export function lintConfig(config: unknown, patch: unknown, isAddressKnown: boolean): readonly Finding[] {
-  const isUnknown = ({ kind, path }: Violation): boolean =>
+  const isKnownOnlyOnNode = ({ kind, path }: Violation): boolean =>
     !isAddressKnown && kind === "missing" && formatPath(path) === `${VRRP}.unicastSourceIP` && isModelled(path);
   const isModelled = (path: SchemaPath): boolean => getAt(patch, path.slice(0, -1)) === undefined;
-  const violations = clusterConfigViolations(withSampleSecrets(config)).filter((found) => !isUnknown(found));
+  const violations = clusterConfigViolations(withSampleSecrets(config)).filter((found) => !isKnownOnlyOnNode(found));
   const findings = violations.map((found) => toFinding(patch, found));
   return [...findings, ...lintPorts(config, patch), ...lintPodRange(config)].toSorted((a, b) =>
     a.path < b.path ? -1 : 1,

@@ -6,8 +6,14 @@ const lockSchema = z.strictObject({
   versions: z.record(z.string(), z.record(z.string(), z.string().regex(/^[0-9a-f]{64}$/))),
 });
 
-/** The k0s versions of this release with the SHA-256 of each architecture's binary; in the compiled program too. */
+/**
+ * The k0s versions of this release, with the SHA-256 of each architecture's binary. The data is embedded in the
+ * compiled program.
+ */
 export const k0sLock: z.infer<typeof lockSchema> = lockSchema.parse(lockFile);
 
-/** What `kubernetes.version` may name without a warning, the same on a workstation and on the node. */
+/**
+ * The versions that `kubernetes.version` may name without a warning. The list is the same on a workstation and on a
+ * node.
+ */
 export const listedK0sVersions: readonly string[] = Object.keys(k0sLock.versions);

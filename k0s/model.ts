@@ -2,23 +2,26 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 import type { StepBase } from "../lib/core/step.ts";
 import type { K0sUnit } from "./paths.ts";
 
-/** `k0s status -o json`, as far as it is believed. */
+/** The fields of `k0s status -o json` that Corium relies on. */
 export interface K0sStatus {
   readonly version: string;
   readonly pid: number;
-  /** From Role, Workloads and SingleNode together: Role alone says `controller` of three different nodes. */
+  /**
+   * The role, derived from Role, Workloads and SingleNode. Role alone says `controller` for three different kinds of
+   * node.
+   */
   readonly role: "single" | "controller" | "controller+worker" | "worker";
-  /** Has this node's kubelet reached an API server? Absent where there is no kubelet. */
+  /** True if this node's kubelet has reached an API server. Absent on a node without a kubelet. */
   readonly isConnected?: boolean;
-  /** Why not, in k0s's words. */
+  /** k0s's explanation of why the kubelet is not connected. */
   readonly connectionMessage?: string;
 }
 
-/** How a unit file of `k0s install` starts k0s. */
+/** The k0s command line in a unit file written by `k0s install`. */
 export interface UnitCommand {
   readonly binary: string;
   readonly command: string;
-  /** Without their dashes; the value is `true` for a switch. */
+  /** The flags by name, without their leading dashes. A boolean flag has the value `true`. */
   readonly flags: ReadonlyMap<string, string>;
 }
 
@@ -31,9 +34,9 @@ export interface TokenStep extends StepBase {
 export interface InstallStep extends StepBase {
   readonly kind: "k0s:install";
   readonly unit: K0sUnit;
-  /** The arguments of k0s, from `install` on, without `--force`. */
+  /** The arguments of k0s, starting with `install` and without `--force`. */
   readonly argv: readonly string[];
-  /** Drop-ins of ours for it, there before it is. */
+  /** Corium's drop-ins for the unit, which are written before the unit is installed. */
   readonly files: readonly RenderedFile[];
 }
 
@@ -46,7 +49,7 @@ export interface StartStep extends StepBase {
 export interface ReadyStep extends StepBase {
   readonly kind: "k0s:ready";
   readonly unit: K0sUnit;
-  /** By a token, which the cluster may refuse. */
+  /** True if the node joins with a token, which the cluster may refuse. */
   readonly isJoining: boolean;
 }
 

@@ -4,7 +4,7 @@ import { escapeWord } from "./exec-start.ts";
 import { parseStatus, parseUnit, parseVersion } from "./parse.ts";
 import { isSameCommand, wantedCommand, withCommand } from "./unit.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const status = (more: object): string =>
@@ -18,7 +18,7 @@ const status = (more: object): string =>
   });
 
 describe("status", () => {
-  test("as the stand-in printed it, whole", async () => {
+  test("parses the simulator's complete output", async () => {
     const text = await Bun.file(new URL("testdata/status-controller.json", import.meta.url)).text();
     expect(parseStatus(text)).toEqual({
       ok: true,
@@ -26,24 +26,24 @@ describe("status", () => {
     });
   });
 
-  test("controller+worker is not taken for a controller", () => {
+  test("tells controller+worker and single apart from a plain controller", () => {
     const roles = [{}, { Workloads: true }, { Workloads: true, SingleNode: true }, { Role: "worker", Workloads: true }];
     const found = roles.map((more) => parseStatus(status(more))).map((one) => (one.ok ? one.value.role : one.error));
     expect(found).toEqual(["controller", "controller+worker", "single", "worker"]);
   });
 
-  test("the worker's connection is read, and its reason", () => {
+  test("reads the worker's connection status and its message", () => {
     const text = status({ Role: "worker", WorkerToAPIConnectionStatus: { Message: "x509: expired", Success: false } });
     expect(parseStatus(text)).toMatchObject({ value: { isConnected: false, connectionMessage: "x509: expired" } });
   });
 
-  test("anything else is an error, never an exception", () => {
+  test("returns an error for any other output and never throws", () => {
     fc.assert(fc.property(fc.oneof(fc.string(), fc.json()), (text) => !parseStatus(text).ok));
     expect(parseStatus(status({ Role: "etcd" })).ok).toBe(false);
   });
 });
 
-test("versions: k0s's own, and the stand-in's", () => {
+test("parses the versions of k0s and of the simulator", () => {
   expect(parseVersion("v1.36.3+k0s.2\n")).toEqual({ ok: true, value: "v1.36.3+k0s.2" });
   expect(parseVersion("v1.36.4+k0s.1-sim\n").ok).toBe(true);
   expect(parseVersion("v1.37.0-alpha.1+k0s.0").ok).toBe(true);
@@ -67,12 +67,12 @@ StartLimitInterval=5
 ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=a=b,c=d --token-file=/etc/k0s/join-token
 `;
 
-  test("what k0s wrote is the same command as what it was asked for", () => {
+  test("the unit that k0s wrote matches the install arguments", () => {
     const found = parseUnit(unit);
     expect(found.ok && isSameCommand(found.value, wantedCommand(argv))).toBe(true);
   });
 
-  test("one flag more, less or other is another command", () => {
+  test("an added, missing or changed flag makes a different command", () => {
     for (const other of [
       unit.replace("a=b", "a=c"),
       unit.replace(" --labels=a=b,c=d", ""),
@@ -85,7 +85,7 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
     }
   });
 
-  test("another command is put into a unit as k0s would write it, and nothing else changes", () => {
+  test("replaces only the command in a unit, formatted as k0s would write it", () => {
     expect(withCommand(unit, wantedCommand(argv))).toBe(unit);
     const [spaced, cost] = ["--node-ip=192.0.2.9 --v=2", "$&"];
     const other = wantedCommand([
@@ -104,19 +104,19 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
     expect(found.ok && isSameCommand(found.value, other)).toBe(true);
   });
 
-  test("the first boot failed for ever with labels rack and rack-row: k0s writes them in an order of its own", () => {
-    const means = (flag: string, given: string, written: string): boolean => {
+  test("compares labels and taints regardless of the order in which k0s writes them", () => {
+    const isEquivalent = (flag: string, given: string, written: string): boolean => {
       const found = parseUnit(`ExecStart=/usr/bin/k0s worker --${flag}=${written}\n`);
       return found.ok && isSameCommand(found.value, wantedCommand(["install", "worker", `--${flag}`, given]));
     };
-    // As a running k0s wrote it.
-    expect(means("labels", "rack=a,rack-row=b,rack.x=c,a=1", "a=1,rack-row=b,rack.x=c,rack=a")).toBe(true);
-    expect(means("labels", "a", "a=")).toBe(true);
-    expect(means("taints", "k-a=v:NoExecute,k=v:NoSchedule", "k=v:NoSchedule,k-a=v:NoExecute")).toBe(true);
-    expect(means("labels", "a=1,b=2", "a=2,b=1")).toBe(false);
-    expect(means("labels", "a=1,b=2", "a=1")).toBe(false);
-    // Not a set: the later of two words wins.
-    expect(means("kubelet-extra-args", "--v=1,2", "--v=2,1")).toBe(false);
+    // A real k0s wrote the labels in this order.
+    expect(isEquivalent("labels", "rack=a,rack-row=b,rack.x=c,a=1", "a=1,rack-row=b,rack.x=c,rack=a")).toBe(true);
+    expect(isEquivalent("labels", "a", "a=")).toBe(true);
+    expect(isEquivalent("taints", "k-a=v:NoExecute,k=v:NoSchedule", "k=v:NoSchedule,k-a=v:NoExecute")).toBe(true);
+    expect(isEquivalent("labels", "a=1,b=2", "a=2,b=1")).toBe(false);
+    expect(isEquivalent("labels", "a=1,b=2", "a=1")).toBe(false);
+    // Order matters in kubelet arguments, because the later value wins.
+    expect(isEquivalent("kubelet-extra-args", "--v=1,2", "--v=2,1")).toBe(false);
   });
 
   test("percent signs, dollars, quotes, backslashes and spaces in an argument reach k0s through systemd", () => {
@@ -125,7 +125,7 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
     fc.assert(
       fc.property(fc.oneof(value, special), special, (extra, profile) => {
         const argv = ["install", "worker", "--kubelet-extra-args", extra, "--profile", profile];
-        // What k0s makes of the words that it is given: the one thing that it escapes is a space.
+        // Mimic how k0s writes its arguments into the unit: it escapes only spaces.
         const [, ...words] = argv.map(escapeWord);
         const [command, , first, , second] = words;
         const line = ["/usr/bin/k0s", command, `--kubelet-extra-args=${first}`, `--profile=${second}`]
@@ -135,7 +135,7 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
         expect(parseUnit(text)).toEqual({ ok: true, value: wantedCommand(argv) });
         expect(withCommand(text, wantedCommand(argv))).toBe(text);
       }),
-      // What ends a line for JavaScript alone cut the argument off.
+      // These characters end a line in JavaScript but not in systemd, and must not truncate the argument.
       {
         numRuns: 1000,
         examples: [
@@ -146,7 +146,7 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
     );
   });
 
-  test("a unit that systemd fills in is not taken for one with that very text", () => {
+  test("rejects a unit in which systemd would substitute a value, and decodes escaped text", () => {
     const argument = (text: string) => {
       const found = parseUnit(`ExecStart=/usr/bin/k0s worker ${text}\n`);
       return found.ok ? (found.value.flags.get("a") ?? "") : undefined;
@@ -161,7 +161,7 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
     expect(argument(String.raw`--a=\x41\101\s\u00e4\xc3\xa4\q`)).toBe("AA ää\\q");
   });
 
-  test("a file without ExecStart is no unit of k0s", () => {
+  test("rejects a file without ExecStart", () => {
     expect(parseUnit("[Unit]\nDescription=x\n").ok).toBe(false);
   });
 });

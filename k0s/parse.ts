@@ -5,7 +5,7 @@ import { isMap } from "./merge.ts";
 import type { K0sStatus, UnitCommand } from "./model.ts";
 import { parseJson } from "../lib/core/json.ts";
 
-/** `v1.36.3+k0s.2`, also with the stand-in's `-sim`. */
+/** Matches a k0s version such as `v1.36.3+k0s.2`, with or without the simulator's `-sim` suffix. */
 const VERSION = /^v\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?\+k0s\.\d+(?:-[0-9A-Za-z.]+)?$/;
 
 export function parseVersion(stdout: string): Result<string, AppError> {
@@ -15,7 +15,7 @@ export function parseVersion(stdout: string): Result<string, AppError> {
     : fail("k0s-version", `k0s version printed ${JSON.stringify(text.slice(0, 80))}`);
 }
 
-/** `k0s status -o json`. */
+/** Parses the output of `k0s status -o json`. */
 export function parseStatus(stdout: string): Result<K0sStatus, AppError> {
   const json = parseJson(stdout);
   if (json === undefined) return fail("k0s-status", "k0s status printed no JSON");
@@ -44,7 +44,10 @@ function readRole(role: unknown, hasWorkloads: boolean, isSingle: boolean): K0sS
   return hasWorkloads ? "controller+worker" : "controller";
 }
 
-/** ExecStart of a unit that `k0s install` wrote: `BINARY controller --name=value …`. Anything else is not one. */
+/**
+ * Parses the ExecStart line of a unit that `k0s install` wrote: `BINARY controller --name=value …`. Fails for anything
+ * else.
+ */
 export function parseUnit(text: string): Result<UnitCommand, AppError> {
   const words = readCommandLine(EXEC_START.exec(text)?.[1] ?? "");
   if (words === undefined) return fail("k0s-unit", "the unit of k0s has an argument that systemd fills in");
@@ -55,10 +58,13 @@ export function parseUnit(text: string): Result<UnitCommand, AppError> {
   return ok({ binary, command, flags: readFlags(args) });
 }
 
-/** The switches that Corium passes; every other flag of ours has a value, which may itself begin with dashes. */
+/**
+ * The boolean flags that Corium passes. Every other flag that it passes has a value, which may itself begin with
+ * dashes.
+ */
 const SWITCHES = new Set(["single", "enable-worker", "no-taints", "force"]);
 
-/** `--name=value`, `--name value` and `--switch`, as Go's pflag reads them. */
+/** Parses `--name=value`, `--name value` and `--switch` as Go's pflag does. */
 export function readFlags(args: readonly string[]): ReadonlyMap<string, string> {
   const flags = new Map<string, string>();
   for (let index = 0; index < args.length; index += 1) {

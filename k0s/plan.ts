@@ -4,7 +4,7 @@ import type { K0sStep } from "./model.ts";
 import { K0S_JOIN_TOKEN, UNIT_FOLDER } from "./paths.ts";
 import type { RenderedK0s } from "./render.ts";
 
-/** The steps that make the k0s service and start it; none while the node has no role. */
+/** Plans the steps that install and start the k0s service. A node without a role has none. */
 export function planK0s(document: Document, rendered: RenderedK0s): readonly K0sStep[] {
   if (rendered.installArgv === null) return [];
   const unit = unitOf(document);

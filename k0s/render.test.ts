@@ -6,7 +6,7 @@ import { makeDocument } from "../test/support/document-fixture.ts";
 import { addressesToRecord } from "./addresses.ts";
 import { renderK0s } from "./render.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const config = (files: ReturnType<typeof renderK0s>["files"]): string =>
@@ -25,7 +25,7 @@ test("a worker has a token file but no k0s.yaml", () => {
   expect(files).toEqual([{ path: "/etc/k0s/join-token", mode: 0o600, content: "<secret:join.tokenFrom>\n" }]);
 });
 
-test("1.10 as the version of one add-on stopped every other: k0s pastes it into YAML, so it brings its own quotes", () => {
+test("quotes an add-on version such as 1.10, because k0s pastes it into YAML", () => {
   const document = makeDocument({ addons: [{ ...addon, version: "1.10" }] });
   expect(config(renderK0s({ document, addresses: {} }).files)).toContain(String.raw`version: "\"1.10\""`);
 });
@@ -39,11 +39,11 @@ test('values: enabled "false" stays a string and false stays a boolean', () => {
   expect(parse(values, { version: "1.1" })).toEqual({ a: "false", b: false, c: "no" });
 });
 
-describe("k0s is held back by the addresses that the node was bootstrapped with", () => {
+describe("k0s waits for the addresses that the node was bootstrapped with", () => {
   const hold = (document: Parameters<typeof renderK0s>[0]["document"], addresses: object) =>
     renderK0s({ document, addresses }).files.find(({ path }) => path.startsWith("/etc/systemd/system/"));
 
-  test("each once, in a drop-in of its unit", () => {
+  test("through a drop-in that lists each address once", () => {
     const file = hold(makeDocument({ role: "controller" }), { apiAddress: "192.0.2.2", nodeIp: "192.0.2.2" });
     expect(file?.path).toBe("/etc/systemd/system/k0scontroller.service.d/50-corium-address.conf");
     expect(file?.content).toContain(
@@ -54,7 +54,7 @@ describe("k0s is held back by the addresses that the node was bootstrapped with"
     );
   });
 
-  test("where k0s may choose nothing holds it; that of an overlay is waited for with the overlay", () => {
+  test("except for an address that k0s chooses or that belongs to an overlay", () => {
     expect(hold(makeDocument(), {})).toBeUndefined();
     const overlay = { name: "wg0", address: ["10.9.0.7/24"], nodeAddress: true, generateKey: true, peers: [] };
     const document = makeDocument({ role: "controller", wireguard: [overlay] });
@@ -71,7 +71,7 @@ describe("addresses", () => {
     { name: "wg0", address: ["fd00:9::7/64", "10.9.0.7/24"], nodeAddress: true, generateKey: true, peers: [] },
   ];
 
-  test("the virtual address is never an address of the node", () => {
+  test("the virtual IP is never used as the node's address", () => {
     const document = makeDocument({
       role: "controller+worker",
       cluster: { name: "c", endpoint: "192.0.2.100" },
@@ -83,7 +83,7 @@ describe("addresses", () => {
     expect(installArgv).toContain("--node-ip=192.0.2.11");
   });
 
-  test("with ha the overlay's address wins, VRRP stays on its link", () => {
+  test("with ha the node uses the overlay's address, while VRRP stays on the physical link", () => {
     const document = makeDocument({
       role: "controller",
       cluster: { name: "c", endpoint: "vip.example.net" },
@@ -98,7 +98,7 @@ describe("addresses", () => {
     });
   });
 
-  test("a worker records no address of a control plane", () => {
+  test("a worker records no control plane address", () => {
     const document = makeDocument({ role: "worker", wireguard });
     expect(addressesToRecord(document, undefined)).toEqual({ nodeIp: "10.9.0.7" });
   });
@@ -117,7 +117,7 @@ describe("names in the API server's certificate", () => {
     return (parse(text) as { spec: { api: { address: string; sans: string[] } } }).spec.api;
   };
 
-  test("the certificate names the virtual address; agents are not sent there, where they reach one controller", () => {
+  test("include the virtual IP, which is not used as the external address", () => {
     expect(apiOf("192.0.2.100", "192.0.2.11", "a")).toEqual({
       address: "192.0.2.11",
       sans: ["192.0.2.100", "k8s.example.net"],
@@ -131,7 +131,7 @@ describe("names in the API server's certificate", () => {
     expect(findings.map(({ path, code }) => `${code} ${path}`)).toEqual(["missing cluster.endpoint"]);
   });
 
-  test("an external address in the patch is kept with ha, as k0s takes it: without node-local load balancing", () => {
+  test("an external address in the patch turns off node-local load balancing under ha", () => {
     const ofPatch = (patch: Record<string, unknown>) => {
       const cluster = { name: "c", endpoint: "192.0.2.100" };
       const { files, findings } = renderK0s({
@@ -145,21 +145,21 @@ describe("names in the API server's certificate", () => {
     expect(ofPatch({})).toContain("apiServerBindPort: 7450");
   });
 
-  test("every controller of a cluster gets the same names, not only the first", () => {
+  test("are the same on every controller of a cluster", () => {
     const [first, second] = [apiOf("k.example.net", "192.0.2.11", "a"), apiOf("k.example.net", "192.0.2.12", "b")];
     expect(first.sans).toEqual(["k.example.net", "k8s.example.net"]);
     expect({ ...second, address: first.address }).toEqual(first);
   });
 });
 
-test("the password never stands in what is rendered", () => {
+test("rendered output never contains the VRRP password", () => {
   const ha = { enabled: true, virtualIP: "192.0.2.100/24", authPass: "hunter22" };
   const rendered = renderK0s({ document: makeDocument({ role: "controller", ha }), addresses: {} });
   expect(JSON.stringify(rendered)).not.toContain("hunter22");
   expect(config(rendered.files)).toContain('authPass: "<secret:ha.authPass>"');
 });
 
-test("a misspelt key that k0s would drop silently is a warning with the nearest key", () => {
+test("warns about a misspelled key and suggests the nearest one", () => {
   const document = makeDocument({ k0s: { patch: { spec: { api: { extrnalAddress: "a.example.net" } } } } });
   expect(renderK0s({ document, addresses: {} }).findings).toEqual([
     {
@@ -172,11 +172,11 @@ test("a misspelt key that k0s would drop silently is a warning with the nearest 
   ]);
 });
 
-describe("a cluster of two families", () => {
+describe("a dual-stack cluster", () => {
   const patchOf = (dualStack: object) => ({ k0s: { patch: { spec: { network: { dualStack } } } } });
   const dual = patchOf({ enabled: true });
 
-  test("no kubelet started in it: it is told both addresses of the node, the overlay's too", () => {
+  test("gives the kubelet both of the node's addresses, also on an overlay", () => {
     const worker = makeDocument({ role: "worker", ...dual });
     const nodeIp = (document: typeof worker, own?: string, second?: string) =>
       renderK0s({ document, addresses: addressesToRecord(document, own, second) }).installArgv?.at(-1);
@@ -191,18 +191,18 @@ describe("a cluster of two families", () => {
     expect(nodeIp(makeDocument({ role: "worker", wireguard: withLocal }))).toBe("--node-ip=10.9.0.7");
   });
 
-  test("with a /56 for its pods no node could join, and the manual had one: said, with ranges that work", () => {
-    const said = (IPv6podCIDR: string, more = {}) => {
+  test("warns about an unusable IPv6 pod range such as a /56, and suggests valid ones", () => {
+    const podRangeFindings = (IPv6podCIDR: string, more = {}) => {
       const { patch } = patchOf({ enabled: true, IPv6podCIDR, IPv6serviceCIDR: "fd00:1::/108" }).k0s;
       const document = makeDocument({ role: "controller", k0s: { patch: { spec: { ...patch.spec, ...more } } } });
       return renderK0s({ document, addresses: {} }).findings.filter(({ code }) => code === "pod-range");
     };
-    expect(said("fd00:2::/56")).toMatchObject([{ path: "k0s.patch.spec.network.dualStack.IPv6podCIDR" }]);
-    expect(said("fd00:2::/56")[0]?.hint).toContain("from /101 to /117, e.g. fd00:2::/108");
-    expect(["/100", "/118"].map((length) => said(`fd00:2::${length}`).length)).toEqual([1, 1]);
-    expect(["/101", "/108", "/117"].map((length) => said(`fd00:2::${length}`).length)).toEqual([0, 0, 0]);
+    expect(podRangeFindings("fd00:2::/56")).toMatchObject([{ path: "k0s.patch.spec.network.dualStack.IPv6podCIDR" }]);
+    expect(podRangeFindings("fd00:2::/56")[0]?.hint).toContain("from /101 to /117, e.g. fd00:2::/108");
+    expect(["/100", "/118"].map((length) => podRangeFindings(`fd00:2::${length}`).length)).toEqual([1, 1]);
+    expect(["/101", "/108", "/117"].map((length) => podRangeFindings(`fd00:2::${length}`).length)).toEqual([0, 0, 0]);
     const extraArgs = { "node-cidr-mask-size-ipv6": "64" };
-    expect(said("fd00:2::/56", { controllerManager: { extraArgs } })).toEqual([]);
+    expect(podRangeFindings("fd00:2::/56", { controllerManager: { extraArgs } })).toEqual([]);
   });
 });
 
@@ -212,7 +212,7 @@ test("a patch with __proto__ as a key changes no prototype", () => {
   expect(({} as { polluted?: boolean }).polluted).toBeUndefined();
 });
 
-test("what Corium models by itself is clean under k0s's schema, and the same twice", () => {
+test("the config rendered without a patch passes k0s's schema and is deterministic", () => {
   const roles = fc.constantFrom("single", "controller", "controller+worker" as const);
   const documents = fc.record({
     role: roles,
@@ -249,11 +249,11 @@ describe("several controllers", () => {
   const codes = (document: typeof joining): readonly string[] =>
     renderK0s({ document, addresses: {} }).findings.map(({ code, path }) => `${code} ${path}`);
 
-  test("with nothing in front of them are a warning: workers reach one of them only", () => {
+  test("cause a warning when no load balancer is in front of them", () => {
     expect(codes(joining)).toEqual(["no-balancer cluster.endpoint"]);
   });
 
-  test("with a virtual address, an endpoint or node-local load balancing are none; nor is one alone, or a worker", () => {
+  test("cause no warning with a virtual IP, an endpoint or node-local load balancing, and neither does a lone controller or a worker", () => {
     const ha = { enabled: true, virtualIP: "192.0.2.9/24", authPass: "x", unicastPeers: [] };
     const cluster = { name: "c", endpoint: "k8s.example.net", subjectAltNames: [] };
     const proxy = { enabled: true, envoyProxy: { apiServerBindPort: 7445 } };

@@ -14,14 +14,14 @@ import { partExecutor } from "../provision/parts/change.ts";
 import { partsOf, partStep } from "../provision/parts/table.ts";
 
 const UNIT = "/etc/systemd/system/k0scontroller.service";
-const KEPT = "/var/lib/corium/etc/systemd/system";
+const PERSISTENT_UNITS = "/var/lib/corium/etc/systemd/system";
 
 const stack = { name: "site", files: [{ name: "ns.yaml", content: "apiVersion: v1\nkind: Namespace\n" }] };
 const ha = { enabled: true, virtualIP: "192.0.2.9/24", authPass: 'a"b\\c', unicastPeers: [] };
 const controller = makeDocument({ role: "controller+worker", ha, manifests: [stack] });
 const secrets = new Map([["ha.authPass", new Secret("ha.authPass", 'a"b\\c')]]);
 
-/** k0s's share of a first boot: the two parts that it reads, then its service. */
+/** Returns the k0s steps of a first boot: the two parts that write its files, then its service. */
 function stepsOf(document: Document, addresses = {}): readonly (K0sStep | PartStep)[] {
   const rendered = renderK0s({ document, addresses });
   const read = partsOf(rendered.files).filter(({ name }) => name !== "k0s-service");
@@ -50,26 +50,26 @@ function machine(k0s: FakeK0s = fakeK0s()): { fake: FakeHost; context: StepConte
   return { fake, messages, context: { host: fake, secrets, report: (message) => void messages.push(message) } };
 }
 
-test("a controller is installed, kept, started and waited for", async () => {
+test("a controller is installed, persisted, started and waited for", async () => {
   const { fake, context, messages } = machine(fakeK0s({ slowness: 3 }));
   expect(await run(stepsOf(controller), context)).toBeUndefined();
   expect(fake.text("/etc/k0s/k0s.yaml")).toContain('authPass: "a\\"b\\\\c"');
   expect(fake.node("/etc/k0s/k0s.yaml")?.mode).toBe(0o600);
   expect(fake.text("/var/lib/k0s/manifests/site/ns.yaml")).toBe(stack.files[0]?.content);
-  expect(fake.text(`${KEPT}/k0scontroller.service`)).toBe(fake.text(UNIT));
-  expect(fake.node(`${KEPT}/multi-user.target.wants/k0scontroller.service`)?.kind).toBe("symlink");
+  expect(fake.text(`${PERSISTENT_UNITS}/k0scontroller.service`)).toBe(fake.text(UNIT));
+  expect(fake.node(`${PERSISTENT_UNITS}/multi-user.target.wants/k0scontroller.service`)?.kind).toBe("symlink");
   expect(messages.some((line) => line.startsWith("waiting for k0s to answer: k0s status: "))).toBe(true);
   expect(fake.calls.some((call) => call.includes("k0s start"))).toBe(false);
   expect(fake.paths("/run/corium")).toEqual([]);
 });
 
-test("what holds it back is there, and known to systemd, before the unit is", async () => {
+test("the address drop-in is written and loaded before the unit is installed", async () => {
   const { fake, context } = machine();
   const addresses = { apiAddress: "192.0.2.2", nodeIp: "192.0.2.2" };
   const steps = stepsOf(controller, addresses);
   expect(await run(steps, context)).toBeUndefined();
   const path = "k0scontroller.service.d/50-corium-address.conf";
-  expect(fake.text(`${KEPT}/${path}`)).toContain("Requires=corium-address@192.0.2.2.service");
+  expect(fake.text(`${PERSISTENT_UNITS}/${path}`)).toContain("Requires=corium-address@192.0.2.2.service");
   const at = (text: string): number => fake.calls.findIndex((call) => call.includes(text));
   expect(at("daemonReload")).toBeGreaterThan(at(path));
   expect(at("k0s install")).toBeGreaterThan(at("daemonReload"));
@@ -94,7 +94,7 @@ test("a corrected document with one more stack leaves the files of the others un
   expect(written).toEqual(["files.write /var/lib/k0s/manifests/more/ns.yaml"]);
 });
 
-test("systemd would have filled in %h and $HOME in an argument that k0s was installed with", async () => {
+test("escapes %h and $HOME in k0s's arguments so that systemd does not expand them", async () => {
   const { fake, context } = machine();
   const odd = { ...controller, node: { labels: { a: '%h$HOME"' }, taints: [] } };
   expect(await run(stepsOf(odd), context)).toBeUndefined();
@@ -102,7 +102,7 @@ test("systemd would have filled in %h and $HOME in an argument that k0s was inst
 });
 
 describe("an existing unit", () => {
-  test("that does the same is kept: k0s would say 'Init already exists'", async () => {
+  test("with the same command is kept, because k0s would fail with 'Init already exists'", async () => {
     const { fake, context } = machine();
     await run(stepsOf(controller), context);
     const installs = (): number => fake.calls.filter((call) => call.includes("k0s install")).length;
@@ -119,11 +119,11 @@ describe("an existing unit", () => {
     const labelled = changeDocument(controller, { node: { labels: { pool: "edge" } } });
     expect(await run(stepsOf(labelled), context)).toBeUndefined();
     expect(fake.calls.filter((call) => call.includes("--force"))).toHaveLength(1);
-    expect(fake.text(`${KEPT}/k0scontroller.service`)).toContain("--labels=pool=edge");
+    expect(fake.text(`${PERSISTENT_UNITS}/k0scontroller.service`)).toContain("--labels=pool=edge");
   });
 });
 
-test("a config that k0s refuses is never in place, and no secret is in the message", async () => {
+test("a config that k0s refuses is not installed, and the error holds no secret", async () => {
   const { fake, context } = machine(fakeK0s({ invalid: 'a\\"b\\\\c' }));
   const failure = await run(stepsOf(controller), context);
   expect(failure).toBe(
@@ -132,16 +132,20 @@ test("a config that k0s refuses is never in place, and no secret is in the messa
   expect(fake.text("/etc/k0s/k0s.yaml")).toBeUndefined();
 });
 
-describe("k0s that ends is started again by systemd, and relies on it", () => {
+describe("k0s exits and systemd restarts it", () => {
   const ETCD = "failed to start controller node components: Etcd health-check timed out";
-  const CUT = 'failed to sync etcd config: ("etcd member add as learner failed: Peer URLs already exists")';
+  const INTERRUPTED_JOIN =
+    'failed to sync etcd config: ("etcd member add as learner failed: Peer URLs already exists")';
 
   test.each([
     ["once, on a slow disk", [{ afterMs: 120_000, says: ETCD }]],
     ["twice, for the same reason", [0, 1].map(() => ({ afterMs: 120_000, says: ETCD }))],
-    ["at once and often, each time for another reason", [..."abcdefgh"].map((says) => ({ afterMs: 1_000, says }))],
-    ["after a join that was cut off, until somebody frees it", [0, 1].map(() => ({ afterMs: 246_000, says: CUT }))],
-  ])("%s: the first boot waits, and says why", async (_name, exits) => {
+    ["quickly and often, each time for a different reason", [..."abcdefgh"].map((says) => ({ afterMs: 1_000, says }))],
+    [
+      "after an interrupted join, until the member is freed",
+      [0, 1].map(() => ({ afterMs: 246_000, says: INTERRUPTED_JOIN })),
+    ],
+  ])("%s: the first boot keeps waiting and reports the reason", async (_name, exits) => {
     const k0s = fakeK0s();
     k0s.exits = exits;
     const { context, messages } = machine(k0s);
@@ -150,7 +154,7 @@ describe("k0s that ends is started again by systemd, and relies on it", () => {
       expect(messages).toContain(`waiting for k0s to answer: it ended and is started again (${says})`);
   });
 
-  test("again and again for the same reason: a failure with its own last words, not a page of its log", async () => {
+  test("repeatedly for the same reason: the step fails with k0s's last error only", async () => {
     const { context, fake } = machine(fakeK0s({ poison: "192.0.2.9" }));
     const before = fake.clock.monotonicMs();
     expect(await run(stepsOf(controller), context)).toBe(
@@ -159,7 +163,7 @@ describe("k0s that ends is started again by systemd, and relies on it", () => {
     expect(fake.clock.monotonicMs() - before).toBeGreaterThanOrEqual(120_000);
   });
 
-  test("now for this reason, now for that, for a quarter of an hour: the last one is told", async () => {
+  test("for alternating reasons for 15 minutes: the timeout reports the last one", async () => {
     const k0s = fakeK0s();
     k0s.exits = Array.from({ length: 99 }, (_, run) => ({
       afterMs: 120_000,
@@ -171,7 +175,7 @@ describe("k0s that ends is started again by systemd, and relies on it", () => {
     );
   });
 
-  test("a unit that systemd has given up is a failure at once", async () => {
+  test("the step fails immediately once systemd stops restarting the unit", async () => {
     const { context, fake } = machine();
     const steps = stepsOf(controller);
     expect(await run(steps.slice(0, -1), context)).toBeUndefined();
@@ -183,7 +187,7 @@ describe("k0s that ends is started again by systemd, and relies on it", () => {
   });
 });
 
-test("a status that hangs is waited out under its timeout, and said", async () => {
+test("a hanging k0s status times out and is reported", async () => {
   const hanging = fakeK0s();
   const { fake, context, messages } = machine(hanging);
   fake.programs.set("k0s", (request, host) =>
@@ -195,7 +199,7 @@ test("a status that hangs is waited out under its timeout, and said", async () =
   expect(messages.at(-1)).toBe("waiting for k0s to answer: k0s status: it gave no answer within 10 s");
 });
 
-test("k0s that answered is ready, also when a slow machine lets the next question go unanswered", async () => {
+test("k0s counts as ready after one response, even if the next query times out", async () => {
   const flaky = fakeK0s();
   const { fake, context } = machine(flaky);
   let answers = 0;
@@ -217,18 +221,18 @@ test("a token with a trailing newline, wrapped at 76 columns, is stored as one l
   expect(fake.text("/etc/k0s/join-token")).toBe("QUJDREVG\n");
   expect(fake.node("/etc/k0s/join-token")?.mode).toBe(0o600);
   expect(fake.calls.join("\n")).not.toContain("QUJD");
-  // A later run does without the source.
+  // A later run succeeds without the token's source.
   expect(await run(stepsOf(worker), { ...context, secrets: new Map() })).toBeUndefined();
 });
 
-describe("a join token that the cluster does not take", () => {
+describe("a join token that the cluster refuses", () => {
   const worker = makeDocument({ role: "worker", join: { token: "x" } });
   const token = (text: string) => new Map([["join.token", new Secret("join.token", text)]]);
   const UNAUTHORIZED =
     'level=error msg="failed to join existing control plane: unexpected response status: 401 Unauthorized"';
 
-  /** k0s that never answers; its journal says this from its start on, another line each time that it is read. */
-  function refusing(line: string) {
+  /** Creates a machine whose k0s never responds and logs this line again on each status query. */
+  function machineWithRefusedJoin(line: string) {
     const k0s = fakeK0s();
     const { fake, context, messages } = machine(k0s);
     let read = 0;
@@ -241,8 +245,8 @@ describe("a join token that the cluster does not take", () => {
     return { fake, messages, context: { ...context, secrets: token("QUJD") } };
   }
 
-  test("is said while k0s tries it, and after a minute is the failure, with the cure", async () => {
-    const { context, messages, fake } = refusing(UNAUTHORIZED);
+  test("is reported while k0s retries, and fails the step after a minute", async () => {
+    const { context, messages, fake } = machineWithRefusedJoin(UNAUTHORIZED);
     const before = fake.clock.monotonicMs();
     const failure = await run(stepsOf(worker), context);
     expect(failure).toStartWith(
@@ -255,8 +259,8 @@ describe("a join token that the cluster does not take", () => {
     expect(failure).not.toContain("QUJD");
   });
 
-  test("also when k0s stops and is started again over it", async () => {
-    const { context, fake } = refusing("Error: unexpected response status: 401 Unauthorized");
+  test("also fails the step when k0s keeps restarting because of it", async () => {
+    const { context, fake } = machineWithRefusedJoin("Error: unexpected response status: 401 Unauthorized");
     const systemd = {
       ...fake.systemd,
       status: async (unit: string) => {
@@ -271,7 +275,7 @@ describe("a join token that the cluster does not take", () => {
     expect(failure).toStartWith("k0s:ready: the cluster refuses the join token (401)");
   });
 
-  test("also when it ends before anybody looks, each time", async () => {
+  test("also fails the step when k0s exits before each poll", async () => {
     const k0s = fakeK0s();
     k0s.exits = Array.from({ length: 99 }, () => ({
       afterMs: 0,
@@ -282,7 +286,7 @@ describe("a join token that the cluster does not take", () => {
     expect(failure).toStartWith("k0s:ready: the cluster refuses the join token (401)");
   });
 
-  test("what an earlier token left in the journal is not held against the next one", async () => {
+  test("does not count against a later token", async () => {
     const { context, fake } = machine();
     const steps = stepsOf(worker);
     expect(await run(steps.slice(0, -1), { ...context, secrets: token("QUJD") })).toBeUndefined();
@@ -292,7 +296,7 @@ describe("a join token that the cluster does not take", () => {
     expect(await run(steps, { ...context, secrets: token("QUJD") })).toBeUndefined();
   });
 
-  test("another token is taken by a k0s that still tries the first: it is started anew", async () => {
+  test("can be replaced, which restarts a k0s that is still trying the old one", async () => {
     const { context, fake } = machine();
     const steps = stepsOf(worker).slice(0, -1);
     expect(await run(steps, { ...context, secrets: token("QUJD") })).toBeUndefined();
@@ -303,8 +307,8 @@ describe("a join token that the cluster does not take", () => {
     expect(calls).toEqual(["systemd.stop k0sworker.service", "systemd.start k0sworker.service"]);
   });
 
-  test("a worker with an expired token tried for ever: it is told within two minutes", async () => {
-    const { context, fake } = refusing(
+  test("fails a worker's join within two minutes when it has expired", async () => {
+    const { context, fake } = machineWithRefusedJoin(
       `bootstrap.go:297] "Failed to connect to apiserver" err="the server has asked for the client to provide credentials"`,
     );
     const before = fake.clock.monotonicMs();
@@ -312,7 +316,7 @@ describe("a join token that the cluster does not take", () => {
     expect(fake.clock.monotonicMs() - before).toBeLessThan(120_000);
   });
 
-  test("half a member of etcd held a join up without a word: it is said how it is freed, and then the join goes on", async () => {
+  test("a half-joined etcd member is reported with the command that frees it, and the join then continues", async () => {
     const k0s = fakeK0s();
     const stuck = {
       afterMs: 4 * 60_000,
@@ -325,25 +329,25 @@ describe("a join token that the cluster does not take", () => {
   });
 });
 
-test("power lost at any call: after the next boot the node is as without it", async () => {
+test("a power loss at any host call gives the same result after the next boot", async () => {
   for (const when of ["before", "after"] as const) {
     for (let at = 1; ; at += 1) {
       const { fake, context } = machine();
       fake.dieAt(at, when);
-      let isThrough = false;
+      let hasCompleted = false;
       try {
         expect(await run(stepsOf(controller), context)).toBeUndefined();
-        isThrough = true;
+        hasCompleted = true;
       } catch (error) {
         if (!(error instanceof MachineDied)) throw error;
         fake.boot();
         expect(await run(stepsOf(controller), context)).toBeUndefined();
       }
-      expect(fake.text(`${KEPT}/k0scontroller.service`)).toContain("--no-taints=true");
+      expect(fake.text(`${PERSISTENT_UNITS}/k0scontroller.service`)).toContain("--no-taints=true");
       fake.boot();
       expect(fake.text(UNIT)).toContain("--no-taints=true");
       expect(fake.text("/etc/k0s/k0s.yaml")).toContain("vrrpInstances");
-      if (isThrough) break;
+      if (hasCompleted) break;
       expect(at).toBeLessThan(200);
     }
   }

@@ -1,4 +1,7 @@
-/** k0s on this machine: its token and its unit, one executor per step. Waiting for it: service/control.ts. */
+/**
+ * The step executors that store k0s's join token and install and start its unit. The waiting logic is in
+ * service/control.ts.
+ */
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
@@ -16,10 +19,12 @@ import { checkFiles, writeUnwritten } from "../lib/files/write.ts";
 
 const INSTALL_TIMEOUT_MS = 120_000;
 const VALIDATE_TIMEOUT_MS = 60_000;
-/** k0s is ordered after network-online.target, which a machine without network reaches only after a minute. */
+/** k0s is ordered after network-online.target, which takes a minute to be reached on a machine without a network. */
 const START_TIMEOUT_MS = 5 * 60_000;
 
-/** k0s's own check of a config with its secrets filled in; it knows what no schema says. */
+/**
+ * Runs `k0s config validate` on a config with its secrets filled in. k0s checks things that the schema cannot express.
+ */
 export async function validateConfig(
   host: Host,
   content: string,
@@ -31,7 +36,7 @@ export async function validateConfig(
   const removed = await host.files.remove(VALIDATED_FILE);
   if (result.exitCode === 0) return removed;
   if (result.exitCode === null) return fail("k0s-validate", `k0s config validate: ${failureOf(result)}`);
-  // The order of the problems is random between runs.
+  // k0s prints the problems in random order.
   const problems = withoutSecrets(result.stderr, secrets)
     .trim()
     .split("\n")
@@ -43,7 +48,10 @@ export async function validateConfig(
   });
 }
 
-/** A token may be good for one fetch only: once it is stored, a later run does without its source. */
+/**
+ * Checks whether the join token is stored. Its source may allow only one fetch, so a stored token is enough on later
+ * runs.
+ */
 async function checkToken(step: TokenStep, context: StepContext): Promise<Result<StepState, AppError>> {
   const filled = fillSecrets(step.file, context.secrets);
   if (filled.ok) return checkFiles(context.host, [filled.value]);
@@ -52,7 +60,10 @@ async function checkToken(step: TokenStep, context: StepContext): Promise<Result
   return ok(stored.ok && stored.value.trim() !== "" ? "done" : "todo");
 }
 
-/** k0s reads it when it starts: one that still tries an earlier token is stopped, and started by a later step. */
+/**
+ * Writes the join token. k0s reads it only at startup, so a k0s that is still trying an earlier token is stopped, and a
+ * later step starts it.
+ */
 async function writeToken(step: TokenStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
   const filled = fillSecrets(step.file, context.secrets);
@@ -63,21 +74,21 @@ async function writeToken(step: TokenStep, context: StepContext): Promise<Result
   return host.systemd.stop(service(step.unit));
 }
 
-type Installed = "absent" | "other" | "same";
+type InstalledUnitState = "absent" | "other" | "same";
 
-async function installedUnit(step: InstallStep, host: Host): Promise<Result<Installed, AppError>> {
+async function readInstalledUnitState(step: InstallStep, host: Host): Promise<Result<InstalledUnitState, AppError>> {
   const text = await host.files.readText(unitFile(step.unit));
   if (!text.ok) return text.error.code === "ENOENT" ? ok("absent") : text;
   const found = parseUnit(text.value);
-  // A unit that can't be read is not the one we want.
+  // A unit that cannot be parsed counts as different.
   return ok(found.ok && isSameCommand(found.value, wantedCommand(step.argv)) ? "same" : "other");
 }
 
 async function checkInstalled(step: InstallStep, context: StepContext): Promise<Result<StepState, AppError>> {
   const { host } = context;
-  const held = await checkFiles(host, step.files);
-  if (!held.ok || held.value === "todo") return held;
-  const found = await installedUnit(step, host);
+  const dropInState = await checkFiles(host, step.files);
+  if (!dropInState.ok || dropInState.value === "todo") return dropInState;
+  const found = await readInstalledUnitState(step, host);
   if (!found.ok || found.value !== "same") return found.ok ? ok("todo") : found;
   const status = await host.systemd.status(service(step.unit));
   if (!status.ok) return status;
@@ -86,30 +97,30 @@ async function checkInstalled(step: InstallStep, context: StepContext): Promise<
 
 async function install(step: InstallStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
-  const isHeld = await checkFiles(host, step.files);
-  if (!isHeld.ok) return isHeld;
-  if (isHeld.value === "todo") {
+  const dropInState = await checkFiles(host, step.files);
+  if (!dropInState.ok) return dropInState;
+  if (dropInState.value === "todo") {
     const written = await writeUnwritten(host, step.files);
     if (!written.ok) return written;
     const reloaded = await host.systemd.daemonReload();
     if (!reloaded.ok) return reloaded;
   }
-  const found = await installedUnit(step, host);
+  const found = await readInstalledUnitState(step, host);
   if (!found.ok) return found;
   if (found.value === "same") {
     const enabled = await host.systemd.enable(service(step.unit));
     if (!enabled.ok) return enabled;
-    return keepUnit(step.unit, host);
+    return persistUnit(step.unit, host);
   }
-  // With --force on a first install k0s warns of a unit that is not there.
+  // --force is only for replacing a unit, because on a first install k0s would warn that the unit is missing.
   const force = found.value === "other" ? ["--force"] : [];
   const result = await callK0s(host, [...step.argv.map(escapeWord), ...force], { timeoutMs: INSTALL_TIMEOUT_MS });
   if (result.exitCode !== 0) return fail("k0s-install", `k0s install: ${failureOf(result)}`);
-  return keepUnit(step.unit, host);
+  return persistUnit(step.unit, host);
 }
 
-/** k0s wrote these itself, and what is not kept of /etc is gone at the next boot. */
-async function keepUnit(unit: K0sUnit, host: Host): Promise<Result<void, AppError>> {
+/** Persists the unit files that k0s wrote itself, because anything else in /etc is lost at the next boot. */
+async function persistUnit(unit: K0sUnit, host: Host): Promise<Result<void, AppError>> {
   for (const path of [unitFile(unit), unitWant(unit)]) {
     const kept = await host.files.keep(path);
     if (!kept.ok) return kept;
@@ -119,8 +130,8 @@ async function keepUnit(unit: K0sUnit, host: Host): Promise<Result<void, AppErro
 
 async function start(step: StartStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
-  // Again: the process may have died between `k0s install` and keeping what it wrote.
-  const kept = await keepUnit(step.unit, host);
+  // Persist again, because the process may have died right after `k0s install`.
+  const kept = await persistUnit(step.unit, host);
   if (!kept.ok) return kept;
   const status = await host.systemd.status(service(step.unit));
   if (!status.ok) return status;
@@ -128,7 +139,7 @@ async function start(step: StartStep, context: StepContext): Promise<Result<void
     const reset = await host.systemd.resetFailed(service(step.unit));
     if (!reset.ok) return reset;
   }
-  // Without waiting: the unit may be ordered after the very service that runs this.
+  // The start must not block, because the unit may be ordered after the service that runs this code.
   const started = await host.systemd.start(service(step.unit), { noBlock: true });
   if (!started.ok) return started;
   return waitFor(context, {
@@ -137,7 +148,7 @@ async function start(step: StartStep, context: StepContext): Promise<Result<void
     probe: async () => {
       const now = await host.systemd.status(service(step.unit));
       if (!now.ok) return now;
-      // One that has ended already is started again by systemd; what that means is judged while k0s is waited for.
+      // A k0s that has already exited is restarted by systemd. The readiness wait evaluates such exits.
       if (isUp(now.value)) return ok(undefined);
       if (now.value.activeState === "failed") {
         return unitFails(host, step.unit, { how: `failed (${now.value.result})`, isJoining: step.isJoining });
@@ -147,8 +158,11 @@ async function start(step: StartStep, context: StepContext): Promise<Result<void
   });
 }
 
-/** k0s answered once, which is what was waited for: on a slow machine the next question may go unanswered again. */
-const answered = new WeakSet<object>();
+/**
+ * The ready steps for which k0s has responded once. That is enough, because on a slow machine the next query may time
+ * out again.
+ */
+const readySteps = new WeakSet<object>();
 
 export const k0sExecutors: Executors<K0sStep> = {
   "k0s:token": {
@@ -172,10 +186,10 @@ export const k0sExecutors: Executors<K0sStep> = {
   "k0s:ready": {
     argv: () => [shownK0s("status", "-o", "json"), shownK0s("kubectl", "get", "--raw", "/readyz")],
     check: async (step, { host }) =>
-      ok(answered.has(step) || (await whatIsMissing(host)) === undefined ? "done" : "todo"),
+      ok(readySteps.has(step) || (await whatIsMissing(host)) === undefined ? "done" : "todo"),
     run: async (step, context) => {
       const ready = await waitUntilReady(context, { unit: step.unit, isJoining: step.isJoining });
-      if (ready.ok) answered.add(step);
+      if (ready.ok) readySteps.add(step);
       return ready;
     },
   },

@@ -7,8 +7,8 @@ const HANDLED = new Set(
     " ",
   ),
 );
-/** Say nothing, or (format) only what the pattern beside them says too. */
-const SILENT = new Set("$schema $id $comment title description default format".split(" "));
+/** These keywords validate nothing, except `format`, which only repeats the pattern next to it. */
+const IGNORED = new Set("$schema $id $comment title description default format".split(" "));
 
 function keywords(node: unknown, found: Set<string>): Set<string> {
   if (Array.isArray(node)) for (const item of node) keywords(item, found);
@@ -23,7 +23,7 @@ function keywords(node: unknown, found: Set<string>): Set<string> {
 }
 
 test("the validator handles every keyword of the schema", () => {
-  const unhandled = [...keywords(schema, new Set())].filter((word) => !HANDLED.has(word) && !SILENT.has(word));
+  const unhandled = [...keywords(schema, new Set())].filter((word) => !HANDLED.has(word) && !IGNORED.has(word));
   expect(unhandled.filter((word) => !word.startsWith("x-"))).toEqual([]);
 });
 
@@ -31,7 +31,7 @@ const minimal = { apiVersion: "k0s.k0sproject.io/v1beta1", kind: "ClusterConfig"
 const problems = (spec: unknown): string[] =>
   clusterConfigViolations({ ...minimal, spec }).map((one) => `${one.path.join(".")} ${one.kind}`);
 
-test("each kind of mistake is found where it is", () => {
+test("reports each kind of violation at its path", () => {
   expect(problems({})).toEqual([]);
   expect(clusterConfigViolations({ spec: {} }).map((one) => one.kind)).toContain("missing");
   expect(problems({ api: { port: 0 } })).toEqual(["spec.api.port invalid"]);

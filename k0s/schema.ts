@@ -1,14 +1,13 @@
 /**
- * k0s's ClusterConfig schema and the small validator that it needs.
- *
+ * k0s's ClusterConfig schema and a small validator for it.
  * cluster-config.schema.json is derived from the CRD of k0s v1.36.3+k0s.2 (Apache-2.0, github.com/k0sproject/k0s,
- * static/_crds/k0s) with the checks of its Go code added. It is stricter than k0s on purpose:
- * `additionalProperties: false` everywhere, and `x-k0s-rejects-unknown` says what k0s does with an unknown key.
+ * static/_crds/k0s), with the checks from its Go code added. It is deliberately stricter than k0s:
+ * `additionalProperties` is false everywhere, and `x-k0s-rejects-unknown` says what k0s does with an unknown key.
  */
 import clusterConfigSchema from "./cluster-config.schema.json" with { type: "json" };
 import { isMap } from "./merge.ts";
 
-/** The keywords that the schema uses; a test fails when it gains another one. */
+/** The JSON Schema keywords that the k0s schema uses. A test fails if the schema gains another one. */
 export interface Schema {
   readonly $ref?: string;
   readonly type?: string | readonly string[];
@@ -34,11 +33,11 @@ export interface Schema {
   readonly then?: Schema;
   readonly $defs?: Readonly<Record<string, Schema>>;
   readonly "x-k0s-rejects-unknown"?: boolean;
-  /** Unknown keys that k0s drops although it refuses others beside them. */
+  /** The unknown keys that k0s drops here although it rejects other unknown keys. */
   readonly "x-k0s-forgives"?: readonly string[];
-  /** k0s does not look at the value. */
+  /** True if k0s ignores the value. */
   readonly "x-k0s-ignores"?: boolean;
-  /** How a text that is not in the right form is put right. */
+  /** A hint on how to fix a string that does not match the pattern. */
   readonly "x-hint"?: string;
 }
 
@@ -48,17 +47,17 @@ export interface Violation {
   readonly kind: "unknown-key" | "missing" | "invalid";
   readonly path: SchemaPath;
   readonly message: string;
-  /** What k0s does with it, where it does not refuse it. */
+  /** What k0s does with the value, if it does not reject it. */
   readonly effect?: string;
-  /** How it is put right, where the schema says more than what is wrong. */
+  /** A hint on how to fix the value, if the schema has one. */
   readonly hint?: string;
-  /** For an unknown key: the keys that stand there. */
+  /** For an unknown key, the keys that are valid at that position. */
   readonly known?: readonly string[];
-  /** For an unknown key: k0s itself refuses it; else it drops it silently. */
+  /** For an unknown key, true if k0s rejects it and false if k0s silently drops it. */
   readonly isRejected?: boolean;
 }
 
-const NO_ADDRESS = "take one of the two out: each is a way to reach the controllers";
+const EXTERNAL_ADDRESS_CONFLICT_HINT = "take one of the two out: each is a way to reach the controllers";
 
 const root = clusterConfigSchema as unknown as Schema;
 
@@ -96,8 +95,9 @@ function validate(schema: Schema, value: unknown, path: SchemaPath): Violation[]
     }
   }
   if (schema.const !== undefined && !isEqual(value, schema.const)) {
-    // Only node-local load balancing asks for none: k0s's validation of the two together.
-    if (schema.const === "") invalid("is an address that node-local load balancing does not go with", NO_ADDRESS);
+    // Only node-local load balancing requires an empty value: k0s rejects it together with an external address.
+    if (schema.const === "")
+      invalid("is an address that node-local load balancing does not go with", EXTERNAL_ADDRESS_CONFLICT_HINT);
     else invalid(`wanted ${JSON.stringify(schema.const)}`);
   }
   if (schema.enum !== undefined && !schema.enum.some((one) => isEqual(one, value))) {
@@ -149,14 +149,14 @@ function validateList(schema: Schema, value: readonly unknown[], path: SchemaPat
   return found;
 }
 
-/** `spec:` with everything below it commented out. */
-const EMPTIED = {
+/** The violation for a null value, such as `spec:` with everything below it commented out. */
+const EMPTY_VALUE_VIOLATION = {
   message: "is empty",
   effect: "k0s takes its own defaults, and nothing that the document says of it",
   hint: "give it a value, or take the key out",
 };
 
-function takesNull(schema: Schema): boolean {
+function allowsNull(schema: Schema): boolean {
   const { type } = resolve(schema);
   return type === undefined || [type].flat().includes("null");
 }
@@ -175,8 +175,8 @@ function validateMap(schema: Schema, value: Readonly<Record<string, unknown>>, p
   for (const [key, item] of Object.entries(value)) {
     const at = [...path, key];
     const property = Object.hasOwn(known, key) ? known[key] : undefined;
-    if (property !== undefined && item === null && !takesNull(property)) {
-      if (schema.required?.includes(key) !== true) found.push({ kind: "invalid", path: at, ...EMPTIED });
+    if (property !== undefined && item === null && !allowsNull(property)) {
+      if (schema.required?.includes(key) !== true) found.push({ kind: "invalid", path: at, ...EMPTY_VALUE_VIOLATION });
     } else if (property !== undefined) found.push(...validate(property, item, at));
     else if (schema.additionalProperties === false) {
       found.push({

@@ -1,7 +1,13 @@
-/** What of free data is most likely a secret: chart values and manifests are quoted by Helm and Kubernetes. Pure. */
+/**
+ * Finds likely secrets in free-form data such as chart values and manifests, which Helm and Kubernetes quote in their
+ * errors.
+ */
 import { Secret, SECRET_LIKE } from "../lib/core/secret.ts";
 
-/** By its path below `name`. `isSecret`: all of it is one, whatever its keys are called. */
+/**
+ * Returns the values under secret-like keys, by their path below `name`. With `isSecret`, every value counts whatever
+ * its key.
+ */
 export function secretsIn(name: string, data: unknown, isSecret = false): ReadonlyMap<string, Secret> {
   const secrets = new Map<string, Secret>();
   const walk = (value: unknown, path: string, key: string): void => {

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { parse } from "yaml";
 import { writeYaml } from "./yaml.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const nasty = fc.oneof(
@@ -48,7 +48,9 @@ const data = fc.letrec((tie) => ({
   map: fc.dictionary(nasty, tie("value"), { maxKeys: 4 }),
 })).map;
 
-/** Well-formed UTF-16 only: a lone half is not text, and no YAML reader gives it back. */
+/**
+ * Returns false for strings with a lone UTF-16 surrogate, which is not valid text and does not survive any YAML parser.
+ */
 const isText = (value: unknown): boolean =>
   !/[\ud800-\udfff]/.test(
     JSON.stringify(value)
@@ -56,7 +58,7 @@ const isText = (value: unknown): boolean =>
       .replace(/\\ud[89a-f]../g, "\ud800"),
   );
 
-test("what is written reads the same in YAML 1.1 and 1.2", () => {
+test("the output parses the same in YAML 1.1 and 1.2", () => {
   fc.assert(
     fc.property(data, (value) => {
       fc.pre(isText(value));
@@ -64,17 +66,17 @@ test("what is written reads the same in YAML 1.1 and 1.2", () => {
       const expected = JSON.parse(
         JSON.stringify(value, (_, item: unknown) => (Object.is(item, -0) ? 0 : item)),
       ) as unknown;
-      expect(sane(parse(text, { version: "1.1" }))).toEqual(expected);
-      expect(sane(parse(text, { version: "1.2" }))).toEqual(expected);
+      expect(normalizeJson(parse(text, { version: "1.1" }))).toEqual(expected);
+      expect(normalizeJson(parse(text, { version: "1.2" }))).toEqual(expected);
     }),
     { numRuns: 500 },
   );
 }, 60_000);
 
-const sane = (value: unknown): unknown =>
+const normalizeJson = (value: unknown): unknown =>
   JSON.parse(JSON.stringify(value, (_, item: unknown) => (Object.is(item, -0) ? 0 : item)));
 
-test("a key e0 is a key, not the number NaN", () => {
+test("the key e0 is not read as a number", () => {
   expect(parse(writeYaml({ e0: null }), { version: "1.1" })).toEqual({ e0: null });
 });
 
@@ -83,7 +85,7 @@ test("the order of keys does not matter, the order of lists does", () => {
   expect(writeYaml([1, 2])).not.toBe(writeYaml([2, 1]));
 });
 
-test("lists and maps are laid out as people write them", () => {
+test("lists and maps use the conventional block layout", () => {
   expect(writeYaml({ list: [{ name: "a", values: "x: 1\ny: 2\n" }, [1, 2], {}], on: true })).toBe(`list:
   - name: "a"
     values: |

@@ -1,15 +1,18 @@
 /**
- * The YAML that k0s and Helm read. Both read YAML 1.1 (sigs.k8s.io/yaml), the rest of the world 1.2, so what is
- * written here reads the same in both: every string is quoted (or a literal block), keys are plain only where no
- * version takes them for something else, floats keep their dot, maps are sorted. Equal data, equal bytes.
+ * Writes YAML for k0s and Helm. Both parse YAML 1.1 (sigs.k8s.io/yaml) while most other tools parse 1.2, so the output
+ * means the same in both: every string is quoted or a literal block, ambiguous keys are quoted, and floats keep their
+ * dot. Maps are sorted, so equal data gives equal bytes.
  */
 
-/** Line breaks of YAML 1.1, non-characters and controls: written as escapes. */
+/** Matches the characters that must be escaped: YAML 1.1's extra line breaks, non-characters and control characters. */
 // oxlint-disable-next-line no-control-regex
 const ESCAPED =
   /[\u007f-\u009f\u2028\u2029\ufeff\ufffe\uffff]|[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/g;
 
-/** With a letter other than e: some readers of 1.1 take `e0` for a number. */
+/**
+ * Matches keys that need no quotes. They must contain a letter other than e, because some YAML 1.1 parsers read `e0` as
+ * a number.
+ */
 const PLAIN_KEY = /^(?=.*[A-DF-Za-df-z])[A-Za-z_][A-Za-z0-9_./-]*$/;
 const NOT_PLAIN = /^(?:y|n|yes|no|on|off|true|false|null)$/i;
 
@@ -30,7 +33,10 @@ function writeNumber(value: number): string {
   return /^-?\d+e/.test(text) ? text.replace("e", ".0e") : text;
 }
 
-/** A literal block keeps a diff readable; only text that both versions fold in no way may stand in one. */
+/**
+ * Returns true if the text can be a literal block, which keeps diffs readable. Only text that neither YAML version
+ * would alter qualifies.
+ */
 function canBeBlock(text: string): boolean {
   if (!text.includes("\n") || !text.endsWith("\n") || text.endsWith("\n\n")) return false;
   if (text.startsWith("\n") || text.startsWith(" ")) return false;
@@ -58,7 +64,7 @@ function writeScalar(value: unknown, indent: string): string {
   }
 }
 
-/** Adds the lines of a map or list that is not empty, each with its indentation. */
+/** Appends the indented lines of a non-empty map or list. */
 function writeLines(value: object, indent: string, lines: string[]): void {
   const put = (head: string, item: unknown): void => {
     const deeper = `${indent}  `;
@@ -80,7 +86,10 @@ function writeLines(value: object, indent: string, lines: string[]): void {
   }
 }
 
-/** Plain data (no undefined inside lists) as one YAML document that ends in a line break. */
+/**
+ * Formats plain data as one YAML document that ends in a newline and means the same in YAML 1.1 and 1.2. Lists must not
+ * contain undefined.
+ */
 export function writeYaml(value: unknown): string {
   if (isScalar(value)) return `${writeScalar(value, "  ")}\n`;
   const object = value as object;

@@ -1,4 +1,4 @@
-/** Looks at peers, asks them, and points them to where their names lead by now. */
+/** Inspects and probes WireGuard peers, and updates the endpoints whose DNS names have changed. */
 import type { Host } from "../lib/core/ports.ts";
 import { isMoved, nextAddress, parseAhosts, setEndpointArgv, staleEndpoints } from "./endpoints.ts";
 import type { InterfaceStatus } from "./model.ts";
@@ -7,29 +7,32 @@ import { peerIn } from "./peers.ts";
 import type { OverlayMemory, PeerProbe, WatchedOverlay } from "./watch.ts";
 import { isUnanswered, pingArgv, remembered } from "./watch.ts";
 
-/** Every interface of the kernel's; none where wg can't be asked. */
+/** Reads all of the kernel's WireGuard interfaces. Returns an empty list if `wg` fails. */
 export async function readInterfaces(host: Host): Promise<readonly InterfaceStatus[]> {
   const dump = await host.exec({ argv: ["wg", "show", "all", "dump"], timeoutMs: 10_000 });
   return parseWgDump(dump.exitCode === 0 ? dump.stdout : "");
 }
 
-/** `undefined`: the answer would mean nothing, as when nobody answers small packets either. At most some ten seconds. */
+/**
+ * Pings a peer and returns whether it replied, in about ten seconds at most. Returns undefined if the result is
+ * inconclusive, as when small packets get no reply either.
+ */
 export async function ask(host: Host, { kind, target, overlay, bytes }: PeerProbe): Promise<boolean | undefined> {
   const isAnswered = async (argv: readonly string[]): Promise<boolean | undefined> => {
-    const ran = await host.exec({ argv, timeoutMs: 10_000 });
-    return ran.exitCode === null ? undefined : ran.exitCode === 0;
+    const result = await host.exec({ argv, timeoutMs: 10_000 });
+    return result.exitCode === null ? undefined : result.exitCode === 0;
   };
   if (kind === "ping") return isAnswered(pingArgv(target));
   const full = pingArgv(target, { device: overlay, bytes });
   if ((await isAnswered(full)) === true) return true;
   if ((await isAnswered(pingArgv(target, { device: overlay }))) !== true) return undefined;
-  // Both of the first two may have been lost by chance.
+  // Try full-size packets once more, because the first two may have been lost by chance.
   return isAnswered(full);
 }
 
 /**
- * Points peers whose name has another address by now to it, without touching the netdev (that would drop all sessions).
- * To be called every half minute or so; says what moved.
+ * Updates the endpoint of each silent peer whose DNS name now has another address, and returns a message for each move.
+ * It leaves the netdev alone, because changing that would drop all sessions. Call it about every 30 seconds.
  */
 export async function refreshEndpoints(
   host: Host,
@@ -45,7 +48,7 @@ export async function refreshEndpoints(
     const next = nextAddress(stale.address, addresses);
     if (next === undefined || status === undefined) continue;
     const hasMoved = isMoved(stale.address, addresses);
-    // An idle peer is well where it is; one that does not answer may do so at another of its addresses.
+    // An idle peer is left alone. One that does not respond is tried at its next address.
     if (!hasMoved && !isUnanswered(remembered(memory, stale.name, stale.publicKey), status)) continue;
     const set = await host.exec({ argv: setEndpointArgv(stale, next), timeoutMs: 10_000 });
     if (set.exitCode === 0 && hasMoved)

@@ -5,7 +5,7 @@ import { nextAddress, parseAhosts, splitEndpoint } from "./endpoints.ts";
 import type { OverlayMemory } from "./watch.ts";
 import { readInterfaces, refreshEndpoints } from "./ask-peers.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const key = "STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE=";
@@ -15,7 +15,9 @@ const spec = (endpoint: string) => ({
 });
 const nowMs = 1_800_000_000_000;
 
-/** wg with one peer that answered so many seconds ago; the resolver gives these addresses. */
+/**
+ * Creates a host with one peer whose last handshake was `ageSeconds` ago, and a resolver that returns these addresses.
+ */
 function machine(options: { endpoint: string; ageSeconds: number; resolved: readonly string[] }) {
   return fakeHost({
     nowMs,
@@ -30,13 +32,13 @@ function machine(options: { endpoint: string; ageSeconds: number; resolved: read
 }
 const refresh = async (host: ReturnType<typeof machine>, endpoint: string, memory: OverlayMemory = []) =>
   refreshEndpoints(host, [spec(endpoint)], await readInterfaces(host), memory);
-/** A peer that was silent before, and more was sent since. */
+/** The watch state of a peer that lost its session and has been sent more data since. */
 const unanswered: OverlayMemory = [{ overlay: "wg0", publicKey: key, sentAtLoss: 0 }];
 const commands = (host: ReturnType<typeof machine>): string[] =>
   host.calls.filter((call) => /^exec (wg set|getent)/.test(call)).map((call) => call.slice(5));
 
-describe("refreshEndpoints", () => {
-  test("a peer whose name moved is followed, without touching the netdev", async () => {
+describe("refreshPeerEndpoints", () => {
+  test("follows a peer whose name has a new address, without touching the netdev", async () => {
     const host = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 200, resolved: ["192.0.2.9"] });
     expect(await refresh(host, "hub.example.net:51820")).toEqual([
       "overlay wg0: peer hub.example.net moved from 192.0.2.1 to 192.0.2.9",
@@ -47,7 +49,7 @@ describe("refreshEndpoints", () => {
     ]);
   });
 
-  test("a peer that answers, or has a fixed address, or did not resolve yet, is left alone", async () => {
+  test("leaves a peer alone if it responds, has a fixed address or has not resolved yet", async () => {
     const fresh = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 100, resolved: ["192.0.2.9"] });
     await refresh(fresh, "hub.example.net:51820");
     const fixed = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 900, resolved: ["192.0.2.9"] });
@@ -57,14 +59,14 @@ describe("refreshEndpoints", () => {
     expect([fresh, fixed, waiting].flatMap(commands)).toEqual([]);
   });
 
-  test("same address, or no answer of the resolver: nothing is changed", async () => {
+  test("changes nothing if the address is the same or the resolver returns none", async () => {
     for (const resolved of [["192.0.2.1"], []]) {
       const host = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 900, resolved });
       expect(await refresh(host, "hub.example.net:51820")).toEqual([]);
     }
   });
 
-  test("both families get their turn, and IPv6 is bracketed", async () => {
+  test("alternates between address families and puts IPv6 in brackets", async () => {
     const host = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 900, resolved: ["192.0.2.1", "2001:db8::1"] });
     expect(await refresh(host, "hub.example.net:51820", unanswered)).toEqual([]);
     expect(commands(host).at(-1)).toBe(`wg set wg0 peer ${key} endpoint [2001:db8::1]:51820`);
@@ -72,20 +74,20 @@ describe("refreshEndpoints", () => {
   });
 });
 
-test("an idle peer stays at the one of its addresses that it has: nothing failed there", async () => {
+test("an idle peer keeps its current address", async () => {
   const host = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 900, resolved: ["192.0.2.1", "2001:db8::1"] });
   const idle: OverlayMemory = [{ overlay: "wg0", publicKey: key, sentAtLoss: 1 }];
   expect(await refresh(host, "hub.example.net:51820", idle)).toEqual([]);
   expect(commands(host)).toEqual(["getent ahosts hub.example.net"]);
 });
 
-test("a peer that roamed and is heard there is left where it is, whatever its name says", async () => {
+test("a peer that roamed and still responds keeps its address, whatever its name resolves to", async () => {
   const host = machine({ endpoint: "198.51.100.7:40000", ageSeconds: 30, resolved: ["192.0.2.1"] });
   expect(await refresh(host, "hub.example.net:51820", unanswered)).toEqual([]);
   expect(commands(host)).toEqual([]);
 });
 
-test("parsers take any text", () => {
+test("the parsers never throw", () => {
   expect(splitEndpoint("[2001:db8::1]:51820")).toEqual({ host: "2001:db8::1", port: 51820 });
   expect(parseAhosts("fe80::1%eth0 STREAM\n192.0.2.1 STREAM x\n192.0.2.1 DGRAM\n")).toEqual(["192.0.2.1"]);
   fc.assert(fc.property(fc.string(), (text) => void [splitEndpoint(text), parseAhosts(text)]));

@@ -1,29 +1,38 @@
-/** networkd resolves a peer's name once and never again; whose address moved is dead for ever. These say which to move. */
+/**
+ * Decides which peer endpoints to resolve again. networkd resolves a peer's name only once, so a peer whose address
+ * changes would stay unreachable.
+ */
 import type { WireguardSpec } from "../config/document.ts";
 import { parseIp } from "../config/ip.ts";
 import type { InterfaceStatus } from "./model.ts";
 
-/** WireGuard tries a new handshake every 120 s, and a session ends after 180 s. */
+/**
+ * The age at which a handshake counts as stale. WireGuard attempts a new one every 120 s, and a session ends after 180
+ * s.
+ */
 export const staleAfterSeconds = 150;
 
 export interface StaleEndpoint {
   readonly name: string;
   readonly publicKey: string;
-  /** As the document has it. */
+  /** The endpoint's DNS name from the document. */
   readonly host: string;
   readonly port: number;
-  /** The address that it has now. */
+  /** The address that the interface currently uses for the peer. */
   readonly address: string;
 }
 
-/** `host:port` or `[address]:port`. */
+/** Splits an endpoint of the form `host:port` or `[address]:port`. */
 export function splitEndpoint(endpoint: string): { readonly host: string; readonly port: number } | undefined {
   const match = /^(?:\[([^\]]+)\]|([^:\s]+)):(\d{1,5})$/.exec(endpoint);
   const host = match?.[1] ?? match?.[2];
   return host === undefined ? undefined : { host, port: Number(match?.[3]) };
 }
 
-/** Peers by name that have not answered for too long. One that never resolved is not among them: networkd retries those. */
+/**
+ * Finds the peers with a DNS name whose last handshake is too old. Peers whose name never resolved are left out,
+ * because networkd retries those.
+ */
 export function staleEndpoints(
   specs: readonly Pick<WireguardSpec, "name" | "peers">[],
   interfaces: readonly InterfaceStatus[],
@@ -41,23 +50,26 @@ export function staleEndpoints(
   );
 }
 
-const valueOf = (text: string): string => {
+const addressKey = (text: string): string => {
   const ip = parseIp(text);
   return ip === undefined ? text : `${ip.family}:${ip.value}`;
 };
 
-/** Does its name lead elsewhere by now? Not when the resolver knows nothing. */
+/** Returns true if the name no longer resolves to the current address. An empty DNS result does not count as a move. */
 export const isMoved = (current: string, resolved: readonly string[]): boolean =>
-  resolved.length > 0 && !resolved.some((address) => valueOf(address) === valueOf(current));
+  resolved.length > 0 && !resolved.some((address) => addressKey(address) === addressKey(current));
 
-/** The address to try next; undefined when the present one is all there is. Each of several gets its turn. */
+/** Returns the next address to try, cycling through the resolved ones, or undefined if there is no other. */
 export function nextAddress(current: string, resolved: readonly string[]): string | undefined {
-  const at = resolved.findIndex((address) => valueOf(address) === valueOf(current));
+  const at = resolved.findIndex((address) => addressKey(address) === addressKey(current));
   const next = resolved[(at + 1) % Math.max(resolved.length, 1)];
-  return next === undefined || valueOf(next) === valueOf(current) ? undefined : next;
+  return next === undefined || addressKey(next) === addressKey(current) ? undefined : next;
 }
 
-/** `getent ahosts NAME`: each address once, in the resolver's order; zones of link-local addresses are left out. */
+/**
+ * Parses `getent ahosts NAME` into distinct addresses in the resolver's order. Link-local addresses with a zone are
+ * left out.
+ */
 export function parseAhosts(stdout: string): readonly string[] {
   const addresses = stdout.split("\n").map((line) => line.split(/\s+/)[0] ?? "");
   return [...new Set(addresses.filter((address) => parseIp(address) !== undefined))];

@@ -1,6 +1,6 @@
 import { createPrivateKey, createPublicKey } from "node:crypto";
 
-/** 32 random bytes → a private key in base64, clamped as `wg genkey` does (RFC 7748, section 5). */
+/** Turns 32 random bytes into a base64 private key, clamped as `wg genkey` does (RFC 7748, section 5). */
 export function privateKeyFrom(random: Uint8Array): string {
   const key = Uint8Array.from(random.subarray(0, 32));
   key[0] = (key[0] ?? 0) & 248;
@@ -8,10 +8,13 @@ export function privateKeyFrom(random: Uint8Array): string {
   return Buffer.from(key).toString("base64");
 }
 
-/** The PKCS #8 wrapping of a raw X25519 key (RFC 8410): node:crypto takes no bare one. */
+/** The PKCS #8 prefix for a raw X25519 key (RFC 8410), which is needed because node:crypto accepts no bare key. */
 const pkcs8Prefix = Buffer.from("302e020100300506032b656e04220420", "hex");
 
-/** As `wg pubkey`, without the private key passing through another process; undefined when it is no key. */
+/**
+ * Derives the public key as `wg pubkey` does, without passing the private key to another process. Returns undefined for
+ * an invalid key.
+ */
 export function publicKeyOf(privateKey: string): string | undefined {
   const text = privateKey.trim();
   if (!isKey(text)) return undefined;
@@ -20,5 +23,5 @@ export function publicKeyOf(privateKey: string): string | undefined {
   return key.export({ format: "der", type: "spki" }).subarray(-32).toString("base64");
 }
 
-/** Base64 of 32 bytes. */
+/** Returns true if the text is the base64 encoding of 32 bytes. */
 export const isKey = (text: string): boolean => /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/.test(text);

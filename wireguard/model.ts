@@ -1,47 +1,47 @@
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import type { StepBase } from "../lib/core/step.ts";
 
-/** A file that holds a key and nothing else. */
+/** A file that holds a single WireGuard key. */
 export interface KeyFile {
   readonly path: string;
-  /** Where the key comes from: a secret's field. Absent: made on this node, and never leaving it. */
+  /** The document field that supplies the key. Absent if the node generates the key, which then never leaves it. */
   readonly field?: string;
-  /** For the private key: the file that says that this node made it. */
+  /** For a private key, the marker file which shows that this node generated it. */
   readonly madeMark?: string;
 }
 
 export interface WireguardKeyStep extends StepBase {
   readonly kind: "wireguard:key";
-  /** The private key first, then those shared with single peers. */
+  /** The private key first, then the peers' preshared keys. */
   readonly keys: readonly KeyFile[];
 }
 
 export interface WireguardInterfaceStep extends StepBase {
   readonly kind: "wireguard:interface";
   readonly name: string;
-  /** CIDRs that must be on it when it is up. */
+  /** The addresses, in CIDR form, that the interface must have to count as up. */
   readonly addresses: readonly string[];
   readonly mtu?: number;
   readonly netdevPath: string;
-  /** Where the keys are that it shares with single peers, by their public keys. */
+  /** The path of each preshared key file, by the peer's public key. */
   readonly sharedKeyPaths: ReadonlyMap<string, string>;
   readonly files: readonly RenderedFile[];
 }
 
 export type WireguardStep = WireguardKeyStep | WireguardInterfaceStep;
 
-/** One peer of `wg show all dump`, without the key that it shares with us. */
+/** One peer from `wg show all dump`, without its preshared key. */
 export interface PeerStatus {
   readonly publicKey: string;
   readonly endpoint?: string;
   readonly allowedIPs: readonly string[];
-  /** Seconds since 1970; absent: never. */
+  /** The time of the last handshake in Unix seconds. Absent if there never was one. */
   readonly latestHandshake?: number;
   readonly receivedBytes: number;
   readonly sentBytes: number;
 }
 
-/** One interface of `wg show all dump`, without its private key. */
+/** One interface from `wg show all dump`, without its private key. */
 export interface InterfaceStatus {
   readonly name: string;
   readonly publicKey?: string;
@@ -49,11 +49,11 @@ export interface InterfaceStatus {
   readonly peers: readonly PeerStatus[];
 }
 
-/** `networkctl status --json`, as far as it says whether the interface is up. */
+/** The fields of `networkctl status --json` that show whether an interface is up. */
 export interface LinkStatus {
   readonly isUp: boolean;
   readonly isConfigured: boolean;
   readonly mtu: number;
-  /** With prefix length. */
+  /** The addresses with their prefix lengths. */
   readonly addresses: readonly string[];
 }

@@ -3,8 +3,8 @@ import type { InterfaceStatus, LinkStatus, PeerStatus } from "./model.ts";
 import { parseJson } from "../lib/core/json.ts";
 
 /**
- * `wg show all dump`. The second field of an interface is its private key, the third of a peer the key shared with it:
- * neither leaves this function.
+ * Parses `wg show all dump`. The second field of an interface is its private key and the third field of a peer is its
+ * preshared key. Neither is returned.
  */
 export function parseWgDump(stdout: string): readonly InterfaceStatus[] {
   const interfaces = new Map<string, { head: Omit<InterfaceStatus, "peers">; peers: PeerStatus[] }>();
@@ -35,8 +35,8 @@ export function parseWgDump(stdout: string): readonly InterfaceStatus[] {
 }
 
 /**
- * Are these the keys that an interface of `wg show all dump` runs with? `shared`: by the peer's public key. Nothing of
- * the dump leaves this function. True where it does not say.
+ * Returns true if an interface in `wg show all dump` uses these keys, or if the dump does not show otherwise. `shared`
+ * holds the preshared keys by peer public key. No key from the dump is returned.
  */
 export function runsWithKeys(
   stdout: string,
@@ -72,7 +72,7 @@ const link = z.looseObject({
     .nullish(),
 });
 
-/** `networkctl --json=short status NAME`; undefined when there is no such link. */
+/** Parses `networkctl --json=short status NAME`. Returns undefined if there is no such link. */
 export function parseNetworkctl(stdout: string): LinkStatus | undefined {
   const parsed = link.safeParse(parseJson(stdout));
   if (!parsed.success) return undefined;
@@ -89,7 +89,7 @@ export function parseNetworkctl(stdout: string): LinkStatus | undefined {
   };
 }
 
-/** Bytes → text; IPv6 in full, to be compared as numbers. */
+/** Formats address bytes as text. IPv6 is not shortened, because addresses are compared numerically. */
 function formatAddress(bytes: readonly number[]): string {
   if (bytes.length === 4) return bytes.join(".");
   const words: string[] = [];

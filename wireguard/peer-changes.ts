@@ -1,4 +1,4 @@
-/** What has to be done to a running overlay so that it has the peers of its netdev, and no other peer notices. */
+/** Plans the changes that give a running overlay the peers in its netdev file without disturbing the other peers. */
 import { maskCidr } from "../config/ip.ts";
 import type { PeerStatus } from "./model.ts";
 
@@ -10,7 +10,7 @@ export interface NetdevPeer {
   readonly keyPath: string | undefined;
 }
 
-/** Reads back what render.ts wrote: an undo has the file, and no document. */
+/** Parses the peers from a netdev file that render.ts wrote. A rollback has only the file and no document. */
 export function parseNetdevPeers(netdev: string): readonly NetdevPeer[] {
   const [, ...sections] = netdev.split(/^\[WireGuardPeer\]$/m);
   return sections.map((section) => {
@@ -31,8 +31,8 @@ export const withKey = <P extends { readonly publicKey: string }>(peers: readonl
 const sorted = (ranges: readonly string[]): string => ranges.map(maskCidr).toSorted().join(",");
 
 /**
- * The arguments of `wg set NAME peer KEY`, without the endpoint. Ranges that are right are not set again: the kernel
- * removes them all before it adds the first.
+ * Returns the arguments for `wg set NAME peer KEY`, except the endpoint. Unchanged allowed IPs are not set again,
+ * because the kernel removes them all before adding the new ones.
  */
 export function peerSettings(peer: NetdevPeer, old: NetdevPeer | undefined, running: PeerStatus | undefined): string[] {
   const isNew = running === undefined;
@@ -44,11 +44,17 @@ export function peerSettings(peer: NetdevPeer, old: NetdevPeer | undefined, runn
 }
 
 /**
- * `shown`: `ip -4|-6 route show dev NAME`. networkd's routes to peers are `proto static`, and so are these; those of the
- * kernel and of a CNI stay.
+ * Returns the `ip route` commands that make an overlay's routes match its peers. `routeOutput` is from `ip -4|-6 route
+ * show dev NAME`. Only `proto static` routes, like networkd's and these, are removed. Those of the kernel and the CNI
+ * stay.
  */
-export function routeChanges(name: string, family: 4 | 6, shown: string, peers: readonly NetdevPeer[]): string[][] {
-  const routes = (shown.match(/^(?:[\da-f]*[.:]|default ).*/gm) ?? []).map((line) => {
+export function routeChanges(
+  name: string,
+  family: 4 | 6,
+  routeOutput: string,
+  peers: readonly NetdevPeer[],
+): string[][] {
+  const routes = (routeOutput.match(/^(?:[\da-f]*[.:]|default ).*/gm) ?? []).map((line) => {
     const [to = ""] = line.replace(/^default/, family === 4 ? "0.0.0.0/0" : "::/0").split(" ");
     const range = maskCidr(to.includes("/") ? to : `${to}/${family === 4 ? 32 : 128}`);
     return { range, isOurs: line.includes(" proto static") && !line.includes(" via ") };

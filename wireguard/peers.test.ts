@@ -16,84 +16,89 @@ const status = (more: Partial<PeerStatus> = {}): PeerStatus => ({
   ...more,
 });
 const at = (ageSeconds: number) => ({ latestHandshake: now - ageSeconds, receivedBytes: 9, sentBytes: 900 });
-const judged = (seen: PeerStatus | undefined, history: PeerHistory = {}, endpoint?: string) =>
+const evaluate = (seen: PeerStatus | undefined, history: PeerHistory = {}, endpoint?: string) =>
   judgePeer({}, { publicKey: key, ...(endpoint === undefined ? {} : { endpoint }) }, seen, history, now);
 
-describe("why a peer is not heard", () => {
-  const cases: readonly (readonly [why: string, PeerState, RegExp, ReturnType<typeof judged>])[] = [
-    ["it answers", "up", /^$/, judged(status({ endpoint: "192.0.2.1:1", ...at(179) }))],
+describe("diagnosing a peer's state", () => {
+  const cases: readonly (readonly [why: string, PeerState, RegExp, ReturnType<typeof evaluate>])[] = [
+    ["a recent handshake is up", "up", /^$/, evaluate(status({ endpoint: "192.0.2.1:1", ...at(179) }))],
     [
-      "a wrong key, or a dead peer: WireGuard says nothing to either",
+      "no handshake at all is silent, from a wrong key or a dead peer",
       "silent",
       /no handshake ever with 192\.0\.2\.1:51820: a wrong key on either side/,
-      judged(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 })),
+      evaluate(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 })),
     ],
     [
-      "a wrong key: the machine itself answers",
+      "a silent peer whose machine answers ping suggests a wrong key",
       "silent",
       /whose machine answers ping: a wrong key/,
-      judged(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 }), { answersPing: true }),
+      evaluate(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 }), { answersPing: true }),
     ],
     [
-      "a dead peer",
+      "a peer whose machine does not answer ping is unreachable",
       "unreachable",
       /does not answer ping either/,
-      judged(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 }), { answersPing: false }),
+      evaluate(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 }), { answersPing: false }),
     ],
     [
-      "its name does not resolve",
+      "a peer whose name does not resolve is unresolved",
       "unresolved",
       /no address is known for 'hub\.example\.net'/,
-      judged(status(), {}, "hub.example.net:51820"),
+      evaluate(status(), {}, "hub.example.net:51820"),
     ],
-    ["it is behind NAT and has to call", "waiting", /waits for its call/, judged(status())],
-    ["nothing was sent to it", "idle", /nothing was sent/, judged(status({ endpoint: "192.0.2.1:1" }))],
+    ["a peer without an endpoint is waited for", "waiting", /waits for its call/, evaluate(status())],
     [
-      "the preshared keys differ: its first message is right, and ours is not",
+      "a peer that was never sent anything is idle",
+      "idle",
+      /nothing was sent/,
+      evaluate(status({ endpoint: "192.0.2.1:1" })),
+    ],
+    [
+      "received data without a handshake suggests different preshared keys",
       "unfinished",
       /preshared keys differ/,
-      judged(status({ endpoint: "192.0.2.1:51820", receivedBytes: 444, sentBytes: 276 })),
+      evaluate(status({ endpoint: "192.0.2.1:51820", receivedBytes: 444, sentBytes: 276 })),
     ],
     [
-      "it died",
+      "a peer that stopped responding is stale",
       "stale",
       /not heard for 10 min although this node sends to 192\.0\.2\.1:1$/,
-      judged(status({ endpoint: "192.0.2.1:1", ...at(600) }), { sentAtLoss: 800 }),
+      evaluate(status({ endpoint: "192.0.2.1:1", ...at(600) }), { sentAtLoss: 800 }),
     ],
     [
-      "nobody uses the tunnel",
+      "an unused tunnel is idle",
       "idle",
       /nothing is sent/,
-      judged(status({ endpoint: "192.0.2.1:1", ...at(600) }), { sentAtLoss: 900 }),
+      evaluate(status({ endpoint: "192.0.2.1:1", ...at(600) }), { sentAtLoss: 900 }),
     ],
     [
-      "the way carries less than the overlay takes",
+      "a path with a smaller MTU than the overlay is narrow",
       "narrow",
       /packets of 1420 bytes do not get through/,
-      judged(status({ endpoint: "192.0.2.1:1", ...at(10) }), { takesFullSize: false }),
+      evaluate(status({ endpoint: "192.0.2.1:1", ...at(10) }), { takesFullSize: false }),
     ],
     [
-      "the document gives this node its own key as a peer's: it was said that somebody had changed the interface",
+      "a peer with this node's own key is missing, and the cause says so",
       "missing",
       /its public key is this node's own/,
       judgePeer({ ownKey: key }, { publicKey: key }, undefined, {}, now),
     ],
-    ["somebody took it off the interface", "missing", /the interface does not have it/, judged(undefined)],
+    ["a peer removed from the interface is missing", "missing", /the interface does not have it/, evaluate(undefined)],
   ];
-  for (const [why, state, words, found] of cases) {
+  for (const [why, state, causePattern, found] of cases) {
     test(why, () => {
       expect(found.state).toBe(state);
-      expect(found.cause ?? "").toMatch(words);
+      expect(found.cause ?? "").toMatch(causePattern);
     });
   }
 
-  test("a peer that may be quiet troubles nobody, one that should answer does", () => {
+  test("a peer that may be quiet needs no attention, but one that should respond does", () => {
     const quiet = new Set<PeerState>(["up", "idle", "waiting", "unknown"]);
     for (const [, state] of cases) expect(isTroubled(state)).toBe(!quiet.has(state));
   });
 });
 
-test("as wg shows it: heard just then, and not heard an hour later", () => {
+test("a captured peer is up right after its handshake and stale an hour later", () => {
   const [found] = parseWgDump(readFileSync(join(import.meta.dir, "testdata/wg-show-all-dump-up.txt"), "utf8"));
   const [peer] = found?.peers ?? [];
   if (peer?.latestHandshake === undefined) throw new Error("no handshake in the sample");
@@ -101,7 +106,7 @@ test("as wg shows it: heard just then, and not heard an hour later", () => {
   expect(judgePeer({}, { publicKey: key }, peer, { sentAtLoss: 0 }, peer.latestHandshake + 3600).state).toBe("stale");
 });
 
-test("a packet of full size goes to an address that only this peer has", () => {
+test("a full-size probe goes to an address that belongs to this peer alone", () => {
   const overlay = { address: ["10.10.0.1/24", "fd10::1/64"] };
   expect(probeTarget(overlay, { allowedIPs: ["10.244.1.0/24", "192.0.2.7/32", "10.10.0.2/32"] })).toBe("10.10.0.2");
   expect(probeTarget(overlay, { allowedIPs: ["fd10::2/128"] })).toBe("fd10::2");
@@ -109,7 +114,7 @@ test("a packet of full size goes to an address that only this peer has", () => {
   expect(probeTarget(overlay, { allowedIPs: ["10.10.0.0/24", "0.0.0.0/0"] })).toBeUndefined();
 });
 
-test("a peer is called by the beginning of its key and its endpoint", () => {
+test("a peer is labelled with the start of its key and its endpoint", () => {
   expect(peerName({ publicKey: key, endpoint: "hub.example.net:51820" })).toBe("STD2rTn0… (hub.example.net:51820)");
   expect(peerName({ publicKey: key })).toBe("STD2rTn0…");
 });

@@ -1,15 +1,17 @@
 /**
- * How it stands with a peer, and why, as far as this side can tell: WireGuard itself answers nobody whose key it does not
- * know, so that a wrong key and a dead peer look alike on the wire. Pure.
+ * Diagnoses a peer's state and its likely cause from this side of the tunnel. WireGuard never responds to an unknown
+ * key, so a wrong key and a dead peer look the same on the wire.
  */
 import type { WireguardPeer, WireguardSpec } from "../config/document.ts";
 import { parseCidr } from "../config/ip.ts";
 import { splitEndpoint } from "./endpoints.ts";
 import type { InterfaceStatus, PeerStatus } from "./model.ts";
 
-/** A session ends after so long (REJECT_AFTER_TIME); whoever has something to say makes a new one before. */
+/**
+ * A WireGuard session ends after this long (REJECT_AFTER_TIME). A peer with data to send starts a new one before that.
+ */
 const SESSION_SECONDS = 180;
-/** What an interface gets that is not told otherwise. */
+/** The MTU of a WireGuard interface that sets none. */
 export const DEFAULT_MTU = 1420;
 
 /**
@@ -31,13 +33,13 @@ export type PeerState =
   | "missing"
   | "unknown";
 
-/** What one look does not tell: found out over time, or by asking (wireguard/watch.ts). */
+/** Facts about a peer that a single snapshot does not show, gathered over time or by probes (wireguard/watch.ts). */
 export interface PeerHistory {
-  /** Bytes sent when it was first seen without a session; absent while it has one. */
+  /** The sent-bytes counter when the peer was first seen without a session. Absent while it has one. */
   readonly sentAtLoss?: number;
-  /** Does the machine behind its endpoint answer ping? Many are told not to. */
+  /** True if the machine at the peer's endpoint answers ping. Many are configured not to. */
   readonly answersPing?: boolean;
-  /** Do packets as large as the overlay takes reach it? */
+  /** True if packets of the overlay's full MTU reach the peer. */
   readonly takesFullSize?: boolean;
 }
 
@@ -47,8 +49,8 @@ export interface PeerVerdict {
   readonly cause?: string;
 }
 
-/** States that a person should look at. */
-const TROUBLED = new Set<PeerState>([
+/** The states that need an operator's attention. */
+const PROBLEM_STATES = new Set<PeerState>([
   "narrow",
   "unresolved",
   "silent",
@@ -57,7 +59,7 @@ const TROUBLED = new Set<PeerState>([
   "stale",
   "missing",
 ]);
-export const isTroubled = (state: PeerState): boolean => TROUBLED.has(state);
+export const isTroubled = (state: PeerState): boolean => PROBLEM_STATES.has(state);
 
 export const peerIn = (
   interfaces: readonly InterfaceStatus[],
@@ -77,7 +79,7 @@ export function judgePeer(
   nowSeconds: number,
 ): PeerVerdict {
   if (status === undefined) {
-    // The kernel passes over such a peer without a word.
+    // The kernel silently ignores a peer that has the interface's own key.
     const cause =
       peer.publicKey === ownKey
         ? "its public key is this node's own: the document needs that of the other side"
@@ -89,17 +91,17 @@ export function judgePeer(
     const cause = `packets of ${mtu ?? DEFAULT_MTU} bytes do not get through, small ones do: a link on the way carries less; a smaller mtu for the overlay on both sides`;
     return { state: "narrow", cause };
   }
-  if (status.latestHandshake === undefined) return judgeUnheard(peer, status, history);
-  // A tunnel that nobody uses makes no handshakes; only what is sent without an answer is a fault.
+  if (status.latestHandshake === undefined) return diagnoseWithoutHandshake(peer, status, history);
+  // An unused tunnel makes no handshakes, so only unanswered traffic counts as a fault.
   if (history.sentAtLoss === undefined || status.sentBytes <= history.sentAtLoss) {
     return { state: "idle", cause: "nothing is sent to it" };
   }
   const minutes = Math.floor((nowSeconds - status.latestHandshake) / 60);
-  const cause = `not heard for ${minutes} min although this node sends to ${status.endpoint ?? "it"}${pingWords(history)}`;
+  const cause = `not heard for ${minutes} min although this node sends to ${status.endpoint ?? "it"}${pingSuffix(history)}`;
   return { state: "stale", cause };
 }
 
-function judgeUnheard(
+function diagnoseWithoutHandshake(
   { endpoint }: Pick<WireguardPeer, "endpoint">,
   status: PeerStatus,
   history: PeerHistory,
@@ -116,17 +118,20 @@ function judgeUnheard(
   }
   if (status.sentBytes === 0) return { state: "idle", cause: "nothing was sent to it yet" };
   const what = `no handshake ever with ${status.endpoint}`;
-  if (history.answersPing === false) return { state: "unreachable", cause: `${what}${pingWords(history)}` };
-  const how = "a wrong key on either side, another port, or something on the way drops it";
-  return { state: "silent", cause: `${what}${pingWords(history)}: ${how}` };
+  if (history.answersPing === false) return { state: "unreachable", cause: `${what}${pingSuffix(history)}` };
+  const likelyCauses = "a wrong key on either side, another port, or something on the way drops it";
+  return { state: "silent", cause: `${what}${pingSuffix(history)}: ${likelyCauses}` };
 }
 
-function pingWords({ answersPing }: PeerHistory): string {
+function pingSuffix({ answersPing }: PeerHistory): string {
   if (answersPing === undefined) return "";
   return answersPing ? ", whose machine answers ping" : ", whose machine does not answer ping either";
 }
 
-/** Where a packet of full size can be sent to a peer: an address that is its alone, in the overlay's own network if any. */
+/**
+ * Returns an address for probing a peer with full-size packets: a single-host entry of its allowed IPs, preferably in
+ * the overlay's own network.
+ */
 export function probeTarget(
   { address }: Pick<WireguardSpec, "address">,
   { allowedIPs }: Pick<WireguardPeer, "allowedIPs">,
@@ -136,14 +141,14 @@ export function probeTarget(
     const cidr = parseCidr(text);
     return cidr !== undefined && cidr.prefix === (cidr.ip.family === 4 ? 32 : 128) ? [{ text, ip: cidr.ip }] : [];
   });
-  const isNear = ({ ip }: (typeof hosts)[number]): boolean =>
+  const isInOverlayNetwork = ({ ip }: (typeof hosts)[number]): boolean =>
     own.some((network) => {
       const shift = BigInt((network.ip.family === 4 ? 32 : 128) - network.prefix);
       return network.ip.family === ip.family && network.ip.value >> shift === ip.value >> shift;
     });
-  return (hosts.find(isNear) ?? hosts[0])?.text.split("/")[0];
+  return (hosts.find(isInOverlayNetwork) ?? hosts[0])?.text.split("/")[0];
 }
 
-/** For people: keys are long, and an endpoint names its machine. */
+/** Returns a short label for a peer: the start of its public key, and its endpoint if it has one. */
 export const peerName = ({ publicKey, endpoint }: Pick<WireguardPeer, "publicKey" | "endpoint">): string =>
   `${publicKey.slice(0, 8)}…${endpoint === undefined ? "" : ` (${endpoint})`}`;

@@ -3,7 +3,10 @@ import type { Finding } from "../lib/core/finding.ts";
 import type { WireguardInterfaceStep, WireguardKeyStep, WireguardStep } from "./model.ts";
 import { keyFiles, netdevPath, renderInterface, sharedKeyPaths } from "./render.ts";
 
-/** The keys, then the interface, overlay by overlay. What ranges may not be routed is said by provision/first-boot/lint.ts. */
+/**
+ * Plans the first-boot steps for each overlay: its keys, then its interface. provision/first-boot/lint.ts checks which
+ * ranges may be routed.
+ */
 export function planWireguard(document: Pick<Document, "role" | "wireguard">): {
   readonly steps: readonly WireguardStep[];
   readonly findings: readonly Finding[];
@@ -31,7 +34,10 @@ const interfaceStep = (spec: WireguardSpec, document: Pick<Document, "role">): W
   ...(spec.mtu === undefined ? {} : { mtu: spec.mtu }),
 });
 
-/** B038: 1500 − 80 is the most that fits where the outer packets are IPv6. */
+/**
+ * Warns about an MTU above 1420. That is 1500 minus 80 bytes of overhead, the most that fits when the outer packets are
+ * IPv6.
+ */
 function lintMtu(spec: WireguardSpec, path: string): Finding[] {
   if (spec.mtu === undefined || spec.mtu <= 1420) return [];
   return [

@@ -7,19 +7,19 @@ import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 
-const folder = "/etc/systemd/network";
+const NETWORKD_DIRECTORY = "/etc/systemd/network";
 
 /**
- * networkd reads netdev and key files as user systemd-network. A file of root's alone (0600) makes it drop the
- * interface without any unit failing, so group systemd-network may read them and nobody else.
+ * The owner of netdev and key files. networkd reads them as the user systemd-network and, if only root can read one
+ * (0600), drops the interface without any unit failing. So that group may read them, and nobody else.
  */
 export const owner = { user: "root", group: "systemd-network" } as const;
-export const keyFolder = { path: `${folder}/corium-keys`, mode: 0o750, owner } as const;
+export const keyFolder = { path: `${NETWORKD_DIRECTORY}/corium-keys`, mode: 0o750, owner } as const;
 export const keyMode = 0o640;
 
-export const netdevPath = (name: string): string => `${folder}/50-corium-${name}.netdev`;
+export const netdevPath = (name: string): string => `${NETWORKD_DIRECTORY}/50-corium-${name}.netdev`;
 
-/** The overlay of a netdev of ours; undefined: it is another file. */
+/** Returns the overlay's name for one of Corium's netdev files, or undefined for any other path. */
 export const overlayOf = (path: string): string | undefined => /(?:^|\/)50-corium-(.+)\.netdev$/.exec(path)?.[1];
 
 export function keyFiles(spec: WireguardSpec): readonly KeyFile[] {
@@ -42,28 +42,34 @@ export function keyFiles(spec: WireguardSpec): readonly KeyFile[] {
 
 export const privateKeyPath = (name: string): string => `${keyFolder.path}/${name}.key`;
 
-/** Empty; there as long as the key beside it is one that this node made, and none that an earlier document gave it. */
+/**
+ * Returns the path of an empty marker file that exists while the overlay's private key is one that this node generated,
+ * and not one from an earlier document.
+ */
 export const madeMarkPath = (name: string): string => `${keyFolder.path}/${name}.made`;
 
-/** Named after the peer, not its place in the list: reordering peers must not rewrite the netdev and drop sessions. */
+/**
+ * The file is named after the peer's key and not its list position, so that reordering peers does not rewrite the
+ * netdev and drop sessions.
+ */
 function sharedKeyPath(name: string, peer: WireguardPeer): string {
   const digest = sha256Of(peer.publicKey).slice(0, 12);
   return `${keyFolder.path}/${name}-${digest}.psk`;
 }
 
-/** Where each key of the document is written, by its field. */
+/** Maps each WireGuard key field of the document to the path of its key file. */
 export const keyPathsOf = ({ wireguard }: Pick<Document, "wireguard">): ReadonlyMap<string | undefined, string> =>
   new Map(wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
 
-/** The overlay of the file of a private or preshared key; undefined: it is another file. */
+/** Returns the overlay's name for a private or preshared key file, or undefined for any other path. */
 export const overlayOfKey = (path: string): string | undefined =>
   /\/([^/]+)(?:-[\da-f]{12}\.psk|\.key)$/.exec(path)?.[1];
 
-/** The field whose secret a rendered key file stands for; undefined: it is another file. */
+/** Returns the document field whose secret belongs in a rendered key file, or undefined for any other file. */
 export const keyFieldOf = (file: RenderedFile): string | undefined =>
   file.path.startsWith(`${keyFolder.path}/`) ? secretFieldOf(file) : undefined;
 
-/** A key file with its key; any other file as it is. */
+/** Replaces the placeholder in a key file with its key. Any other file is returned unchanged. */
 export function fillKey(file: RenderedFile, secrets: ReadonlyMap<string, Secret>): Result<RenderedFile, AppError> {
   const field = keyFieldOf(file);
   if (field === undefined) return ok(file);
@@ -73,7 +79,10 @@ export function fillKey(file: RenderedFile, secrets: ReadonlyMap<string, Secret>
     : ok({ ...file, content: `${key}\n` });
 }
 
-/** Everything about the overlays; keys that come from the document stand as `<secret:FIELD>`, made ones do not appear. */
+/**
+ * Renders all files for the WireGuard overlays. Keys from the document appear as `<secret:FIELD>`, and keys that the
+ * node generates are left out.
+ */
 export function renderWireguard(document: Pick<Document, "role" | "wireguard">): readonly RenderedFile[] {
   return document.wireguard.flatMap((spec) => [
     ...keyFiles(spec).flatMap(({ path, field }): RenderedFile[] =>
@@ -83,7 +92,7 @@ export function renderWireguard(document: Pick<Document, "role" | "wireguard">):
   ]);
 }
 
-/** By the public key of the peer that shares it. */
+/** Maps the public key of each peer that has a preshared key to the path of that key's file. */
 export const sharedKeyPaths = ({ name, peers }: WireguardSpec): ReadonlyMap<string, string> =>
   new Map(
     peers
@@ -94,7 +103,7 @@ export const sharedKeyPaths = ({ name, peers }: WireguardSpec): ReadonlyMap<stri
 export function renderInterface(spec: WireguardSpec, role: Role | undefined): readonly RenderedFile[] {
   return [
     { path: netdevPath(spec.name), mode: keyMode, owner, content: renderNetdev(spec) },
-    { path: `${folder}/50-corium-${spec.name}.network`, mode: 0o644, content: renderNetwork(spec) },
+    { path: `${NETWORKD_DIRECTORY}/50-corium-${spec.name}.network`, mode: 0o644, content: renderNetwork(spec) },
     ...(role === undefined ? [] : [renderDropIn(spec, role)]),
   ];
 }
@@ -106,7 +115,7 @@ function renderNetdev(spec: WireguardSpec): string {
       "[WireGuard]",
       `PrivateKeyFile=${privateKeyPath(spec.name)}`,
       ...line("ListenPort", spec.listenPort),
-      // Without it networkd sets the peers up but no routes to what is behind them.
+      // Without this, networkd sets up the peers but adds no routes to their allowed IPs.
       "RouteTable=main",
     ],
     ...spec.peers.map((peer) => [
@@ -126,7 +135,7 @@ function renderNetdev(spec: WireguardSpec): string {
 function renderNetwork(spec: WireguardSpec): string {
   return file([
     ["[Match]", `Name=${spec.name}`],
-    // The machine is online without its overlay; only k0s waits for that, by corium-overlay@.service.
+    // The machine counts as online without its overlay. Only k0s waits for it, through corium-overlay@.service.
     ["[Link]", "RequiredForOnline=no"],
     [
       "[Network]",
@@ -138,7 +147,10 @@ function renderNetwork(spec: WireguardSpec): string {
   ]);
 }
 
-/** k0s does not start without the interface: it would bind, advertise and put into certificates another address. */
+/**
+ * Renders a drop-in that keeps k0s from starting without the interface. Otherwise k0s would bind, advertise and certify
+ * another address.
+ */
 function renderDropIn(spec: WireguardSpec, role: Role): RenderedFile {
   const service = role === "worker" ? "k0sworker.service" : "k0scontroller.service";
   const unit = `corium-overlay@${spec.name}.service`;

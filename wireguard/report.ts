@@ -5,7 +5,7 @@ import { judgePeer, peerIn } from "./peers.ts";
 import type { OverlayMemory, WatchedOverlay } from "./watch.ts";
 import { remembered } from "./watch.ts";
 
-/** `NodeAnswer.overlay[].peers[]`. */
+/** A WireGuard peer as the node's status reports it, in `NodeAnswer.overlay[].peers[]`. */
 export interface PeerReport extends PeerVerdict {
   readonly publicKey: string;
   readonly endpoint?: string;
@@ -15,7 +15,7 @@ export interface PeerReport extends PeerVerdict {
   readonly sentBytes?: number;
 }
 
-/** `NodeAnswer.overlay[]`. */
+/** A WireGuard overlay as the node's status reports it, in `NodeAnswer.overlay[]`. */
 export interface OverlayReport {
   readonly name: string;
   readonly up: boolean;
@@ -25,7 +25,10 @@ export interface OverlayReport {
   readonly peers: readonly PeerReport[];
 }
 
-/** All addresses on it, and the link up: what k0s needs. Whether a peer answers is another question. */
+/**
+ * Returns true if the link is up and has all the wanted addresses, which is what k0s needs. It says nothing about
+ * whether peers respond.
+ */
 export function isLinkUp(wanted: readonly string[], link: LinkStatus | undefined): boolean {
   if (link === undefined || !link.isUp || !link.isConfigured) return false;
   return wanted.every((address) => link.addresses.some((other) => isSameCidr(address, other)));
@@ -39,16 +42,19 @@ function isSameCidr(a: string, b: string): boolean {
 
 export interface OverlaySeen {
   readonly link: LinkStatus | undefined;
-  /** Absent: no such interface. */
+  /** The interface's status, or undefined if the interface does not exist. */
   readonly status: InterfaceStatus | undefined;
   readonly keptKey: string | undefined;
   readonly memory: OverlayMemory;
   readonly nowSeconds: number;
 }
 
-/** The document's peers in its order, then those that somebody else gave the interface. */
-export function reportOverlay(wanted: WatchedOverlay, seen: OverlaySeen): OverlayReport {
-  const { link, status, keptKey, memory, nowSeconds } = seen;
+/**
+ * Builds an overlay's status report. It lists the document's peers in order, followed by any that were added to the
+ * interface by other means.
+ */
+export function reportOverlay(wanted: WatchedOverlay, observation: OverlaySeen): OverlayReport {
+  const { link, status, keptKey, memory, nowSeconds } = observation;
   const publicKey = status?.publicKey ?? keptKey;
   const declared =
     status === undefined
@@ -62,7 +68,7 @@ export function reportOverlay(wanted: WatchedOverlay, seen: OverlaySeen): Overla
             judgePeer({ ...wanted, ownKey: publicKey }, peer, found, history, nowSeconds),
           );
         });
-  const strangers = (status?.peers ?? [])
+  const undeclared = (status?.peers ?? [])
     .filter((found) => !wanted.peers.some((peer) => peer.publicKey === found.publicKey))
     .map((found) => reportPeer(found.publicKey, found, { state: "unknown", cause: "the document does not have it" }));
   return {
@@ -71,17 +77,17 @@ export function reportOverlay(wanted: WatchedOverlay, seen: OverlaySeen): Overla
     addresses: wanted.address,
     ...(publicKey === undefined ? {} : { publicKey }),
     ...(status?.listenPort === undefined ? {} : { listenPort: status.listenPort }),
-    peers: [...declared, ...strangers],
+    peers: [...declared, ...undeclared],
   };
 }
 
-function reportPeer(publicKey: string, status: PeerStatus | undefined, verdict: PeerVerdict): PeerReport {
+function reportPeer(publicKey: string, status: PeerStatus | undefined, diagnosis: PeerVerdict): PeerReport {
   const handshake = status?.latestHandshake;
   return {
     publicKey,
     ...(status?.endpoint === undefined ? {} : { endpoint: status.endpoint }),
     ...(handshake === undefined ? {} : { lastHandshake: new Date(handshake * 1000).toISOString() }),
     ...(status === undefined ? {} : { receivedBytes: status.receivedBytes, sentBytes: status.sentBytes }),
-    ...verdict,
+    ...diagnosis,
   };
 }

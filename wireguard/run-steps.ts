@@ -33,8 +33,8 @@ export const wireguardExecutors: Executors<WireguardStep> = {
 };
 
 /**
- * The overlays of the document as they are now; the public key is known even while an interface is down. `memory`: what
- * was found out about peers over time.
+ * Reads the current state of the document's overlays. The public key is reported even while an interface is down.
+ * `memory` holds what the watch has learned about the peers.
  */
 export async function readOverlay(
   host: Host,
@@ -66,19 +66,23 @@ async function checkKeys(step: WireguardKeyStep, context: StepContext): Promise<
     if (!found.ok) return ok("todo");
     const wanted = wantedKey(key, context);
     if (!wanted.ok) return wanted;
-    const isRight = wanted.value === undefined ? await isMade(key, found.value, context) : found.value === wanted.value;
+    const isRight =
+      wanted.value === undefined ? await isGeneratedKey(key, found.value, context) : found.value === wanted.value;
     if (!isRight) return ok("todo");
   }
   return ok("done");
 }
 
-/** A key that was made once stays: its public half is in the peers' documents. One that was given is not the node's own. */
-async function isMade({ madeMark }: KeyFile, text: string, { host }: StepContext): Promise<boolean> {
+/**
+ * Returns true if the node generated this key. A generated key is never replaced, because the peers' documents hold its
+ * public key. A key from a document does not count.
+ */
+async function isGeneratedKey({ madeMark }: KeyFile, text: string, { host }: StepContext): Promise<boolean> {
   const mark = madeMark === undefined ? undefined : await host.files.stat(madeMark);
   return mark?.ok === true && mark.value !== null && isKey(text.trim());
 }
 
-/** `undefined`: any key that this node made will do. */
+/** Returns the expected content of a key file, or undefined if any key that this node generated is acceptable. */
 function wantedKey({ field }: KeyFile, { secrets }: StepContext): Result<string | undefined, AppError> {
   if (field === undefined) return ok(undefined);
   const secret = secrets.get(field);
@@ -88,22 +92,23 @@ function wantedKey({ field }: KeyFile, { secrets }: StepContext): Result<string 
 
 async function writeKeys(step: WireguardKeyStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
-  const made = await host.files.mkdir(keyFolder.path, { mode: keyFolder.mode, owner });
-  if (!made.ok) return made;
+  const created = await host.files.mkdir(keyFolder.path, { mode: keyFolder.mode, owner });
+  if (!created.ok) return created;
   for (const key of step.keys) {
     const wanted = wantedKey(key, context);
     if (!wanted.ok) return wanted;
     const found = await host.files.readText(key.path);
-    const isGiven = wanted.value !== undefined;
-    if (found.ok && (isGiven ? found.value === wanted.value : await isMade(key, found.value, context))) continue;
-    if (isGiven && key.madeMark !== undefined) {
+    const isFromDocument = wanted.value !== undefined;
+    if (found.ok && (isFromDocument ? found.value === wanted.value : await isGeneratedKey(key, found.value, context)))
+      continue;
+    if (isFromDocument && key.madeMark !== undefined) {
       const removed = await host.files.remove(key.madeMark);
       if (!removed.ok) return removed;
     }
     const content = wanted.value ?? `${privateKeyFrom(host.random.bytes(32))}\n`;
     const written = await host.files.write(key.path, content, { mode: keyMode, owner });
     if (!written.ok) return written;
-    if (isGiven || key.madeMark === undefined) continue;
+    if (isFromDocument || key.madeMark === undefined) continue;
     const marked = await host.files.write(key.madeMark, "", { mode: keyMode, owner });
     if (!marked.ok) return marked;
   }
@@ -114,15 +119,15 @@ async function checkInterface(step: WireguardInterfaceStep, host: Host): Promise
   const written = await checkFiles(host, step.files);
   if (!written.ok || written.value === "todo") return written;
   const link = await readLink(host, step.name);
-  const isRight = isLinkUp(step.addresses, link) && hasMtu(step, link) && (await hasItsKeys(step, host));
+  const isRight = isLinkUp(step.addresses, link) && hasMtu(step, link) && (await usesKeysOnDisk(step, host));
   return ok(isRight ? "done" : "todo");
 }
 
 const hasMtu = ({ mtu }: WireguardInterfaceStep, link: LinkStatus | undefined): boolean =>
   mtu === undefined || link?.mtu === mtu;
 
-/** networkd reads the files of keys only when it makes the interface. */
-async function hasItsKeys({ name, sharedKeyPaths }: WireguardInterfaceStep, host: Host): Promise<boolean> {
+/** Checks that the interface uses the keys in its files. networkd reads them only when it creates the interface. */
+async function usesKeysOnDisk({ name, sharedKeyPaths }: WireguardInterfaceStep, host: Host): Promise<boolean> {
   const dump = await host.exec({ argv: ["wg", "show", "all", "dump"], timeoutMs: 10_000 });
   if (dump.exitCode !== 0) return true;
   const own = await host.files.readText(privateKeyPath(name));
@@ -136,12 +141,12 @@ async function hasItsKeys({ name, sharedKeyPaths }: WireguardInterfaceStep, host
 }
 
 async function bringUp(step: WireguardInterfaceStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
-  // A netdev that is written again, even unchanged, makes networkd drop all sessions: only what differs is written.
+  // Only changed files are written, because rewriting a netdev, even unchanged, makes networkd drop all sessions.
   const unwritten = await findUnwritten(host, step.files);
   if (!unwritten.ok) return unwritten;
   const before = await readLink(host, step.name);
-  // networkd changes neither the MTU nor, while its netdev stays, the keys of an interface that exists.
-  const hasKeys = before === undefined || (await hasItsKeys(step, host));
+  // networkd does not change the MTU of an existing interface, nor its keys while the netdev is unchanged.
+  const hasKeys = before === undefined || (await usesKeysOnDisk(step, host));
   const changed = step.files.filter(
     (file) => unwritten.value.includes(file) || (!hasKeys && file.path === step.netdevPath),
   );
@@ -156,7 +161,7 @@ async function bringUp(step: WireguardInterfaceStep, { host, report }: StepConte
   const reloaded = await host.exec({ argv: ["networkctl", "reload"], timeoutMs: 30_000 });
   if (reloaded.exitCode !== 0)
     return fail("networkd", "networkd did not reload its files", { details: lines(reloaded.stderr) });
-  // reload alone leaves the routes of changed peers as they were.
+  // A reload alone does not update the routes of changed peers.
   if (before !== undefined) await host.exec({ argv: ["networkctl", "reconfigure", step.name], timeoutMs: 30_000 });
   return waitUntilUp(step, host, report);
 }

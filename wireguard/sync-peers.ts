@@ -1,6 +1,6 @@
 /**
- * Gives a running overlay the key and the peers of its files, with `wg` and `ip`, one peer at a time. networkd is not asked: on a
- * changed netdev it replaces all peers, which ends every session.
+ * Updates a running overlay's key and peers from its files with `wg` and `ip`, one peer at a time. networkd is bypassed
+ * because it replaces all peers when a netdev changes, which ends every session.
  */
 import { parseIp } from "../config/ip.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
@@ -16,15 +16,17 @@ import { readLink } from "./run-steps.ts";
 
 const NETWORKD = "systemd-networkd.service";
 const RELOAD = ["systemctl", "reload", NETWORKD];
-/** For all overlays together: the daemon has two minutes to start. */
+/** The time limit for all overlays together, because the daemon has only two minutes to start. */
 const SETTLE_MS = 30_000;
-/** networkd waits up to 26 seconds between two tries of a name, and the resolver may take two minutes to give up. */
-const NEXT_TRY_MS = 180_000;
+/**
+ * networkd waits up to 26 seconds between attempts to resolve a name, and the resolver may take two minutes to give up.
+ */
+const RESOLVE_RETRY_WINDOW_MS = 180_000;
 
 export const peersNotice: Notice = {
   async after(files, context) {
     const { host, reason } = context;
-    // There the interface is made, or deleted, as a whole (run-steps.ts).
+    // On the first boot, run-steps.ts creates or deletes the whole interface instead.
     if (reason === "first-boot") return ok(undefined);
     const names = new Set(files.flatMap(({ path }) => overlayOf(path) ?? overlayOfKey(path) ?? []));
     if (reason === "recovery" && !(await waitForNetworkd(host, names))) return ok(undefined);
@@ -36,7 +38,10 @@ export const peersNotice: Notice = {
   },
 };
 
-/** At boot networkd may be busy with the files that were just taken back. False: it has not read any yet. */
+/**
+ * Waits for networkd, which at boot may still be applying the files that were just rolled back. Returns false if it has
+ * not started, and so has read none.
+ */
 async function waitForNetworkd(host: Host, names: ReadonlySet<string>): Promise<boolean> {
   const status = await host.systemd.status(NETWORKD);
   if (status.ok && status.value.activeState === "inactive") return false;
@@ -58,11 +63,11 @@ async function syncOverlay(
   const netdev = await host.files.readText(netdevPath(name));
   if (!netdev.ok) return netdev.error.code === "ENOENT" ? ok(undefined) : netdev;
   const wanted = parseNetdevPeers(netdev.value);
-  // A netdev that was in place already says nothing of what the interface was last given.
+  // If the netdev already had its new content, it does not show what the interface was last given.
   const old = change === undefined ? wanted : parseNetdevPeers(change.old === change.next ? "" : (change.old ?? ""));
   const dump = await run(host, ["wg", "show", "all", "dump"]);
   if (!dump.ok) return dump;
-  const commands = await listCommands(context, { name, wanted, old, dump: dump.value });
+  const commands = await planSyncCommands(context, { name, wanted, old, dump: dump.value });
   if (!commands.ok) return commands;
   const publicKey = publicKeyOf(files.find(({ path }) => path === privateKeyPath(name))?.next ?? "");
   const isRekeyed = publicKey !== undefined && !runsWithKeys(dump.value, name, { publicKey, shared: new Map() });
@@ -74,37 +79,38 @@ async function syncOverlay(
   return ok(undefined);
 }
 
-interface Overlay {
+interface OverlaySyncInput {
   readonly name: string;
   readonly wanted: readonly NetdevPeer[];
   readonly old: readonly NetdevPeer[];
-  /** Holds keys. */
+  /** The output of `wg show all dump`, which contains secret keys. */
   readonly dump: string;
 }
 
-/** Looks, and changes nothing. */
-async function listCommands(
+/** Returns the commands that bring the overlay in line with its files, without changing anything. */
+async function planSyncCommands(
   { host, reason, warn }: NoticeContext,
-  { name, wanted, old, dump }: Overlay,
+  { name, wanted, old, dump }: OverlaySyncInput,
 ): Promise<Result<readonly string[][], AppError>> {
   const running = parseWgDump(dump).find((each) => each.name === name)?.peers;
   if (running === undefined) return ok([RELOAD]);
   const set = (key: string, ...words: readonly string[]): string[] => ["wg", "set", name, "peer", key, ...words];
   const commands: string[][] = [];
-  // networkd tries a name until it resolves, and then sets all peers as it last read them.
+  // networkd retries a name until it resolves, and then resets all peers to the netdev that it last read.
   let isUnresolved =
-    running.some((peer) => peer.endpoint === undefined && isNamed(withKey(old, peer.publicKey)?.endpoint)) ||
-    ([...old, ...wanted].some((peer) => isNamed(peer.endpoint)) && (await mayStillResolve(host, name)));
+    running.some((peer) => peer.endpoint === undefined && hasDnsName(withKey(old, peer.publicKey)?.endpoint)) ||
+    ([...old, ...wanted].some((peer) => hasDnsName(peer.endpoint)) && (await mayStillResolve(host, name)));
   for (const peer of wanted) {
     const { publicKey } = peer;
     const [before, found] = [withKey(old, publicKey), withKey(running, publicKey)];
     const key = peer.keyPath === undefined ? ok("(none)") : await host.files.readText(peer.keyPath);
     if (!key.ok) return key;
-    // A session outlives its preshared key by minutes: long enough to confirm a wrong one.
+    // The peer is removed and added again, because a session outlives its preshared key by minutes, long enough to
+    // confirm a wrong key.
     const isRekeyed = !runsWithKeys(dump, name, { shared: new Map([[publicKey, key.value.trim()]]) });
     if (isRekeyed) commands.push(set(publicKey, "remove"));
     let endpoint = isRekeyed ? found?.endpoint : undefined;
-    // A peer whose endpoint is as before stays where it has roamed to.
+    // A peer whose configured endpoint is unchanged keeps the address that it has roamed to.
     if (peer.endpoint !== undefined && (found === undefined || peer.endpoint !== before?.endpoint)) {
       endpoint = await resolve(host, peer.endpoint);
       if (endpoint === undefined && reason === "apply") {
@@ -125,45 +131,46 @@ async function listCommands(
   for (const { publicKey } of running)
     if (withKey(wanted, publicKey) === undefined) commands.push(set(publicKey, "remove"));
   for (const family of [4, 6] as const) {
-    const shown = await run(host, ["ip", `-${family}`, "route", "show", "dev", name]);
-    if (!shown.ok) return shown;
-    commands.push(...routeChanges(name, family, shown.value, wanted));
+    const routeOutput = await run(host, ["ip", `-${family}`, "route", "show", "dev", name]);
+    if (!routeOutput.ok) return routeOutput;
+    commands.push(...routeChanges(name, family, routeOutput.value, wanted));
   }
   if (!isUnresolved) return ok(commands);
   warn(`a peer's name does not resolve, so networkd reads overlay ${name} anew: every peer shakes hands again`);
-  // networkd goes by the time of the netdev alone, and would keep the former keys where only their files have changed.
+  // networkd checks only the netdev's modification time, and would keep the old keys if only the key files changed.
   return ok([...commands, ["touch", netdevPath(name)], RELOAD]);
 }
 
 /**
- * A peer that has called has an endpoint though its name never resolved, so the interface does not show that networkd is
- * still trying. Nor does asking the resolver: what fails now may have resolved at boot. But networkd warns at each try.
+ * Returns true if networkd may still be trying to resolve a peer's name, judging by the warning that it logs on each
+ * attempt. The interface does not show this, because a peer that connected first has an endpoint anyway. A DNS query
+ * does not either, because a name that fails now may have resolved at boot.
  */
 async function mayStillResolve(host: Host, name: string): Promise<boolean> {
   const filter = ["--boot", `--unit=${NETWORKD}`, "--priority=warning", "--lines=500"];
   const journal = await run(host, ["journalctl", "--no-pager", "--output=short-monotonic", ...filter]);
-  // New handshakes cost less than a removed peer that comes back.
+  // Assume the worst: new handshakes cost less than a removed peer coming back.
   if (!journal.ok) return true;
   const tries = journal.value.matchAll(/^\[ *([\d.]+)\] .*? (\S+): (?:Failed to resolve host|Neither IPv4 nor IPv6)/gm);
-  const sinceMs = host.clock.monotonicMs() - NEXT_TRY_MS;
+  const sinceMs = host.clock.monotonicMs() - RESOLVE_RETRY_WINDOW_MS;
   return [...tries].some(([, seconds, overlay]) => overlay === name && Number(seconds) * 1000 > sinceMs);
 }
 
-const isNamed = (endpoint: string | undefined): boolean =>
+const hasDnsName = (endpoint: string | undefined): boolean =>
   endpoint !== undefined && parseIp(splitEndpoint(endpoint)?.host ?? "") === undefined;
 
-/** wg would try a name for minutes. */
+/** Resolves an endpoint's name here, because `wg` would keep retrying it for minutes. */
 async function resolve(host: Host, endpoint: string): Promise<string | undefined> {
   const named = splitEndpoint(endpoint);
-  if (named === undefined || !isNamed(endpoint)) return endpoint;
+  if (named === undefined || !hasDnsName(endpoint)) return endpoint;
   const found = await run(host, ["getent", "ahosts", named.host]);
   const [address] = found.ok ? parseAhosts(found.value) : [];
   return address === undefined ? undefined : `${address.includes(":") ? `[${address}]` : address}:${named.port}`;
 }
 
 async function run(host: Host, argv: readonly string[]): Promise<Result<string, AppError>> {
-  const ran = await host.exec({ argv, timeoutMs: 20_000 });
-  return ran.exitCode === 0
-    ? ok(ran.stdout)
-    : fail("overlay-peers", `${argv.join(" ")} failed: ${ran.failure ?? ran.stderr.trim()}`);
+  const result = await host.exec({ argv, timeoutMs: 20_000 });
+  return result.exitCode === 0
+    ? ok(result.stdout)
+    : fail("overlay-peers", `${argv.join(" ")} failed: ${result.failure ?? result.stderr.trim()}`);
 }

@@ -11,23 +11,23 @@ const spec: WatchedOverlay = {
   peers: [{ publicKey: key, endpoint: "192.0.2.1:51820", allowedIPs: ["10.10.0.2/32"] }],
 };
 
-interface Seen {
+interface Observation {
   readonly atSeconds: number;
-  /** Absent: never. */
+  /** The time of the last handshake. Absent if there never was one. */
   readonly heardAt?: number;
   readonly sent?: number;
 }
 
-/** Look after look; every probe gets this answer. */
-function live(
-  looks: readonly Seen[],
+/** Runs the watch over a series of observations. `answer` supplies the result of each probe. */
+function runWatch(
+  observations: readonly Observation[],
   answer: (probe: PeerProbe) => boolean | undefined = () => undefined,
   specs: readonly WatchedOverlay[] = [spec],
 ) {
   let memory: OverlayMemory = [];
   const events: string[] = [];
   const probes: string[] = [];
-  for (const { atSeconds, heardAt, sent = 148 } of looks) {
+  for (const { atSeconds, heardAt, sent = 148 } of observations) {
     const peer: PeerStatus = {
       publicKey: key,
       endpoint: "192.0.2.1:51820",
@@ -36,10 +36,10 @@ function live(
       receivedBytes: heardAt === undefined ? 0 : 92,
       sentBytes: sent,
     };
-    const decided = decide(memory, specs, [{ name: "wg0", peers: [peer] }], start + atSeconds);
-    memory = decided.memory;
-    events.push(...decided.events.map(({ severity, message }) => `${atSeconds} ${severity}: ${message}`));
-    for (const probe of decided.probes) {
+    const update = decide(memory, specs, [{ name: "wg0", peers: [peer] }], start + atSeconds);
+    memory = update.memory;
+    events.push(...update.events.map(({ severity, message }) => `${atSeconds} ${severity}: ${message}`));
+    for (const probe of update.probes) {
       probes.push(`${atSeconds} ${probe.kind} ${probe.target} ${probe.bytes}`);
       memory = withAnswer(memory, probe, answer(probe), start + atSeconds);
     }
@@ -47,9 +47,9 @@ function live(
   return { memory, events, probes };
 }
 
-describe("what is said", () => {
-  test("a peer that comes is said at once, one that is silent at the second look, each once", () => {
-    const { events } = live([
+describe("peer events", () => {
+  test("a connected peer is reported at once and a silent one on the second poll, each only once", () => {
+    const { events } = runWatch([
       { atSeconds: 0 },
       { atSeconds: 30 },
       { atSeconds: 60 },
@@ -62,8 +62,8 @@ describe("what is said", () => {
     ]);
   });
 
-  test("a peer that dies is said with what its machine says to ping, and again when it is back", () => {
-    const { events, probes } = live(
+  test("a peer that dies is reported with its ping result, and again when it returns", () => {
+    const { events, probes } = runWatch(
       [
         { atSeconds: 0, heardAt: -5, sent: 100 },
         { atSeconds: 200, heardAt: -5, sent: 500 },
@@ -81,15 +81,15 @@ describe("what is said", () => {
     expect(probes).toEqual(["0 size 10.10.0.2 1420", "230 ping 192.0.2.1 1420", "290 size 10.10.0.2 1420"]);
   });
 
-  test("a tunnel that nobody uses is no event, however long", () => {
-    const looks = Array.from({ length: 50 }, (_, at) => ({ atSeconds: at * 30, heardAt: 0, sent: 500 }));
-    expect(live(looks).events).toHaveLength(1);
+  test("an unused tunnel emits no further events", () => {
+    const observations = Array.from({ length: 50 }, (_, at) => ({ atSeconds: at * 30, heardAt: 0, sent: 500 }));
+    expect(runWatch(observations).events).toHaveLength(1);
   });
 
-  test("packets that are too large for the way are said, and that it is mended too", () => {
+  test("a path that drops full-size packets is reported, and so is its recovery", () => {
     let fits = false;
-    const looks = [0, 30, 60, 90, 330, 360, 390].map((atSeconds) => ({ atSeconds, heardAt: atSeconds }));
-    const { events } = live(looks, ({ kind }) => {
+    const observations = [0, 30, 60, 90, 330, 360, 390].map((atSeconds) => ({ atSeconds, heardAt: atSeconds }));
+    const { events } = runWatch(observations, ({ kind }) => {
       const answer = kind === "size" ? fits : undefined;
       fits = true;
       return answer;
@@ -101,20 +101,20 @@ describe("what is said", () => {
     ]);
   });
 
-  test("before the interface is there nothing is said of its peers", () => {
+  test("no events are emitted before the interface exists", () => {
     expect(decide([], [spec], [], start)).toEqual({ memory: [], probes: [], events: [] });
   });
 });
 
-describe("what is asked", () => {
-  test("at long intervals, not at each look", () => {
+describe("peer probes", () => {
+  test("are sent at long intervals, not on every poll", () => {
     const day = Array.from({ length: 2_880 }, (_, at) => ({ atSeconds: at * 30, heardAt: at * 30 }));
-    expect(live(day, () => true).probes).toHaveLength(48);
+    expect(runWatch(day, () => true).probes).toHaveLength(48);
     const dead = Array.from({ length: 2_880 }, (_, at) => ({ atSeconds: at * 30, sent: 148 * (at + 1) }));
-    expect(live(dead, () => false).probes).toHaveLength(144);
+    expect(runWatch(dead, () => false).probes).toHaveLength(144);
   });
 
-  test("a hundred peers that come at once are asked one after another", () => {
+  test("are limited per poll when a hundred peers connect at once", () => {
     const peers = Array.from({ length: 100 }, (_, at) => ({ publicKey: `${at}`, allowedIPs: [`10.10.0.${at}/32`] }));
     const interfaces = [
       {
@@ -125,13 +125,13 @@ describe("what is asked", () => {
     expect(decide([], [{ ...spec, peers }], interfaces, start).probes).toHaveLength(4);
   });
 
-  test("no answer to small packets either says nothing about large ones", () => {
-    const { memory } = live([{ atSeconds: 0, heardAt: 0 }]);
+  test("are inconclusive about large packets if small ones get no reply either", () => {
+    const { memory } = runWatch([{ atSeconds: 0, heardAt: 0 }]);
     expect(memory[0]).toMatchObject({ seen: "up", sizedAt: start });
     expect(memory[0]?.takesFullSize).toBeUndefined();
   });
 
-  test("the packet has the overlay's size with all its headers, and may not be broken up", () => {
+  test("have the overlay's MTU including headers, and forbid fragmentation", () => {
     const small = "ping -nq -c2 -W2";
     expect(pingArgv("10.10.0.2", { device: "wg0", bytes: 1420 }).join(" ")).toBe(
       `${small} -Mdo -s1392 -Iwg0 10.10.0.2`,
@@ -141,7 +141,7 @@ describe("what is asked", () => {
   });
 });
 
-test("only what is sent and not answered is a reason to try another address", () => {
+test("only unanswered traffic is a reason to try another address", () => {
   const peer: PeerStatus = { publicKey: key, allowedIPs: [], receivedBytes: 0, sentBytes: 500 };
   expect(isUnanswered({}, peer)).toBe(true);
   expect(isUnanswered({}, { ...peer, sentBytes: 0 })).toBe(false);

@@ -1,4 +1,4 @@
-/** What happens to peers while the node runs: look after look → what to ask, and what to say. Pure. */
+/** Pure logic that turns successive polls of WireGuard peers into probes to send and events to emit. */
 import type { WireguardSpec } from "../config/document.ts";
 import { splitEndpoint } from "./endpoints.ts";
 import type { InterfaceStatus, PeerStatus } from "./model.ts";
@@ -10,24 +10,24 @@ export type WatchedOverlay = Pick<WireguardSpec, "name" | "address" | "mtu" | "p
 export interface PeerMemory extends PeerHistory {
   readonly overlay: string;
   readonly publicKey: string;
-  /** The state at the last look; what is in two of them is said. */
+  /** The peer's state at the last poll. A problem is reported only when two consecutive polls agree. */
   readonly seen?: PeerState;
   readonly told?: PeerState;
-  /** Unix seconds. */
+  /** The time of the last ping, in Unix seconds. `sizedAt` is the same for the last MTU probe. */
   readonly pingedAt?: number;
   readonly sizedAt?: number;
 }
 
-/** Kept over restarts of the daemon, not over boots. */
+/** The state of the WireGuard watch for all peers. It survives daemon restarts but not reboots. */
 export type OverlayMemory = readonly PeerMemory[];
 
-/** Two small packets, or two as large as the overlay takes. */
+/** A request to ping a peer with two packets: small ones (`ping`) or ones of the overlay's full MTU (`size`). */
 export interface PeerProbe {
   readonly kind: "ping" | "size";
   readonly overlay: string;
   readonly publicKey: string;
   readonly target: string;
-  /** The size of the whole packet; for `size`. */
+  /** The size of the whole packet. Used only by `size` probes. */
   readonly bytes: number;
 }
 
@@ -37,13 +37,17 @@ export interface OverlayEvent {
   readonly message: string;
 }
 
-const PING_AGAIN_SECONDS = 600;
-const SIZE_AGAIN_SECONDS = 1_800;
-/** A person is at work on it, who wants to see that it helped. */
-const NARROW_AGAIN_SECONDS = 300;
-/** So that an overlay of many peers is no load when all of them come or go at once. */
-const PROBES_A_LOOK = 4;
+const PING_INTERVAL_SECONDS = 600;
+const MTU_PROBE_INTERVAL_SECONDS = 1_800;
+/** A path with too small an MTU is probed more often, because an operator who is fixing it wants to see the result. */
+const NARROW_PROBE_INTERVAL_SECONDS = 300;
+/** This limit keeps the load low when many peers connect or disconnect at once. */
+const MAX_PROBES_PER_POLL = 4;
 
+/**
+ * Processes one poll of the WireGuard interfaces, and returns the new watch state, the probes that are due and the
+ * events to emit.
+ */
 export function decide(
   memory: OverlayMemory,
   specs: readonly WatchedOverlay[],
@@ -53,19 +57,19 @@ export function decide(
   const events: OverlayEvent[] = [];
   const probes: PeerProbe[] = [];
   const peers = specs
-    // Before it is made, and while networkd has dropped it, nothing can be said of its peers.
+    // Skip an interface that does not exist yet or that networkd has dropped, because nothing is known about its peers.
     .filter(({ name }) => interfaces.some((each) => each.name === name))
     .flatMap((spec) => spec.peers.map((peer) => ({ spec, peer })));
   const next = peers.map(({ spec, peer }): PeerMemory => {
     const status = peerIn(interfaces, spec.name, peer.publicKey);
     const before = remembered(memory, spec.name, peer.publicKey);
-    const now = age(before, status, nowSeconds);
+    const now = dropStaleFacts(before, status, nowSeconds);
     const ownKey = interfaces.find(({ name }) => name === spec.name)?.publicKey;
     const { state, cause } = judgePeer({ ...spec, ownKey }, peer, status, now, nowSeconds);
     const probe = dueProbe(spec, peer, status, { ...now, seen: state }, nowSeconds);
     if (probe !== undefined) probes.push(probe);
-    const isNews = state !== before.told && (state === "up" || (isTroubled(state) && state === before.seen));
-    if (isNews) {
+    const shouldReport = state !== before.told && (state === "up" || (isTroubled(state) && state === before.seen));
+    if (shouldReport) {
       const what = `overlay ${spec.name}: peer ${peerName(peer)}`;
       events.push({
         kind: "overlay-peer",
@@ -73,40 +77,40 @@ export function decide(
         message: state === "up" ? `${what} is heard` : `${what}: ${cause ?? state}`,
       });
     }
-    return { ...now, seen: state, ...(isNews ? { told: state } : {}) };
+    return { ...now, seen: state, ...(shouldReport ? { told: state } : {}) };
   });
-  return { memory: next, probes: probes.slice(0, PROBES_A_LOOK), events };
+  return { memory: next, probes: probes.slice(0, MAX_PROBES_PER_POLL), events };
 }
 
-/** What came back of a probe; `undefined`: nothing that would mean anything. */
+/** Records the result of a probe in the watch state. Pass undefined for an inconclusive result. */
 export function withAnswer(
   memory: OverlayMemory,
   probe: PeerProbe,
-  answer: boolean | undefined,
+  didReply: boolean | undefined,
   nowSeconds: number,
 ): OverlayMemory {
   return memory.map((peer) => {
     if (peer.overlay !== probe.overlay || peer.publicKey !== probe.publicKey) return peer;
     if (probe.kind === "ping") {
-      return { ...peer, pingedAt: nowSeconds, ...(answer === undefined ? {} : { answersPing: answer }) };
+      return { ...peer, pingedAt: nowSeconds, ...(didReply === undefined ? {} : { answersPing: didReply }) };
     }
     const { takesFullSize: _, ...rest } = peer;
-    return { ...rest, sizedAt: nowSeconds, ...(answer === undefined ? {} : { takesFullSize: answer }) };
+    return { ...rest, sizedAt: nowSeconds, ...(didReply === undefined ? {} : { takesFullSize: didReply }) };
   });
 }
 
 export const remembered = (memory: OverlayMemory, overlay: string, publicKey: string): PeerMemory =>
   memory.find((peer) => peer.overlay === overlay && peer.publicKey === publicKey) ?? { overlay, publicKey };
 
-/** Is anything sent to it that is not answered? Its other addresses are tried only then. */
+/** Returns true if data is sent to the peer without a response. Only then are its other addresses tried. */
 export function isUnanswered({ sentAtLoss }: PeerHistory, status: PeerStatus): boolean {
   return status.latestHandshake === undefined
     ? status.sentBytes > 0
     : status.sentBytes > (sentAtLoss ?? status.sentBytes);
 }
 
-/** What was found out about the other side of a session does not hold for the next one. */
-function age(before: PeerMemory, status: PeerStatus | undefined, nowSeconds: number): PeerMemory {
+/** Drops the probe results that no longer apply once a session has started or ended. */
+function dropStaleFacts(before: PeerMemory, status: PeerStatus | undefined, nowSeconds: number): PeerMemory {
   if (status === undefined) return before;
   if (hasSession(status, nowSeconds)) {
     const { sentAtLoss: _, answersPing: __, pingedAt: ___, ...rest } = before;
@@ -116,7 +120,7 @@ function age(before: PeerMemory, status: PeerStatus | undefined, nowSeconds: num
   return status.latestHandshake === undefined ? rest : { ...rest, sentAtLoss: before.sentAtLoss ?? status.sentBytes };
 }
 
-const NO_ANSWER = new Set<PeerState>(["silent", "unreachable", "stale"]);
+const UNRESPONSIVE_STATES = new Set<PeerState>(["silent", "unreachable", "stale"]);
 
 function dueProbe(
   spec: WatchedOverlay,
@@ -126,18 +130,24 @@ function dueProbe(
   nowSeconds: number,
 ): PeerProbe | undefined {
   const base = { overlay: spec.name, publicKey: peer.publicKey, bytes: spec.mtu ?? DEFAULT_MTU };
-  const isDue = (at: number | undefined, again: number): boolean => at === undefined || nowSeconds - at >= again;
-  if (seen !== undefined && NO_ANSWER.has(seen)) {
+  const isDue = (at: number | undefined, intervalSeconds: number): boolean =>
+    at === undefined || nowSeconds - at >= intervalSeconds;
+  if (seen !== undefined && UNRESPONSIVE_STATES.has(seen)) {
     const target = splitEndpoint(status?.endpoint ?? "")?.host;
-    return target !== undefined && isDue(pingedAt, PING_AGAIN_SECONDS) ? { ...base, kind: "ping", target } : undefined;
+    return target !== undefined && isDue(pingedAt, PING_INTERVAL_SECONDS)
+      ? { ...base, kind: "ping", target }
+      : undefined;
   }
   if (seen !== "up" && seen !== "narrow") return undefined;
   const target = probeTarget(spec, peer);
-  const again = seen === "narrow" ? NARROW_AGAIN_SECONDS : SIZE_AGAIN_SECONDS;
-  return target !== undefined && isDue(sizedAt, again) ? { ...base, kind: "size", target } : undefined;
+  const intervalSeconds = seen === "narrow" ? NARROW_PROBE_INTERVAL_SECONDS : MTU_PROBE_INTERVAL_SECONDS;
+  return target !== undefined && isDue(sizedAt, intervalSeconds) ? { ...base, kind: "size", target } : undefined;
 }
 
-/** Two packets that may not be broken up, `bytes` large with all their headers (ping(8)). */
+/**
+ * Returns a ping(8) command that sends two packets. With `bytes`, they have that size including headers and may not be
+ * fragmented.
+ */
 export function pingArgv(
   target: string,
   options: { readonly device?: string; readonly bytes?: number } = {},

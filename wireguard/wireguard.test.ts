@@ -17,7 +17,7 @@ import { parseNetworkctl, parseWgDump } from "./parse.ts";
 import { planWireguard } from "./plan.ts";
 import { renderWireguard } from "./render.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const sample = (name: string): string => readFileSync(join(import.meta.dir, "testdata", name), "utf8");
@@ -40,7 +40,7 @@ const wg0: WireguardSpec = {
     },
   ],
 };
-const given: WireguardSpec = { ...wg0, generateKey: false, privateKey: "x" };
+const withInlineKey: WireguardSpec = { ...wg0, generateKey: false, privateKey: "x" };
 
 const value = <T>(result: Result<T, AppError>): T => {
   if (!result.ok) throw new Error(formatError(result.error));
@@ -56,7 +56,7 @@ function stepsOf(spec: WireguardSpec): [WireguardKeyStep, WireguardInterfaceStep
 const privateKey = "/etc/systemd/network/corium-keys/wg0.key";
 const [, sharedKey = ""] = stepsOf(wg0)[0].keys.map(({ path }) => path);
 
-/** networkd: the interface is as the netdev and network files said, and has the keys that were there, when it was made. */
+/** Creates a host with a fake networkd, whose interface keeps the keys that were on disk when it was created. */
 function machine(): FakeHost {
   let isUp = false;
   let [own, shared] = ["", ""];
@@ -90,10 +90,10 @@ const context = (host: FakeHost, secrets: Record<string, string> = {}): StepCont
 });
 
 describe("keys", () => {
-  test("a public key is what wg pubkey says", () => {
+  test("the derived public key matches wg pubkey", () => {
     const wg = Bun.which("wg");
     if (wg === null) process.stderr.write("skipped: wg is not on this machine\n");
-    // RFC 7748, section 6.1, Alice.
+    // This is Alice's key pair from RFC 7748, section 6.1.
     expect(publicKeyOf("dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=")).toBe(
       "hSDwCYkwp1R0i33ctD73Wg2/Og0mOBr066SpjqqbTmo=",
     );
@@ -111,12 +111,12 @@ describe("keys", () => {
     );
   });
 
-  test("no key: undefined, not an exception", () => {
+  test("an invalid private key gives undefined and does not throw", () => {
     fc.assert(fc.property(fc.string(), (text) => void publicKeyOf(text)));
     expect(publicKeyOf("")).toBeUndefined();
   });
 
-  test("made once and kept, readable by networkd and nobody else", async () => {
+  test("a generated key is created once, persisted, and readable only by root and networkd", async () => {
     const host = machine();
     const [key] = stepsOf(wg0);
     const executor = wireguardExecutors["wireguard:key"];
@@ -133,29 +133,29 @@ describe("keys", () => {
     expect(host.calls.filter((call) => call.startsWith("exec "))).toEqual([]);
   });
 
-  test("a key that an earlier document gave is none of the node's own, and its own stays through all retries", async () => {
+  test("a key from an earlier document is replaced by a generated one, which survives retries", async () => {
     const host = machine();
     const executor = wireguardExecutors["wireguard:key"];
     const field = "wireguard[wg0].privateKey";
-    const shown = "dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=";
-    const secrets = context(host, { [field]: shown });
-    value(await executor.run(stepsOf(given)[0], secrets));
+    const documentKey = "dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=";
+    const secrets = context(host, { [field]: documentKey });
+    value(await executor.run(stepsOf(withInlineKey)[0], secrets));
     const [own] = stepsOf(wg0);
     expect(value(await executor.check(own, secrets))).toBe("todo");
     value(await executor.run(own, secrets));
-    const made = host.text(privateKey);
-    expect(made).not.toContain(shown);
+    const generated = host.text(privateKey);
+    expect(generated).not.toContain(documentKey);
     expect(value(await executor.check(own, secrets))).toBe("done");
     value(await executor.run(own, secrets));
-    expect(host.text(privateKey)).toBe(made);
-    // And back again, twice.
-    value(await executor.run(stepsOf(given)[0], secrets));
+    expect(host.text(privateKey)).toBe(generated);
+    // Switch to the document's key and back once more.
+    value(await executor.run(stepsOf(withInlineKey)[0], secrets));
     expect(value(await executor.check(own, secrets))).toBe("todo");
   });
 
-  test("a given key replaces another one; one that is not resolved stops the step without a word of it", async () => {
+  test("a key from the document replaces another and never appears in steps or calls, and an unresolved one fails the step", async () => {
     const host = machine();
-    const [key] = stepsOf(given);
+    const [key] = stepsOf(withInlineKey);
     const executor = wireguardExecutors["wireguard:key"];
     expect(await executor.run(key, context(host))).toMatchObject({ ok: false, error: { code: "secret-missing" } });
     const secrets = { "wireguard[wg0].privateKey": "PRIVATE\n" };
@@ -168,7 +168,7 @@ describe("keys", () => {
 });
 
 describe("render", () => {
-  test("netdev and network: masked and deduplicated ranges, keys by file, no secret", () => {
+  test("the netdev and network files have masked, deduplicated ranges and refer to keys by path", () => {
     const files = renderWireguard({ role: "worker", wireguard: [{ ...wg0, mtu: 1400 }] });
     const text = (end: string): string => files.find((file) => file.path.endsWith(end))?.content ?? "";
     const [, shared = ""] = stepsOf(wg0)[0].keys.map((key) => key.path);
@@ -202,15 +202,15 @@ describe("render", () => {
     );
     expect(text(".psk")).toBe(`<secret:${psk}>\n`);
     expect(text("wg0.key")).toBe("");
-    // networkd runs as its own user: a netdev of root's alone would be dropped without a word.
+    // networkd runs as its own user and would silently drop a netdev that only root can read.
     expect(files.find((file) => file.path.endsWith(".netdev"))).toMatchObject({
       mode: 0o640,
       owner: { user: "root", group: "systemd-network" },
     });
   });
 
-  test("an inline key stands as its field", () => {
-    const files = renderWireguard({ role: "worker", wireguard: [given] });
+  test("an inline key is rendered as a placeholder", () => {
+    const files = renderWireguard({ role: "worker", wireguard: [withInlineKey] });
     expect(files.find((file) => file.path.endsWith("wg0.key"))?.content).toBe("<secret:wireguard[wg0].privateKey>\n");
   });
 
@@ -229,7 +229,7 @@ describe("render", () => {
 describe("wireguard:interface", () => {
   const executor = wireguardExecutors["wireguard:interface"];
 
-  test("up with its keys although no endpoint resolves, and then nothing is written again", async () => {
+  test("comes up although no endpoint resolves, and a second run writes nothing", async () => {
     const host = machine();
     const [, up] = stepsOf(wg0);
     expect(value(await executor.check(up, context(host)))).toBe("todo");
@@ -241,7 +241,7 @@ describe("wireguard:interface", () => {
     expect(writes()).toBe(before);
   });
 
-  test("a corrected key, of its own or a shared one: the interface went on with the one that it was made with", async () => {
+  test("recreates the interface when its private or a preshared key changes", async () => {
     for (const [path, corrected] of [
       [privateKey, "dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=\n"],
       [sharedKey, "727TzoISoGjjWfwVKHYOuXjvn83KIDrCoj7LuVX8FzU=\n"],
@@ -262,7 +262,7 @@ describe("wireguard:interface", () => {
     }
   });
 
-  test("changed peers need reconfigure for their routes, a changed MTU a new interface", async () => {
+  test("reconfigures the interface for changed peers and recreates it for a changed MTU", async () => {
     const host = machine();
     value(await executor.run(stepsOf(wg0)[1], context(host)));
     const from = host.calls.length;
@@ -274,13 +274,13 @@ describe("wireguard:interface", () => {
     expect(host.calls).toContain("exec networkctl delete wg0");
   });
 
-  test("a wait that ends says what networkd had to say", async () => {
+  test("a timeout reports networkd's last log lines", async () => {
     const host = fakeHost({
       programs: { networkctl: ({ argv }) => (argv[1] === "reload" ? "" : { exitCode: 1 }) },
       units: { "systemd-networkd.service": { journal: ["wg0: Failed to read private key"] } },
     });
-    const ran = await executor.run(stepsOf(wg0)[1], context(host));
-    expect(ran).toMatchObject({
+    const result = await executor.run(stepsOf(wg0)[1], context(host));
+    expect(result).toMatchObject({
       ok: false,
       error: { code: "overlay-down", details: ["wg0: Failed to read private key"] },
     });
@@ -294,7 +294,7 @@ describe("wireguard:interface", () => {
 });
 
 describe("status", () => {
-  test("wg's dump is read without its keys", () => {
+  test("parses wg's dump without its secret keys", () => {
     const text = sample("wg-show-all-dump-up.txt");
     const [found] = parseWgDump(text);
     expect(found).toMatchObject({
@@ -318,7 +318,7 @@ describe("status", () => {
     ]);
   });
 
-  test("networkctl's status", () => {
+  test("parses networkctl's status", () => {
     expect(parseNetworkctl(status)).toEqual({
       isUp: true,
       isConfigured: true,
@@ -329,7 +329,7 @@ describe("status", () => {
     fc.assert(fc.property(fc.oneof(fc.string(), fc.json()), (text) => void [parseNetworkctl(text), parseWgDump(text)]));
   });
 
-  test("readOverlay: up with handshakes; down, the public key is known all the same", async () => {
+  test("readOverlayReports reports handshakes when up, and the public key even when down", async () => {
     const host = machine();
     const [key, up] = stepsOf(wg0);
     value(await wireguardExecutors["wireguard:key"].run(key, context(host)));
@@ -345,7 +345,7 @@ describe("status", () => {
   });
 });
 
-test("an mtu that can't fit is a warning", () => {
+test("warns about an MTU that is too large", () => {
   expect(planWireguard({ role: "worker", wireguard: [{ ...wg0, mtu: 1500 }] }).findings).toMatchObject([
     { severity: "warning", code: "overlay-mtu", path: "wireguard[0].mtu" },
   ]);

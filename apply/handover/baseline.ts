@@ -1,4 +1,6 @@
-/** What the node runs once a stack is handed over: the same document, rendered without it. */
+/**
+ * Returns the baseline after a stack is handed over to GitOps: the same document, without the stack's rendered files.
+ */
 import type { Document } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Baseline } from "../../state/model.ts";
@@ -13,8 +15,8 @@ export function baselineWithout(
   { host, state }: { readonly host: Host; readonly state: Pick<State, "meta"> },
 ): Baseline {
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
-  const left = Object.entries(baseline.rendered).filter(([path]) => !path.startsWith(`${stackFolder(stack)}/`));
+  const remaining = Object.entries(baseline.rendered).filter(([path]) => !path.startsWith(`${stackFolder(stack)}/`));
   const secrets = baseline.secretFingerprints;
   const hash = inputHash({ ...baseline, document, secrets, fingerprintKey, isHandedOver: true });
-  return { ...baseline, rendered: Object.fromEntries(left), inputHash: hash };
+  return { ...baseline, rendered: Object.fromEntries(remaining), inputHash: hash };
 }

@@ -1,4 +1,4 @@
-/** The hand-over on a machine in memory: what is moved, in which order, and what is left when it is cut off. */
+/** Tests the handover on a fake host: what is moved, in which order, and what remains after an interruption. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
@@ -17,7 +17,7 @@ const KEPT = "/var/lib/k0s/handed-over/cni/a.yaml";
 const requester = { kind: "local" } as const;
 afterEach(removeServices);
 
-const argo = (k0s: FakeK0s, sync = "Synced", health = "Healthy"): void => {
+const setArgoApplication = (k0s: FakeK0s, sync = "Synced", health = "Healthy"): void => {
   const status = { sync: { status: sync }, health: { status: health } };
   k0s.objects.set("applications.argoproj.io argocd/cni", {
     metadata: { name: "cni" },
@@ -29,250 +29,254 @@ const argo = (k0s: FakeK0s, sync = "Synced", health = "Healthy"): void => {
 async function handOver(dependencies: HandoverDependencies): Promise<PlannedHandover> {
   const planned = await planHandover(dependencies);
   if (planned.kind !== "planned") return planned;
-  const begun = beginHandover(dependencies, planned.plan, requester);
-  if (begun.kind === "begun") await begun.ended;
+  const started = beginHandover(dependencies, planned.plan, requester);
+  if (started.kind === "begun") await started.ended;
   return planned;
 }
 
-const isWhole = ({ fake }: GateService): "in" | "out" | "neither" =>
+const stackLocation = ({ fake }: GateService): "in" | "out" | "neither" =>
   fake.text(FILE) !== undefined && fake.text(KEPT) === undefined
     ? "in"
     : fake.text(FILE) === undefined && fake.text(KEPT) !== undefined
       ? "out"
       : "neither";
 const k0sUnit = ({ fake }: GateService) => fake.unitTable.get("k0scontroller.service");
-const doings = ({ fake }: GateService): readonly string[] =>
+const listServiceAndRenameCalls = ({ fake }: GateService): readonly string[] =>
   fake.calls.filter((call) => /^systemd\.(?:stop|start|restart)|^files\.rename/.test(call));
 
-test("k0s is stopped before the folder moves, and started after; the node records what it runs now", async () => {
-  const one = gateService(MANUAL);
-  const recorded = one.state().baseline.get();
+test("stops k0s, moves the directory, starts k0s and records the new baseline", async () => {
+  const node = gateService(MANUAL);
+  const recorded = node.state().baseline.get();
   if (recorded === undefined) throw new Error("no baseline");
   const before = { ...recorded, rendered: { [FILE]: "1", "/etc/k0s/k0s.yaml": "2" } };
-  one.state().baseline.set(before);
-  await handOver(one.dependencies);
-  expect(doings(one)).toEqual([
+  node.state().baseline.set(before);
+  await handOver(node.dependencies);
+  expect(listServiceAndRenameCalls(node)).toEqual([
     "systemd.stop k0scontroller.service",
     "files.rename /var/lib/k0s/manifests/cni /var/lib/k0s/handed-over/cni",
     "systemd.start k0scontroller.service",
   ]);
-  expect(isWhole(one)).toBe("out");
-  const state = one.state();
+  expect(stackLocation(node)).toBe("out");
+  const state = node.state();
   expect(state.operations.list()[0]).toMatchObject({ kind: "handover", phase: "succeeded", requester });
   expect(state.handover.condition()).toMatchObject({ status: "True", reason: "HandedOver" });
   expect(state.handover.condition()?.message).toContain("/var/lib/k0s/handed-over/cni");
-  // The document is what it was; what is rendered of it is not, which is a change and no drift.
+  // The document is unchanged but renders fewer files. The baseline records that, so it is not drift.
   expect(state.baseline.get()?.document).toEqual(before.document);
   expect(state.baseline.get()?.inputHash).not.toBe(before.inputHash);
   expect(state.baseline.get()?.rendered).toEqual({ "/etc/k0s/k0s.yaml": "2" });
 
-  expect(await handOver(one.dependencies)).toMatchObject({ kind: "done", done: { stack: "cni" } });
+  expect(await handOver(node.dependencies)).toMatchObject({ kind: "done", done: { stack: "cni" } });
   expect(state.operations.list()).toHaveLength(1);
 });
 
-describe("refused, and nothing is asked or stopped", () => {
+describe("refuses without stopping k0s", () => {
   test.each([
     ["there is no network.handover", `role: single\nnode: {name: n1}\n`, "no-handover"],
-    ["it is disabled", text("mode: disabled, stack: cni"), "handover-disabled"],
+    ["the handover is disabled", text("mode: disabled, stack: cni"), "handover-disabled"],
   ])("%s", async (_, document, reason) => {
-    const one = gateService(document);
-    expect(await handOver(one.dependencies)).toMatchObject({ kind: "refused", status: 409, reason });
-    expect([one.fake.calls, one.state().operations.list()]).toEqual([[], []]);
+    const node = gateService(document);
+    expect(await handOver(node.dependencies)).toMatchObject({ kind: "refused", status: 409, reason });
+    expect([node.fake.calls, node.state().operations.list()]).toEqual([[], []]);
   });
 
-  test("automatic, and the Application is not Synced and Healthy: its state is the reason", async () => {
+  test("in automatic mode until the Application is Synced and Healthy, and reports its state", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    const one = gateService(AUTOMATIC, k0s);
-    expect(await handOver(one.dependencies)).toMatchObject({ reason: "not-synced" });
-    argo(k0s, "OutOfSync");
-    const refused = await handOver(one.dependencies);
+    const node = gateService(AUTOMATIC, k0s);
+    expect(await handOver(node.dependencies)).toMatchObject({ reason: "not-synced" });
+    setArgoApplication(k0s, "OutOfSync");
+    const refused = await handOver(node.dependencies);
     expect(JSON.stringify(refused)).toContain("Application argocd/cni is OutOfSync");
-    expect(doings(one)).toEqual([]);
-    argo(k0s);
-    await handOver(one.dependencies);
-    expect(isWhole(one)).toBe("out");
+    expect(listServiceAndRenameCalls(node)).toEqual([]);
+    setArgoApplication(k0s);
+    await handOver(node.dependencies);
+    expect(stackLocation(node)).toBe("out");
   });
 
-  test("a dry run leaves the condition as it is: one that failed is not tried again because somebody looked", async () => {
+  test("a dry run leaves a Failed condition unchanged, so it triggers no retry", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    argo(k0s);
-    const one = gateService(AUTOMATIC, k0s);
-    one.state().handover.set({ status: "False", reason: "Failed", message: "it failed", atMs: 1 });
-    expect(await planHandover(one.dependencies)).toMatchObject({ kind: "planned" });
-    expect(one.state().handover.condition()?.reason).toBe("Failed");
+    setArgoApplication(k0s);
+    const node = gateService(AUTOMATIC, k0s);
+    node.state().handover.set({ status: "False", reason: "Failed", message: "it failed", atMs: 1 });
+    expect(await planHandover(node.dependencies)).toMatchObject({ kind: "planned" });
+    expect(node.state().handover.condition()?.reason).toBe("Failed");
   });
 
-  test("of several controllers that can't be asked who they are", async () => {
-    const one = gateService(text("mode: manual, stack: cni", "controller"));
-    const unit = k0sUnit(one);
+  test("when the controllers of the cluster cannot be listed", async () => {
+    const node = gateService(text("mode: manual, stack: cni", "controller"));
+    const unit = k0sUnit(node);
     if (unit !== undefined) unit.activeState = "failed";
-    expect(await handOver(one.dependencies)).toMatchObject({ kind: "refused", status: 503 });
+    expect(await handOver(node.dependencies)).toMatchObject({ kind: "refused", status: 503 });
   });
 
-  test("somebody applied in between: nothing is touched", async () => {
-    const one = gateService(MANUAL);
-    const planned = await planHandover(one.dependencies);
+  test("when another document was applied after planning", async () => {
+    const node = gateService(MANUAL);
+    const planned = await planHandover(node.dependencies);
     if (planned.kind !== "planned") throw new Error("refused");
-    const begun = beginHandover(one.dependencies, { ...planned.plan, document: 99 }, requester);
-    expect(begun.kind).toBe("changed");
-    expect([doings(one), isWhole(one), one.state().operations.running()]).toEqual([[], "in", undefined]);
+    const started = beginHandover(node.dependencies, { ...planned.plan, document: 99 }, requester);
+    expect(started.kind).toBe("changed");
+    expect([listServiceAndRenameCalls(node), stackLocation(node), node.state().operations.running()]).toEqual([
+      [],
+      "in",
+      undefined,
+    ]);
   });
 });
 
-test("k0s does not come back without the stack: it is put back, k0s runs, and its last words say why", async () => {
+test("moves the stack back, starts k0s and reports its last log message if k0s fails without the stack", async () => {
   const k0s = fakeK0s({ slowness: 0 });
-  const one = gateService(MANUAL, k0s);
-  const unit = k0sUnit(one);
+  const node = gateService(MANUAL, k0s);
+  const unit = k0sUnit(node);
   if (unit === undefined) throw new Error("no unit");
-  // Only with the stack.
+  // This k0s runs only while the stack is in place.
   unit.ends = (_, fake) => (fake.text(FILE) === undefined ? { afterMs: 1_000, says: "no CNI" } : undefined);
   const { program } = k0s;
-  one.fake.programs.set("k0s", (request, fake) =>
+  node.fake.programs.set("k0s", (request, fake) =>
     request.argv[1] === "status" && fake.text(FILE) === undefined
       ? { exitCode: 1, stderr: "Error: not running\n" }
       : program(request, fake),
   );
-  await handOver(one.dependencies);
-  expect([isWhole(one), unit.activeState]).toEqual(["in", "active"]);
-  expect(one.state().operations.list()[0]).toMatchObject({
+  await handOver(node.dependencies);
+  expect([stackLocation(node), unit.activeState]).toEqual(["in", "active"]);
+  expect(node.state().operations.list()[0]).toMatchObject({
     phase: "rolled-back",
     failureReason: expect.stringContaining("no CNI"),
   });
-  expect(one.state().handover.done()).toBeUndefined();
-  expect(one.state().handover.condition()).toMatchObject({ status: "False", reason: "Failed" });
+  expect(node.state().handover.done()).toBeUndefined();
+  expect(node.state().handover.condition()).toMatchObject({ status: "False", reason: "Failed" });
 });
 
-test("k0s does not stop: nothing is moved under it", async () => {
-  const one = gateService(MANUAL);
-  const unit = k0sUnit(one);
+test("moves nothing if k0s does not stop", async () => {
+  const node = gateService(MANUAL);
+  const unit = k0sUnit(node);
   if (unit === undefined) throw new Error("no unit");
   unit.onStop = () => Object.assign(unit, { activeState: "deactivating", mainPid: 9 });
-  await handOver(one.dependencies);
-  expect(isWhole(one)).toBe("in");
-  expect(doings(one).some((call) => call.startsWith("files.rename"))).toBe(false);
-  expect(one.state().operations.list()[0]).toMatchObject({ phase: "failed" });
+  await handOver(node.dependencies);
+  expect(stackLocation(node)).toBe("in");
+  expect(listServiceAndRenameCalls(node).some((call) => call.startsWith("files.rename"))).toBe(false);
+  expect(node.state().operations.list()[0]).toMatchObject({ phase: "failed" });
 });
 
-describe("cut off at any call", () => {
-  const fates = [
-    ["power lost before the call", "before", (one: GateService) => one.fake.boot()],
-    ["power lost after the call", "after", (one: GateService) => one.fake.boot()],
-    ["the program killed, k0s going on as it was", "after", (one: GateService) => one.fake.respawn()],
+describe("interrupted at any host call", () => {
+  const interruptions = [
+    ["power lost before the call", "before", (node: GateService) => node.fake.boot()],
+    ["power lost after the call", "after", (node: GateService) => node.fake.boot()],
+    ["the process killed while k0s keeps its state", "after", (node: GateService) => node.fake.respawn()],
   ] as const;
-  test.each(fates)(
-    "%s: handed over, or as before, and k0s runs",
-    async (_, when, comeBack) => {
-      const ends = new Set<string>();
+  test.each(interruptions)(
+    "%s: the stack is either handed over or in place, and k0s runs",
+    async (_, when, revive) => {
+      const finalLocations = new Set<string>();
       for (let at = 1; ; at += 1) {
-        const one = gateService(MANUAL);
-        one.fake.dieAt(at, when);
-        let isThrough = true;
-        await handOver(one.dependencies).catch((error: unknown) => {
+        const node = gateService(MANUAL);
+        node.fake.dieAt(at, when);
+        let hasCompleted = true;
+        await handOver(node.dependencies).catch((error: unknown) => {
           if (!(error instanceof MachineDied)) throw error;
-          isThrough = false;
+          hasCompleted = false;
         });
-        if (isThrough) break;
-        comeBack(one);
-        const dependencies = one.reopen();
-        const left = dependencies.state.operations.list().filter(({ phase }) => phase === "running");
-        // This very process still owns it; on a node the owner is gone.
-        const operations = { ...dependencies.state.operations, abandoned: () => left };
+        if (hasCompleted) break;
+        revive(node);
+        const dependencies = node.reopen();
+        const interrupted = dependencies.state.operations.list().filter(({ phase }) => phase === "running");
+        // The test process still owns the operation, so mark it as abandoned. On a real node the owner has died.
+        const operations = { ...dependencies.state.operations, abandoned: () => interrupted };
         const recovered = await recoverHandover({ ...dependencies, state: { ...dependencies.state, operations } });
         expect(recovered.ok).toBe(true);
-        const place = isWhole(one);
-        expect(place).not.toBe("neither");
-        const isOver = one.state().handover.done() !== undefined;
-        expect(isOver).toBe(place === "out");
-        expect(k0sUnit(one)?.activeState).toBe("active");
-        expect(one.state().operations.running()).toBeUndefined();
-        if (left.length > 0) {
-          expect(one.state().operations.list()[0]?.phase).toBe(isOver ? "succeeded" : "failed");
-          ends.add(place);
+        const location = stackLocation(node);
+        expect(location).not.toBe("neither");
+        const isHandedOver = node.state().handover.done() !== undefined;
+        expect(isHandedOver).toBe(location === "out");
+        expect(k0sUnit(node)?.activeState).toBe("active");
+        expect(node.state().operations.running()).toBeUndefined();
+        if (interrupted.length > 0) {
+          expect(node.state().operations.list()[0]?.phase).toBe(isHandedOver ? "succeeded" : "failed");
+          finalLocations.add(location);
         }
-        // Asked again, it goes through.
-        await handOver(one.reopen());
-        expect(isWhole(one)).toBe("out");
-        one.state().close();
+        // A retry succeeds.
+        await handOver(node.reopen());
+        expect(stackLocation(node)).toBe("out");
+        node.state().close();
       }
-      expect([...ends].toSorted()).toEqual(["in", "out"]);
+      expect([...finalLocations].toSorted()).toEqual(["in", "out"]);
     },
     300_000,
   );
 });
 
-test("what a cut left is not judged before the disk is there that k0s reads from", async () => {
-  const one = gateService(`${MANUAL}disks: [{name: data, device: {serial: A1}, mountPoint: /var/lib/k0s}]\n`);
-  one.fake.unitTable.set("var-lib-k0s.mount", { ...k0sUnitOf(one), activeState: "inactive" });
-  const begun = one.state().operations.begin({ kind: "handover", requester, version: "1", atMs: 1 });
-  if (!begun.ok) throw new Error("busy");
-  const operations = { ...one.state().operations, abandoned: () => [begun.value] };
-  const dependencies = { ...one.dependencies, state: { ...one.state(), operations } };
+test("recovery waits until the disk with k0s's data is mounted", async () => {
+  const node = gateService(`${MANUAL}disks: [{name: data, device: {serial: A1}, mountPoint: /var/lib/k0s}]\n`);
+  node.fake.unitTable.set("var-lib-k0s.mount", { ...k0sUnitOf(node), activeState: "inactive" });
+  const started = node.state().operations.begin({ kind: "handover", requester, version: "1", atMs: 1 });
+  if (!started.ok) throw new Error("busy");
+  const operations = { ...node.state().operations, abandoned: () => [started.value] };
+  const dependencies = { ...node.dependencies, state: { ...node.state(), operations } };
   expect(await recoverHandover(dependencies)).toMatchObject({ ok: false, error: { code: "not-mounted" } });
-  expect(one.state().operations.running()).toBeDefined();
-  one.fake.unitTable.set("var-lib-k0s.mount", { ...k0sUnitOf(one), activeState: "active" });
+  expect(node.state().operations.running()).toBeDefined();
+  node.fake.unitTable.set("var-lib-k0s.mount", { ...k0sUnitOf(node), activeState: "active" });
   expect((await recoverHandover(dependencies)).ok).toBe(true);
-  expect(one.state().operations.list()[0]?.phase).toBe("failed");
+  expect(node.state().operations.list()[0]?.phase).toBe("failed");
 });
 
-function k0sUnitOf(one: GateService) {
-  const unit = k0sUnit(one);
+function k0sUnitOf(node: GateService) {
+  const unit = k0sUnit(node);
   if (unit === undefined) throw new Error("no unit");
   return unit;
 }
 
-describe("the condition", () => {
-  const lookWith = async (document: string, k0s = fakeK0s({ slowness: 0 })) => {
-    const one = gateService(document, k0s);
-    await lookAtHandover(one.dependencies);
-    return one;
+describe("the handover condition", () => {
+  const refreshWith = async (document: string, k0s = fakeK0s({ slowness: 0 })) => {
+    const node = gateService(document, k0s);
+    await lookAtHandover(node.dependencies);
+    return node;
   };
 
   test.each([
     ["disabled", "Disabled"],
     ["manual", "Manual"],
-  ])("of mode %s is False, and the cluster is never asked", async (mode, reason) => {
-    const one = await lookWith(text(`mode: ${mode}, stack: cni`));
-    expect(one.state().handover.condition()).toMatchObject({ status: "False", reason });
-    expect(one.fake.calls).toEqual([]);
+  ])("is False in mode %s, without querying the cluster", async (mode, reason) => {
+    const node = await refreshWith(text(`mode: ${mode}, stack: cni`));
+    expect(node.state().handover.condition()).toMatchObject({ status: "False", reason });
+    expect(node.fake.calls).toEqual([]);
   });
 
-  test("keeps its time while it stays as it is, and no event is said twice", async () => {
+  test("keeps its timestamp and emits no second event while it is unchanged", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    const one = await lookWith(AUTOMATIC, k0s);
-    const { atMs } = one.state().handover.condition() ?? {};
+    const node = await refreshWith(AUTOMATIC, k0s);
+    const { atMs } = node.state().handover.condition() ?? {};
     const events = () =>
-      one
+      node
         .state()
         .events.since(0, 100)
         .filter(({ kind }) => kind === "handover").length;
-    const said = events();
-    await one.fake.clock.sleep(60_000);
-    await lookAtHandover(one.dependencies);
-    expect([one.state().handover.condition()?.atMs, events()]).toEqual([atMs, said]);
-    argo(k0s);
-    await lookAtHandover(one.dependencies);
-    expect(one.state().handover.condition()).toMatchObject({ status: "True", reason: "Synced" });
-    expect(events()).toBe(said + 1);
+    const eventCount = events();
+    await node.fake.clock.sleep(60_000);
+    await lookAtHandover(node.dependencies);
+    expect([node.state().handover.condition()?.atMs, events()]).toEqual([atMs, eventCount]);
+    setArgoApplication(k0s);
+    await lookAtHandover(node.dependencies);
+    expect(node.state().handover.condition()).toMatchObject({ status: "True", reason: "Synced" });
+    expect(events()).toBe(eventCount + 1);
   });
 
-  test("stays True when nobody answers for a moment, and is False again when GitOps is out of sync", async () => {
+  test("stays True when a query times out, and becomes False when the Application is out of sync", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    argo(k0s);
-    const one = await lookWith(AUTOMATIC, k0s);
+    setArgoApplication(k0s);
+    const node = await refreshWith(AUTOMATIC, k0s);
     k0s.kubectlFails = { exitCode: null, timedOut: true };
-    await lookAtHandover(one.dependencies);
-    expect(one.state().handover.condition()?.status).toBe("True");
+    await lookAtHandover(node.dependencies);
+    expect(node.state().handover.condition()?.status).toBe("True");
     delete k0s.kubectlFails;
-    argo(k0s, "OutOfSync");
-    await lookAtHandover(one.dependencies);
-    expect(one.state().handover.condition()).toMatchObject({ status: "False", reason: "NotSynced" });
+    setArgoApplication(k0s, "OutOfSync");
+    await lookAtHandover(node.dependencies);
+    expect(node.state().handover.condition()).toMatchObject({ status: "False", reason: "NotSynced" });
   });
 
-  test("on one of several controllers names the command, with all of them", async () => {
+  test("on a cluster with several controllers suggests a command that names all of them", async () => {
     const k0s = fakeK0s({ slowness: 0 });
     k0s.controlPlane = { members: ["n1", "n2", "n3"], leader: "n2" };
-    argo(k0s);
-    const one = await lookWith(AUTOMATIC.replace("single", "controller"), k0s);
-    expect(one.state().handover.condition()?.message).toContain("`cctl handover n1 n2 n3`");
+    setArgoApplication(k0s);
+    const node = await refreshWith(AUTOMATIC.replace("single", "controller"), k0s);
+    expect(node.state().handover.condition()?.message).toContain("`cctl handover n1 n2 n3`");
   });
 });

@@ -1,7 +1,8 @@
 /**
- * Letting go of the bootstrap CNI. k0s deletes what vanishes under a leader that runs, and applies again what is there
- * when it starts: so it is stopped, the stack's folder is moved out of its sight by one rename, and it is started. At
- * each instant the folder is in one of two places, and k0s may start with either: as before, or handed over.
+ * Hands the bootstrap CNI over to GitOps. A running k0s leader deletes the objects of manifests that disappear, and a
+ * starting one reapplies the manifests it finds. So k0s is stopped, the stack's directory is moved away with a single
+ * rename, and k0s is started again. At every moment the directory is in exactly one of two places, and k0s can safely
+ * start with either.
  */
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -28,10 +29,13 @@ const STEPS = {
 
 export const HANDOVER_STEPS = Object.values(STEPS);
 
-/** `changed`: the node is no longer what the plan was made for. */
+/** The result of starting a handover. `changed` means that the node has changed since the plan was made. */
 export type BegunHandover = Begun | { readonly kind: "changed"; readonly operation: string };
 
-/** The operation is the intent: whoever finds it cut off looks where the folder is (`recoverHandover`). */
+/**
+ * Starts the handover operation. The operation itself records the intent: after an interruption, `recoverHandover`
+ * checks where the directory is.
+ */
 export function beginHandover(
   dependencies: HandoverDependencies,
   plan: HandoverPlan,
@@ -41,58 +45,59 @@ export function beginHandover(
   const begun = beginRun(dependencies, "handover", requester, HANDOVER_STEPS);
   if (!begun.ok) return busyWith(begun.error);
   const run = begun.value;
-  // Only from here on nobody else changes the node.
+  // The plan is rechecked here because only a running operation keeps others from changing the node.
   if (state.baseline.get()?.document.id !== plan.document || state.handover.done() !== undefined) {
     run.fail("somebody changed the node in between; nothing was done");
     return { kind: "changed", operation: run.id };
   }
-  return { kind: "begun", operation: run.id, ended: carryOut({ ...dependencies, run }, plan) };
+  return { kind: "begun", operation: run.id, ended: executeHandover({ ...dependencies, run }, plan) };
 }
 
-interface Running extends HandoverDependencies {
+interface HandoverContext extends HandoverDependencies {
   readonly run: Run;
 }
 
-async function carryOut(running: Running, plan: HandoverPlan): Promise<void> {
-  const { host, state, run } = running;
-  const done = await letGo(running, plan);
+async function executeHandover(handover: HandoverContext, plan: HandoverPlan): Promise<void> {
+  const { host, state, run } = handover;
+  const done = await runHandoverSteps(handover, plan);
   if (done.ok) {
-    // If this fails, the daemon's watch tries again.
+    // If publishing fails, the daemon's watch retries it.
     if (plan.controlPlane !== undefined) await publishHandover(host, plan.stack);
     const message = `${plan.stack} was handed over to GitOps; its files are kept in ${plan.to}`;
     return run.succeed({ kind: "handed-over", severity: "info", message });
   }
-  const back = await putBack(running, plan);
-  const error = back.ok
+  const rollback = await rollBackHandover(handover, plan);
+  const error = rollback.ok
     ? done.error
-    : appError("stuck", `${done.error.message}, and it could not be put back`, { cause: back.error });
-  const phase = back.ok && back.value === "was-out" ? "rolled-back" : "failed";
+    : appError("stuck", `${done.error.message}, and it could not be put back`, { cause: rollback.error });
+  const phase = rollback.ok && rollback.value === "was-out" ? "rolled-back" : "failed";
   const atMs = host.clock.nowMs();
   run.end({ phase, failureReason: formatError(error) });
   const message = `the hand-over ${run.id} came to nothing: ${error.message}`;
-  // Said until somebody asks again: tried again by itself, each try would stop k0s.
+  // The condition stays Failed until an operator retries, because each automatic retry would stop k0s.
   state.handover.set({ status: "False", reason: "Failed", message: `${message}; \`cctl handover\` tries again`, atMs });
   state.events.add({ atMs, kind: "handover-failed", severity: "error", message });
 }
 
-async function letGo(running: Running, plan: HandoverPlan): Promise<Result<void, AppError>> {
-  const { host, run } = running;
-  const stopped = await run.step(STEPS.stop, () => stop(running));
+async function runHandoverSteps(handover: HandoverContext, plan: HandoverPlan): Promise<Result<void, AppError>> {
+  const { host, run } = handover;
+  const stopped = await run.step(STEPS.stop, () => stopK0s(handover));
   if (!stopped.ok) return stopped;
   const moved = await run.step(STEPS.move, async () => {
     const renamed = await host.files.rename(plan.from, plan.to);
-    // Taken away by hand, or moved by one that was cut off: k0s reads nothing of it, which is what is wanted.
+    // The directory may have been removed by hand or moved by an interrupted handover. Either way k0s no longer reads
+    // it, which is the goal.
     return !renamed.ok && renamed.error.code === "ENOENT" ? ok(undefined) : renamed;
   });
   if (!moved.ok) return moved;
-  const started = await run.step(STEPS.start, () => start(running, plan));
+  const started = await run.step(STEPS.start, () => startK0s(handover, plan));
   if (!started.ok) return started;
-  return run.step(STEPS.record, async () => record(running, plan));
+  return run.step(STEPS.record, async () => recordHandover(handover, plan));
 }
 
-async function stop(running: Running): Promise<Result<void, AppError>> {
-  const { host } = running;
-  await waitForHelm({ host, report: running.run.report });
+async function stopK0s(handover: HandoverContext): Promise<Result<void, AppError>> {
+  const { host } = handover;
+  await waitForHelm({ host, report: handover.run.report });
   const stopped = await host.systemd.stop(service(UNIT));
   if (!stopped.ok) return stopped;
   const status = await host.systemd.status(service(UNIT));
@@ -105,9 +110,9 @@ async function stop(running: Running): Promise<Result<void, AppError>> {
     : ok(undefined);
 }
 
-async function start(running: Running, { controlPlane }: HandoverPlan): Promise<Result<void, AppError>> {
-  const { host, timeoutMs } = running;
-  const context = { host, report: running.run.report };
+async function startK0s(handover: HandoverContext, { controlPlane }: HandoverPlan): Promise<Result<void, AppError>> {
+  const { host, timeoutMs } = handover;
+  const context = { host, report: handover.run.report };
   const status = await host.systemd.status(service(UNIT));
   if (status.ok && status.value.activeState === "failed") await host.systemd.resetFailed(service(UNIT));
   const started = await host.systemd.start(service(UNIT));
@@ -116,8 +121,8 @@ async function start(running: Running, { controlPlane }: HandoverPlan): Promise<
   return ready.ok && controlPlane !== undefined ? waitForMembers(context, controlPlane.members) : ready;
 }
 
-/** All that the node remembers of it, at once. */
-function record(
+/** Records the finished handover and the new baseline in one transaction. */
+function recordHandover(
   { host, state, parse }: HandoverDependencies,
   { stack, to }: Pick<HandoverPlan, "stack" | "to">,
 ): Result<void, AppError> {
@@ -130,57 +135,63 @@ function record(
   });
 }
 
-/** As before, with k0s running again; that k0s does not answer with the old files either is no reason to stay halfway. */
-async function putBack(running: Running, plan: HandoverPlan): Promise<Result<"was-out" | "was-in", AppError>> {
-  const { host } = running;
-  const { report } = running.run;
-  const place = await whereIs(host, plan.from, plan.to);
-  if (!place.ok) return place;
-  if (place.value === "out") {
+/**
+ * Moves the stack back and starts k0s. The rollback counts as complete even if k0s does not respond with the old files
+ * either.
+ */
+async function rollBackHandover(
+  handover: HandoverContext,
+  plan: HandoverPlan,
+): Promise<Result<"was-out" | "was-in", AppError>> {
+  const { host } = handover;
+  const { report } = handover.run;
+  const location = await whereIs(host, plan.from, plan.to);
+  if (!location.ok) return location;
+  if (location.value === "out") {
     report("putting the stack back");
-    const stopped = await stop(running);
+    const stopped = await stopK0s(handover);
     if (!stopped.ok) return stopped;
     const moved = await host.files.rename(plan.to, plan.from);
     if (!moved.ok) return moved;
   }
-  const back = await start(running, plan);
-  if (!back.ok) report(`${UNIT} does not answer with the old files either: ${back.error.message}`);
-  return ok(place.value === "out" ? "was-out" : "was-in");
+  const restarted = await startK0s(handover, plan);
+  if (!restarted.ok) report(`${UNIT} does not answer with the old files either: ${restarted.error.message}`);
+  return ok(location.value === "out" ? "was-out" : "was-in");
 }
 
 /**
- * At each start of the program, before k0s is up: a hand-over that was cut off is over where the folder was moved, and
- * never was where it was not. Both are whole, so nothing is moved here.
+ * Resolves an interrupted handover at each daemon start, before k0s is up. The handover succeeded if the directory was
+ * moved and failed if it was not. Both states are consistent, so nothing is moved here.
  */
 export async function recoverHandover(dependencies: HandoverDependencies): Promise<Result<void, AppError>> {
   const { host, state } = dependencies;
-  const left = cutOff(state).find(({ settledBy }) => settledBy === "stack-folder");
+  const interrupted = cutOff(state).find(({ settledBy }) => settledBy === "stack-folder");
   const node = nodeOf(dependencies);
   const stack = state.handover.done()?.stack ?? (node?.wish?.mode === "disabled" ? undefined : node?.wish?.stack);
-  if (left === undefined || node === undefined || stack === undefined) return ok(undefined);
+  if (interrupted === undefined || node === undefined || stack === undefined) return ok(undefined);
   const [from, to] = [stackFolder(stack), keptFolder(stack)];
   const missing = await missingMount(host, [from], mountPointsOf(node.document));
   if (!missing.ok) return missing;
   if (missing.value !== undefined) {
     return fail(
       NOT_MOUNTED,
-      `the hand-over ${left.id} was cut off, and what k0s reads is on ${missing.value}, which is not mounted`,
+      `the hand-over ${interrupted.id} was cut off, and what k0s reads is on ${missing.value}, which is not mounted`,
       {
         hint: "it is looked at, and k0s started, as soon as it is",
       },
     );
   }
-  const place = await whereIs(host, from, to);
-  if (!place.ok) return place;
-  const isOut = place.value === "out";
-  const recorded = isOut ? record(dependencies, { stack, to }) : ok(undefined);
+  const location = await whereIs(host, from, to);
+  if (!location.ok) return location;
+  const wasMoved = location.value === "out";
+  const recorded = wasMoved ? recordHandover(dependencies, { stack, to }) : ok(undefined);
   if (!recorded.ok) return recorded;
-  const became = isOut ? "it had been done, and is recorded now" : "nothing had been changed";
-  const message = `the hand-over ${left.id} was cut off; ${became}`;
+  const outcome = wasMoved ? "it had been done, and is recorded now" : "nothing had been changed";
+  const message = `the hand-over ${interrupted.id} was cut off; ${outcome}`;
   const event = { kind: "handover-recovered", severity: "warning", message } as const;
-  const run = takeOver(dependencies, left.id);
-  if (isOut) run.succeed(event);
-  else run.fail(`the node or its program stopped in the middle; ${became}`, event);
-  // The program may have died between stopping and starting it.
+  const run = takeOver(dependencies, interrupted.id);
+  if (wasMoved) run.succeed(event);
+  else run.fail(`the node or its program stopped in the middle; ${outcome}`, event);
+  // The daemon may have died between stopping and starting k0s.
   return host.systemd.start(service(UNIT), { noBlock: true });
 }

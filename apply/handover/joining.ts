@@ -1,4 +1,7 @@
-/** A controller that joins after a hand-over must not give k0s the stack: it would apply it as soon as it leads. */
+/**
+ * Creates the handover ports for a controller that joins after the cluster's handover. It must keep the stack away from
+ * k0s, which would apply it as soon as this controller became the leader.
+ */
 import { ok } from "../../lib/core/result.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodePorts } from "../../provision/first-boot/steps.ts";
@@ -18,10 +21,10 @@ export function joiningHandover(host: Host, { handover }: Pick<State, "handover"
       const stack = handover.done()?.stack;
       if (stack === undefined) return ok(undefined);
       const [from, to] = [stackFolder(stack), keptFolder(stack)];
-      const place = await whereIs(host, from, to);
-      if (!place.ok) return place;
-      if (place.value === "out" || place.value === "neither") return ok(undefined);
-      // An earlier attempt of this first boot may have moved its own copy there.
+      const location = await whereIs(host, from, to);
+      if (!location.ok) return location;
+      if (location.value === "out" || location.value === "neither") return ok(undefined);
+      // An earlier attempt at this first boot may have moved its own copy there.
       const cleared = await host.files.remove(to, { recursive: true });
       return cleared.ok ? host.files.rename(from, to) : cleared;
     },

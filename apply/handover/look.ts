@@ -1,4 +1,4 @@
-/** How it stands with the hand-over on this node: looked at, and planned. */
+/** Inspects the state of the CNI handover on this node, and plans the handover. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -22,10 +22,10 @@ import {
 
 export type HandoverDependencies = Pick<ApplyDependencies, "host" | "state" | "version" | "parse" | "timeoutMs">;
 
-/** A cluster that is busy starting may take long to answer; nothing waits for it meanwhile. */
-const LOOK_TIMEOUT_MS = 20_000;
+/** A cluster that is still starting may respond slowly. Nothing else blocks on this query. */
+const QUERY_TIMEOUT_MS = 20_000;
 
-/** As it is recorded. */
+/** The node's baseline, its parsed document and the document's handover settings. */
 export interface RecordedNode {
   readonly baseline: Baseline;
   readonly document: Document;
@@ -38,16 +38,19 @@ export function nodeOf({ state, parse }: Pick<HandoverDependencies, "state" | "p
   return baseline === undefined || document === undefined ? undefined : { baseline, document, wish: wishOf(document) };
 }
 
-/** How it stands now, recorded. Only `automatic` asks the cluster; undefined: this node has nothing to hand over. */
+/**
+ * Evaluates and stores the handover condition. Only automatic mode queries the cluster. Returns undefined if this node
+ * has nothing to hand over.
+ */
 export async function lookAtHandover(dependencies: HandoverDependencies): Promise<Condition | undefined> {
   const { host, state } = dependencies;
   const node = nodeOf(dependencies);
   if (node?.wish === undefined || state.handover.done() !== undefined) return state.handover.condition();
   const condition = await readCondition(host, node, node.wish);
   const before = state.handover.condition();
-  // Somebody may have handed over, or applied another document, while the cluster was asked.
+  // A handover or another apply may have happened while the cluster was being queried.
   if (state.handover.done() !== undefined) return before;
-  // That nobody answers for a moment is no news of the Application.
+  // A failed query says nothing new about the Application, so a True condition stays.
   if (condition.reason === "NoAnswer" && before?.status === "True") return before;
   const atMs = host.clock.nowMs();
   state.handover.set({ ...condition, atMs });
@@ -60,29 +63,37 @@ export async function lookAtHandover(dependencies: HandoverDependencies): Promis
   return condition;
 }
 
-/** One that failed is not tried again by itself: each try stops k0s. */
+/**
+ * Returns true if an automatic handover has failed. It is not retried automatically, because each attempt stops k0s.
+ */
 export const isGivenUp = (dependencies: HandoverDependencies): boolean =>
   dependencies.state.handover.condition()?.reason === "Failed" && nodeOf(dependencies)?.wish?.mode === "automatic";
 
-async function readCondition(host: Host, { baseline, document }: RecordedNode, wish: Wish): Promise<Condition> {
-  if (wish.mode !== "automatic") return modeCondition(wish.mode);
-  const condition = judgeApplication(wish.application, await readObject(host, wish.application, LOOK_TIMEOUT_MS));
+async function readCondition(host: Host, { baseline, document }: RecordedNode, settings: Wish): Promise<Condition> {
+  if (settings.mode !== "automatic") return modeCondition(settings.mode);
+  const condition = judgeApplication(
+    settings.application,
+    await readObject(host, settings.application, QUERY_TIMEOUT_MS),
+  );
   if (condition.status !== "True" || !mayBeSeveral(document)) return condition;
-  const several = await readControlPlane(host, ownOf(baseline));
-  if (!several.ok) return { status: "False", reason: "NoAnswer", message: several.error.message };
-  const { members } = several.value;
+  const controlPlaneResult = await readControlPlane(host, ownOf(baseline));
+  if (!controlPlaneResult.ok) return { status: "False", reason: "NoAnswer", message: controlPlaneResult.error.message };
+  const { members } = controlPlaneResult.value;
   if (members.length < 2) return condition;
-  const verb = `\`cctl handover ${members.join(" ")}\``;
-  return { ...condition, message: `${condition.message}: ${verb} hands the CNI over, one controller after the other` };
+  const command = `\`cctl handover ${members.join(" ")}\``;
+  return {
+    ...condition,
+    message: `${condition.message}: ${command} hands the CNI over, one controller after the other`,
+  };
 }
 
 export interface HandoverPlan {
-  /** What the node ran when it was made. */
+  /** The ID of the document that the node ran when the plan was made. */
   readonly document: number;
   readonly stack: string;
   readonly from: string;
   readonly to: string;
-  /** Where there may be others. */
+  /** The cluster's controllers. Set only if the cluster can have more than one. */
   readonly controlPlane?: ControlPlane;
 }
 
@@ -98,13 +109,21 @@ const refused = (status: 409 | 503, reason: string, error: string): PlannedHando
   error,
 });
 
-/** What a hand-over would do now, or why it may not. Changes nothing. `known`: what has just been looked at. */
-export async function planHandover(dependencies: HandoverDependencies, known?: Condition): Promise<PlannedHandover> {
+/**
+ * Plans a handover or explains why it is refused, without changing anything. `knownCondition` is a condition that the
+ * caller has just read, which saves a query.
+ */
+export async function planHandover(
+  dependencies: HandoverDependencies,
+  knownCondition?: Condition,
+): Promise<PlannedHandover> {
   const { host, state } = dependencies;
   const node = nodeOf(dependencies);
   if (node === undefined) return refused(409, "not-in-service", "this node is in no cluster yet");
-  const several = mayBeSeveral(node.document) ? await readControlPlane(host, ownOf(node.baseline)) : undefined;
-  const controlPlane = several?.ok === true ? { controlPlane: several.value } : {};
+  const controlPlaneResult = mayBeSeveral(node.document)
+    ? await readControlPlane(host, ownOf(node.baseline))
+    : undefined;
+  const controlPlane = controlPlaneResult?.ok === true ? { controlPlane: controlPlaneResult.value } : {};
   const done = state.handover.done();
   if (done !== undefined) return { kind: "done", done, ...controlPlane };
   const { wish } = node;
@@ -122,23 +141,23 @@ export async function planHandover(dependencies: HandoverDependencies, known?: C
       "network.handover.mode is disabled; apply a document with manual or automatic first",
     );
   }
-  if (several?.ok === false) {
+  if (controlPlaneResult?.ok === false) {
     return refused(
       503,
-      several.error.code,
-      `who else is a controller can't be asked, and they go one at a time: ${several.error.message}; ask again when k0s answers`,
+      controlPlaneResult.error.code,
+      `who else is a controller can't be asked, and they go one at a time: ${controlPlaneResult.error.message}; ask again when k0s answers`,
     );
   }
   if (wish.mode === "automatic") {
-    const { status, message } = known ?? (await readCondition(host, node, wish));
+    const { status, message } = knownCondition ?? (await readCondition(host, node, wish));
     if (status !== "True") {
       return refused(409, "not-synced", `${message}; with network.handover.mode manual it is yours to decide`);
     }
   }
   const [from, to] = [stackFolder(wish.stack), keptFolder(wish.stack)];
-  const places = await whereIs(host, from, to);
-  if (!places.ok) return refused(503, places.error.code, places.error.message);
-  if (places.value === "both") {
+  const location = await whereIs(host, from, to);
+  if (!location.ok) return refused(503, location.error.code, location.error.message);
+  if (location.value === "both") {
     const error = `${to} is there already, and the files of ${wish.stack} would be kept there: move it away`;
     return refused(409, "kept-before", error);
   }
@@ -146,6 +165,9 @@ export async function planHandover(dependencies: HandoverDependencies, known?: C
   return { kind: "planned", plan };
 }
 
+/**
+ * Where a stack's directory exists: "in" k0s's manifests directory, moved "out" of it, in both places or in neither.
+ */
 export type Place = "in" | "out" | "both" | "neither";
 
 export async function whereIs(host: Host, from: string, to: string): Promise<Result<Place, AppError>> {

@@ -3,15 +3,19 @@ import { parseObject } from "../../k0s/objects/parse.ts";
 import { judgeApplication } from "./model.ts";
 
 const ref = { resource: "applications.argoproj.io", namespace: "argocd", name: "cni" };
-const answer = (more: { exitCode?: number | null; stdout?: string; stderr?: string; timedOut?: boolean }) =>
-  judgeApplication(ref, parseObject(ref, { exitCode: 1, stdout: "", stderr: "", timedOut: false, ...more }));
+const conditionFromKubectl = (more: {
+  exitCode?: number | null;
+  stdout?: string;
+  stderr?: string;
+  timedOut?: boolean;
+}) => judgeApplication(ref, parseObject(ref, { exitCode: 1, stdout: "", stderr: "", timedOut: false, ...more }));
 const application = (
   sync: string,
   health: string,
   more: object = {},
   spec: object = { syncPolicy: { automated: {} } },
 ) =>
-  answer({
+  conditionFromKubectl({
     exitCode: 0,
     stdout: JSON.stringify({
       metadata: { name: "cni" },
@@ -21,20 +25,23 @@ const application = (
     }),
   });
 
-describe("how the Application stands", () => {
+describe("the condition for an Argo CD Application", () => {
   test.each([
     ["Synced and Healthy", application("Synced", "Healthy"), "True", "Synced"],
     ["synced by hand and Healthy", application("Synced", "Healthy", {}, {}), "True", "Synced"],
-    ["on its way", application("OutOfSync", "Missing"), "False", "NotSynced"],
+    ["out of sync with automated sync", application("OutOfSync", "Missing"), "False", "NotSynced"],
     [
-      "not looked at yet",
-      answer({ exitCode: 0, stdout: '{"metadata":{"name":"cni"},"spec":{"syncPolicy":{"automated":{}}}}' }),
+      "without a status yet",
+      conditionFromKubectl({
+        exitCode: 0,
+        stdout: '{"metadata":{"name":"cni"},"spec":{"syncPolicy":{"automated":{}}}}',
+      }),
       "False",
       "NotSynced",
     ],
-    ["Synced, its pods not there yet", application("Synced", "Progressing"), "False", "NotHealthy"],
+    ["Synced but still Progressing", application("Synced", "Progressing"), "False", "NotHealthy"],
     [
-      "going away",
+      "being deleted",
       application("Synced", "Healthy", { metadata: { name: "cni", deletionTimestamp: "x" } }),
       "False",
       "NotSynced",
@@ -52,11 +59,11 @@ describe("how the Application stands", () => {
       "False",
       "NotSynced",
     ],
-  ] as const)("%s", (_, standing, status, reason) => {
-    expect(standing).toMatchObject({ status, reason });
+  ] as const)("%s", (_, condition, status, reason) => {
+    expect(condition).toMatchObject({ status, reason });
   });
 
-  test("that will never be Synced says why, and how it can be", () => {
+  test("that will never sync explains why and how to fix it", () => {
     const { message } = application("OutOfSync", "Missing", {}, {});
     expect(message).toBe(
       "Application argocd/cni is OutOfSync and has no automated sync, so it stays so: set its spec.syncPolicy.automated, or sync it by hand (argocd app sync cni)",
@@ -64,24 +71,24 @@ describe("how the Application stands", () => {
   });
 });
 
-describe("no Application", () => {
+describe("a missing Application", () => {
   test.each([
     ["it is not found", 'Error from server (NotFound): applications.argoproj.io "cni" not found\n'],
     ["Argo CD is not installed", `error: the server doesn't have a resource type "applications"\n`],
     [
-      "and another API of the cluster is down",
+      "it is not found while another cluster API is down",
       `E1201 01:02:03 memcache.go:287] couldn't get resource list for metrics.k8s.io/v1beta1\nError from server (NotFound): applications.argoproj.io "cni" not found\n`,
     ],
-  ])("is waited for, and no error: %s", (_, stderr) => {
-    expect(answer({ stderr })).toMatchObject({ status: "False", reason: "WaitingForArgoCD" });
+  ])("is waited for and is not an error: %s", (_, stderr) => {
+    expect(conditionFromKubectl({ stderr })).toMatchObject({ status: "False", reason: "WaitingForArgoCD" });
   });
 
   test.each([
-    ["nobody answers", { stderr: "The connection to the server localhost:6443 was refused\n" }],
-    ["it takes too long", { exitCode: null, timedOut: true }],
-    ["what it prints is no JSON", { exitCode: 0, stdout: "?" }],
+    ["the connection is refused", { stderr: "The connection to the server localhost:6443 was refused\n" }],
+    ["the query times out", { exitCode: null, timedOut: true }],
+    ["the output is not JSON", { exitCode: 0, stdout: "?" }],
     ["another object is not found", { stderr: 'Error from server (NotFound): namespaces "argocd" not found\n' }],
-  ])("is not known where %s", (_, result) => {
-    expect(answer(result).reason).toBe("NoAnswer");
+  ])("is reported as NoAnswer when %s", (_, result) => {
+    expect(conditionFromKubectl(result).reason).toBe("NoAnswer");
   });
 });

@@ -1,4 +1,7 @@
-/** Letting go of the bootstrap CNI (docs/adr/0406-handover.md): who decides it, and how it stands. Pure. */
+/**
+ * Pure logic for handing the bootstrap CNI over to GitOps (docs/adr/0406-handover.md): the document's settings and the
+ * resulting condition.
+ */
 import type { Document } from "../../config/document.ts";
 import { isMap, valueAt } from "../../k0s/merge.ts";
 import type { FoundObject, ObjectRef } from "../../k0s/objects/parse.ts";
@@ -7,7 +10,7 @@ import type { HandoverCondition } from "../../state/model.ts";
 
 export type Condition = Pick<HandoverCondition, "status" | "reason" | "message">;
 
-/** What a document with `network.handover` wants. */
+/** The handover settings from a document's `network.handover`. */
 export type Wish =
   | { readonly mode: "disabled" }
   | { readonly mode: "manual"; readonly stack: string }
@@ -16,15 +19,18 @@ export type Wish =
 export function wishOf({ network: { handover } }: Document): Wish | undefined {
   if (handover === undefined) return undefined;
   const { mode, stack, application } = handover;
-  // A document that lacks either was refused.
+  // Validation has already refused a document that lacks a stack or application required by its mode.
   if (mode === "disabled" || stack === undefined) return { mode: "disabled" };
   if (mode === "manual" || application === undefined) return { mode: "manual", stack };
   return { mode, stack, application: { resource: "applications.argoproj.io", ...application } };
 }
 
-/** What k0s reads. */
+/** Returns the directory from which k0s reads a stack's manifests. */
 export const stackFolder = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
-/** On the same filesystem, so that one rename moves it: it is never in both places, nor in none. */
+/**
+ * Returns the directory where a stack is kept after its handover. It is on the same filesystem as k0s's manifests, so
+ * one atomic rename moves the stack.
+ */
 export const keptFolder = (stack: string): string => `${K0S_DATA}/handed-over/${stack}`;
 
 export const modeCondition = (mode: "disabled" | "manual"): Condition =>
@@ -38,22 +44,25 @@ export const modeCondition = (mode: "disabled" | "manual"): Condition =>
 
 const textAt = (value: unknown, ...path: readonly string[]): string => {
   const found = valueAt(value, path);
-  return typeof found === "string" ? found.slice(0, WORD_CHARACTERS) : "";
+  return typeof found === "string" ? found.slice(0, MAX_STATUS_LENGTH) : "";
 };
-/** One word, by what Argo CD writes there. */
-const WORD_CHARACTERS = 60;
+/** Argo CD's status values are single words, so longer values are truncated. */
+const MAX_STATUS_LENGTH = 60;
 
-/** That there is no Argo CD yet, or no Application, is where every cluster begins. */
+/**
+ * Derives the handover condition from the Argo CD Application. A missing Argo CD or Application is not an error,
+ * because every cluster starts that way.
+ */
 export function judgeApplication({ namespace, name }: ObjectRef, found: FoundObject): Condition {
-  const called = `Application ${namespace}/${name}`;
-  const not = (reason: Condition["reason"], message: string): Condition => ({ status: "False", reason, message });
+  const label = `Application ${namespace}/${name}`;
+  const notReady = (reason: Condition["reason"], message: string): Condition => ({ status: "False", reason, message });
   switch (found.is) {
     case "no-such-kind":
-      return not("WaitingForArgoCD", "Argo CD is not installed in this cluster yet");
+      return notReady("WaitingForArgoCD", "Argo CD is not installed in this cluster yet");
     case "absent":
-      return not("WaitingForArgoCD", `there is no ${called} yet`);
+      return notReady("WaitingForArgoCD", `there is no ${label} yet`);
     case "unknown":
-      return not("NoAnswer", `the cluster does not say how ${called} stands: ${found.why}`);
+      return notReady("NoAnswer", `the cluster does not say how ${label} stands: ${found.why}`);
     case "there":
       break;
     default:
@@ -61,25 +70,25 @@ export function judgeApplication({ namespace, name }: ObjectRef, found: FoundObj
   }
   const { object } = found;
   if (valueAt(object, ["metadata", "deletionTimestamp"]) !== undefined) {
-    return not("NotSynced", `${called} is being deleted`);
+    return notReady("NotSynced", `${label} is being deleted`);
   }
   const sync = textAt(object, "status", "sync", "status") || "not looked at by Argo CD yet";
   const health = textAt(object, "status", "health", "status") || "unknown";
   if (sync !== "Synced") {
-    if (isSyncedByItself(object) || isSyncing(object)) return not("NotSynced", `${called} is ${sync}`);
-    const cure = `set its spec.syncPolicy.automated, or sync it by hand (argocd app sync ${name})`;
-    return not("WillNeverSync", `${called} is ${sync} and has no automated sync, so it stays so: ${cure}`);
+    if (hasAutomatedSync(object) || isSyncing(object)) return notReady("NotSynced", `${label} is ${sync}`);
+    const hint = `set its spec.syncPolicy.automated, or sync it by hand (argocd app sync ${name})`;
+    return notReady("WillNeverSync", `${label} is ${sync} and has no automated sync, so it stays so: ${hint}`);
   }
-  if (health !== "Healthy") return not("NotHealthy", `${called} is Synced, but its health is ${health}`);
-  return { status: "True", reason: "Synced", message: `${called} is Synced and Healthy` };
+  if (health !== "Healthy") return notReady("NotHealthy", `${label} is Synced, but its health is ${health}`);
+  return { status: "True", reason: "Synced", message: `${label} is Synced and Healthy` };
 }
 
-/** `automated: {}` is on; newer releases can switch it off by `enabled: false`. */
-function isSyncedByItself(application: unknown): boolean {
+/** `automated: {}` enables automated sync. Newer Argo CD releases can turn it off with `enabled: false`. */
+function hasAutomatedSync(application: unknown): boolean {
   const automated = valueAt(application, ["spec", "syncPolicy", "automated"]);
   return isMap(automated) && automated["enabled"] !== false;
 }
 
-/** Somebody does it by hand right now. */
+/** Returns true while a sync operation, such as a manual one, is in progress. */
 const isSyncing = (application: unknown): boolean =>
   isMap(valueAt(application, ["operation"])) || textAt(application, "status", "operationState", "phase") === "Running";

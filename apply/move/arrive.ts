@@ -1,4 +1,7 @@
-/** What a move does beside the files: it sees that the cluster has the node at its new address, and tells etcd. */
+/**
+ * The steps of an address change beyond writing files: waiting until the cluster sees the new address, and updating
+ * etcd.
+ */
 import { readOwnMember, setPeerAddress } from "../../k0s/cluster/peer-url.ts";
 import { askNodeAddresses } from "../../k0s/membership/ask.ts";
 import { waitFor, type Waiting } from "../../k0s/service/control.ts";
@@ -13,9 +16,12 @@ import { mayBeSeveral } from "../cluster-content.ts";
 import type { Made } from "../undo/model.ts";
 import { notAlone } from "./look.ts";
 
-const ARRIVAL_MS = 5 * 60_000;
+const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
 
-/** After the restart, and before anybody may confirm. */
+/**
+ * Checks that etcd has no other members and waits until the Node object has the new address. Runs after the restart and
+ * before the change can be confirmed.
+ */
 export async function waitForArrival(
   context: Waiting,
   { document, hostname, to }: { readonly document: Document; readonly hostname: string; readonly to: string },
@@ -29,17 +35,20 @@ export async function waitForArrival(
   if (document.role === "controller") return ok(undefined);
   return waitFor(context, {
     what: `its Node to have ${to}`,
-    timeoutMs: ARRIVAL_MS,
+    timeoutMs: NEW_ADDRESS_TIMEOUT_MS,
     probe: async () => {
       const found = await askNodeAddresses(host, hostname.toLowerCase());
       if (!found.ok) return ok(found.error.message);
-      const isThere = found.value.some((address) => isSameAddress(address, to));
-      return ok(isThere ? undefined : `it has ${found.value.join(", ") || "no address"}`);
+      const hasNewAddress = found.value.some((address) => isSameAddress(address, to));
+      return ok(hasNewAddress ? undefined : `it has ${found.value.join(", ") || "no address"}`);
     },
   });
 }
 
-/** In the transaction that records it. */
+/**
+ * Records the address change's event and any pending etcd update. Call this inside the transaction that records the new
+ * baseline.
+ */
 export function noteMove(
   { meta, events }: Pick<State, "meta" | "events">,
   before: RecordedAddresses,
@@ -52,13 +61,14 @@ export function noteMove(
 }
 
 /**
- * etcd is told only of a move that is recorded, so no undo has to reach into it. What is due is recorded with the move; the
- * operation does it, and a watch where that failed or was cut off.
+ * Sets etcd's peer URL to the address that a recorded move left pending. etcd is updated only after the move is
+ * recorded, so a rollback never has to touch it. The operation calls this, and a watch retries if that failed or was
+ * interrupted.
  */
 export async function tellEtcd(host: Host, { meta }: Pick<State, "meta">): Promise<Result<void, AppError>> {
   const address = meta.get("peer-address-due");
   if (address === undefined) return ok(undefined);
-  const told = await setPeerAddress(host, address);
-  if (told.ok && meta.get("peer-address-due") === address) meta.remove("peer-address-due");
-  return told;
+  const updated = await setPeerAddress(host, address);
+  if (updated.ok && meta.get("peer-address-due") === address) meta.remove("peer-address-due");
+  return updated;
 }

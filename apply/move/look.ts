@@ -1,4 +1,4 @@
-/** What a move asks of the node, its link and its cluster before anything is changed. */
+/** Checks the node, its link and its cluster before an address change modifies anything. */
 import type { Document } from "../../config/document.ts";
 import { nodeIps } from "../../k0s/addresses.ts";
 import { joins, unitOf } from "../../k0s/argv.ts";
@@ -29,23 +29,26 @@ import {
   planMove,
 } from "./plan.ts";
 
-/** Undefined: the node is where it is to be. */
+/**
+ * Plans an address change and checks it against the live node and cluster. Returns undefined if the node already has
+ * the target address.
+ */
 export async function lookAtMove(
   host: Host,
   { hostname, addresses: recorded }: Baseline,
-  asked: Pick<MoveInput, "running" | "proposal" | "address">,
+  request: Pick<MoveInput, "running" | "proposal" | "address">,
 ): Promise<Result<Move | undefined, AppError>> {
-  const { running, proposal } = asked;
+  const { running, proposal } = request;
   const network = await readNetwork(host);
   if (!network.ok) return network;
-  const planned = planMove({ ...asked, recorded, network: network.value });
+  const planned = planMove({ ...request, recorded, network: network.value });
   if (!planned.ok || planned.value === undefined) return planned;
   const move = planned.value;
-  const objection =
-    (await objectionOfEtcd(host, running, move)) ??
-    (await objectionOfWorkers(host, running, move, hostname)) ??
-    (await objectionOfLink(host, proposal, move, network.value));
-  if (objection !== undefined) return objection;
+  const refusal =
+    (await checkEtcdAllowsMove(host, running, move)) ??
+    (await checkWorkersAllowMove(host, running, move, hostname)) ??
+    (await checkAddressIsFree(host, proposal, move, network.value));
+  if (refusal !== undefined) return refusal;
   const path = unitFile(unitOf(running));
   const text = await host.files.readText(path);
   if (!text.ok) return text;
@@ -55,13 +58,16 @@ export async function lookAtMove(
   return ok({ ...move, unit: { old: text.value, file: { path, mode: 0o644, content } } });
 }
 
-type Objection = Promise<Result<never, AppError> | undefined>;
+type MoveCheckResult = Promise<Result<never, AppError> | undefined>;
 
 export const notAlone = (what: string): Result<never, AppError> =>
   fail(CANNOT_MOVE, `${what}, and the others would go on calling the old address`, { hint: BY_JOINING });
 
-/** A founder whose k0s is held back can't be asked now. It is asked at the new address, before anybody may confirm. */
-async function objectionOfEtcd(host: Host, document: Document, { isHeld }: Move): Objection {
+/**
+ * etcd cannot be queried while k0s is waiting for a missing address. On the cluster's first controller, the check is
+ * then made at the new address, before the change can be confirmed.
+ */
+async function checkEtcdAllowsMove(host: Host, document: Document, { isHeld }: Move): MoveCheckResult {
   if (!mayBeSeveral(document)) return undefined;
   const members = await readMembers(host);
   if (!members.ok) {
@@ -76,8 +82,11 @@ async function objectionOfEtcd(host: Host, document: Document, { isHeld }: Move)
   return fail(CANNOT_MOVE, "etcd could not be told the new address", { cause: own.error, hint: BY_RESTORE });
 }
 
-/** A worker calls what its token named, for good. Where that is gone already the move takes nothing more from it. */
-async function objectionOfWorkers(host: Host, document: Document, move: Move, hostname: string): Objection {
+/**
+ * Workers always connect to the address in their join token. If that address is already gone, the move does them no
+ * further harm.
+ */
+async function checkWorkersAllowMove(host: Host, document: Document, move: Move, hostname: string): MoveCheckResult {
   const { from, to, isHeld } = move;
   if (document.role === "worker" || document.role === "single" || endpointOf(document) !== undefined) return undefined;
   if (isHeld || from === undefined || isSameAddress(from, to)) return undefined;
@@ -90,8 +99,8 @@ async function objectionOfWorkers(host: Host, document: Document, move: Move, ho
   });
 }
 
-/** A bond or a VLAN that is not there yet can't be asked. */
-async function objectionOfLink(host: Host, proposal: Document, { to }: Move, network: Network): Objection {
+/** Checks that no other machine uses the new address. A bond or VLAN that does not exist yet cannot be probed. */
+async function checkAddressIsFree(host: Host, proposal: Document, { to }: Move, network: Network): MoveCheckResult {
   if (isOnMachine(network, to)) return undefined;
   const link = foreseeNetwork(proposal, network).links.find((one) => isOnMachine({ links: [one], routes: [] }, to));
   const [other] = (link && (await whoAnswers(host, { device: link.name, address: to }))) ?? [];

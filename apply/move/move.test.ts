@@ -1,4 +1,4 @@
-/** A node in service moves to another address. */
+/** Tests moving a bootstrapped node to another address. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { K0S_CONFIG } from "../../k0s/paths.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
@@ -13,14 +13,14 @@ setDefaultTimeout(60_000);
 afterEach(removeServices);
 
 const SINGLE = "role: single";
-const LONE = "role: controller+worker";
+const LONE_CONTROLLER = "role: controller+worker";
 const JOIN = "join: {tokenFrom: {file: /etc/corium/secrets/token}}";
 const WORKER = `role: worker\n${JOIN}`;
 const LEASE = "192.0.2.50";
 const BOTH = `links: [{match: eno1, addresses: [${OLD}/24, ${NEW}/24], gateway: 192.0.2.1}]`;
 
-/** `address`: null where k0s chose. */
-function nodeOf(head: string, links = linksAt(OLD), address: string | null = OLD) {
+/** Creates a node that can be moved. Pass null as `address` if k0s chose the address itself. */
+function createMovableNode(head: string, links = linksAt(OLD), address: string | null = OLD) {
   const textWith = (fields: string): string =>
     `${head}\n${head.includes("node:") ? "" : "node: {name: n1}\n"}${fields}\n`;
   const k0s = fakeK0s({ slowness: 0 });
@@ -52,123 +52,129 @@ const errorOf = (outcome: ApplyOutcome): string => (outcome.kind === "refused" ?
 describe.each([
   ["a single node", SINGLE, ["k0s.yaml", "k0scontroller.service"]],
   ["a worker", WORKER, ["k0sworker.service"]],
-  ["a lone controller", LONE, ["k0s.yaml", "k0scontroller.service"]],
+  ["a lone controller", LONE_CONTROLLER, ["k0s.yaml", "k0scontroller.service"]],
   [
-    "one with limits of its kubelet",
+    "a node with kubelet limits",
     `${SINGLE}\nnode: {name: n1, kubelet: {maxPods: 50}}`,
     ["k0s.yaml", "k0scontroller.service", "60-corium-kubelet.conf"],
   ],
 ])("%s", (_, head, files) => {
-  test("has the new address everywhere, the old one nowhere, and says so", async () => {
-    const one = nodeOf(head);
+  test("replaces the old address everywhere and emits an event", async () => {
+    const one = createMovableNode(head);
     expect(await one.tell(await one.move())).toMatchObject({ answer: { move: { from: OLD, to: NEW } } });
     const everywhere = ["config.yaml", "40-corium-eno1.network", "50-corium-address.conf", ...files];
     expect([one.naming(OLD), one.naming(NEW).toSorted()]).toEqual([[], everywhere.toSorted()]);
     expect([one.recorded()?.nodeIp, one.node.address]).toEqual([NEW, NEW]);
-    expect(one.etcd.peerUrl).toBe(`https://${head === LONE ? NEW : OLD}:2380`);
+    expect(one.etcd.peerUrl).toBe(`https://${head === LONE_CONTROLLER ? NEW : OLD}:2380`);
     const message = `the cluster knows this node by ${NEW} now, in the place of ${OLD}`;
     expect(one.service.state().events.last()).toContainEqual(expect.objectContaining({ kind: "moved", message }));
     expect(await one.move()).toMatchObject({ answer: { status: "unchanged" } });
   });
 
-  test("is as before when it is taken back", async () => {
-    const one = nodeOf(head);
+  test("is fully restored by a rollback", async () => {
+    const one = createMovableNode(head);
     const before = one.etc();
-    const made = await one.move();
+    const outcome = await one.move();
     expect([one.node.address, one.recorded()?.nodeIp]).toEqual([NEW, OLD]);
-    await one.tell(made, "take-back");
+    await one.tell(outcome, "take-back");
     expect(one.etc()).toEqual(before);
     expect([one.node.address, one.recorded()?.nodeIp, one.etcd.peerUrl]).toEqual([OLD, OLD, `https://${OLD}:2380`]);
   });
 });
 
-test("a plain apply refuses it and names the verb, and a move has to be confirmed", async () => {
-  const { move } = nodeOf(SINGLE);
+test("a plain apply refuses a new address and suggests cctl cluster move, which needs confirmation", async () => {
+  const { move } = createMovableNode(SINGLE);
   expect(errorOf(await move(linksAt(NEW), { move: undefined }))).toMatch(/known-address.*cctl cluster move/);
   expect(errorOf(await move(BOTH, { move: { address: NEW }, confirmWithinMs: undefined }))).toContain("needs-conf");
 });
 
-test("between two addresses that it has, with the document as it is", async () => {
-  const one = nodeOf(SINGLE, BOTH);
+test("moves between two existing addresses without a document change", async () => {
+  const one = createMovableNode(SINGLE, BOTH);
   await one.tell(await one.move(BOTH, { move: { address: NEW } }));
   expect(await one.move(BOTH)).toMatchObject({ answer: { status: "unchanged" } });
   expect(one.recorded()?.nodeIp).toBe(NEW);
   expect(await one.move(linksAt(NEW), { move: undefined })).toMatchObject({ kind: "answer" });
 });
 
-test("a node whose address k0s chose gets a recorded one, and none again by the undo", async () => {
-  const one = nodeOf(SINGLE, "", null);
+test("records an address for a node whose address k0s chose, and a rollback removes it", async () => {
+  const one = createMovableNode(SINGLE, "", null);
   const before = one.etc();
-  const made = await one.move();
-  expect(made).toMatchObject({ answer: { move: { from: LEASE, to: NEW } } });
-  await one.tell(made, "take-back");
+  const outcome = await one.move();
+  expect(outcome).toMatchObject({ answer: { move: { from: LEASE, to: NEW } } });
+  await one.tell(outcome, "take-back");
   expect([one.etc(), one.recorded()]).toEqual([before, {}]);
 });
 
-test("arguments that somebody gave k0s by hand stay", async () => {
-  const one = nodeOf(SINGLE);
+test("keeps k0s arguments that were added by hand", async () => {
+  const one = createMovableNode(SINGLE);
   one.fake.put(one.unitPath, one.fake.text(one.unitPath)?.replace(OLD, String.raw`${OLD}\x20--v=4 --debug=true`) ?? "");
   await one.move();
   expect(one.fake.text(one.unitPath)).toMatch(/--debug=true .*--node-ip=192\.0\.2\.11\\x20--v=4 /);
 });
 
-test("a daemon that is started again records the move, and tells etcd", async () => {
-  const one = nodeOf(LONE);
-  const made = await one.move();
+test("a restarted daemon records the move and updates etcd", async () => {
+  const one = createMovableNode(LONE_CONTROLLER);
+  const outcome = await one.move();
   await one.restartDaemon();
-  await one.tell(made);
+  await one.tell(outcome);
   expect([one.recorded()?.peerAddress, one.etcd.peerUrl]).toEqual([NEW, `https://${NEW}:2380`]);
 });
 
 test.each([
-  ["k0s does not come up", (one: ReturnType<typeof nodeOf>) => (one.k0s.poison = NEW), "again and again"],
-  ["the Node keeps the old address", (one: ReturnType<typeof nodeOf>) => (one.node.isStuck = true), `it has ${OLD}`],
-])("it goes back by itself where %s", async (_, spoil, said) => {
-  const one = nodeOf(SINGLE);
-  spoil(one);
-  expect(errorOf(await one.move())).toMatch(new RegExp(`taken back.*${said}`));
+  ["k0s does not come up", (one: ReturnType<typeof createMovableNode>) => (one.k0s.poison = NEW), "again and again"],
+  [
+    "the Node keeps the old address",
+    (one: ReturnType<typeof createMovableNode>) => (one.node.isStuck = true),
+    `it has ${OLD}`,
+  ],
+])("rolls back automatically when %s", async (_, breakNode, expectedText) => {
+  const one = createMovableNode(SINGLE);
+  breakNode(one);
+  expect(errorOf(await one.move())).toMatch(new RegExp(`taken back.*${expectedText}`));
   expect(one.naming(NEW)).toEqual([]);
 });
 
-test("where etcd can't be told afterwards the move stays, and the operation fails", async () => {
-  const one = nodeOf(LONE);
+test("keeps the move but fails the operation if etcd cannot be updated", async () => {
+  const one = createMovableNode(LONE_CONTROLLER);
   one.etcd.refuses = "update";
   expect(await one.tell(await one.move())).toMatchObject({ body: { reason: "etcd-untold" } });
   expect([one.recorded()?.peerAddress, one.service.state().meta.get("peer-address-due")]).toEqual([NEW, NEW]);
 });
 
-describe("a node whose lease has changed under it", () => {
-  async function held(head: string) {
-    const one = nodeOf(head, "");
+describe("a node whose DHCP lease has changed", () => {
+  async function createNodeWithChangedLease(head: string) {
+    const one = createMovableNode(head, "");
     one.network.lease = `${NEW}/24`;
     await one.fake.systemd.stop(one.unit);
     await one.fake.systemd.start(`corium-address@${OLD}.service`);
     return one;
   }
 
-  test("takes the new one, whatever workers it had, and no longer waits for the old", async () => {
-    const one = await held(LONE);
+  test("moves to the new address despite its workers, and stops waiting for the old one", async () => {
+    const one = await createNodeWithChangedLease(LONE_CONTROLLER);
     one.workers = ["w1"];
-    const made = await one.move("");
-    expect(made).toMatchObject({
+    const outcome = await one.move("");
+    expect(outcome).toMatchObject({
       answer: { consequences: expect.arrayContaining([expect.stringContaining("is leased")]) },
     });
-    await one.tell(made);
+    await one.tell(outcome);
     expect([one.naming(OLD), one.etcd.peerUrl]).toEqual([[], `https://${NEW}:2380`]);
     expect(one.fake.unitTable.get(`corium-address@${OLD}.service`)?.activeState).toBe("inactive");
   });
 
-  test("a founder that turns out to be one of several goes back, and nobody waits for its k0s then", async () => {
-    const one = await held(LONE);
+  test("rolls back without waiting for k0s if the first controller turns out to have peers", async () => {
+    const one = await createNodeWithChangedLease(LONE_CONTROLLER);
     one.k0s.controlPlane.members = ["n1", "n2"];
     expect(errorOf(await one.move(""))).toMatch(/taken back.*etcd has 2 members/);
     expect(one.fake.text(K0S_CONFIG)).not.toContain(NEW);
-    const ofK0s = one.fake.calls.filter((call) => /^systemd\.(?:start|stop|restart) k0s/.test(call));
-    expect(ofK0s.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual(["restart", "stop", "start"]);
+    const k0sCalls = one.fake.calls.filter((call) => /^systemd\.(?:start|stop|restart) k0s/.test(call));
+    expect(k0sCalls.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual(["restart", "stop", "start"]);
   });
 
-  test("a controller that has joined is refused", async () => {
-    expect(errorOf(await (await held(`${LONE}\n${JOIN}`)).move(""))).toContain("has joined others");
+  test("is refused if it is a controller that joined others", async () => {
+    expect(errorOf(await (await createNodeWithChangedLease(`${LONE_CONTROLLER}\n${JOIN}`)).move(""))).toContain(
+      "has joined others",
+    );
   });
 });
 
@@ -176,9 +182,9 @@ interface Refusal {
   readonly head?: string;
   readonly links?: string;
   readonly address?: string;
-  readonly prepare?: (one: ReturnType<typeof nodeOf>) => unknown;
+  readonly prepare?: (one: ReturnType<typeof createMovableNode>) => unknown;
 }
-function leaseAmongPods({ network, fake }: ReturnType<typeof nodeOf>): void {
+function leaseAmongPods({ network, fake }: ReturnType<typeof createMovableNode>): void {
   network.lease = "10.244.0.9/24";
   fake.drop("/etc/systemd/network/40-corium-eno1.network");
   network.boot();
@@ -188,12 +194,21 @@ const OVERLAY =
   "wireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true, nodeAddress: true, listenPort: 51820}]";
 
 test.each<readonly [string, Refusal]>([
-  ["one of the controllers n1, n2", { head: LONE, prepare: ({ k0s }) => (k0s.controlPlane.members = ["n1", "n2"]) }],
-  ["whether there are other controllers", { head: LONE, prepare: ({ fake, unit }) => fake.systemd.stop(unit) }],
-  ["etcd could not be told", { head: LONE, prepare: ({ etcd }) => (etcd.refuses = "list") }],
-  [`workers know this controller by ${OLD} alone: w1`, { head: LONE, prepare: (one) => (one.workers = ["w1"]) }],
-  ["is cluster.endpoint", { head: `${LONE}\ncluster: {endpoint: ${OLD}}` }],
-  ["shares an address", { head: `${LONE}\n${HA}` }],
+  [
+    "one of the controllers n1, n2",
+    { head: LONE_CONTROLLER, prepare: ({ k0s }) => (k0s.controlPlane.members = ["n1", "n2"]) },
+  ],
+  [
+    "whether there are other controllers",
+    { head: LONE_CONTROLLER, prepare: ({ fake, unit }) => fake.systemd.stop(unit) },
+  ],
+  ["etcd could not be told", { head: LONE_CONTROLLER, prepare: ({ etcd }) => (etcd.refuses = "list") }],
+  [
+    `workers know this controller by ${OLD} alone: w1`,
+    { head: LONE_CONTROLLER, prepare: (one) => (one.workers = ["w1"]) },
+  ],
+  ["is cluster.endpoint", { head: `${LONE_CONTROLLER}\ncluster: {endpoint: ${OLD}}` }],
+  ["shares an address", { head: `${LONE_CONTROLLER}\n${HA}` }],
   ["of its overlay", { head: `${SINGLE}\n${OVERLAY}` }],
   ["sets spec.api.address", { head: `${SINGLE}\nk0s: {patch: {spec: {api: {address: ${OLD}}}}}` }],
   [`answers for ${NEW} already`, { prepare: ({ network }) => (network.routers = [NEW]) }],
@@ -209,15 +224,15 @@ test.each<readonly [string, Refusal]>([
     },
   ],
   [`the node keeps ${OLD}`, { links: BOTH }],
-])("refused, with nothing changed: %s", async (said, { head = SINGLE, links, address, prepare }) => {
-  const one = nodeOf(head);
+])("refuses and changes nothing: %s", async (expectedText, { head = SINGLE, links, address, prepare }) => {
+  const one = createMovableNode(head);
   await prepare?.(one);
-  expect(errorOf(await one.move(links, { move: { address } }))).toContain(said);
+  expect(errorOf(await one.move(links, { move: { address } }))).toContain(expectedText);
   expect(one.fake.calls.filter((call) => /files\.(?:write|remove)|reload/.test(call))).toEqual([]);
 });
 
-test("workers that call it by a name are no obstacle, and the plan says what the name has to do", async () => {
-  const one = nodeOf(`${LONE}\ncluster: {endpoint: k8s.example.net}`);
+test("allows the move if workers connect by DNS name, and the plan says to update the name", async () => {
+  const one = createMovableNode(`${LONE_CONTROLLER}\ncluster: {endpoint: k8s.example.net}`);
   one.workers = ["w1"];
   const planned = await one.move(linksAt(NEW), { isDryRun: true });
   expect(JSON.stringify(planned)).toContain(`k8s.example.net has to lead to ${NEW}`);

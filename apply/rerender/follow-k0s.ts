@@ -1,4 +1,7 @@
-/** The baseline's k0s moves with an image that came without a trial, which records its own: by a renewal, or the boot menu. */
+/**
+ * Updates the baseline's k0s version after the image changed without a trial boot, by a renewal or from the boot menu.
+ * A trial boot records the version itself.
+ */
 import { k0sStep, ownReleaseSchema, RELEASE_FILE } from "../../lib/bundle/model.ts";
 import { ANY_TIME } from "../../config/load.ts";
 import { readVersion } from "../../k0s/service/control.ts";
@@ -10,13 +13,14 @@ import type { ApplyDependencies } from "../service/model.ts";
 import { recordTogether } from "../transaction.ts";
 
 /**
- * At the daemon's start. Where nothing can be recorded the difference stays pending, and the next start tries again. So does an
- * older minor version, chosen in the boot menu: the record also says which k0s has written the datastore.
+ * Records the image's k0s version in the baseline at daemon start. If that fails, the difference stays pending and the
+ * next start retries. An older minor version chosen in the boot menu also stays pending, because the baseline tells
+ * which k0s has written the datastore.
  */
 export async function followK0s({ host, state, parse }: ApplyDependencies): Promise<void> {
   const recorded = state.baseline.get()?.k0sVersion;
   if (recorded === undefined || state.operations.running() !== undefined) return;
-  // What the image says of itself spares an ordinary boot the start of that large program.
+  // Checking the image's release file first spares a normal boot from running the large k0s binary.
   const text = await host.files.readText(RELEASE_FILE);
   const image = text.ok ? ownReleaseSchema.safeParse(parseJson(text.value)).data : undefined;
   if (image === undefined || plainK0s(image.k0sVersion) === plainK0s(recorded)) return;

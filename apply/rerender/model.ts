@@ -1,4 +1,7 @@
-/** What the first boot of a release that renders otherwise makes of the node: the same document, written anew. */
+/**
+ * Types and pure planning for a re-render: on its first boot, a release with a new render version rewrites the files
+ * for the same document.
+ */
 import type { UnitCommand } from "../../k0s/model.ts";
 import { parseUnit } from "../../k0s/parse.ts";
 import { doesAllOf, withCommand } from "../../k0s/unit.ts";
@@ -12,13 +15,16 @@ export const RENDER_STEPS = [
   { id: "render:record", title: "record what the node runs" },
 ] as const;
 
-/** A render that was recorded: which one, and by which renderer. Kept beside the baseline. */
+/** The operation and render version of the last completed re-render. Stored next to the baseline. */
 export interface RenderRecord {
   readonly operation: string;
   readonly renderVersion: number;
 }
 
-/** Stands for the document's hash in the undo record: its document is the one that the baseline has already. */
+/**
+ * Returns the value that a re-render stores in its undo record instead of a document hash, because its document is
+ * already the baseline's.
+ */
 export const renderMark = (operation: string): string => `render:${operation}`;
 
 export function parseRenderRecord(text: string | undefined): RenderRecord | undefined {
@@ -26,8 +32,9 @@ export function parseRenderRecord(text: string | undefined): RenderRecord | unde
 }
 
 /**
- * `operations`: the newest first. After a rollback the older release applies in its own words, and records them as those of
- * the renderer that it found.
+ * Returns true if the last successful apply or re-render was an apply by another release. After a rollback, the older
+ * release writes files in its own format but records them under the render version that it found. `operations` is
+ * ordered newest first.
  */
 export function wasAppliedByAnother(operations: readonly Operation[], version: string): boolean {
   const last = operations.find(({ kind, phase }) => phase === "succeeded" && (kind === "apply" || kind === "render"));
@@ -35,21 +42,29 @@ export function wasAppliedByAnother(operations: readonly Operation[], version: s
 }
 
 export interface RerenderPlan {
-  /** Written before k0s starts, which then reads them. */
+  /** The files to write before k0s starts and reads them. */
   readonly write: readonly RenderedFile[];
-  /** Read at boot only, or no longer made: left as they are, and pending. */
+  /**
+   * The files that are read only at boot or are no longer rendered. They stay untouched and are reported as pending.
+   */
   readonly left: readonly string[];
   readonly unit?: UnitChange;
 }
 
-/** The unit of k0s, where this release starts it with other arguments. */
+/** The rewritten k0s unit file, for a release that starts k0s with different arguments. */
 export interface UnitChange {
   readonly file: RenderedFile;
-  /** Digest of what was there; absent: somebody gave it arguments of their own, and may miss them. */
+  /**
+   * The digest of the existing unit file. Absent if an operator added arguments by hand, so that the file is saved as a
+   * manual edit.
+   */
   readonly recorded?: string;
 }
 
-/** `filled`: as they would be on the disk, secrets and all; `digest` of their text. */
+/**
+ * Splits the changed files into those to rewrite now and those to leave pending. `filled` holds the files as they would
+ * be on disk, with secrets filled in, and `digest` hashes their text.
+ */
 export function planRerender(
   filled: readonly RenderedFile[],
   recorded: RenderedDigests,
@@ -68,9 +83,9 @@ export function planRerender(
 }
 
 /**
- * `found`: the unit that k0s has installed. Undefined where it has all arguments that it is to have, whatever somebody added
- * by hand, and where it is no unit of k0s any more. `k0s install --force` is not run: it takes the unit away for a moment,
- * and systemd, which has k0s waiting for this very program, would start what is not there.
+ * Plans a rewrite of the unit file that k0s installed. Returns undefined if the unit already has every wanted argument,
+ * whatever was added by hand, or if it no longer starts k0s. `k0s install --force` is avoided because it briefly
+ * removes the unit, and systemd, which has k0s waiting for this daemon, would then try to start a missing unit.
  */
 export function planUnit(
   found: Pick<RenderedFile, "path" | "content">,

@@ -1,7 +1,7 @@
 /**
- * The first boot of a release that renders otherwise than the one before: what k0s reads, and the arguments that it is
- * started with, are written anew, once, before it starts. What takes more is left, and stays pending. An undo record makes
- * it all or nothing over a power cut.
+ * Re-renders the node on the first boot of a release with a new render version. The files that k0s reads and its
+ * arguments are rewritten once, before k0s starts. Changes that need more than that stay pending. An undo record keeps
+ * the rewrite atomic across a power loss.
  */
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
@@ -46,15 +46,18 @@ import { secretFieldOf } from "../../lib/core/rendered.ts";
 import { withStoredPasswords } from "../passwords.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
-  /** The render version of this release; another one for tests. */
+  /** The render version of this release. Tests override it. */
   readonly renderVersion?: number;
 }
 
-/** Data disks that k0s waits for are there in a moment, or k0s does not start either. */
+/** How long to wait for data disks. Those that k0s needs mount quickly, or k0s does not start either. */
 const MOUNT_WAIT_MS = 30_000;
-const LOOK_MS = 1_000;
+const MOUNT_POLL_MS = 1_000;
 
-/** Undefined: there was nothing to do. Never on a node whose k0s runs already: that is the next boot's. */
+/**
+ * Re-renders the node's files if this release renders them differently. Returns undefined if there is nothing to do. If
+ * k0s is already running, the work is left for the next boot.
+ */
 export async function rerender(dependencies: RerenderDependencies): Promise<"succeeded" | "failed" | undefined> {
   const { host, state, version } = dependencies;
   const renderVersion = dependencies.renderVersion ?? RENDER_VERSION;
@@ -68,17 +71,17 @@ export async function rerender(dependencies: RerenderDependencies): Promise<"suc
   if (document === undefined) return undefined;
   const k0s = await host.systemd.status(service(unitOf(document)));
   if (!k0s.ok || isUp(k0s.value)) return undefined;
-  // An apply that could not be taken back yet: its undo would put older files over these.
+  // Wait for any unfinished rollback, which would otherwise overwrite the new files with older ones.
   const records = await readRecords(host, dependencies.paths.stateDir);
   if (records.ok && records.value.some((record) => record.state === "open")) return undefined;
   if (isDone) {
-    const planned = await prepare({ dependencies, baseline, document });
+    const planned = await prepareRerender({ dependencies, baseline, document });
     if (!planned.ok || planned.value.write.length === 0) return undefined;
   }
-  const begun = beginRun(dependencies, "render", { kind: "document" }, RENDER_STEPS);
-  if (!begun.ok) return undefined;
-  const run = begun.value;
-  const done = await carryOut({ dependencies, run, baseline, document, renderVersion, isDone });
+  const started = beginRun(dependencies, "render", { kind: "document" }, RENDER_STEPS);
+  if (!started.ok) return undefined;
+  const run = started.value;
+  const done = await executeRerender({ dependencies, run, baseline, document, renderVersion, isDone });
   if (done.ok) {
     run.succeed(renderedEvent(done.value));
     return "succeeded";
@@ -89,17 +92,17 @@ export async function rerender(dependencies: RerenderDependencies): Promise<"suc
 }
 
 /**
- * The same within the trial of a release, whatever its renderer: the k0s that it brings has to take k0s.yaml, and is recorded.
- * An error fails the trial.
+ * Re-renders during a release's trial boot, whatever its render version. The release's k0s must accept k0s.yaml, and
+ * its version is recorded. An error fails the trial boot.
  */
 export async function renderOnTrial(
   dependencies: RerenderDependencies,
   run: Run,
-  { baseline, document }: Pick<Rerendering, "baseline" | "document">,
+  { baseline, document }: Pick<RerenderContext, "baseline" | "document">,
 ): Promise<Result<void, AppError>> {
   const { host, state } = dependencies;
   const renderVersion = dependencies.renderVersion ?? RENDER_VERSION;
-  const done = await carryOut({ dependencies, run, baseline, document, renderVersion, isDone: false });
+  const done = await executeRerender({ dependencies, run, baseline, document, renderVersion, isDone: false });
   if (!done.ok) return done;
   if (renderVersion !== baseline.renderVersion)
     state.events.add({ atMs: host.clock.nowMs(), ...renderedEvent(done.value) });
@@ -119,25 +122,28 @@ function renderedEvent(left: readonly string[]): NewEvent {
   };
 }
 
-interface Rerendering {
+interface RerenderContext {
   readonly dependencies: RerenderDependencies;
   readonly run: Run;
   readonly baseline: Baseline;
   readonly document: Document;
   readonly renderVersion: number;
-  /** This release has rendered it before, and another one has applied since. */
+  /** True if this release has already re-rendered the node, and another release has applied a document since. */
   readonly isDone: boolean;
 }
 
-/** What is left. An error: everything is as before, or the next start of the program puts it back. */
-async function carryOut(rerendering: Rerendering): Promise<Result<readonly string[], AppError>> {
-  const { dependencies, run, baseline } = rerendering;
+/**
+ * Runs the re-render and returns the paths left pending. On error the files are already restored, or the next daemon
+ * start restores them.
+ */
+async function executeRerender(context: RerenderContext): Promise<Result<readonly string[], AppError>> {
+  const { dependencies, run, baseline } = context;
   const { host, paths } = dependencies;
-  const planned = await run.step(RENDER_STEPS[0], () => prepare(rerendering));
+  const planned = await run.step(RENDER_STEPS[0], () => prepareRerender(context));
   if (!planned.ok) return planned;
   const { left } = planned.value;
-  // No apply changes the unit of k0s: what is other in it by then is somebody's own.
-  const unit = rerendering.isDone ? undefined : planned.value.unit;
+  // An apply never changes the k0s unit, so any difference after the first re-render is a manual edit.
+  const unit = context.isDone ? undefined : planned.value.unit;
   const write = [...planned.value.write, ...(unit === undefined ? [] : [unit.file])];
   const written = await run.step(RENDER_STEPS[1], async () => {
     const digests = { ...baseline.rendered, ...(unit === undefined ? {} : { [unit.file.path]: unit.recorded }) };
@@ -154,27 +160,30 @@ async function carryOut(rerendering: Rerendering): Promise<Result<readonly strin
       documentSha256: renderMark(run.id),
     });
     if (!record.ok) return record;
-    const all = await changeParts(contextOf(rerendering, "re-render"), write);
-    return all.ok ? record : takeBack(rerendering, record.value, all.error);
+    const all = await changeParts(noticeContextOf(context, "re-render"), write);
+    return all.ok ? record : rollBackRerender(context, record.value, all.error);
   });
   if (!written.ok) return written;
   const recorded = await run.step(RENDER_STEPS[2], async () => {
-    // The files are rendered for the k0s that this release brings; one that can't be asked is the one that was there.
+    // The files are rendered for this release's k0s. If its version cannot be read, the recorded version is kept.
     const version = await readVersion(host);
-    const done = record(rerendering, planned.value, version.ok ? version.value : baseline.k0sVersion);
+    const done = recordRerender(context, planned.value, version.ok ? version.value : baseline.k0sVersion);
     return done.ok
       ? closeRecord(host, paths.stateDir, written.value, "applied")
-      : takeBack(rerendering, written.value, done.error);
+      : rollBackRerender(context, written.value, done.error);
   });
   return recorded.ok ? ok(left) : recorded;
 }
 
-/** Files that are nothing but a secret are of the first boot: neither read nor written. */
-async function prepare({
+/**
+ * Plans and validates the re-render. Files that hold only a secret belong to the first boot and are neither read nor
+ * written.
+ */
+async function prepareRerender({
   dependencies,
   baseline,
   document,
-}: Pick<Rerendering, "dependencies" | "baseline" | "document">): Promise<Result<RerenderPlan, AppError>> {
+}: Pick<RerenderContext, "dependencies" | "baseline" | "document">): Promise<Result<RerenderPlan, AppError>> {
   const { host, state } = dependencies;
   const secrets = await withStoredSecrets(host, inlineSecrets(document));
   if (!secrets.ok) return secrets;
@@ -193,7 +202,7 @@ async function prepare({
   if (!valid.ok) return valid;
   const unit = await changedUnit(host, unitFile(unitOf(document)), expected.k0s);
   if (!unit.ok) return unit;
-  return afterMounts(dependencies, document, { ...plan, ...(unit.value === undefined ? {} : { unit: unit.value }) });
+  return waitForMounts(dependencies, document, { ...plan, ...(unit.value === undefined ? {} : { unit: unit.value }) });
 }
 
 async function changedUnit(
@@ -203,13 +212,16 @@ async function changedUnit(
 ): Promise<Result<UnitChange | undefined, AppError>> {
   const found = wanted === undefined ? undefined : await host.files.readText(path);
   if (found === undefined || wanted === undefined) return ok(undefined);
-  // One that is gone is nothing to change: k0s does not start, and the status says why.
+  // A missing unit is left alone: k0s does not start, and the node's status reports why.
   if (!found.ok) return found.error.code === "ENOENT" ? ok(undefined) : found;
   return ok(planUnit({ path, content: found.value }, wanted, sha256Of));
 }
 
-/** Written beneath a mount that is not there yet, it would be covered by it. */
-async function afterMounts(
+/**
+ * Waits for the mounts under the planned files, and leaves pending the files whose mount does not appear. A file
+ * written too early would be hidden by the mount.
+ */
+async function waitForMounts(
   { host }: Pick<RerenderDependencies, "host">,
   document: Document,
   plan: RerenderPlan,
@@ -227,32 +239,35 @@ async function afterMounts(
         write: plan.write.filter(({ path }) => !isBelow(path)),
         left: [...plan.left, ...paths.filter(isBelow)],
       };
-      return afterMounts({ host }, document, rest);
+      return waitForMounts({ host }, document, rest);
     }
-    await host.clock.sleep(LOOK_MS);
+    await host.clock.sleep(MOUNT_POLL_MS);
   }
 }
 
-const contextOf = ({ dependencies: { host, state } }: Rerendering, reason: Reason): NoticeContext => ({
+const noticeContextOf = ({ dependencies: { host, state } }: RerenderContext, reason: Reason): NoticeContext => ({
   host,
   reason,
   warn: (message) => state.events.add({ atMs: host.clock.nowMs(), kind: "rendered", severity: "warning", message }),
 });
 
-async function takeBack(
-  rerendering: Rerendering,
+async function rollBackRerender(
+  context: RerenderContext,
   record: UndoRecord,
   error: AppError,
 ): Promise<Result<never, AppError>> {
-  const { host, paths } = rerendering.dependencies;
-  const restored = await restoreFiles(contextOf(rerendering, "recovery"), paths.stateDir, record);
+  const { host, paths } = context.dependencies;
+  const restored = await restoreFiles(noticeContextOf(context, "recovery"), paths.stateDir, record);
   if (restored.ok) await closeRecord(host, paths.stateDir, record, "undone");
   return { ok: false, error };
 }
 
-/** The renderer's version is the baseline's only when nothing is left: until then that is pending. */
-function record(
-  { dependencies, run, baseline, document, renderVersion }: Rerendering,
+/**
+ * Records the re-render. The baseline gets the new render version only if no file was left, so that any remainder shows
+ * as pending.
+ */
+function recordRerender(
+  { dependencies, run, baseline, document, renderVersion }: RerenderContext,
   { write, left }: RerenderPlan,
   k0sVersion: string,
 ): Result<void, AppError> {

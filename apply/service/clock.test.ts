@@ -1,4 +1,4 @@
-/** The clock jumps, by years: what runs goes on running, and what is asked of the rest is answered. */
+/** Tests that applies keep working when the clock jumps by years. */
 import { afterEach, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../../lib/host/random.ts";
 import { mintAuthority } from "../../lib/pki/issue.ts";
@@ -9,21 +9,21 @@ import { recoverApplies } from "../recover.ts";
 import { serveApply } from "./serve.ts";
 import type { ApplyOutcome, ApplyRequest } from "./model.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 afterEach(removeServices);
 
 const YEAR_MS = 365 * 86_400_000;
-/** That of the machine in memory. */
+/** The initial time of the fake host's clock. */
 const NOW = Date.UTC(2026, 0, 1);
 const requester = { kind: "local" } as const;
 const withCa = (pem: string, more = ""): string =>
   `role: single\nnode: {name: n1}\napi:\n  enabled: true\n  operatorCA: |\n    ${pem.trim().replaceAll("\n", "\n    ")}\n${more}`;
-const found = (severity: "error" | "warning") =>
+const expiredCaFinding = (severity: "error" | "warning") =>
   expect.arrayContaining([expect.objectContaining({ severity, code: "expired", path: "api.operatorCA" })]);
 const BACKUP = "backup: {enabled: true, keep: 3}\n";
-const post = (one: GateService, document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> =>
-  serveApply(one.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
+const post = (node: GateService, document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> =>
+  serveApply(node.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
 
 let first: string;
 let other: string;
@@ -33,35 +33,35 @@ beforeAll(async () => {
   [first, other] = await Promise.all([mint("first"), mint("other")]);
 });
 
-describe("the operator CA of the document has ended, or has not begun", () => {
-  test.each([11, -5])("%p years from now: every apply was refused for a field that nobody changed", async (years) => {
-    const one = gateService(withCa(first));
-    one.fake.setNow(NOW + years * YEAR_MS);
-    const outcome = await post(one, withCa(first, BACKUP));
+describe("the document's operator CA has expired or is not valid yet", () => {
+  test.each([11, -5])("%p years from now: an apply that keeps the CA succeeds with a warning", async (years) => {
+    const node = gateService(withCa(first));
+    node.fake.setNow(NOW + years * YEAR_MS);
+    const outcome = await post(node, withCa(first, BACKUP));
     expect(outcome).toMatchObject({
-      answer: { status: "reconciled", warnings: found("warning") },
+      answer: { status: "reconciled", warnings: expiredCaFinding("warning") },
     });
-    // And what was recorded meanwhile can be compared with.
-    expect(await post(one, withCa(first, BACKUP))).toMatchObject({ answer: { status: "unchanged" } });
-    expect(await post(one, withCa(first, BACKUP.replace("3", "4")))).toMatchObject({
+    // The newly recorded document can serve as the baseline for later applies.
+    expect(await post(node, withCa(first, BACKUP))).toMatchObject({ answer: { status: "unchanged" } });
+    expect(await post(node, withCa(first, BACKUP.replace("3", "4")))).toMatchObject({
       answer: { status: "reconciled" },
     });
   });
 
-  test("a new one that has ended is refused", async () => {
-    const one = gateService(withCa(first));
-    one.fake.setNow(NOW + 11 * YEAR_MS);
-    expect(await post(one, withCa(other, BACKUP), { confirmWithinMs: 60_000 })).toMatchObject({
+  test("a new CA that has expired is refused", async () => {
+    const node = gateService(withCa(first));
+    node.fake.setNow(NOW + 11 * YEAR_MS);
+    expect(await post(node, withCa(other, BACKUP), { confirmWithinMs: 60_000 })).toMatchObject({
       status: 400,
-      body: { reason: "invalid-document", problems: found("error") },
+      body: { reason: "invalid-document", problems: expiredCaFinding("error") },
     });
-    expect(one.state().operations.list()).toEqual([]);
+    expect(node.state().operations.list()).toEqual([]);
   });
 
-  test("what else is wrong is an error beside it", async () => {
-    const one = gateService(withCa(first));
-    one.fake.setNow(NOW + 11 * YEAR_MS);
-    const outcome = await post(one, withCa(first, "backup: {enabled: true, keep: -1}\n"));
+  test("other problems in the document are still errors", async () => {
+    const node = gateService(withCa(first));
+    node.fake.setNow(NOW + 11 * YEAR_MS);
+    const outcome = await post(node, withCa(first, "backup: {enabled: true, keep: -1}\n"));
     expect(outcome).toMatchObject({
       status: 400,
       body: { problems: expect.arrayContaining([expect.objectContaining({ path: "backup.keep" })]) },
@@ -69,38 +69,38 @@ describe("the operator CA of the document has ended, or has not begun", () => {
   });
 });
 
-test("the clock went back: an apply that was recorded and cut off was said to have changed nothing", async () => {
-  const one = gateService("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
+test("after the clock goes back, a recorded but interrupted apply is recovered as succeeded", async () => {
+  const node = gateService("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
   const document = (keep: number): string => `role: single\nnode: {name: n1}\nbackup: {enabled: true, keep: ${keep}}\n`;
   for (const keep of [1, 2, 3, 4])
-    expect(await post(one, document(keep))).toMatchObject({ answer: { status: "reconciled" } });
-  one.fake.setNow(NOW - 3 * YEAR_MS);
-  const { state } = one.dependencies;
+    expect(await post(node, document(keep))).toMatchObject({ answer: { status: "reconciled" } });
+  node.fake.setNow(NOW - 3 * YEAR_MS);
+  const { state } = node.dependencies;
   const step: typeof state.operations.step = (id, shown, atMs) => {
     if (shown.id === "apply:record" && shown.state === "done") throw new MachineDied("it was recorded");
     state.operations.step(id, shown, atMs);
   };
-  const dying = { ...one.dependencies, state: { ...state, operations: { ...state.operations, step } } };
+  const dying = { ...node.dependencies, state: { ...state, operations: { ...state.operations, step } } };
   const request = { text: document(5), requester, ownPatch: false, isDryRun: false };
   await expect(serveApply(dying, request)).rejects.toThrow(MachineDied);
-  const again = one.reopen();
+  const again = node.reopen();
   const [operation] = again.state.operations.list();
   expect((await recoverApplies(again)).ok).toBe(true);
   expect(again.state.operations.get(operation?.id ?? "")).toMatchObject({ phase: "succeeded" });
-  expect(one.fake.text("/etc/corium/config.yaml")).toBe(document(5));
-  expect(one.fake.paths("/var/lib/corium/undo/").some((path) => path.includes(operation?.id ?? ""))).toBe(true);
+  expect(node.fake.text("/etc/corium/config.yaml")).toBe(document(5));
+  expect(node.fake.paths("/var/lib/corium/undo/").some((path) => path.includes(operation?.id ?? ""))).toBe(true);
 });
 
-test("the clock went back: what somebody edited by hand was dropped as the oldest copy, right after it was promised", async () => {
-  const one = gateService("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
+test("after the clock goes back, the newly saved manual edit is not pruned as the oldest copy", async () => {
+  const node = gateService("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
   for (let count = 0; count < 25; count += 1)
-    one.fake.put(`/var/lib/corium/by-hand/old.${count}`, "old", { mode: 0o600 });
-  one.fake.setNow(NOW - 3 * YEAR_MS);
+    node.fake.put(`/var/lib/corium/by-hand/old.${count}`, "old", { mode: 0o600 });
+  node.fake.setNow(NOW - 3 * YEAR_MS);
   const source = "/etc/corium/config.yaml";
-  one.fake.put(source, "# mine\n", { mode: 0o600 });
-  const outcome = await post(one, `role: single\nnode: {name: n1}\n${BACKUP}`);
+  node.fake.put(source, "# mine\n", { mode: 0o600 });
+  const outcome = await post(node, `role: single\nnode: {name: n1}\n${BACKUP}`);
   expect(outcome).toMatchObject({ answer: { status: "reconciled" } });
-  const promised = outcome.kind === "answer" ? outcome.answer.consequences.join("\n") : "";
-  const [copy = "none"] = /\/var\/lib\/corium\/by-hand\/\S+/.exec(promised) ?? [];
-  expect(one.fake.text(copy)).toBe("# mine\n");
+  const consequences = outcome.kind === "answer" ? outcome.answer.consequences.join("\n") : "";
+  const [copy = "none"] = /\/var\/lib\/corium\/by-hand\/\S+/.exec(consequences) ?? [];
+  expect(node.fake.text(copy)).toBe("# mine\n");
 });

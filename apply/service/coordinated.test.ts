@@ -1,4 +1,7 @@
-/** One of several controllers: what the gate asks of it, and the apply that waits for the others. */
+/**
+ * Tests applies on a cluster with several controllers: which changes need coordination, and how an apply waits for the
+ * others.
+ */
 import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
@@ -15,7 +18,7 @@ const requester = { kind: "local" } as const;
 const teller = { connection: 1, isOfNewCa: false } as const;
 afterEach(removeServices);
 
-function several(k0s: FakeK0s = fakeK0s({ slowness: 0 })): { one: GateService; k0s: FakeK0s } {
+function createThreeControllerCluster(k0s: FakeK0s = fakeK0s({ slowness: 0 })): { one: GateService; k0s: FakeK0s } {
   k0s.controlPlane = { members: ["n1", "n2", "n3"], leader: "n3" };
   const one = gateService(BEFORE, k0s);
   Object.assign(one.dependencies, { holdFor: () => new Promise(() => undefined) });
@@ -33,59 +36,62 @@ const restarts = (one: GateService): number =>
   one.fake.calls.filter((call) => call.startsWith("systemd.restart")).length;
 const operationOf = (outcome: ApplyOutcome): string =>
   (outcome.kind === "answer" ? outcome.answer.operation : undefined) ?? "";
-const hasNew = (one: GateService): boolean => one.fake.text("/etc/k0s/k0s.yaml")?.includes("ingress") === true;
+const hasNewAddon = (one: GateService): boolean => one.fake.text("/etc/k0s/k0s.yaml")?.includes("ingress") === true;
 
-describe("cluster content on one controller alone", () => {
-  test.each([true, false])("is 409 with the way named, and nothing is written (dry run %p)", async (isDryRun) => {
-    const { one } = several();
-    const outcome = await post(one, ADDON, { isDryRun });
-    expect(outcome).toMatchObject({ status: 409, body: { reason: "coordinated" } });
-    const error = outcome.kind === "refused" ? outcome.body.error : "";
-    expect(error).toContain("n1, n2, n3");
-    expect(error).toContain("cctl apply N1 N2 N3 --file FILE");
-    expect([hasNew(one), restarts(one), one.state().operations.list()]).toEqual([false, 0, []]);
-  });
+describe("a change to add-ons on only one controller", () => {
+  test.each([true, false])(
+    "is refused with 409 and the right command, and writes nothing (dry run %p)",
+    async (isDryRun) => {
+      const { one } = createThreeControllerCluster();
+      const outcome = await post(one, ADDON, { isDryRun });
+      expect(outcome).toMatchObject({ status: 409, body: { reason: "coordinated" } });
+      const error = outcome.kind === "refused" ? outcome.body.error : "";
+      expect(error).toContain("n1, n2, n3");
+      expect(error).toContain("cctl apply N1 N2 N3 --file FILE");
+      expect([hasNewAddon(one), restarts(one), one.state().operations.list()]).toEqual([false, 0, []]);
+    },
+  );
 
-  test("also where k0s is down and can't say who else there is", async () => {
-    const { one } = several();
+  test("is also refused when k0s is down and cannot list the controllers", async () => {
+    const { one } = createThreeControllerCluster();
     const unit = one.fake.unitTable.get("k0scontroller.service");
     if (unit !== undefined) unit.activeState = "failed";
     expect(await post(one, ADDON)).toMatchObject({ status: 409, body: { reason: "coordinated" } });
   });
 
-  test("goes through as long as it is the only controller", async () => {
-    const { one, k0s } = several();
+  test("succeeds if it is the only controller", async () => {
+    const { one, k0s } = createThreeControllerCluster();
     k0s.controlPlane = { members: ["n1"], leader: "n1" };
     expect(await post(one, ADDON)).toMatchObject({ answer: { status: "reconciled" } });
   });
 
-  test("what is the node's own needs nobody else, and nobody is asked", async () => {
-    const { one } = several();
+  test("a node-local change succeeds without listing the controllers", async () => {
+    const { one } = createThreeControllerCluster();
     expect(await post(one, TIMER)).toMatchObject({ answer: { status: "reconciled" } });
     expect(one.fake.calls.some((call) => call.includes("member-list"))).toBe(false);
   });
 });
 
-describe("coordinated", () => {
-  test("a dry run says who the controllers are and who leads, and changes nothing", async () => {
-    const { one } = several();
+describe("a coordinated apply", () => {
+  test("as a dry run lists the controllers and the leader, and changes nothing", async () => {
+    const { one } = createThreeControllerCluster();
     const planned = await post(one, ADDON, { isCoordinated: true, isDryRun: true });
     expect(planned).toMatchObject({
       answer: { status: "planned", controlPlane: { members: ["n1", "n2", "n3"], leader: "n3" } },
     });
-    expect([hasNew(one), one.state().operations.list()]).toEqual([false, []]);
+    expect([hasNewAddon(one), one.state().operations.list()]).toEqual([false, []]);
   });
 
-  test("writes, waits, restarts when told, and is recorded only then", async () => {
-    const { one } = several();
+  test("writes the files and waits, then restarts and records when confirmed", async () => {
+    const { one } = createThreeControllerCluster();
     const written = await post(one, ADDON, { isCoordinated: true });
     expect(written).toMatchObject({ answer: { status: "written" } });
     const id = operationOf(written);
     expect(one.state().operations.get(id)?.phase).toBe("awaiting-confirmation");
     expect(one.state().operations.get(id)?.message).toContain("waiting until every controller has it");
-    expect([hasNew(one), restarts(one)]).toEqual([true, 0]);
+    expect([hasNewAddon(one), restarts(one)]).toEqual([true, 0]);
     expect(one.state().baseline.get()?.document.text).toBe(BEFORE);
-    // Somebody else's apply is refused meanwhile.
+    // Another apply is refused in the meantime.
     expect(await post(one, TIMER)).toMatchObject({ status: 409, body: { reason: "busy", operation: id } });
 
     const done = await resumeApply(one.dependencies, id, { word: "confirm", teller });
@@ -102,8 +108,8 @@ describe("coordinated", () => {
   test.each([
     ["n1", ["apply:record", "apply:manifests"]],
     ["n3", ["apply:hold", "apply:record"]],
-  ])("manifests are waited for by who leads, and %s does", async (leader, last) => {
-    const { one, k0s } = several();
+  ])("waits for manifests only on the leader (leader: %s)", async (leader, last) => {
+    const { one, k0s } = createThreeControllerCluster();
     k0s.controlPlane = { members: ["n1", "n2", "n3"], leader };
     const content = "{apiVersion: v1, kind: Namespace, metadata: {name: a}}";
     const document = `${BEFORE}manifests: [{name: site, files: [{name: a.yaml, content: "${content}"}]}]\n`;
@@ -115,8 +121,8 @@ describe("coordinated", () => {
     expect(steps.slice(-2)).toMatchObject(last.map((step) => ({ id: step, state: "done" })));
   });
 
-  test("taken back: the files are as before, and k0s, which never read them, is not restarted", async () => {
-    const { one } = several();
+  test("restores the files without restarting k0s when cancelled", async () => {
+    const { one } = createThreeControllerCluster();
     const before = one.fake.text("/etc/k0s/k0s.yaml");
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     expect(await resumeApply(one.dependencies, id, { word: "take-back", teller })).toMatchObject({
@@ -126,71 +132,71 @@ describe("coordinated", () => {
     expect([restarts(one), one.state().operations.get(id)?.phase]).toEqual([0, "cancelled"]);
   });
 
-  test("taken back after k0s restarted by itself: it runs with the old files again", async () => {
-    const { one } = several();
+  test("restarts k0s with the old files when cancelled after k0s restarted by itself", async () => {
+    const { one } = createThreeControllerCluster();
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     const unit = one.fake.unitTable.get("k0scontroller.service");
     if (unit !== undefined) unit.mainPid = 77;
     await resumeApply(one.dependencies, id, { word: "take-back", teller });
-    expect([hasNew(one), restarts(one)]).toEqual([false, 1]);
+    expect([hasNewAddon(one), restarts(one)]).toEqual([false, 1]);
   });
 
-  test("nobody says anything for an hour: the node puts its files back by itself", async () => {
-    const { one } = several();
+  test("rolls back by itself after an hour without a decision", async () => {
+    const { one } = createThreeControllerCluster();
     const late = Promise.withResolvers<void>();
     Object.assign(one.dependencies, { holdFor: () => late.promise });
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     late.resolve();
     while (one.state().operations.running() !== undefined) await Bun.sleep(1);
     expect(one.state().operations.get(id)).toMatchObject({ phase: "rolled-back" });
-    expect([hasNew(one), restarts(one)]).toEqual([false, 0]);
+    expect([hasNewAddon(one), restarts(one)]).toEqual([false, 0]);
   });
 
-  test("k0s does not come back with it: undone here, and the answer says so", async () => {
-    const { one } = several(fakeK0s({ slowness: 0, poison: "ingress" }));
+  test("rolls back and reports it if k0s does not come back", async () => {
+    const { one } = createThreeControllerCluster(fakeK0s({ slowness: 0, poison: "ingress" }));
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     expect(await resumeApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
       status: 409,
       body: { reason: "rolled-back" },
     });
-    expect(hasNew(one)).toBe(false);
+    expect(hasNewAddon(one)).toBe(false);
   });
 
-  test("the API answers, but etcd lost a member over the restart: it is waited for, and then undone", async () => {
-    const { one, k0s } = several();
+  test("waits and then rolls back if etcd loses a member during the restart", async () => {
+    const { one, k0s } = createThreeControllerCluster();
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     k0s.controlPlane = { members: ["n2", "n3"] };
     const done = await resumeApply(one.dependencies, id, { word: "confirm", teller });
     expect(done).toMatchObject({ status: 409, body: { error: expect.stringContaining("n1 not there") } });
-    expect(hasNew(one)).toBe(false);
+    expect(hasNewAddon(one)).toBe(false);
   });
 
-  test("power lost at any call, before or after the word: the node is as before or as after", async () => {
-    for (let at = 1, isThrough = false; !isThrough; at += 1) {
-      const { one } = several();
+  test("leaves the old or the new state after a power loss at any host call", async () => {
+    for (let at = 1, hasCompleted = false; !hasCompleted; at += 1) {
+      const { one } = createThreeControllerCluster();
       one.fake.dieAt(at, "after");
       await post(one, ADDON, { isCoordinated: true })
         .then(async (written) => {
           const id = operationOf(written);
           if (id !== "") await resumeApply(one.dependencies, id, { word: "confirm", teller });
-          isThrough = true;
+          hasCompleted = true;
         })
         .catch((error: unknown) => {
           if (!(error instanceof MachineDied)) throw error;
         });
-      if (isThrough) break;
+      if (hasCompleted) break;
       one.fake.boot();
       const dependencies = one.reopen();
       expect((await recoverApplies(dependencies)).ok).toBe(true);
       const isApplied = one.state().baseline.get()?.document.text === ADDON;
-      expect(hasNew(one)).toBe(isApplied);
+      expect(hasNewAddon(one)).toBe(isApplied);
       expect(one.fake.text("/etc/corium/config.yaml")).toBe(isApplied ? ADDON : BEFORE);
       one.state().close();
     }
   }, 120_000);
 });
 
-test("an add-on that is uninstalled is dropped on every controller, each asking its own API", async () => {
+test("a coordinated apply drops an add-on once the controller's own API shows it uninstalled", async () => {
   const k0s = fakeK0s({ slowness: 0 });
   k0s.controlPlane = { members: ["n1", "n2", "n3"], leader: "n3" };
   const one = gateService(ADDON, k0s);
@@ -205,18 +211,18 @@ test("an add-on that is uninstalled is dropped on every controller, each asking 
   expect(await resumeApply(one.dependencies, operationOf(written), { word: "confirm", teller })).toMatchObject({
     kind: "answer",
   });
-  expect(hasNew(one)).toBe(false);
+  expect(hasNewAddon(one)).toBe(false);
 });
 
-describe("an add-on that helm can't release", () => {
-  const failing = (): FakeK0s => Object.assign(fakeK0s({ slowness: 0 }), { badChart: "ingress" });
+describe("an add-on that Helm cannot install", () => {
+  const k0sWithFailingChart = (): FakeK0s => Object.assign(fakeK0s({ slowness: 0 }), { badChart: "ingress" });
   const FAILED = { status: 409, body: { reason: "chart-failed", error: expect.stringContaining("can't locate") } };
 
   test.each([
     [false, { answer: { status: "reconciled" } }],
     [true, FAILED],
   ])("fails the apply of the last controller only (last: %p)", async (isLast, outcome) => {
-    const { one } = several(failing());
+    const { one } = createThreeControllerCluster(k0sWithFailingChart());
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     const done = await resumeApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast } });
     expect(done).toMatchObject(outcome);
@@ -225,14 +231,14 @@ describe("an add-on that helm can't release", () => {
 
   test("fails the apply of an HA controller that is still alone", async () => {
     const ha = "ha: {enabled: true, virtualIP: 192.0.2.100/24, interface: eth0, authPass: secret12}\n";
-    const k0s = failing();
+    const k0s = k0sWithFailingChart();
     k0s.controlPlane = { members: ["n1"], leader: "n1" };
     expect(await post(gateService(BEFORE + ha, k0s), ADDON + ha)).toMatchObject(FAILED);
   });
 });
 
-test("the last controller waits until helm has released an add-on", async () => {
-  const { one } = several();
+test("the last controller waits until Helm has installed the add-on", async () => {
+  const { one } = createThreeControllerCluster();
   const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
   await resumeApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast: true } });
   const { phase, steps = [] } = one.state().operations.get(id) ?? {};

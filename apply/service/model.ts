@@ -1,4 +1,4 @@
-/** What a request to apply is, what it needs, and what comes of it. */
+/** The request, dependencies and outcome of an apply. */
 import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -13,39 +13,48 @@ export interface ApplyDependencies {
   readonly host: Host;
   readonly paths: Pick<Paths, "stateDir" | "config">;
   readonly state: State;
-  /** The version of the program. */
+  /** The version of the running Corium release. */
   readonly version: string;
   readonly parse: (
     text: string,
     nowMs: number,
   ) => { readonly findings: readonly Finding[]; readonly document?: Document };
   readonly timeoutMs?: number;
-  /** From the API: the number of the connection that was opened last. */
+  /** Returns the number of the API connection that was opened last. */
   readonly lastConnection?: () => number;
-  /** How long an apply waits for its word; over early when aborted. Default: as long as it is given. */
+  /**
+   * Replaces the timer of an apply that waits for a decision, and must resolve early when aborted. By default the apply
+   * sleeps until its deadline.
+   */
   readonly holdFor?: (signal: AbortSignal) => Promise<void>;
 }
 
-/** What the API hands over, already checked as a request. */
+/** An apply request that the API has already validated. */
 export interface ApplyRequest {
-  /** The document as it was given; becomes source 1. */
+  /** The document's text, which is written verbatim to /etc/corium/config.yaml. */
   readonly text: string;
-  /** The operator owns what the patch overrides. */
+  /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
   readonly ownPatch: boolean;
   readonly isDryRun: boolean;
-  /** Every controller of the cluster gets it: written here, and k0s restarts only when told. */
+  /**
+   * True if every controller of the cluster gets the document. The node writes its files and restarts k0s only when
+   * confirmed.
+   */
   readonly isCoordinated?: boolean;
-  /** The nodes that share it get it one after another. */
+  /** True if this is one step of a rolling change, applied to the affected nodes one after another. */
   readonly isInTurn?: boolean;
-  /** New secrets, as `ApplyBody.rotate` has them. */
+  /** The new values of rotated secrets. See `ApplyBody.rotate`. */
   readonly rotate?: Readonly<Record<string, string | null>>;
-  /** Files that come with the apply, as `ApplyBody.secrets` has them: a dry run plans as if they were there. */
+  /**
+   * The secret files uploaded with the apply (see `ApplyBody.secrets`). A dry run plans as if they were already on the
+   * node.
+   */
   readonly secrets?: Readonly<Record<string, string>>;
-  /** The node's address changes with it, as `ApplyBody.move` says. */
+  /** Set if the apply also changes the node's address. See `ApplyBody.move`. */
   readonly move?: { readonly address?: string | undefined };
-  /** The change is taken back unless somebody confirms it in this time after it is made. */
+  /** How long an operator has to confirm the applied change before it rolls back. */
   readonly confirmWithinMs?: number;
-  /** With a new CA: the first connection with a certificate of it confirms it. */
+  /** If set, the first connection with a certificate from the new CA confirms the change. */
   readonly isConfirmedByConnection?: true;
   readonly requester: Requester;
 }
@@ -62,22 +71,22 @@ export const refused = (
   status: 400 | 409 | 503,
   reason: string,
   error: string,
-  more: Partial<ErrorBody> = {},
+  extraFields: Partial<ErrorBody> = {},
 ): Refused => ({
   kind: "refused",
   status,
-  body: { error, reason, ...more },
+  body: { error, reason, ...extraFields },
 });
 
 export const busy = (running: Pick<Operation, "id" | "kind" | "phase">): Refused =>
   refused(409, "busy", inTheWay(running), { operation: running.id });
 
-/** A request that the gate let through. */
+/** An apply request that passed all checks, together with its plan. */
 export interface PlannedApply extends ApplyRequest {
   readonly baseline: Baseline;
   readonly proposal: Document;
   readonly plan: ApplyPlan;
   readonly answer: ApplyAnswer;
-  /** Obeyed once it is confirmed. */
+  /** The operator CA that the node trusts once the change is confirmed. */
   readonly newCa?: NewCa;
 }

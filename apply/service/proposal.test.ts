@@ -1,4 +1,4 @@
-/** What a node runs from an earlier release, which this one would refuse. */
+/** Tests documents that an earlier release accepted and this release would refuse. */
 import { afterEach, expect, test } from "bun:test";
 import { gateService, removeServices } from "../../test/support/gate-service.ts";
 import { serveApply } from "./serve.ts";
@@ -11,7 +11,7 @@ const other = `  - {name: before, files: [{name: a.yaml, content: "{apiVersion: 
 const document = (...stacks: readonly string[]): string =>
   `role: single\nnode: {name: n1}\nmanifests:\n${stacks.join("")}`;
 
-test("an object without a namespace that the node has from an earlier release: only a new one is refused", async () => {
+test("warns about an existing object without a namespace, but refuses a new or changed one", async () => {
   const one = gateService(document(stack("old")));
   const apply = (text: string) =>
     serveApply(one.dependencies, {
@@ -45,7 +45,7 @@ test.each([
   ["join.token", "join: {token: }\n"],
   ["join", "join:\n  # token: later\n"],
   ["api.operatorCA", "api:\n  operatorCA:\n"],
-])("a node that runs with an unset %s refused every change beside it", async (path, text) => {
+])("a node that already runs with an unset %s accepts other changes with a warning", async (path, text) => {
   expect(await plan(text, text)).toMatchObject({
     answer: { status: "planned", warnings: expect.arrayContaining([expect.objectContaining({ path })]) },
   });
@@ -54,7 +54,7 @@ test.each([
 test.each([
   ["install.disk.serial", "install: {disk: {type: nvme, serial: S1}}\n"],
   ["disks[1].device.serial", "disks: [{name: a, device: {type: ssd}}, {name: b, device: {type: ssd, serial: S1}}]\n"],
-])("%s that had a value and is unset now is refused", async (path, text) => {
+])("refuses unsetting %s after it had a value", async (path, text) => {
   expect(await plan(text, text.replace("S1", ""))).toMatchObject({
     status: 400,
     body: { problems: expect.arrayContaining([expect.objectContaining({ path, severity: "error" })]) },

@@ -1,4 +1,4 @@
-/** The document of an apply, read on a node that runs one already. */
+/** Parses the document of an apply on a node that already runs one. */
 import type { Document } from "../../config/document.ts";
 import { ANY_TIME } from "../../config/load.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -6,13 +6,13 @@ import { isSame } from "../canonical.ts";
 
 export interface Parsed {
   readonly findings: readonly Finding[];
-  /** Present when nothing is wrong with it but what the node runs with anyway. */
+  /** Present if the only problems are in fields that the node already runs with. */
   readonly document?: Document;
 }
 
 /**
- * A certificate that ended since it was applied, one that a clock which went back has not reached yet, or what only a later
- * release refuses, is no reason to refuse what is asked of the rest: where the field is as in the baseline it is a warning.
+ * Parses a proposed document and downgrades errors in unchanged fields to warnings. A certificate that has expired or
+ * is not valid yet, or a value that only a newer release rejects, must not block unrelated changes.
  */
 export function readProposal<Text>(
   parse: (text: Text, nowMs: number) => Parsed,
@@ -24,22 +24,28 @@ export function readProposal<Text>(
   const { document: proposal } = parse(text, ANY_TIME);
   if (proposal === undefined) return parsed;
   const findings = parsed.findings.map((finding): Finding =>
-    isAsBefore(finding.path, proposal, running) ? { ...finding, severity: "warning" } : finding,
+    isUnchangedField(finding.path, proposal, running) ? { ...finding, severity: "warning" } : finding,
   );
   return findings.some(({ severity }) => severity === "error") ? { findings } : { findings, document: proposal };
 }
 
-/** A key without a value is in neither document. In a list its whole entry is compared: another one may lack it by right. */
-function isAsBefore(path: string, proposal: Document, running: Document): boolean {
+/**
+ * Returns true if the field is the same in both documents. A key without a value appears in neither. Inside a list its
+ * whole entry is compared, because another entry may legitimately omit the key.
+ */
+function isUnchangedField(path: string, proposal: Document, running: Document): boolean {
   const [found] = valuesAt(proposal, path, "here");
   const earlier = valuesAt(running, path, "anywhere");
   if (found !== undefined) return earlier.some((value) => isSame(value, found));
   const entry = path.slice(0, path.lastIndexOf("]") + 1);
   if (entry === "") return earlier.every((value) => value === undefined);
-  return entry !== path && isAsBefore(entry, proposal, running);
+  return entry !== path && isUnchangedField(entry, proposal, running);
 }
 
-/** At `a.b[0].c`. `anywhere`: in each entry of the lists on the way, because lists go by name and not by position. */
+/**
+ * Returns the values at a path such as `a.b[0].c`. With "anywhere", every entry of each list is searched, because list
+ * entries are identified by name and not by position.
+ */
 function valuesAt(document: Document, path: string, where: "here" | "anywhere"): readonly unknown[] {
   const parts = path.match(/[^.[\]]+/g) ?? [];
   return parts.reduce<readonly unknown[]>(

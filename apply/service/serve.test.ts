@@ -9,7 +9,7 @@ import { recoverApplies } from "../recover.ts";
 import { serveApply } from "./serve.ts";
 import type { ApplyOutcome } from "./model.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const BEFORE = "role: single\nnode: {name: n1}\n";
@@ -22,68 +22,68 @@ afterEach(removeServices);
 const service = (k0s?: FakeK0s): GateService => gateService(BEFORE, k0s);
 
 const post = (
-  one: GateService,
+  node: GateService,
   document: string,
   more: { isDryRun?: boolean; ownPatch?: boolean } = {},
 ): Promise<ApplyOutcome> =>
-  serveApply(one.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
+  serveApply(node.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
 
-test("an add-on: planned, applied as one operation, and then unchanged", async () => {
-  const one = service();
-  expect(await post(one, ADDON, { isDryRun: true })).toMatchObject({
+test("an add-on is planned, applied as one operation, and then reported unchanged", async () => {
+  const node = service();
+  expect(await post(node, ADDON, { isDryRun: true })).toMatchObject({
     answer: { status: "planned", restarted: ["k0scontroller"] },
   });
-  expect(one.state().operations.list()).toEqual([]);
-  expect(one.fake.calls.filter((call) => !call.startsWith("files.read"))).toEqual([]);
+  expect(node.state().operations.list()).toEqual([]);
+  expect(node.fake.calls.filter((call) => !call.startsWith("files.read"))).toEqual([]);
 
-  expect(await post(one, ADDON)).toMatchObject({ answer: { status: "reconciled", operation: expect.any(String) } });
-  expect(one.state().operations.list()[0]).toMatchObject({ kind: "apply", phase: "succeeded" });
+  expect(await post(node, ADDON)).toMatchObject({ answer: { status: "reconciled", operation: expect.any(String) } });
+  expect(node.state().operations.list()[0]).toMatchObject({ kind: "apply", phase: "succeeded" });
   expect(
-    one
+    node
       .state()
       .operations.list()[0]
       ?.steps.every((step) => step.state === "done"),
   ).toBe(true);
-  expect(one.state().baseline.get()?.document.text).toBe(ADDON);
-  expect(one.fake.text("/etc/corium/config.yaml")).toBe(ADDON);
+  expect(node.state().baseline.get()?.document.text).toBe(ADDON);
+  expect(node.fake.text("/etc/corium/config.yaml")).toBe(ADDON);
 
-  const calls = one.fake.calls.length;
-  expect(await post(one, `# only a comment\n${ADDON}`)).toMatchObject({ answer: { status: "unchanged", files: [] } });
-  expect(one.fake.calls.length).toBe(calls);
-  expect(one.state().operations.list()).toHaveLength(1);
+  const calls = node.fake.calls.length;
+  expect(await post(node, `# only a comment\n${ADDON}`)).toMatchObject({ answer: { status: "unchanged", files: [] } });
+  expect(node.fake.calls.length).toBe(calls);
+  expect(node.state().operations.list()).toHaveLength(1);
 });
 
-test("a folder where the document is written: an apply succeeded, and every later one was refused", async () => {
-  const one = service();
+test("refuses an apply while config.yaml is a directory", async () => {
+  const node = service();
   const path = "/etc/corium/config.yaml";
-  await one.dependencies.host.files.remove(path);
-  await one.dependencies.host.files.mkdir(path, { mode: 0o755 });
+  await node.dependencies.host.files.remove(path);
+  await node.dependencies.host.files.mkdir(path, { mode: 0o755 });
   const refused = {
     status: 503,
     body: { error: expect.stringMatching(/nothing was changed: .* is a folder.*\n.*move it/) },
   };
-  expect(await post(one, ADDON)).toMatchObject(refused);
-  expect(one.state().baseline.get()?.document.text).toBe(BEFORE);
-  await one.dependencies.host.files.remove(path, { recursive: true });
-  expect(await post(one, ADDON)).toMatchObject({ answer: { status: "reconciled" } });
+  expect(await post(node, ADDON)).toMatchObject(refused);
+  expect(node.state().baseline.get()?.document.text).toBe(BEFORE);
+  await node.dependencies.host.files.remove(path, { recursive: true });
+  expect(await post(node, ADDON)).toMatchObject({ answer: { status: "reconciled" } });
 });
 
-test("the record of an earlier apply is damaged: every later one was refused, and nothing said what to do", async () => {
-  const one = service();
-  await post(one, ADDON);
-  const folder = `/var/lib/corium/undo/${one.state().operations.list()[0]?.id ?? ""}`;
-  one.fake.put(`${folder}/record.json`, '{"operation":');
+test("refuses an apply while an undo record is damaged, and says how to fix it", async () => {
+  const node = service();
+  await post(node, ADDON);
+  const directory = `/var/lib/corium/undo/${node.state().operations.list()[0]?.id ?? ""}`;
+  node.fake.put(`${directory}/record.json`, '{"operation":');
   const MORE = `${ADDON}backup: {enabled: true}\n`;
-  const wanted = new RegExp(`record.json is damaged.*\\n.*move the folder ${folder} away`);
-  expect(await post(one, MORE)).toMatchObject({ status: 503, body: { error: expect.stringMatching(wanted) } });
-  await one.dependencies.host.files.remove(folder, { recursive: true });
-  expect(await post(one, MORE)).toMatchObject({ answer: { status: "reconciled" } });
+  const wanted = new RegExp(`record.json is damaged.*\\n.*move the folder ${directory} away`);
+  expect(await post(node, MORE)).toMatchObject({ status: 503, body: { error: expect.stringMatching(wanted) } });
+  await node.dependencies.host.files.remove(directory, { recursive: true });
+  expect(await post(node, MORE)).toMatchObject({ answer: { status: "reconciled" } });
 });
 
-test("a recorded document that this release takes no more: the refusal did not say what is wrong with it, nor a way out", async () => {
-  const one = service();
-  recordBaseline(one.state(), `${BEFORE}gone: 1\n`);
-  expect(await post(one, ADDON)).toMatchObject({
+test("reports the problems and a way out if this release cannot parse the recorded document", async () => {
+  const node = service();
+  recordBaseline(node.state(), `${BEFORE}gone: 1\n`);
+  expect(await post(node, ADDON)).toMatchObject({
     status: 503,
     body: {
       reason: "baseline-unreadable",
@@ -93,84 +93,84 @@ test("a recorded document that this release takes no more: the refusal did not s
   });
 });
 
-test("what was changed by hand in the files that it replaces is said beforehand, and kept", async () => {
-  const one = service();
+test("reports in the plan the manual edits that it will overwrite, and saves them", async () => {
+  const node = service();
   const config = "/etc/k0s/k0s.yaml";
-  const byHand = `${one.fake.text(config) ?? ""}# mine: do not lose\n`;
-  one.fake.put(config, byHand);
-  one.fake.put("/etc/corium/config.yaml", `${BEFORE}# mine too\n`);
-  one.fake.put("/etc/hosts", "changed, and not replaced by this\n");
-  const planned = await post(one, ADDON, { isDryRun: true });
+  const byHand = `${node.fake.text(config) ?? ""}# mine: do not lose\n`;
+  node.fake.put(config, byHand);
+  node.fake.put("/etc/corium/config.yaml", `${BEFORE}# mine too\n`);
+  node.fake.put("/etc/hosts", "changed, and not replaced by this\n");
+  const planned = await post(node, ADDON, { isDryRun: true });
   const lines = planned.kind === "answer" ? planned.answer.consequences.filter((line) => line.includes("by hand")) : [];
   const copies = lines.map((line) => /kept on the node as (\S+)$/.exec(line)?.[1] ?? "");
   expect(lines.map((line) => line.split(" ")[0])).toEqual([config, "/etc/corium/config.yaml"]);
-  for (const copy of copies) expect(one.fake.text(copy)).toBeUndefined();
-  expect(await post(one, ADDON)).toMatchObject({ answer: { status: "reconciled" } });
-  expect(one.fake.text(config)).not.toContain("mine");
-  expect(copies.map((copy) => [one.fake.text(copy), one.fake.node(copy)?.mode])).toEqual([
+  for (const copy of copies) expect(node.fake.text(copy)).toBeUndefined();
+  expect(await post(node, ADDON)).toMatchObject({ answer: { status: "reconciled" } });
+  expect(node.fake.text(config)).not.toContain("mine");
+  expect(copies.map((copy) => [node.fake.text(copy), node.fake.node(copy)?.mode])).toEqual([
     [byHand, 0o600],
     [`${BEFORE}# mine too\n`, 0o600],
   ]);
-  // The file is what was applied again: the next plan has nothing of the kind to say.
-  const next = await post(one, `${ADDON}upgrades: {automatic: download}\n`, { isDryRun: true });
+  // The file matches the baseline again, so the next plan reports no manual edit.
+  const next = await post(node, `${ADDON}upgrades: {automatic: download}\n`, { isDryRun: true });
   expect(next.kind === "answer" && next.answer.consequences.join()).not.toContain("by hand");
 });
 
-test("power lost at any call of an apply: what was changed by hand is in its place, or kept", async () => {
+test("a manual edit is either in place or saved after a power loss at any host call", async () => {
   const config = "/etc/k0s/k0s.yaml";
-  let isOver = false;
-  let cuts = 0;
-  for (let call = 1; !isOver; call += 1) {
-    const one = service();
-    const byHand = `${one.fake.text(config) ?? ""}# mine: do not lose\n`;
-    for (const path of [config, `/var/lib/corium${config}`]) one.fake.put(path, byHand);
-    one.fake.sync();
-    one.fake.dieAt(call);
+  let hasCompleted = false;
+  let powerLosses = 0;
+  for (let call = 1; !hasCompleted; call += 1) {
+    const node = service();
+    const byHand = `${node.fake.text(config) ?? ""}# mine: do not lose\n`;
+    for (const path of [config, `/var/lib/corium${config}`]) node.fake.put(path, byHand);
+    node.fake.sync();
+    node.fake.dieAt(call);
     try {
-      await post(one, ADDON);
-      isOver = true;
+      await post(node, ADDON);
+      hasCompleted = true;
     } catch (error) {
       if (!(error instanceof MachineDied)) throw error;
-      cuts += 1;
+      powerLosses += 1;
     }
-    one.fake.boot();
-    const again = one.reopen();
+    node.fake.boot();
+    const again = node.reopen();
     expect((await recoverApplies(again)).ok).toBe(true);
-    const copies = one.fake.paths("/var/lib/corium/by-hand").map((path) => one.fake.text(path));
-    const isApplied = one.state().baseline.get()?.document.text === ADDON;
-    expect([call, isApplied ? copies.includes(byHand) : one.fake.text(config) === byHand]).toEqual([call, true]);
+    const copies = node.fake.paths("/var/lib/corium/by-hand").map((path) => node.fake.text(path));
+    const isApplied = node.state().baseline.get()?.document.text === ADDON;
+    expect([call, isApplied ? copies.includes(byHand) : node.fake.text(config) === byHand]).toEqual([call, true]);
   }
-  expect(cuts).toBeGreaterThan(15);
+  expect(powerLosses).toBeGreaterThan(15);
 });
 
-test("kept copies are bounded, and the same edit is kept once", async () => {
-  const one = service();
+test("limits the number of saved edits and saves the same edit only once", async () => {
+  const node = service();
   for (let count = 0; count < 25; count += 1) {
     const path = `/etc/k0s/by-hand-${count}`;
-    one.fake.put(path, `edit ${count}\n`);
-    const [first] = await findHandEdits(one.fake, "/var/lib/corium", [{ path, recorded: "x", content: undefined }]);
+    node.fake.put(path, `edit ${count}\n`);
+    const [first] = await findHandEdits(node.fake, "/var/lib/corium", [{ path, recorded: "x", content: undefined }]);
     if (first === undefined) throw new Error("not found");
-    await one.fake.clock.sleep(1);
+    await node.fake.clock.sleep(1);
     for (const again of [first, first])
-      expect((await keepHandEdits(one.fake, "/var/lib/corium", [again])).ok).toBe(true);
+      expect((await keepHandEdits(node.fake, "/var/lib/corium", [again])).ok).toBe(true);
   }
-  const names = one.fake.paths("/var/lib/corium/by-hand");
+  const names = node.fake.paths("/var/lib/corium/by-hand");
   expect(names).toHaveLength(20);
   expect(names.some((name) => name.includes("by-hand-0."))).toBe(false);
 });
 
-describe("refused without a trace", () => {
-  const traceless = async (document: string): Promise<ApplyOutcome> => {
-    const one = service();
-    const outcome = await post(one, document);
-    expect(one.fake.calls).toEqual([]);
-    expect(one.state().operations.list()).toEqual([]);
-    expect(one.state().documents.list()).toHaveLength(1);
+describe("refuses without side effects", () => {
+  const postExpectingNoEffects = async (document: string): Promise<ApplyOutcome> => {
+    const node = service();
+    const outcome = await post(node, document);
+    expect(node.fake.calls).toEqual([]);
+    expect(node.state().operations.list()).toEqual([]);
+    expect(node.state().documents.list()).toHaveLength(1);
     return outcome;
   };
 
-  test("a rename beside an add-on names node.name, and nothing of the add-on is applied", async () => {
-    expect(await traceless(RENAMED)).toMatchObject({
+  test("a rename together with an add-on, naming node.name", async () => {
+    expect(await postExpectingNoEffects(RENAMED)).toMatchObject({
       status: 409,
       body: {
         reason: "immutable",
@@ -180,196 +180,203 @@ describe("refused without a trace", () => {
     });
   });
 
-  test("a patch that must be owned", async () => {
-    expect(await traceless(`${BEFORE}k0s: {patch: {spec: {network: {podCIDR: 10.250.0.0/16}}}}\n`)).toMatchObject({
+  test("a patch that needs --own-patch", async () => {
+    expect(
+      await postExpectingNoEffects(`${BEFORE}k0s: {patch: {spec: {network: {podCIDR: 10.250.0.0/16}}}}\n`),
+    ).toMatchObject({
       status: 409,
       body: { reason: "patch-overrides" },
     });
   });
 
-  test("a change of api, which needs a confirmation", async () => {
-    expect(await traceless(`${BEFORE}api: {enabled: true, insecure: true}\n`)).toMatchObject({
+  test("a change to api without confirmation", async () => {
+    expect(await postExpectingNoEffects(`${BEFORE}api: {enabled: true, insecure: true}\n`)).toMatchObject({
       status: 409,
       body: { reason: "needs-confirmation" },
     });
   });
 });
 
-test("another operation is running: 409 names it", async () => {
-  const one = service();
-  const running = one.state().operations.begin({ kind: "reboot", requester, version: "1", atMs: 1 });
+test("responds with 409 and the operation's ID while another operation is running", async () => {
+  const node = service();
+  const running = node.state().operations.begin({ kind: "reboot", requester, version: "1", atMs: 1 });
   if (!running.ok) throw new Error("busy");
-  expect(await post(one, ADDON)).toMatchObject({ status: 409, body: { reason: "busy", operation: running.value.id } });
+  expect(await post(node, ADDON)).toMatchObject({ status: 409, body: { reason: "busy", operation: running.value.id } });
 });
 
-test("k0s does not come back: the operation says rolled-back, with its last words, and a later one goes through", async () => {
+test("rolls back with k0s's last log message if k0s does not come back, and accepts a later apply", async () => {
   const k0s = fakeK0s({ slowness: 0, poison: "ingress" });
-  const one = service(k0s);
-  const outcome = await post(one, ADDON);
+  const node = service(k0s);
+  const outcome = await post(node, ADDON);
   expect(outcome).toMatchObject({ status: 409, body: { reason: "rolled-back" } });
-  const [operation] = one.state().operations.list();
+  const [operation] = node.state().operations.list();
   expect(operation).toMatchObject({
     phase: "rolled-back",
     failureReason: expect.stringContaining("APIServer health-check timed out"),
   });
-  expect(one.state().baseline.get()?.document.text).toBe(BEFORE);
+  expect(node.state().baseline.get()?.document.text).toBe(BEFORE);
   delete k0s.poison;
-  expect(await post(one, ADDON)).toMatchObject({ answer: { status: "reconciled" } });
+  expect(await post(node, ADDON)).toMatchObject({ answer: { status: "reconciled" } });
 });
 
-test("power lost at any call: the operation ends, and says the same as baseline and files", async () => {
+test("after a power loss at any host call, the operation ends and agrees with the baseline and the files", async () => {
   for (let at = 1; ; at += 1) {
-    const one = service();
-    one.fake.dieAt(at, "after");
-    let isThrough = true;
-    await post(one, ADDON).catch((error: unknown) => {
+    const node = service();
+    node.fake.dieAt(at, "after");
+    let hasCompleted = true;
+    await post(node, ADDON).catch((error: unknown) => {
       if (!(error instanceof MachineDied)) throw error;
-      isThrough = false;
+      hasCompleted = false;
     });
-    if (isThrough) break;
-    one.fake.boot();
-    const dependencies = one.reopen();
+    if (hasCompleted) break;
+    node.fake.boot();
+    const dependencies = node.reopen();
     const [begun] = dependencies.state.operations.list();
     const recovered = await recoverApplies(dependencies);
     expect(recovered.ok).toBe(true);
-    const text = one.state().baseline.get()?.document.text;
+    const text = node.state().baseline.get()?.document.text;
     const isApplied = text === ADDON;
-    expect(one.fake.text("/etc/k0s/k0s.yaml")?.includes("ingress")).toBe(isApplied);
-    expect(one.fake.text("/etc/corium/config.yaml")).toBe(isApplied ? ADDON : BEFORE);
-    const [operation] = one.state().operations.list();
+    expect(node.fake.text("/etc/k0s/k0s.yaml")?.includes("ingress")).toBe(isApplied);
+    expect(node.fake.text("/etc/corium/config.yaml")).toBe(isApplied ? ADDON : BEFORE);
+    const [operation] = node.state().operations.list();
     if (begun !== undefined) {
       const isReleased = operation?.steps.at(-1)?.state === "done";
-      expect([operation?.phase === "succeeded", saysItIsApplied(operation)]).toEqual([isReleased, isApplied]);
+      expect([operation?.phase === "succeeded", reportsApplied(operation)]).toEqual([isReleased, isApplied]);
     }
-    expect(one.state().operations.running()).toBeUndefined();
-    one.state().close();
+    expect(node.state().operations.running()).toBeUndefined();
+    node.state().close();
   }
 }, 120_000);
 
-const saysItIsApplied = (operation: Operation | undefined): boolean =>
+const reportsApplied = (operation: Operation | undefined): boolean =>
   operation?.phase === "succeeded" || operation?.failureReason?.includes("it had been recorded") === true;
 
-test("the program died while helm was at work: the operation had succeeded, and a chart that fails was told to nobody", async () => {
+test("marks the operation as failed if the daemon died while waiting for Helm", async () => {
   const k0s = fakeK0s({ slowness: 0 });
   k0s.badChart = "ingress";
-  const one = service(k0s);
-  one.fake.programs.set("k0s", (request, fake) => {
-    const isHelmAtWork = one.state().baseline.get()?.document.text === ADDON;
+  const node = service(k0s);
+  node.fake.programs.set("k0s", (request, fake) => {
+    const isHelmAtWork = node.state().baseline.get()?.document.text === ADDON;
     if (isHelmAtWork && request.argv.includes("charts.helm.k0sproject.io")) throw new MachineDied("helm");
     return k0s.program(request, fake);
   });
-  const died = await post(one, ADDON).catch((error: unknown) => error);
+  const died = await post(node, ADDON).catch((error: unknown) => error);
   expect(died).toBeInstanceOf(MachineDied);
-  one.fake.boot();
-  expect((await recoverApplies(one.reopen())).ok).toBe(true);
-  const [operation] = one.state().operations.list();
-  expect([operation?.phase, saysItIsApplied(operation)]).toEqual(["failed", true]);
+  node.fake.boot();
+  expect((await recoverApplies(node.reopen())).ok).toBe(true);
+  const [operation] = node.state().operations.list();
+  expect([operation?.phase, reportsApplied(operation)]).toEqual(["failed", true]);
   expect(operation?.failureReason).toContain("helm");
 });
 
 describe("an add-on that was dropped from the document", () => {
-  const WITH = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com/ingress"}\n`;
+  const WITH_ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com/ingress"}\n`;
 
-  test("is refused with the kubectl line, let go once its Chart object is gone, and a dry run says both", async () => {
+  test("is refused with a kubectl command until its Chart object is gone, also in a dry run", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    const one = gateService(WITH, k0s);
+    const node = gateService(WITH_ADDON, k0s);
     for (const isDryRun of [true, false]) {
-      const refused = await post(one, BEFORE, { isDryRun });
+      const refused = await post(node, BEFORE, { isDryRun });
       expect(refused).toMatchObject({ status: 409, body: { refused: { removed: [{ path: "addons[ingress]" }] } } });
       expect(JSON.stringify(refused)).toContain("kubectl delete chart -n kube-system k0s-addon-chart-ingress");
     }
-    expect(one.state().operations.list()).toEqual([]);
+    expect(node.state().operations.list()).toEqual([]);
 
     k0s.uninstalled.add("ingress");
-    expect(await post(one, BEFORE, { isDryRun: true })).toMatchObject({
+    expect(await post(node, BEFORE, { isDryRun: true })).toMatchObject({
       answer: {
         status: "planned",
         restarted: ["k0scontroller"],
         consequences: expect.arrayContaining([expect.stringContaining("ingress leaves k0s.yaml")]),
       },
     });
-    expect(await post(one, BEFORE)).toMatchObject({ answer: { status: "reconciled" } });
-    expect(one.fake.text("/etc/k0s/k0s.yaml")).not.toContain("ingress");
-    expect(await post(one, BEFORE)).toMatchObject({ answer: { status: "unchanged" } });
+    expect(await post(node, BEFORE)).toMatchObject({ answer: { status: "reconciled" } });
+    expect(node.fake.text("/etc/k0s/k0s.yaml")).not.toContain("ingress");
+    expect(await post(node, BEFORE)).toMatchObject({ answer: { status: "unchanged" } });
   });
 
   test.each([
     ["the API is unreachable", { exitCode: 1, stderr: "The connection to the server localhost:6443 was refused\n" }],
-    ["it gives no answer", { exitCode: null, timedOut: true }],
+    ["the query times out", { exitCode: null, timedOut: true }],
     [
       "something else is not found",
       { exitCode: 1, stderr: "Error from server (NotFound): the server could not find the requested resource\n" },
     ],
-    ["charts are not known", { exitCode: 1, stderr: `error: the server doesn't have a resource type "charts"\n` }],
-  ])("is not proven gone when %s: refused, and it is said", async (_, kubectlFails) => {
+    [
+      "the Chart resource type is unknown",
+      { exitCode: 1, stderr: `error: the server doesn't have a resource type "charts"\n` },
+    ],
+  ])("is refused as not known to be uninstalled when %s", async (_, kubectlFails) => {
     const k0s = fakeK0s({ slowness: 0 });
-    const one = gateService(WITH, k0s);
+    const node = gateService(WITH_ADDON, k0s);
     Object.assign(k0s, { kubectlFails });
-    const refused = await post(one, BEFORE);
+    const refused = await post(node, BEFORE);
     expect(refused).toMatchObject({ status: 409, body: { reason: "immutable" } });
     expect(JSON.stringify(refused)).toContain("whether it is uninstalled is not known");
-    expect(one.state().baseline.get()?.document.text).toBe(WITH);
+    expect(node.state().baseline.get()?.document.text).toBe(WITH_ADDON);
   });
 
-  test("another namespace moved nothing: refused with the way to it, and an installation once the old one is gone", async () => {
+  test("from one namespace and added to another is refused with a hint until the old release is gone", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    const one = gateService(WITH, k0s);
-    const moved = WITH.replace('ingress"}', 'ingress", namespace: edge}');
-    const refused = await post(one, moved);
+    const node = gateService(WITH_ADDON, k0s);
+    const moved = WITH_ADDON.replace('ingress"}', 'ingress", namespace: edge}');
+    const refused = await post(node, moved);
     expect(refused).toMatchObject({ status: 409, body: { reason: "immutable" } });
     const text = JSON.stringify(refused);
     expect(text).toContain("kubectl delete chart -n kube-system k0s-addon-chart-ingress");
     expect(text).not.toContain("cctl reset");
 
     k0s.charts.objects.delete("ingress");
-    expect(await post(one, moved, { isDryRun: true })).toMatchObject({
+    expect(await post(node, moved, { isDryRun: true })).toMatchObject({
       answer: { consequences: expect.arrayContaining([expect.stringContaining("helm installs ingress anew")]) },
     });
-    expect(await post(one, moved)).toMatchObject({ answer: { status: "reconciled" } });
+    expect(await post(node, moved)).toMatchObject({ answer: { status: "reconciled" } });
     expect(k0s.charts.objects.get("ingress")?.status["namespace"]).toBe("edge");
   });
 
-  test("the cluster is asked for nothing when nothing is dropped", async () => {
-    const one = gateService(WITH);
-    await post(one, WITH.replace('ingress"', 'ingress", version: 2.0.0'), { isDryRun: true });
-    expect(one.fake.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
+  test("is the only reason for a dry run to query the cluster", async () => {
+    const node = gateService(WITH_ADDON);
+    await post(node, WITH_ADDON.replace('ingress"', 'ingress", version: 2.0.0'), { isDryRun: true });
+    expect(node.fake.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
   });
 });
 
 describe("a stack that was handed over", () => {
   const CNI = `manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]\n`;
-  const HANDED = `${BEFORE}network: {cni: custom, handover: {mode: manual, stack: cni}}\n${CNI}`;
+  const WITH_HANDOVER = `${BEFORE}network: {cni: custom, handover: {mode: manual, stack: cni}}\n${CNI}`;
   const handedOver = (): GateService => {
-    const one = gateService(HANDED);
-    one.state().handover.finish({ stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 1 });
-    one.fake.drop("/var/lib/k0s/manifests/cni/a.yaml");
-    one.fake.sync();
-    return one;
+    const node = gateService(WITH_HANDOVER);
+    node.state().handover.finish({ stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 1 });
+    node.fake.drop("/var/lib/k0s/manifests/cni/a.yaml");
+    node.fake.sync();
+    return node;
   };
   const file = "/var/lib/k0s/manifests/cni/a.yaml";
 
   test("is not written again by an apply of something else", async () => {
-    const one = handedOver();
-    expect(await post(one, HANDED + ADDON.slice(BEFORE.length))).toMatchObject({ answer: { status: "reconciled" } });
-    expect(one.fake.text(file)).toBeUndefined();
+    const node = handedOver();
+    expect(await post(node, WITH_HANDOVER + ADDON.slice(BEFORE.length))).toMatchObject({
+      answer: { status: "reconciled" },
+    });
+    expect(node.fake.text(file)).toBeUndefined();
   });
 
-  test("can't be edited: 409 names it, and nothing is written", async () => {
-    const one = handedOver();
-    const refused = await post(one, HANDED.replace("name: a}}", "name: a, labels: {a: b}}}"));
+  test("cannot be edited: the 409 names it and nothing is written", async () => {
+    const node = handedOver();
+    const refused = await post(node, WITH_HANDOVER.replace("name: a}}", "name: a, labels: {a: b}}}"));
     expect(refused).toMatchObject({
       status: 409,
       body: { reason: "handed-over", error: expect.stringContaining("manifests[cni] was handed over to GitOps") },
     });
-    expect(one.state().operations.list()).toEqual([]);
+    expect(node.state().operations.list()).toEqual([]);
   });
 
-  test("may be dropped: recorded, nothing restarts, and it does not come back", async () => {
-    const one = handedOver();
+  test("can be dropped without a restart, and cannot be added back", async () => {
+    const node = handedOver();
     const without = `${BEFORE}network: {cni: custom}\n`;
-    expect(await post(one, without)).toMatchObject({ answer: { status: "reconciled", restarted: [], files: [] } });
-    expect(one.state().baseline.get()?.document.text).toBe(without);
-    expect(one.fake.calls.some((call) => call.startsWith("systemd.restart"))).toBe(false);
-    expect(await post(one, HANDED)).toMatchObject({ status: 409, body: { reason: "handed-over" } });
+    expect(await post(node, without)).toMatchObject({ answer: { status: "reconciled", restarted: [], files: [] } });
+    expect(node.state().baseline.get()?.document.text).toBe(without);
+    expect(node.fake.calls.some((call) => call.startsWith("systemd.restart"))).toBe(false);
+    expect(await post(node, WITH_HANDOVER)).toMatchObject({ status: 409, body: { reason: "handed-over" } });
   });
 });

@@ -1,4 +1,4 @@
-/** POST /v1/config on a node in service: the gate, and what comes of a request that it lets through. */
+/** Handles POST /v1/config on a bootstrapped node: checks the request and runs the apply if it is accepted. */
 import { parseKeptIndex } from "../../lib/bundle/index-model.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
@@ -36,14 +36,14 @@ import {
 } from "./model.ts";
 import { lintNewPeers } from "../overlay.ts";
 
-/** One apply, from the text to the answer. A dry run and a refusal leave no trace. */
+/** Handles one apply request, from the document's text to the response. A dry run or a refusal leaves no trace. */
 export async function serveApply(dependencies: ApplyDependencies, request: ApplyRequest): Promise<ApplyOutcome> {
   const { host, state } = dependencies;
   const baseline = state.baseline.get();
   if (baseline === undefined) {
     return refused(409, "no-baseline", "the node has no record of what it runs, so nothing can be compared with it");
   }
-  // What runs is what runs: a certificate that expired since is no reason to doubt the baseline.
+  // Expiry dates are ignored for the baseline: the node runs it even if a certificate has expired since.
   const recorded = dependencies.parse(baseline.document.text, ANY_TIME);
   const running = recorded.document;
   if (running === undefined) {
@@ -61,13 +61,13 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
   const secrets = await findNewSecrets(host, { ...request, running, proposal, baseline, fingerprintKey });
   if (!secrets.ok) return refused(400, secrets.error.code, `nothing was changed: ${formatError(secrets.error)}`);
-  const looked = request.move && (await lookAtMove(host, baseline, { running, proposal, ...request.move }));
-  if (looked?.ok === false) {
-    const { code } = looked.error;
-    return refused(code === CANNOT_MOVE ? 409 : 503, code, `nothing was changed: ${formatError(looked.error)}`);
+  const moveResult = request.move && (await lookAtMove(host, baseline, { running, proposal, ...request.move }));
+  if (moveResult?.ok === false) {
+    const { code } = moveResult.error;
+    return refused(code === CANNOT_MOVE ? 409 : 503, code, `nothing was changed: ${formatError(moveResult.error)}`);
   }
-  const move = looked?.value;
-  const gated = await planOnNode(dependencies, baseline, {
+  const move = moveResult?.value;
+  const basePlan = await planOnNode(dependencies, baseline, {
     running,
     proposal,
     newSecrets: secrets.value.taken,
@@ -77,14 +77,14 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   });
   const handedOver = state.handover.done()?.stack;
   const index = () => parseKeptIndex(state.meta.get("index"));
-  const no = refusalOf(gated, { ...request, index, ...(handedOver === undefined ? {} : { handedOver }) });
-  if (no !== undefined) return no;
-  if (request.move !== undefined && move === undefined && gated.diff.result !== "unchanged") {
+  const planRefusal = refusalOf(basePlan, { ...request, index, ...(handedOver === undefined ? {} : { handedOver }) });
+  if (planRefusal !== undefined) return planRefusal;
+  if (request.move !== undefined && move === undefined && basePlan.diff.result !== "unchanged") {
     const error = `with this document the node keeps ${baseline.addresses.nodeIp}: give it with \`cctl apply\`, or name another of its addresses with --address; nothing was changed`;
     return refused(409, CANNOT_MOVE, error);
   }
-  const noLinks = await refuseLinks(host, running, proposal, move?.addresses ?? baseline.addresses);
-  if (noLinks !== undefined) return noLinks;
+  const linksRefusal = await refuseLinks(host, running, proposal, move?.addresses ?? baseline.addresses);
+  if (linksRefusal !== undefined) return linksRefusal;
   const problems = await lintNewPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
     return refused(
@@ -94,16 +94,21 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
       { problems },
     );
   }
-  const objection = objectionToPeers(running, proposal, baseline.addresses);
-  if (objection !== undefined) return refused(409, "ha-peers", `${objection}; nothing was changed`);
+  const peersProblem = objectionToPeers(running, proposal, baseline.addresses);
+  if (peersProblem !== undefined) return refused(409, "ha-peers", `${peersProblem}; nothing was changed`);
   const isCoordinated = request.isCoordinated === true;
-  const several = await lookAround(dependencies, { ...request, proposal, baseline, plan: gated });
-  if (several.kind === "refused") return several;
-  const { controlPlane } = several;
-  const plan = await withHandEdits(dependencies, gated, { baseline, text: request.text });
+  const coordination = await checkControllerCoordination(dependencies, {
+    ...request,
+    proposal,
+    baseline,
+    plan: basePlan,
+  });
+  if (coordination.kind === "refused") return coordination;
+  const { controlPlane } = coordination;
+  const plan = await withHandEdits(dependencies, basePlan, { baseline, text: request.text });
   const { unicastSourceIp } = baseline.addresses;
   const answer = {
-    ...answerOf(plan, proposal, [
+    ...buildApplyResponse(plan, proposal, [
       ...findings,
       ...secrets.value.warnings,
       ...lintLeftBehind(proposal, baseline.k0sVersion),
@@ -113,11 +118,12 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
     ...(request.isInTurn === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {
-    const fits = await checkParts(
+    const partsCheck = await checkParts(
       host,
       plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : [])),
     );
-    if (!fits.ok) return refused(400, fits.error.code, `nothing was changed: ${formatError(fits.error)}`);
+    if (!partsCheck.ok)
+      return refused(400, partsCheck.error.code, `nothing was changed: ${formatError(partsCheck.error)}`);
     return { kind: "answer", answer: { ...answer, status: "planned" } };
   }
   if (plan.diff.result === "unchanged") {
@@ -131,17 +137,17 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const planned: PlannedApply = { ...request, baseline, proposal, plan, answer, ...newCa };
   if (request.confirmWithinMs !== undefined) {
     const waiting = { ...answer, status: "awaiting-confirmation" } as const;
-    return untilItWaits(state, { answer: waiting, run: (holding) => runOperation(dependencies, planned, holding) });
+    return untilItWaits(state, { answer: waiting, run: (hold) => runOperation(dependencies, planned, hold) });
   }
   if (!isCoordinated) return runOperation(dependencies, planned);
   return untilItWaits(state, {
     answer: { ...answer, status: "written" },
-    run: async (holding) => withLeader(dependencies, await runOperation(dependencies, planned, holding)),
+    run: async (hold) => withCurrentLeader(dependencies, await runOperation(dependencies, planned, hold)),
   });
 }
 
-/** Who leads may have changed since it was planned. */
-async function withLeader({ host, state }: ApplyDependencies, outcome: ApplyOutcome): Promise<ApplyOutcome> {
+/** Refreshes the controller list in the response, because the leader may have changed since planning. */
+async function withCurrentLeader({ host, state }: ApplyDependencies, outcome: ApplyOutcome): Promise<ApplyOutcome> {
   if (outcome.kind === "refused") return outcome;
   const { controlPlane: _old, ...answer } = outcome.answer;
   const baseline = state.baseline.get();
@@ -149,7 +155,7 @@ async function withLeader({ host, state }: ApplyDependencies, outcome: ApplyOutc
   return { kind: "answer", answer: { ...answer, ...(now?.ok === true ? { controlPlane: now.value } : {}) } };
 }
 
-/** The CA that the node would obey; nothing where it is the one that it obeys already. */
+/** Returns the operator CA that the proposal introduces, or an empty object if the node already trusts it. */
 async function readNewCa(
   { host, state }: ApplyDependencies,
   proposal: Document,
@@ -171,37 +177,39 @@ async function readNewCa(
   return fingerprint === claim.fingerprint ? {} : { newCa: { operatorCA, fingerprint } };
 }
 
-type Around = { readonly kind: "several"; readonly controlPlane?: ControlPlane } | Refused;
+type CoordinationCheck = { readonly kind: "several"; readonly controlPlane?: ControlPlane } | Refused;
 
 /**
- * k0s's leader applies its own charts and stacks and prunes the rest, so that what one controller alone is given goes
- * away at the next election. Where k0s can't say who else there is, a controller with etcd counts as one of several.
+ * Refuses a change that must be made on all controllers when it was sent to only one. The k0s leader applies its own
+ * charts and stacks and prunes the rest, so a change on one controller is lost at the next election. If the controllers
+ * cannot be listed, a controller with etcd is assumed to have peers.
  */
-async function lookAround(
+async function checkControllerCoordination(
   { host, state }: Pick<ApplyDependencies, "host" | "state">,
   { proposal, baseline, plan, isCoordinated = false, isInTurn = false, rotate = {} }: Omit<PlannedApply, "answer">,
-): Promise<Around> {
-  const isContent = !isCoordinated && changesContent(plan.diff.fields, state.handover.done()?.stack);
-  const isPassword =
+): Promise<CoordinationCheck> {
+  const isUncoordinatedContentChange = !isCoordinated && changesContent(plan.diff.fields, state.handover.done()?.stack);
+  const isVrrpPasswordChange =
     !("ha.authPass" in rotate) && plan.newSecrets?.some(({ field }) => field.startsWith("ha.")) === true;
-  const isTogether = isCoordinated || isInTurn;
-  if (!mayBeSeveral(proposal) || !(isTogether || isContent || isPassword)) return { kind: "several" };
+  const isMultiNode = isCoordinated || isInTurn;
+  if (!mayBeSeveral(proposal) || !(isMultiNode || isUncoordinatedContentChange || isVrrpPasswordChange))
+    return { kind: "several" };
   const found = await readControlPlane(host, ownOf(baseline));
-  if (!(isContent || isPassword) || (found.ok && found.value.members.length < 2)) {
-    return { kind: "several", ...(found.ok && isTogether ? { controlPlane: found.value } : {}) };
+  if (!(isUncoordinatedContentChange || isVrrpPasswordChange) || (found.ok && found.value.members.length < 2)) {
+    return { kind: "several", ...(found.ok && isMultiNode ? { controlPlane: found.value } : {}) };
   }
-  const who = found.ok
+  const situation = found.ok
     ? `this is one of the controllers ${found.value.members.join(", ")}`
     : `this may be one of several controllers (it can't be asked: ${found.error.message})`;
-  if (isPassword) {
-    const error = `${who}, and with another VRRP password than the others it would hold the shared address beside them: give it to all of them with \`cctl cluster password N1 N2 N3 --file FILE\``;
+  if (isVrrpPasswordChange) {
+    const error = `${situation}, and with another VRRP password than the others it would hold the shared address beside them: give it to all of them with \`cctl cluster password N1 N2 N3 --file FILE\``;
     return refused(409, "coordinated", error);
   }
-  const error = `${who}, and k0s's leader applies its own add-ons and manifests: a change on one alone is undone at the next election; give it to all of them with \`cctl apply N1 N2 N3 --file FILE\``;
+  const error = `${situation}, and k0s's leader applies its own add-ons and manifests: a change on one alone is undone at the next election; give it to all of them with \`cctl apply N1 N2 N3 --file FILE\``;
   return refused(409, "coordinated", error);
 }
 
-const answerOf = (plan: ApplyPlan, proposal: Document, findings: readonly Finding[]): ApplyAnswer => ({
+const buildApplyResponse = (plan: ApplyPlan, proposal: Document, findings: readonly Finding[]): ApplyAnswer => ({
   status: "reconciled",
   ...(proposal.role === undefined ? {} : { role: proposal.role }),
   fields: plan.diff.fields,

@@ -1,4 +1,7 @@
-/** What an apply replaces, kept until it is known that the node runs with what came instead. */
+/**
+ * Types for undo records, which keep the files that an apply replaces until the node is known to work with the new
+ * ones.
+ */
 import type { ChartState } from "../../k0s/charts/parse.ts";
 import type { ObjectId } from "../../k0s/objects/wanted.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
@@ -7,62 +10,83 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 
 export interface KeptFile {
   readonly path: string;
-  /** The file as it was, with its name among the copies; null: it was absent. */
+  /** The previous file's mode and owner and the path of its saved copy, or null if the file did not exist. */
   readonly before: (Pick<RenderedFile, "mode" | "owner"> & { readonly copy: string }) | null;
-  /** SHA-256 of what came instead; absent: it was removed. */
+  /** The SHA-256 of the new content. Absent if the apply removed the file. */
   readonly after?: string;
 }
 
-/** What is left to do of a change that is made: to record it, and to wait for helm. */
+/** A change whose files are in place, with the data needed to record it and to wait for Helm. */
 export interface Made extends Pick<Baseline, "rendered" | "inputHash" | "secretFingerprints"> {
-  /** The document, as it was given. */
+  /** The document's text as submitted. */
   readonly text: string;
-  /** What a move records in the place of the node's addresses, and whether etcd has to be told then. */
+  /** For an address change, the new addresses to record and whether etcd's peer URL must be updated. */
   readonly moved?: { readonly addresses: Baseline["addresses"]; readonly hasPeerAddress: boolean };
   readonly charts: { readonly names: readonly string[]; readonly before: readonly (readonly [string, ChartState])[] };
 }
 
-/** A confirmation comes from its operators, and from then on the node obeys it. */
+/** A new operator CA. One of its operators must confirm the change, after which the node trusts this CA. */
 export type NewCa = Pick<Claim, "operatorCA" | "fingerprint">;
 
-/** A change that is made, and is taken back unless it is confirmed: enough for another process to go on with it. */
+/**
+ * An applied change that rolls back unless it is confirmed. It holds enough data for a restarted daemon to resume the
+ * wait.
+ */
 export interface Awaited extends Made {
   readonly requester: Requester;
   readonly bootId: string;
-  /** The deadline by the monotonic clock of that boot. */
+  /** The confirmation deadline, on the monotonic clock of the boot `bootId`. */
   readonly untilMs: number;
   readonly newCa?: NewCa;
-  /** The first connection with a certificate of the new CA confirms it. */
+  /** If set, the first connection with a certificate from the new CA confirms the change. */
   readonly isByConnection?: true;
 }
 
 export interface UndoRecord {
   readonly operation: string;
-  /** For people; sets are told apart by `order`, because a clock may go back. */
+  /** The wall-clock time of the snapshot. Records are sorted by `order` instead, because the clock may go back. */
   readonly atMs: number;
-  /** Grows with each set; absent from those of an older release. */
+  /** A sequence number that increases with each record. Absent in records from older releases. */
   readonly order?: number;
-  /** `open` until the operation is over: what is found open at a start is undone, or finished when it was recorded. */
+  /**
+   * The state is `open` until the operation ends. A record found open at startup is rolled back, or finished if its
+   * baseline was recorded.
+   */
   readonly state: "open" | "applied" | "undone";
   readonly files: readonly KeptFile[];
-  /** Folders that were not there. */
+  /** The directories that the apply created. */
   readonly newFolders: readonly string[];
-  /** Those of them that are stacks of manifests, with what k0s makes of them; absent from those of an older release. */
+  /**
+   * The new directories that are manifest stacks, with the objects that k0s creates from them. Absent in records from
+   * older releases.
+   */
   readonly newStacks?: readonly { readonly folder: string; readonly objects: readonly ObjectId[] }[];
   readonly restarts: readonly K0sUnit[];
-  /** k0s was held back for an address that is gone, and will be again with the old files: nobody waits for its start. */
+  /**
+   * Set if k0s was waiting for a missing address. It will wait again with the old files, so a rollback does not wait
+   * for it to start.
+   */
   readonly wasHeld?: true;
-  /** This and `knownTimers` follow from `files`. An older release needs them to undo after a rollback. */
+  /**
+   * This field and `knownTimers` can be derived from `files`. An older release needs them to undo the apply after an
+   * upgrade is rolled back.
+   */
   readonly timers: { readonly gone: readonly string[]; readonly wanted: readonly string[] };
-  /** Timers of `wanted` that the node had before. */
+  /** The timers in `timers.wanted` that existed before the apply. */
   readonly knownTimers: readonly string[];
   /** The hash of the document that was being applied. */
   readonly documentSha256: string;
-  /** The hash of the one before it, which source 1 holds until then; absent where it is not written. */
+  /**
+   * The hash of the previous document, which /etc/corium/config.yaml holds until the apply finishes. Absent if the
+   * operation does not write that file.
+   */
   readonly sourceSha256?: string;
-  /** The number of the document before it: a new secret comes with the same text, and only this tells that it is recorded. */
+  /**
+   * The ID of the previous document. A secret rotation keeps the document's text, so only the ID shows whether the
+   * apply was recorded.
+   */
   readonly baselineId?: number;
-  /** Present while it waits; holds secrets, as the copies do. */
+  /** Present while the change awaits confirmation. It holds secrets, as the saved copies do. */
   readonly awaited?: Awaited;
 }
 
@@ -71,7 +95,10 @@ export const undoFolder = (stateDir: string): string => `${stateDir}/undo`;
 export const recordPath = (stateDir: string, operation: string): string =>
   `${undoFolder(stateDir)}/${operation}/record.json`;
 
-/** Records are written by this program only and whole; one that can't be read has been tampered with. */
+/**
+ * Parses an undo record, or returns undefined if it is damaged. Only Corium writes records, and it does so atomically,
+ * so an unreadable one has been tampered with.
+ */
 export function parseRecord(text: string): UndoRecord | undefined {
   try {
     const value = JSON.parse(text) as Partial<UndoRecord>;

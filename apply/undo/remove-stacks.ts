@@ -1,15 +1,21 @@
 /**
- * Stacks of manifests that an undo took back. k0s deletes the objects of a stack only while its folder is there, and a k0s that
- * was stopped does it after its next start: so the folder stays, empty, until they are gone.
+ * Cleans up the manifest stacks that a rollback removed. k0s deletes a stack's objects only while its directory exists,
+ * and a stopped k0s does so after its next start. The empty directory therefore stays until the objects are gone.
  */
 import type { Host } from "../../lib/core/ports.ts";
 import { findObjects } from "../../k0s/objects/ask.ts";
 import { readRecords } from "./undo.ts";
 
-/** What k0s had begun to make of the files may still come. */
-const SURE_MS = 60_000;
+/**
+ * How long a stack must have no objects before its directory is removed. Objects that k0s had started to create may
+ * still appear.
+ */
+const GRACE_PERIOD_MS = 60_000;
 
-/** `seen`: since when each folder has been found without objects, by the clock of this boot. */
+/**
+ * Removes the empty directories of rolled-back stacks once their objects are gone. `seen` maps each directory to the
+ * monotonic time since which it has had no objects.
+ */
 export async function tidyUndone(
   host: Host,
   stateDir: string,
@@ -19,7 +25,7 @@ export async function tidyUndone(
   for (const { state, newStacks = [] } of records.ok ? records.value : []) {
     if (state !== "undone") continue;
     for (const { folder, objects } of newStacks) {
-      // Gone, or given again.
+      // The directory is already gone, or a later apply has added the stack again.
       const names = await host.files.list(folder);
       if (!names.ok || names.value.length > 0) {
         seen.delete(folder);
@@ -33,7 +39,7 @@ export async function tidyUndone(
       const nowMs = host.clock.monotonicMs();
       const sinceMs = seen.get(folder) ?? nowMs;
       seen.set(folder, sinceMs);
-      if (nowMs - sinceMs < SURE_MS || isBusy()) continue;
+      if (nowMs - sinceMs < GRACE_PERIOD_MS || isBusy()) continue;
       await host.files.remove(folder, { recursive: true });
       seen.delete(folder);
     }

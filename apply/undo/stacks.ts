@@ -1,17 +1,23 @@
-/** Stacks of manifests that an apply brings: an undo of it has more to take back than their files. */
+/**
+ * Identifies the manifest stacks that an apply adds, because rolling them back involves cluster objects as well as
+ * files.
+ */
 import { objectsIn } from "../../k0s/objects/wanted.ts";
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
 import type { FileChange } from "../plan.ts";
 import type { UndoRecord } from "./model.ts";
 
-export const isStack = (folder: string): boolean => folder.startsWith(`${K0S_MANIFESTS}/`);
+export const isStack = (directory: string): boolean => directory.startsWith(`${K0S_MANIFESTS}/`);
 
-/** Names alone: what the objects hold may be secret. */
+/**
+ * Lists each new stack directory with its objects. Only the objects' identities are kept, because their content may be
+ * secret.
+ */
 export const newStacks = (
-  folders: readonly string[],
+  directories: readonly string[],
   files: readonly FileChange[],
 ): NonNullable<UndoRecord["newStacks"]> =>
-  folders.filter(isStack).map((folder) => {
+  directories.filter(isStack).map((folder) => {
     const texts = files.flatMap((each) =>
       each.action === "write" && each.path.startsWith(`${folder}/`) ? [each.file.content] : [],
     );

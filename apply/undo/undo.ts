@@ -1,6 +1,7 @@
 /**
- * Undo of an apply. Order is everything: the copies are durable before the record names them, the record before the
- * first file is replaced; so whenever power goes, either nothing was replaced or the record says how to go back.
+ * Snapshots and restores the files of an apply. The order of writes matters: the copies are durable before the undo
+ * record names them, and the record is durable before the first file is replaced. After a power loss, either nothing
+ * was replaced or the record says how to roll back.
  */
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -18,10 +19,10 @@ import type { NoticeContext } from "../../lib/core/notice.ts";
 import { changeParts } from "../../provision/parts/change.ts";
 import { timersIn } from "../../provision/parts/timers.ts";
 
-/** How many records are kept of operations that are over; an open one always stays. */
-const KEPT_RECORDS = 3;
+/** How many records of finished operations are kept. An open record is never removed. */
+const MAX_CLOSED_RECORDS = 3;
 
-const PRIVATE = 0o600;
+const PRIVATE_MODE = 0o600;
 
 interface SnapshotInput {
   readonly stateDir: string;
@@ -33,7 +34,7 @@ interface SnapshotInput {
   readonly baselineId?: number;
 }
 
-async function keepFile(host: Host, change: FileChange, copy: string): Promise<Result<KeptFile, AppError>> {
+async function saveFileCopy(host: Host, change: FileChange, copy: string): Promise<Result<KeptFile, AppError>> {
   const { path } = change;
   const after = change.action === "write" ? { after: sha256Of(change.file.content) } : {};
   const stat = await host.files.stat(path, { noFollow: true });
@@ -42,43 +43,46 @@ async function keepFile(host: Host, change: FileChange, copy: string): Promise<R
   if (stat.value.kind !== "file") return fail("not-a-file", `${path} is a ${stat.value.kind}, not a file`);
   const content = await host.files.read(path);
   if (!content.ok) return content;
-  const written = await host.files.write(copy, content.value, { mode: PRIVATE });
+  const written = await host.files.write(copy, content.value, { mode: PRIVATE_MODE });
   const owner = change.file.owner === undefined ? {} : { owner: change.file.owner };
   return written.ok ? ok({ path, before: { mode: stat.value.mode, ...owner, copy }, ...after }) : written;
 }
 
-const folderOf = (path: string): string => path.slice(0, path.lastIndexOf("/"));
+const parentDirectory = (path: string): string => path.slice(0, path.lastIndexOf("/"));
 
-/** Copies what will be replaced. Anything unreadable fails here, when nothing is changed yet. */
+/**
+ * Copies the files that an apply will replace and writes the undo record. An unreadable file fails here, before
+ * anything is changed.
+ */
 export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Result<UndoRecord, AppError>> {
   const { stateDir, operation, plan } = input;
   const files: KeptFile[] = [];
   const newFolders = new Set<string>();
   for (const [index, change] of plan.files.entries()) {
     const { path } = change;
-    const kept = await keepFile(host, change, `${undoFolder(stateDir)}/${operation}/${index}`);
+    const kept = await saveFileCopy(host, change, `${undoFolder(stateDir)}/${operation}/${index}`);
     if (!kept.ok) return err(appError("snapshot", `${path} can't be kept for an undo`, { cause: kept.error }));
     files.push(kept.value);
     if (kept.value.before !== null) continue;
-    const folder = await host.files.stat(folderOf(path));
-    if (!folder.ok) return folder;
-    if (folder.value === null) newFolders.add(folderOf(path));
+    const directory = await host.files.stat(parentDirectory(path));
+    if (!directory.ok) return directory;
+    if (directory.value === null) newFolders.add(parentDirectory(path));
   }
-  const known = await readRecords(host, stateDir);
-  if (!known.ok) return known;
-  const staying = files.filter(({ after }) => after !== undefined);
+  const existing = await readRecords(host, stateDir);
+  if (!existing.ok) return existing;
+  const writtenFiles = files.filter(({ after }) => after !== undefined);
   const record: UndoRecord = {
     operation,
     atMs: host.clock.nowMs(),
-    order: Math.max(0, ...known.value.map(orderOf)) + 1,
+    order: Math.max(0, ...existing.value.map(orderOf)) + 1,
     state: "open",
     files,
     newFolders: [...newFolders],
     newStacks: newStacks([...newFolders], plan.files),
     restarts: input.restarts,
     ...(plan.move?.isHeld === true ? { wasHeld: true } : {}),
-    timers: { gone: timersIn(files.filter(({ after }) => after === undefined)), wanted: timersIn(staying) },
-    knownTimers: timersIn(staying.filter(({ before }) => before !== null)),
+    timers: { gone: timersIn(files.filter(({ after }) => after === undefined)), wanted: timersIn(writtenFiles) },
+    knownTimers: timersIn(writtenFiles.filter(({ before }) => before !== null)),
     documentSha256: input.documentSha256,
     ...(input.sourceSha256 === undefined ? {} : { sourceSha256: input.sourceSha256 }),
     ...(input.baselineId === undefined ? {} : { baselineId: input.baselineId }),
@@ -90,9 +94,12 @@ export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Re
 const orderOf = ({ order = 0 }: UndoRecord): number => order;
 
 const writeRecord = (host: Host, stateDir: string, record: UndoRecord): Promise<Result<void, AppError>> =>
-  host.files.write(recordPath(stateDir, record.operation), `${JSON.stringify(record)}\n`, { mode: PRIVATE });
+  host.files.write(recordPath(stateDir, record.operation), `${JSON.stringify(record)}\n`, { mode: PRIVATE_MODE });
 
-/** Makes it one that a later start goes on waiting for, or, without `awaited`, one that it undoes. */
+/**
+ * Rewrites an undo record. With `awaited`, a restarted daemon keeps waiting for confirmation. Without it, the daemon
+ * rolls the change back.
+ */
 export const markAwaited = (
   host: Host,
   stateDir: string,
@@ -101,7 +108,7 @@ export const markAwaited = (
 ): Promise<Result<void, AppError>> =>
   writeRecord(host, stateDir, { ...record, ...(awaited === undefined ? {} : { awaited }) });
 
-/** The operation is over; of older sets only the newest stay. */
+/** Marks an undo record as applied or undone, and removes all but the newest closed records. */
 export async function closeRecord(
   host: Host,
   stateDir: string,
@@ -112,17 +119,17 @@ export async function closeRecord(
   if (!written.ok) return written;
   const records = await readRecords(host, stateDir);
   if (!records.ok) return records;
-  const over = records.value
-    .filter((one) => one.state !== "open")
+  const closedRecords = records.value
+    .filter((other) => other.state !== "open")
     .toSorted((a, b) => orderOf(b) - orderOf(a) || b.atMs - a.atMs);
-  for (const old of over.slice(KEPT_RECORDS)) {
+  for (const old of closedRecords.slice(MAX_CLOSED_RECORDS)) {
     const removed = await host.files.remove(`${undoFolder(stateDir)}/${old.operation}`, { recursive: true });
     if (!removed.ok) return removed;
   }
   return ok(undefined);
 }
 
-/** The records of sets whose record was written; copies without one are of an apply that replaced nothing. */
+/** Reads all undo records. A directory without a record is skipped, because its apply replaced nothing. */
 export async function readRecords(host: Host, stateDir: string): Promise<Result<readonly UndoRecord[], AppError>> {
   const names = await host.files.list(undoFolder(stateDir));
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
@@ -146,14 +153,14 @@ export async function readRecords(host: Host, stateDir: string): Promise<Result<
   return ok(records);
 }
 
-/** Puts every file back as it was. May be run again after it was cut off at any point. */
+/** Restores every file in an undo record. It is safe to run again after an interruption at any point. */
 export async function restoreFiles(
   context: NoticeContext,
   stateDir: string,
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
   const { host } = context;
-  const edited = await keepLateEdits(host, stateDir, record);
+  const edited = await saveEditsSinceApply(host, stateDir, record);
   if (!edited.ok) return edited;
   const files: WantedFile[] = [];
   for (const { path, before } of record.files) {
@@ -167,16 +174,20 @@ export async function restoreFiles(
   }
   const changed = await changeParts(context, files);
   if (!changed.ok) return changed;
-  // k0s deletes the objects of a stack only while its folder is there: it goes when they are gone (remove-stacks.ts).
-  for (const folder of record.newFolders.filter((each) => !isStack(each))) {
-    const removed = await host.files.remove(folder, { recursive: true });
+  // k0s deletes a stack's objects only while its directory exists, so remove-stacks.ts removes those directories later.
+  for (const directory of record.newFolders.filter((each) => !isStack(each))) {
+    const removed = await host.files.remove(directory, { recursive: true });
     if (!removed.ok) return removed;
   }
   return ok(undefined);
 }
 
-/** What somebody has changed by hand since the apply wrote it: neither from before nor from it. */
-async function keepLateEdits(host: Host, stateDir: string, { files }: UndoRecord): Promise<Result<void, AppError>> {
+/** Saves the files edited by hand since the apply wrote them, which match neither the old nor the new content. */
+async function saveEditsSinceApply(
+  host: Host,
+  stateDir: string,
+  { files }: UndoRecord,
+): Promise<Result<void, AppError>> {
   const edits: { readonly path: string }[] = [];
   for (const { path, before, after } of files) {
     const found = await host.files.read(path);
@@ -190,11 +201,13 @@ async function keepLateEdits(host: Host, stateDir: string, { files }: UndoRecord
   return keepHandEdits(host, stateDir, edits);
 }
 
-/** A disk that is full now may have room a moment later, and until then the node is half of each. */
+/**
+ * How long to retry a restore. A full disk may have space again shortly, and until then the node is only half restored.
+ */
 const RESTORE_LIMIT_MS = 10 * 60_000;
-const RESTORE_AGAIN_MS = 10_000;
+const RESTORE_RETRY_INTERVAL_MS = 10_000;
 
-/** As `restoreFiles`, tried again for ten minutes, which is told. */
+/** Calls `restoreUndoSnapshot` and retries for up to ten minutes, reporting each retry. */
 export async function restoreInTime(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
   stateDir: string,
@@ -205,15 +218,15 @@ export async function restoreInTime(
     const restored = await restoreFiles({ host, reason: "undo", warn: report }, stateDir, record);
     if (restored.ok || host.clock.monotonicMs() >= untilMs) return restored;
     report(`the files can't be put back yet, and it is tried again: ${restored.error.message}`);
-    await host.clock.sleep(RESTORE_AGAIN_MS);
+    await host.clock.sleep(RESTORE_RETRY_INTERVAL_MS);
   }
 }
 
 export interface Recovery {
   readonly operation: string;
-  /** What became of the operation that a crash or a power cut had left in the middle. */
+  /** How the operation that a crash or power loss interrupted was resolved. */
   readonly outcome: "undone" | "finished";
-  /** The change was made, and waited to be confirmed. */
+  /** True if the change was in place and awaiting confirmation. */
   readonly wasAwaited: boolean;
 }
 
@@ -221,19 +234,22 @@ export interface RecoverPorts {
   readonly host: Host;
   readonly stateDir: string;
   readonly warn?: NoticeContext["warn"];
-  /** Does the baseline already hold the document with this hash, in the place of the one with that number? */
+  /**
+   * Returns true if the baseline already holds the document with this hash, and no longer the one with ID `baselineId`.
+   */
   readonly isRecorded: (documentSha256: string, baselineId?: number) => boolean;
-  /** The change is made and may still be confirmed: left as it is. */
+  /** Returns true if the change can still be confirmed. Recovery leaves such a record alone. */
   readonly isAwaited: (record: UndoRecord) => boolean;
-  /** The mount points of the baseline's data disks: files may lie beneath. */
+  /** The mount points of the baseline's data disks, under which some of the files may be. */
   readonly mountPoints: readonly string[];
-  /** The document was recorded, source 1 may still be the old one: writes it again. */
+  /** Rewrites /etc/corium/config.yaml for a recorded apply, because the file may still hold the old document. */
   readonly finish: (record: UndoRecord) => Promise<Result<void, AppError>>;
 }
 
 /**
- * To be run at each start before k0s is up, and before each apply. What was recorded is finished, what was not is
- * undone, so that the node is as before or as after, never between. k0s is restarted only where it already runs.
+ * Finishes each interrupted apply that was recorded and rolls back the others, so that the node is never left half
+ * changed. Run this at each start before k0s is up, and before each apply. k0s is restarted only if it is already
+ * running.
  */
 export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly Recovery[], AppError>> {
   const { host, stateDir } = ports;
@@ -259,7 +275,7 @@ export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly
         { hint: "everything is put back, and k0s started, as soon as it is" },
       );
     }
-    const done = isRecorded ? await ports.finish(record) : await undo(ports, record);
+    const done = isRecorded ? await ports.finish(record) : await rollBackRecord(ports, record);
     if (!done.ok) {
       const what = isRecorded ? "is recorded and can't be finished" : "was cut off and can't be undone";
       return err(appError("undo", `the apply ${record.operation} ${what}`, { cause: done.error }));
@@ -278,24 +294,25 @@ export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly
 export const NOT_MOUNTED = "not-mounted";
 
 /**
- * Data disks may come long after PID 1, or not at all. What is put back into the empty mount point is not put back:
- * the mount then covers it, and shows what the apply had written.
+ * Returns the first mount point under which one of the paths lies and that is not mounted. Data disks may be mounted
+ * long after boot, or never. A file restored into an empty mount point would be hidden by the mount, which still holds
+ * what the apply wrote.
  */
 export async function missingMount(
   host: Host,
   paths: readonly string[],
-  points: readonly string[],
+  mountPoints: readonly string[],
 ): Promise<Result<string | undefined, AppError>> {
-  for (const point of points) {
-    if (!paths.some((path) => path.startsWith(`${point}/`))) continue;
-    const status = await host.systemd.status(`${escapePath(point)}.mount`);
+  for (const mountPoint of mountPoints) {
+    if (!paths.some((path) => path.startsWith(`${mountPoint}/`))) continue;
+    const status = await host.systemd.status(`${escapePath(mountPoint)}.mount`);
     if (!status.ok) return status;
-    if (status.value.activeState !== "active") return ok(point);
+    if (status.value.activeState !== "active") return ok(mountPoint);
   }
   return ok(undefined);
 }
 
-async function undo(
+async function rollBackRecord(
   { host, stateDir, warn = () => {} }: RecoverPorts,
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
@@ -304,7 +321,7 @@ async function undo(
   for (const unit of record.restarts) {
     const status = await host.systemd.status(service(unit));
     if (!status.ok) return status;
-    // The program died, not the machine: k0s may run with what has just been taken back.
+    // If k0s is not inactive, only the daemon died, and k0s may be running with the files that were just rolled back.
     if (status.value.activeState === "inactive") continue;
     const restarted = await (record.wasHeld ? holdAgain(host, unit) : host.systemd.restart(service(unit)));
     if (!restarted.ok) return restarted;
@@ -312,7 +329,7 @@ async function undo(
   return ok(undefined);
 }
 
-/** A restart that does not wait: k0s starts when its address is back. */
+/** Restarts k0s without waiting for it to come up, because it starts only when its address is back. */
 export async function holdAgain({ systemd }: Host, unit: K0sUnit): Promise<Result<void, AppError>> {
   const stopped = await systemd.stop(service(unit));
   return stopped.ok ? systemd.start(service(unit), { noBlock: true }) : stopped;

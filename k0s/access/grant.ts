@@ -1,4 +1,7 @@
-/** What lets others into the cluster: asked of k0s on a controller, and never anywhere but in its answer. */
+/**
+ * Gets cluster credentials (the admin kubeconfig and join tokens) from k0s on a controller. The credentials are only
+ * returned, never stored.
+ */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -7,7 +10,7 @@ import { callK0s } from "../call.ts";
 import { K0S_DATA } from "../paths.ts";
 import { failureOf } from "../service/control.ts";
 
-/** Making a token writes a Secret to the API, which may be busy. */
+/** Creating a token writes a Secret to the Kubernetes API, which may be busy. */
 const TOKEN_TIMEOUT_MS = 60_000;
 
 export async function readKubeconfig(host: Host): Promise<Result<Secret, AppError>> {
@@ -16,7 +19,7 @@ export async function readKubeconfig(host: Host): Promise<Result<Secret, AppErro
   return ok(new Secret("kubeconfig", result.stdout));
 }
 
-/** k0s will never let anybody into this cluster: not a failure of now. */
+/** The error code for a cluster that k0s never lets any node join. Retrying does not help. */
 export const NOT_JOINABLE = "not-joinable";
 
 export async function createToken(
@@ -27,14 +30,14 @@ export async function createToken(
   const args = ["token", "create", "--role", role, "--expiry", expiry];
   const result = await callK0s(host, args, { timeoutMs: TOKEN_TIMEOUT_MS });
   if (result.exitCode === 0) return ok(new Secret("token", result.stdout.trim()));
-  const said = failureOf(result);
-  const [, refused] = /refusing to create token: (.+)/.exec(said) ?? [];
-  return refused === undefined
-    ? fail("token", `k0s token create: ${said}`)
-    : fail(NOT_JOINABLE, `nothing can join: k0s says ${refused}`);
+  const failure = failureOf(result);
+  const [, refusalReason] = /refusing to create token: (.+)/.exec(failure) ?? [];
+  return refusalReason === undefined
+    ? fail("token", `k0s token create: ${failure}`)
+    : fail(NOT_JOINABLE, `nothing can join: k0s says ${refusalReason}`);
 }
 
-/** PEM, as the API server shows it to callers; absent until k0s has made it. */
+/** Reads the PEM certificate that the Kubernetes API server presents. Returns undefined until k0s has created it. */
 export async function readServerCertificate(host: Host): Promise<string | undefined> {
   const pem = await host.files.readText(`${K0S_DATA}/pki/server.crt`, { maxBytes: 64 * 1024 });
   return pem.ok ? pem.value : undefined;

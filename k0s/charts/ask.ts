@@ -1,4 +1,4 @@
-/** Helm releases as k0s's Chart objects tell of them: read, and waited for after a change and before a restart. */
+/** Reads Helm releases from k0s's Chart objects, and waits for them after a change and before a restart. */
 import { parse } from "yaml";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -13,18 +13,21 @@ import { isHeldUp, isOf } from "./pending.ts";
 import { type AskedChart, askedCharts, chartProgress } from "./progress.ts";
 import { refusedCharts, type RefusedCharts, tellRefused } from "./refused.ts";
 
-/** Helm's own timeout is ten minutes; it may have to try twice. */
+/** How long to wait for Helm. Its own timeout is ten minutes, and it may need a second attempt. */
 export const CHARTS_TIMEOUT_MS = 12 * 60_000;
-/** A repository may be out of reach for a moment, and k0s tries again by itself. */
-const CHART_ERROR_MS = 60_000;
-/** Between two looks at what hinders a release. */
-const HELP_MS = 10_000;
-/** k0s says what it refuses once a minute, among the lines of all its parts. */
+/**
+ * How long a chart may keep failing before the wait fails. A repository may be briefly unreachable, and k0s retries by
+ * itself.
+ */
+const CHART_ERROR_GRACE_MS = 60_000;
+/** The interval between checks for problems that block a release. */
+const REPAIR_INTERVAL_MS = 10_000;
+/** k0s logs a rejected chart once a minute, among the output of all its components. */
 const JOURNAL_LINES = 1_000;
-/** An upgrade that is not over by then may be one that never will be. */
-const BUSY_LIMIT_MS = 2 * 60_000;
+/** How long a restart waits for Helm. An upgrade that takes longer may never finish. */
+const PRE_RESTART_WAIT_MS = 2 * 60_000;
 
-/** Every chart by name; empty while the API does not know of charts yet. */
+/** Reads the state of every add-on's Chart object by name. The map is empty while the API has no charts yet. */
 export async function readCharts(host: Host): Promise<Result<ReadonlyMap<string, ChartState>, AppError>> {
   const { resource, namespace } = chartRef("");
   const result = await callK0s(host, ["kubectl", "get", resource, "-n", namespace, "-o", "json"]);
@@ -33,7 +36,10 @@ export async function readCharts(host: Host): Promise<Result<ReadonlyMap<string,
   return charts === undefined ? fail("charts", "k0s kubectl get charts printed something else") : ok(charts);
 }
 
-/** Like `readCharts`, for a watch: one HTTPS request costs far less than starting kubectl, which runs only if that fails. */
+/**
+ * Does the same as `readChartStates` at lower cost, for a watch: it uses one HTTPS request and starts kubectl only if
+ * that fails.
+ */
 export async function pollCharts(host: Host): ReturnType<typeof readCharts> {
   const path = `/apis/helm.k0sproject.io/v1beta1/namespaces/${chartRef("").namespace}/charts`;
   const response = await askAs(host, ADMIN_KUBECONFIG, path, { timeoutMs: 10_000, maxBytes: 8 * 1024 * 1024 });
@@ -42,13 +48,13 @@ export async function pollCharts(host: Host): ReturnType<typeof readCharts> {
   return charts === undefined ? readCharts(host) : ok(charts);
 }
 
-/** What keeps k0s from touching any add-on at all. */
+/** Searches the k0s journal for a rejected chart, which stops k0s from processing any add-on. */
 export async function readRefused(host: Host): Promise<RefusedCharts | undefined> {
   const journal = await host.systemd.journalTail(service("k0scontroller"), JOURNAL_LINES);
   return journal.ok ? refusedCharts(journal.value) : undefined;
 }
 
-/** By name, as the configuration in place asks for them. */
+/** Reads the charts that the node's k0s.yaml configures, by name. */
 export async function readAsked(host: Host): Promise<ReadonlyMap<string, AskedChart>> {
   const text = await host.files.readText(K0S_CONFIG);
   if (!text.ok) return new Map();
@@ -64,73 +70,73 @@ interface WantedCharts {
   readonly before: ReadonlyMap<string, ChartState>;
 }
 
-/** Waits until helm is through with each of them; the first that keeps failing is the error, in helm's words. */
+/** Waits until Helm has released each chart. Fails with Helm's error for the first chart that keeps failing. */
 export async function waitForCharts(context: Waiting, wanted: WantedCharts): Promise<Result<void, AppError>> {
   const { host } = context;
-  const judge = chartJudge(host, wanted.before, await readAsked(host));
-  let helpedAtMs = Number.NEGATIVE_INFINITY;
+  const checkChart = createChartChecker(host, wanted.before, await readAsked(host));
+  let repairedAtMs = Number.NEGATIVE_INFINITY;
   return waitFor(context, {
     what: `helm to release ${wanted.names.join(", ")}`,
     timeoutMs: CHARTS_TIMEOUT_MS,
     probe: async () => {
       const nowMs = host.clock.monotonicMs();
-      const isHelping = nowMs - helpedAtMs >= HELP_MS;
-      if (isHelping) {
-        helpedAtMs = nowMs;
+      const shouldRepair = nowMs - repairedAtMs >= REPAIR_INTERVAL_MS;
+      if (shouldRepair) {
+        repairedAtMs = nowMs;
         const refused = await readRefused(host);
-        if (refused !== undefined) return fail("chart-failed", tellRefused(refused), { hint: CORRECT_IT });
+        if (refused !== undefined) return fail("chart-failed", tellRefused(refused), { hint: CHART_FAILED_HINT });
       }
       const charts = await readCharts(host);
       if (!charts.ok) return ok(charts.error.message);
-      const open: string[] = [];
+      const unfinished: string[] = [];
       for (const name of wanted.names) {
-        const judged = await judge(name, charts.value.get(name), isHelping);
-        if (!judged.ok) return judged;
-        if (judged.value !== undefined) open.push(judged.value);
+        const checked = await checkChart(name, charts.value.get(name), shouldRepair);
+        if (!checked.ok) return checked;
+        if (checked.value !== undefined) unfinished.push(checked.value);
       }
-      return ok(open.length === 0 ? undefined : open.join(", "));
+      return ok(unfinished.length === 0 ? undefined : unfinished.join(", "));
     },
   });
 }
 
-/** For each look at a chart: why it is not released yet; undefined when it is. */
-function chartJudge(host: Host, before: WantedCharts["before"], asked: ReadonlyMap<string, AskedChart>) {
+/** Creates a check that is called on each poll. It returns why a chart is not released yet, or undefined once it is. */
+function createChartChecker(host: Host, before: WantedCharts["before"], configured: ReadonlyMap<string, AskedChart>) {
   const failingSince = new Map<string, number>();
   return async (
     name: string,
     now: ChartState | undefined,
-    isHelping: boolean,
+    shouldRepair: boolean,
   ): Promise<Result<string | undefined, AppError>> => {
-    const progress = chartProgress(before.get(name), now, asked.get(name));
-    const isHindered = now !== undefined && isHeldUp(now);
-    if (progress.is !== "failing" || isHindered) failingSince.delete(name);
+    const progress = chartProgress(before.get(name), now, configured.get(name));
+    const isBlocked = now !== undefined && isHeldUp(now);
+    if (progress.is !== "failing" || isBlocked) failingSince.delete(name);
     if (progress.is === "released") return ok(undefined);
-    if (isHindered) {
-      if (isHelping) await freeHeldUp(host, name, now);
+    if (isBlocked) {
+      if (shouldRepair) await freeHeldUp(host, name, now);
       return ok(`${name} waits for an earlier upgrade of it, which is cleared away if it was cut off`);
     }
     if (progress.is !== "failing") return ok(`${name} is pending`);
     const nowMs = host.clock.monotonicMs();
     const since = failingSince.get(name) ?? nowMs;
     failingSince.set(name, since);
-    if (nowMs - since < CHART_ERROR_MS) return ok(`${name} fails (${progress.error})`);
-    return fail("chart-failed", `chart ${name} fails: ${progress.error}`, { hint: CORRECT_IT });
+    if (nowMs - since < CHART_ERROR_GRACE_MS) return ok(`${name} fails (${progress.error})`);
+    return fail("chart-failed", `chart ${name} fails: ${progress.error}`, { hint: CHART_FAILED_HINT });
   };
 }
 
-const CORRECT_IT = "the document is applied and nothing was undone; correct the add-on and apply again";
+const CHART_FAILED_HINT = "the document is applied and nothing was undone; correct the add-on and apply again";
 
 /**
- * Before a restart of k0s: it would cut off what helm is at, which holds up every later upgrade; and what is still leaving then
- * is not made anew when k0s starts. Two minutes at most.
+ * Waits up to two minutes for Helm to finish before k0s restarts. A restart would interrupt an upgrade, which blocks
+ * all later ones, and a chart that is still being uninstalled when k0s starts is not installed again.
  */
 export async function waitForHelm(context: Waiting): Promise<void> {
   const { host } = context;
   let busy: readonly string[] = [];
-  const helped = new Set<string>();
+  const repaired = new Set<string>();
   const waited = await waitFor(context, {
     what: "helm before k0s restarts, two minutes at most",
-    timeoutMs: BUSY_LIMIT_MS,
+    timeoutMs: PRE_RESTART_WAIT_MS,
     probe: async () => {
       busy = [];
       const charts = await readCharts(host);
@@ -138,8 +144,8 @@ export async function waitForHelm(context: Waiting): Promise<void> {
       const pending = await readPending(host);
       const records = pending.ok ? pending.value : [];
       for (const [name, state] of charts.value) {
-        if (!isStuckLeaving(state) || helped.has(name)) continue;
-        helped.add(name);
+        if (!isStuckLeaving(state) || repaired.has(name)) continue;
+        repaired.add(name);
         await letGo(host, name, state);
       }
       busy = [...charts.value].flatMap(([name, state]) => {

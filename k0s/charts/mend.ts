@@ -1,6 +1,6 @@
 /**
- * What k0s can't get out of by itself with an add-on: one that never was installed does not leave, and an upgrade that was
- * cut off holds up all later ones.
+ * Repairs two add-on states that k0s cannot resolve by itself: a deleted chart that was never installed does not go
+ * away, and an interrupted upgrade blocks all later ones.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
@@ -13,14 +13,14 @@ import { isAbandoned, isHeldUp, isOf, parsePending, PENDING, PENDING_TEMPLATE, t
 
 const kubectl = (host: Host, ...args: readonly string[]): Promise<ExecResult> => callK0s(host, ["kubectl", ...args]);
 
-async function patch(
+async function patchChart(
   host: Host,
   name: string,
   change: object,
-  ...more: readonly string[]
+  ...extraArgs: readonly string[]
 ): Promise<Result<void, AppError>> {
   const { resource, namespace, name: object } = chartRef(name);
-  const args = ["patch", resource, object, "-n", namespace, ...more, "--type=merge", "-p", JSON.stringify(change)];
+  const args = ["patch", resource, object, "-n", namespace, ...extraArgs, "--type=merge", "-p", JSON.stringify(change)];
   const result = await kubectl(host, ...args);
   return result.exitCode === 0
     ? ok(undefined)
@@ -28,26 +28,31 @@ async function patch(
 }
 
 /**
- * k0s looks at a chart when its spec changes, and otherwise after a wait that grows with each failure, up to a quarter of an
- * hour. Another way to write the same duration is such a change.
+ * Makes k0s reconcile a chart now by respelling its timeout. k0s reconciles when the spec changes, and otherwise only
+ * after a backoff of up to 15 minutes.
  */
-function wake(host: Host, name: string, { timeout = "10m" }: ChartState): Promise<Result<void, AppError>> {
-  const sameTime = timeout.endsWith("0s0s") ? timeout.slice(0, -2) : `${timeout}0s`;
-  return patch(host, name, { spec: { timeout: sameTime } });
+function triggerReconcile(host: Host, name: string, { timeout = "10m" }: ChartState): Promise<Result<void, AppError>> {
+  const sameDuration = timeout.endsWith("0s0s") ? timeout.slice(0, -2) : `${timeout}0s`;
+  return patchChart(host, name, { spec: { timeout: sameDuration } });
 }
 
-/** Once k0s has the name, it uninstalls what there is of it, and lets go. */
+/**
+ * Lets the deletion of a never-installed chart finish by writing the release name into its status. With the name, k0s
+ * uninstalls whatever exists and removes its finalizer.
+ */
 export async function letGo(host: Host, name: string, state: ChartState): Promise<Result<void, AppError>> {
   if (state.wanted === undefined) return ok(undefined);
   const { name: releaseName, namespace } = state.wanted;
-  const told = await patch(host, name, { status: { releaseName, namespace } }, "--subresource=status");
-  if (!told.ok) return told;
-  const woken = await wake(host, name, state);
-  // k0s may have looked by itself in between, and let go.
-  return woken.ok || woken.error.message.includes("(NotFound)") ? ok(undefined) : woken;
+  const patched = await patchChart(host, name, { status: { releaseName, namespace } }, "--subresource=status");
+  if (!patched.ok) return patched;
+  const triggered = await triggerReconcile(host, name, state);
+  // k0s may have reconciled by itself in the meantime and deleted the object.
+  return triggered.ok || triggered.error.message.includes("(NotFound)") ? ok(undefined) : triggered;
 }
 
-/** Upgrades and rollbacks that helm has begun and not ended, k0s's own and others. */
+/**
+ * Lists the Helm upgrades and rollbacks that have started and not finished, whether k0s or someone else started them.
+ */
 export async function readPending(host: Host): Promise<Result<readonly PendingRecord[], AppError>> {
   const result = await kubectl(host, "get", "secrets", "-A", "-l", PENDING, "-o", `jsonpath=${PENDING_TEMPLATE}`);
   if (result.exitCode !== 0) return fail("charts", `k0s kubectl get secrets: ${failureOf(result)}`);
@@ -55,7 +60,10 @@ export async function readPending(host: Host): Promise<Result<readonly PendingRe
   return records === undefined ? fail("charts", "k0s kubectl get secrets printed something else") : ok(records);
 }
 
-/** By the wall clock, when this is the only controller: whatever helm did before then was cut off with its API server. */
+/**
+ * Returns the wall-clock start time of k0s if this is the only controller. Any Helm operation from before then was
+ * interrupted along with the API server.
+ */
 async function startOfOnlyController(host: Host): Promise<number | undefined> {
   const unit = await host.systemd.status(service("k0scontroller"));
   if (!unit.ok || unit.value.startedMs === undefined) return undefined;
@@ -68,7 +76,10 @@ async function startOfOnlyController(host: Host): Promise<number | undefined> {
   return host.clock.nowMs() - (host.clock.monotonicMs() - unit.value.startedMs);
 }
 
-/** Whether nothing holds it up any more: what somebody may still be at work on is left alone. */
+/**
+ * Deletes the abandoned Helm records that block a chart, and returns true if it is now unblocked. Records that may
+ * still be in progress are left alone.
+ */
 export async function freeHeldUp(host: Host, name: string, state: ChartState): Promise<Result<boolean, AppError>> {
   if (!isHeldUp(state)) return ok(false);
   const pending = await readPending(host);
@@ -78,11 +89,11 @@ export async function freeHeldUp(host: Host, name: string, state: ChartState): P
   const now = { nowMs: host.clock.nowMs(), ...(startedMs === undefined ? {} : { startedMs }) };
   if (!records.every((record) => isAbandoned(record, state, now))) return ok(false);
   for (const { namespace, release, version } of records) {
-    // By its labels: what has ended meanwhile stays.
+    // Selecting by label spares a record that has finished in the meantime.
     const selector = `${PENDING},name=${release},version=${version}`;
     const result = await kubectl(host, "delete", "secret", "-n", namespace, "-l", selector);
     if (result.exitCode !== 0) return fail("charts", `k0s kubectl delete secret: ${failureOf(result)}`);
   }
-  const woken = await wake(host, name, state);
-  return woken.ok ? ok(true) : woken;
+  const triggered = await triggerReconcile(host, name, state);
+  return triggered.ok ? ok(true) : triggered;
 }

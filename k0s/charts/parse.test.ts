@@ -1,19 +1,19 @@
 import { expect, test } from "bun:test";
 import { chartStanding, digestOfValues, parseCharts } from "./parse.ts";
 
-test("what is no list of charts is not taken for an empty one", () => {
+test("does not mistake invalid output for an empty chart list", () => {
   expect(parseCharts("")).toBeUndefined();
   expect(parseCharts("{}")).toBeUndefined();
   expect(parseCharts('{"items": []}')?.size).toBe(0);
 });
 
-test("a chart that was never installed has no release, and one that is deleted says since when", () => {
+test("a chart that was never installed has no release, and a deleted one has its deletion time", () => {
   const spec = { releaseName: "a", namespace: "apps", version: "1.0.0", timeout: "10m0s", values: "\nx: 1\n" };
   const status = { releaseName: "a", namespace: "apps", version: "0.9.0", revision: 2, updated: "t", error: "" };
-  const object = (name: string, more: object, of: object): object => ({
+  const object = (name: string, more: object, chartStatus: object): object => ({
     metadata: { name, ...more },
     spec,
-    status: of,
+    status: chartStatus,
   });
   const charts = parseCharts(
     JSON.stringify({
@@ -36,17 +36,17 @@ test("a chart that was never installed has no release, and one that is deleted s
   });
 });
 
-test("a password of an add-on stood in helm's words, which whoever may look at the node reads", () => {
+test("masks an add-on's password in Helm's error message", () => {
   const values = "db:\n  password: hunter22\n  host: db1\n";
   const error = 'Secret "db" is invalid: data[pw]: Invalid value: "hunter22" (host db1)';
   const item = { metadata: { name: "k0s-addon-chart-a" }, spec: { values }, status: { error } };
-  const told = parseCharts(JSON.stringify({ items: [item] }))?.get("a")?.error;
-  expect(told).toBe('Secret "db" is invalid: data[pw]: Invalid value: "<secret:values.db.password>" (host db1)');
+  const message = parseCharts(JSON.stringify({ items: [item] }))?.get("a")?.error;
+  expect(message).toBe('Secret "db" is invalid: data[pw]: Invalid value: "<secret:values.db.password>" (host db1)');
 });
 
 test("a deleted chart is not gone until its object is", () => {
-  const there = (metadata: object) => chartStanding({ is: "there", object: { metadata } });
-  expect(there({}).is).toBe("there");
-  expect(there({ deletionTimestamp: "2026-12-24T19:35:30Z" }).is).toBe("leaving");
+  const presenceOf = (metadata: object) => chartStanding({ is: "there", object: { metadata } });
+  expect(presenceOf({}).is).toBe("there");
+  expect(presenceOf({ deletionTimestamp: "2026-12-24T19:35:30Z" }).is).toBe("leaving");
   expect(chartStanding({ is: "absent" }).is).toBe("gone");
 });

@@ -1,4 +1,4 @@
-/** What became of Helm releases, as k0s's Chart objects have it. k0s itself never stops over one. */
+/** The state of a Helm release according to k0s's Chart object. A failing release never stops k0s itself. */
 import { parse } from "yaml";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
@@ -9,42 +9,54 @@ import type { FoundObject, ObjectRef } from "../objects/parse.ts";
 import { secretsIn } from "../secret-like.ts";
 
 export interface ChartState {
-  /** The revision of the release; 0 while there is none. Says nothing alone: a failed upgrade uses it up, a reinstallation begins anew. */
+  /**
+   * The release's revision, or 0 if there is none. It proves nothing alone: a failed upgrade also uses one up, and a
+   * reinstall starts over.
+   */
   readonly revision: number;
-  /** When k0s last wrote the status, as it wrote it. */
+  /** The time of k0s's last status update, in k0s's own format. */
   readonly updated: string;
-  /** Helm's words; empty when all is well. */
+  /** Helm's error message, or an empty string if there is none. */
   readonly error: string;
-  /** What k0s has taken over from its configuration. These are absent from what an older release of Corium kept. */
+  /**
+   * The release that the Chart's spec requests. This and the following fields are absent from states that an older
+   * Corium release stored.
+   */
   readonly wanted?: Release;
-  /** What helm has made; absent where it never made any. */
+  /** The release that Helm has installed. Absent if it never installed one. */
   readonly released?: Release;
-  /** SHA-256 of the values that k0s has taken over: they may hold secrets, and this is kept. */
+  /**
+   * The SHA-256 of the values in the Chart's spec. Only the hash is kept, because this state is stored and the values
+   * may hold secrets.
+   */
   readonly values?: string;
-  /** Deleted at this time, and not gone yet. */
+  /** The deletion time of a chart that is still being uninstalled. */
   readonly leavingSinceMs?: number;
-  /** As its object has it. */
+  /** The Helm timeout from the Chart's spec. */
   readonly timeout?: string;
 }
 
 export interface Release {
   readonly name: string;
   readonly namespace: string;
-  /** Empty: whatever is the newest. */
+  /** The chart version. An empty string means the latest. */
   readonly version: string;
 }
 
-const CHART_OBJECT = "k0s-addon-chart-";
+const CHART_OBJECT_PREFIX = "k0s-addon-chart-";
 
 export const chartRef = (name: string): ObjectRef => ({
   resource: "charts.helm.k0sproject.io",
   namespace: "kube-system",
-  name: `${CHART_OBJECT}${name}`,
+  name: `${CHART_OBJECT_PREFIX}${name}`,
 });
 
-/** Whether a chart may leave the configuration: `gone` is the cluster's own word, nothing else proves it. */
+/**
+ * Whether a chart still exists in the cluster. It may be dropped from the configuration only if the cluster itself
+ * reports it as `gone`.
+ */
 export type ChartStanding =
-  /** `leaving`: deleted, but its uninstall is not over. */
+  /** `leaving` means that the chart is deleted but its uninstall has not finished. */
   { readonly is: "gone" | "there" | "leaving" } | { readonly is: "unknown"; readonly why: string };
 
 export function chartStanding(found: FoundObject): ChartStanding {
@@ -54,7 +66,8 @@ export function chartStanding(found: FoundObject): ChartStanding {
     case "absent":
       return { is: "gone" };
     case "no-such-kind":
-      // k0s makes the kind at each start: that it is not there says something else about the cluster.
+      // k0s creates the Chart resource type at each start, so its absence points to a cluster problem and does not
+      // prove an uninstall.
       return { is: "unknown", why: "the cluster knows no charts" };
     case "unknown":
       return found;
@@ -73,7 +86,7 @@ const releaseAt = (value: unknown): Release | undefined => {
   return name === "" ? undefined : { name, namespace: textAt(value, "namespace"), version: textAt(value, "version") };
 };
 
-/** Deleted, and without the name that k0s would uninstall it by. */
+/** Returns true for a deleted chart whose status lacks the release name that k0s needs to uninstall it. */
 export const isStuckLeaving = ({ leavingSinceMs, released, wanted }: ChartState): boolean =>
   leavingSinceMs !== undefined && released === undefined && wanted !== undefined;
 
@@ -81,7 +94,7 @@ function secretsOf(values: string): ReadonlyMap<string, Secret> {
   try {
     return secretsIn("values", parse(values, { uniqueKeys: false }));
   } catch {
-    // Helm can't read them either.
+    // Helm cannot parse these values either.
     return new Map();
   }
 }
@@ -97,7 +110,7 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
   return {
     revision: typeof revision === "number" ? revision : 0,
     updated: textAt(status, "updated"),
-    // Helm quotes what it was given, and whoever may look at the node reads this.
+    // Helm's errors may quote the values, and anyone with read access to the node sees this message.
     error: error === "" ? "" : withoutSecrets(error, secretsOf(textAt(spec, "values"))),
     ...(wanted === undefined ? {} : { wanted, values: digestOfValues(textAt(spec, "values")) }),
     ...(released === undefined ? {} : { released }),
@@ -106,15 +119,18 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
   };
 }
 
-/** `k0s kubectl get charts.helm.k0sproject.io -o json`, by the name in the configuration; undefined for anything else. */
+/**
+ * Parses `k0s kubectl get charts.helm.k0sproject.io -o json` into states by add-on name. Returns undefined for any
+ * other output.
+ */
 export function parseCharts(stdout: string): ReadonlyMap<string, ChartState> | undefined {
   const items = valueAt(parseJson(stdout), ["items"]);
   if (!Array.isArray(items)) return undefined;
   return new Map(
     items
       .filter(isMap)
-      // Others are somebody's own.
-      .filter((item) => textAt(item["metadata"], "name").startsWith(CHART_OBJECT))
-      .map((item) => [textAt(item["metadata"], "name").replace(CHART_OBJECT, ""), chartState(item)] as const),
+      // Charts without k0s's prefix were created by users.
+      .filter((item) => textAt(item["metadata"], "name").startsWith(CHART_OBJECT_PREFIX))
+      .map((item) => [textAt(item["metadata"], "name").replace(CHART_OBJECT_PREFIX, ""), chartState(item)] as const),
   );
 }

@@ -1,22 +1,29 @@
-/** Helm's own records of an upgrade or a rollback that is not over. While one stands helm begins nothing else of that release. */
+/**
+ * Helm's record of an unfinished upgrade or rollback. While it exists, Helm starts no other operation on that release.
+ */
 import type { ChartState } from "./parse.ts";
 
 export interface PendingRecord {
   readonly namespace: string;
   readonly release: string;
-  /** The version of the release that it would become. */
+  /** The release revision that the operation would create. */
   readonly version: string;
   readonly sinceMs: number;
 }
 
-/** A first installation is not among them: k0s begins an interrupted one anew by itself. */
+/**
+ * The label selector for Helm's pending upgrades and rollbacks. First installs are left out, because k0s restarts an
+ * interrupted one by itself.
+ */
 export const PENDING = "owner=helm,status in (pending-upgrade,pending-rollback)";
 
-/** Metadata alone: the record itself holds the values of the add-on. */
+/**
+ * A JSONPath template that prints only the metadata of Helm's records, because their data holds the add-on's values.
+ */
 export const PENDING_TEMPLATE =
   '{range .items[*]}{.metadata.namespace}{" "}{.metadata.labels.name}{" "}{.metadata.labels.version}{" "}{.metadata.creationTimestamp}{"\\n"}{end}';
 
-/** Undefined for anything else than what the template makes. */
+/** Parses the output of `PENDING_HELM_JSONPATH`. Returns undefined for any other output. */
 export function parsePending(stdout: string): readonly PendingRecord[] | undefined {
   const records: PendingRecord[] = [];
   for (const line of stdout.split("\n").filter((each) => each.trim() !== "")) {
@@ -31,17 +38,17 @@ export function parsePending(stdout: string): readonly PendingRecord[] | undefin
 export const isOf = ({ namespace, release }: PendingRecord, { released }: ChartState): boolean =>
   released !== undefined && released.name === release && released.namespace === namespace;
 
-/** What k0s says when it meets one, of its own or of somebody else. */
+/** Returns true if the chart's error says that another Helm operation is in progress, whoever started it. */
 export const isHeldUp = ({ error }: ChartState): boolean =>
   error.includes("another operation (install/upgrade/rollback) is in progress");
 
-/** What k0s lets helm wait when the chart says nothing else. */
-const TIMEOUT_MS = 10 * 60_000;
-/** From the end of that until helm has written what became of it. */
+/** The Helm timeout that k0s uses when the chart sets none. */
+const DEFAULT_HELM_TIMEOUT_MS = 10 * 60_000;
+/** The time allowed after the timeout for Helm to record the outcome. */
 const MARGIN_MS = 60_000;
 const UNITS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1_000 };
 
-/** `1h30m0s` */
+/** Parses a Go duration such as `1h30m0s`. */
 function durationMs(text: string): number {
   let sum = 0;
   for (const [, count = "", unit = ""] of text.matchAll(/(\d+(?:\.\d+)?)(h|m|s)(?![a-z])/g)) {
@@ -51,17 +58,17 @@ function durationMs(text: string): number {
 }
 
 /**
- * Whether nobody works on it any more: it is from before the only controller of the cluster was started, or older than helm
- * waits for anything.
+ * Returns true if nothing can still be working on the operation: it predates the start of the cluster's only
+ * controller, or it is older than Helm's timeout.
  */
 export function isAbandoned(
   { sinceMs }: PendingRecord,
   { timeout = "" }: Pick<ChartState, "timeout">,
   now: {
     readonly nowMs: number;
-    /** The start time of the only controller; absent where there are more. */ readonly startedMs?: number;
+    /** The start time of the only controller. Absent if there are several. */ readonly startedMs?: number;
   },
 ): boolean {
   if (now.startedMs !== undefined && sinceMs < now.startedMs) return true;
-  return now.nowMs - sinceMs > Math.max(TIMEOUT_MS, durationMs(timeout)) + MARGIN_MS;
+  return now.nowMs - sinceMs > Math.max(DEFAULT_HELM_TIMEOUT_MS, durationMs(timeout)) + MARGIN_MS;
 }

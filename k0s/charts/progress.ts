@@ -1,35 +1,35 @@
-/** Whether helm is through with an add-on after a change. Pure. */
+/** Pure logic that decides whether Helm has finished with an add-on after a change. */
 import { parse } from "yaml";
 import { isMap, valueAt } from "../merge.ts";
 import { type ChartState, digestOfValues, type Release } from "./parse.ts";
 
-/** What k0s.yaml asks helm for. */
+/** The release and values that k0s.yaml requests for a chart. */
 export interface AskedChart {
   readonly release: Release;
-  /** As `ChartState.values`. */
+  /** The SHA-256 of the values, comparable with `ChartState.values`. */
   readonly values: string;
 }
 
 const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
 
-/** k0s pastes a version into YAML as it stands, so it may carry quotes of its own. */
-function plainVersion(text: string): string {
+/** k0s pastes a version into YAML verbatim, so the version may carry its own quotes. */
+function unquoteVersion(text: string): string {
   try {
     const read: unknown = parse(text);
-    // `~` is none to k0s.
+    // k0s treats `~` as no version.
     return typeof read === "string" ? read : read === null ? "" : text;
   } catch {
     return text;
   }
 }
 
-/** The charts of a ClusterConfig, by name. */
+/** Returns the charts that a ClusterConfig requests, by name. */
 export function askedCharts(config: unknown): ReadonlyMap<string, AskedChart> {
   const charts = valueAt(config, ["spec", "extensions", "helm", "charts"]);
   return new Map(
     (Array.isArray(charts) ? charts : []).filter(isMap).map((chart) => {
       const name = textOf(chart["name"]);
-      const version = plainVersion(textOf(chart["version"]));
+      const version = unquoteVersion(textOf(chart["version"]));
       const release = { name, namespace: textOf(chart["namespace"]), version };
       return [name, { release, values: digestOfValues(textOf(chart["values"])) }] as const;
     }),
@@ -39,37 +39,47 @@ export function askedCharts(config: unknown): ReadonlyMap<string, AskedChart> {
 const isSameRelease = (a: Release | undefined, b: Release | undefined): boolean =>
   a !== undefined && a.name === b?.name && a.namespace === b.namespace && a.version === b.version;
 
-/** k0s compares what it wants with what there is, and leaves alone what fits and has no error. */
-const isAtRest = ({ wanted, released }: ChartState): boolean => isSameRelease(wanted, released);
+/** k0s leaves a chart alone if its release matches its spec and it has no error. */
+const isReconciled = ({ wanted, released }: ChartState): boolean => isSameRelease(wanted, released);
 
-/** Whether k0s works by this configuration already, not by an earlier one. */
-const isTakenOver = (now: ChartState, asked: AskedChart | undefined): boolean =>
-  isSameRelease(now.wanted, asked?.release) && now.values === asked?.values;
+/** Returns true if the Chart's spec already reflects the current configuration and not an earlier one. */
+const hasConfiguredSpec = (now: ChartState, configured: AskedChart | undefined): boolean =>
+  isSameRelease(now.wanted, configured?.release) && now.values === configured?.values;
 
-/** For each chart, the last of these looks (oldest first) at which k0s did not have the requested configuration yet. */
+/**
+ * Returns each chart's state from the last snapshot in which k0s did not have the requested configuration yet.
+ * `snapshots` is ordered oldest first.
+ */
 export const statesBeforeChange = (
-  looks: readonly ReadonlyMap<string, ChartState>[],
-  asked: ReadonlyMap<string, AskedChart>,
+  snapshots: readonly ReadonlyMap<string, ChartState>[],
+  configured: ReadonlyMap<string, AskedChart>,
 ): ReadonlyMap<string, ChartState> =>
-  new Map(looks.flatMap((look) => [...look].filter(([name, state]) => !isTakenOver(state, asked.get(name)))));
+  new Map(
+    snapshots.flatMap((snapshot) =>
+      [...snapshot].filter(([name, state]) => !hasConfiguredSpec(state, configured.get(name))),
+    ),
+  );
 
 export type ChartProgress =
   { readonly is: "pending" | "released" } | { readonly is: "failing"; readonly error: string };
 
-/** An error that was there before counts only once k0s has tried again. */
+/**
+ * Decides whether a chart is pending, released or failing after a change. An error from before the change counts only
+ * once k0s has retried.
+ */
 export function chartProgress(
   before: ChartState | undefined,
   now: ChartState | undefined,
-  asked?: AskedChart,
+  configured?: AskedChart,
 ): ChartProgress {
   if (now === undefined) return { is: "pending" };
-  const isWritten = now.updated !== "" && now.updated !== before?.updated;
+  const isStatusUpdated = now.updated !== "" && now.updated !== before?.updated;
   if (now.error !== "") {
-    return isWritten || now.error !== before?.error ? { is: "failing", error: now.error } : { is: "pending" };
+    return isStatusUpdated || now.error !== before?.error ? { is: "failing", error: now.error } : { is: "pending" };
   }
   if (now.released === undefined) return { is: "pending" };
-  if (isWritten) return { is: "released" };
-  // Nothing was left to do: then k0s writes nothing.
-  const isNothingLeft = isTakenOver(now, asked) && isAtRest(now) && now.values === before?.values;
+  if (isStatusUpdated) return { is: "released" };
+  // k0s does not update the status when there is nothing to do.
+  const isNothingLeft = hasConfiguredSpec(now, configured) && isReconciled(now) && now.values === before?.values;
   return { is: isNothingLeft ? "released" : "pending" };
 }

@@ -6,7 +6,7 @@ const FROM_K0S = String.raw`time="2026-12-24 17:41:22" level=error msg="Failed t
 const FROM_API_SERVER = String.raw`time="2026-12-24 17:39:22" level=info msg="E1224 17:39:22.378370   19044 fieldmanager.go:155] \"[SHOULD NOT HAPPEN] failed to update managedFields\" err=\"failed to convert new object (kube-system/k0s-addon-chart-good; helm.k0sproject.io/v1beta1, Kind=Chart) to smd typed: .spec.version: expected string, got &value.valueUnstructured{Value:1.1}\" versionKind=\"helm.k0sproject.io/v1beta1, Kind=Chart\" namespace=\"kube-system\" name=\"k0s-addon-chart-good\"" component=kube-apiserver`;
 const NOT_RENDERED = `time="2026-12-24 17:39:22" level=error msg="Failed to render Helm chart manifest good" component=extensions_controller error="error converting YAML to JSON: yaml: line 17: did not find expected comment or line break"`;
 
-describe("what k0s refuses of add-ons stands in its journal alone", () => {
+describe("finds a rejected add-on in the k0s journal", () => {
   test.each([
     [
       "k0s itself",
@@ -19,11 +19,11 @@ describe("what k0s refuses of add-ons stands in its journal alone", () => {
       NOT_RENDERED,
       "error converting YAML to JSON: yaml: line 17: did not find expected comment or line break",
     ],
-  ])("by %s", (_, line, reason) => {
+  ])("when it is rejected by %s", (_, line, reason) => {
     expect(refusedCharts([STARTED, line, "something else"])).toEqual({ name: "good", reason });
   });
 
-  test("a repository's password that k0s read as a number stood in status and events", () => {
+  test("and hides a repository password quoted in the reason", () => {
     const line = FROM_API_SERVER.replace(".spec.version", ".spec.repository.password").replace("1.1}", "817263}");
     expect(refusedCharts([line])?.reason).toBe(".spec.repository.password: expected string");
     const alias = NOT_RENDERED.replace(/line 17[^"]*/, "unknown anchor 'hunter2' referenced");
@@ -32,19 +32,20 @@ describe("what k0s refuses of add-ons stands in its journal alone", () => {
     expect(refusedCharts([map])?.reason).toBe("error converting YAML to JSON: yaml: invalid map key");
   });
 
-  test("of several that are refused the first is told", () => {
+  test("and reports the first of several", () => {
     const line = FROM_K0S.replace(/"$/, String.raw`\ncannot create resource k0s-addon-chart-web: something else"`);
     const { name, reason = "" } = refusedCharts([STARTED, line]) ?? {};
     expect([name, reason.endsWith("must be of type string: number")]).toEqual(["good", true]);
   });
 
-  test("what was refused before the last start was refused of an earlier configuration", () => {
+  test("but ignores a rejection from before the last start or a successful reconcile", () => {
     expect(refusedCharts([FROM_K0S, STARTED, "something else"])).toBeUndefined();
-    const isWell = 'time="2026-12-24 17:45:22" level=info msg="Reconciled helm stack" component=extensions_controller';
-    expect(refusedCharts([STARTED, FROM_K0S, isWell])).toBeUndefined();
+    const reconciledLine =
+      'time="2026-12-24 17:45:22" level=info msg="Reconciled helm stack" component=extensions_controller';
+    expect(refusedCharts([STARTED, FROM_K0S, reconciledLine])).toBeUndefined();
   });
 
-  test("a stack that waits for the API server is not refused", () => {
+  test("but ignores a stack that is only waiting for the API server", () => {
     const line = `time="…" level=error msg="Failed to apply helm stack" component=extensions_controller error="no matches for kind \\"Chart\\" in version \\"helm.k0sproject.io/v1beta1\\""`;
     expect(refusedCharts([STARTED, line])).toBeUndefined();
   });

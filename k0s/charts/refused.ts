@@ -1,42 +1,54 @@
-/** When k0s can't hand its add-ons to the API server, none of them is touched, and only its journal says so. Pure. */
+/**
+ * An add-on whose Chart object k0s cannot create. k0s then processes no add-on at all, and reports this only in its
+ * journal.
+ */
 
 export interface RefusedCharts {
-  /** The one that it stumbles over. */
+  /** The name of the rejected add-on. */
   readonly name: string;
   readonly reason: string;
 }
 
-/** systemd's own line, since what was refused before it was refused of an earlier configuration; or k0s's, once all is well. */
-const OVER = /^Started .*k0s|Reconciled helm stack/i;
+/**
+ * Matches the lines that make earlier rejections obsolete: systemd starting k0s with a possibly new configuration, or
+ * k0s reporting a successful reconcile.
+ */
+const REJECTION_RESET_LINE = /^Started .*k0s|Reconciled helm stack/i;
 
-/** Each: the name and the reason. Before k0s itself says anything, two minutes later, its API server does. */
-const REFUSALS: readonly RegExp[] = [
+/**
+ * Each pattern captures the add-on's name and the reason. The API server logs a rejection about two minutes before k0s
+ * does.
+ */
+const REJECTION_PATTERNS: readonly RegExp[] = [
   /failed to update managedFields.*kube-system\/k0s-addon-chart-([^;"\s]+);.*? to smd typed: (.+?)"/,
   /Failed to render Helm chart manifest "?([^"\s]+).*? error="(.+?)"(?:\s|$)/,
   /Failed to apply helm stack[\s\S]*?k0s-addon-chart-([^:"\s]+).*? is invalid: (.+?)(?:\n|"(?:\s+\w+=|$))/,
 ];
 
-/** Read from k0s's journal, oldest line first: the latest refusal since it was started. */
+/** Finds the latest chart rejection since k0s started. `journal` is ordered oldest line first. */
 export function refusedCharts(journal: readonly string[]): RefusedCharts | undefined {
-  const since = journal.findLastIndex((line) => OVER.test(line));
+  const since = journal.findLastIndex((line) => REJECTION_RESET_LINE.test(line));
   for (const line of journal.slice(since + 1).toReversed()) {
-    // Lines of its parts stand in quotes, and in those of k0s that quote them.
+    // k0s quotes the log lines of its components, so their own quotes and newlines are escaped.
     const text = line.replaceAll("\\n", "\n").replaceAll("\\", "");
-    for (const pattern of REFUSALS) {
+    for (const pattern of REJECTION_PATTERNS) {
       const [, name = "", reason = ""] = pattern.exec(text) ?? [];
       if (name !== "")
-        return { name, reason: withoutCredentials(reason).replaceAll('"', "").slice(0, REASON_CHARACTERS) };
+        return { name, reason: withoutCredentials(reason).replaceAll('"', "").slice(0, MAX_REASON_LENGTH) };
     }
   }
   return undefined;
 }
 
-/** The API server and the YAML reader quote the value that they refuse, which may be a repository's password. */
+/**
+ * Cuts off the value that the API server or the YAML parser quotes in its error, because it may be a repository's
+ * password.
+ */
 const withoutCredentials = (reason: string): string =>
   reason.replace(/(\.repository\.\w+: expected string|unknown anchor|(?:invalid|unsupported) map key).*/is, "$1");
 
-/** The longest reason: it is kept, and shown on every console. */
-const REASON_CHARACTERS = 300;
+/** The reason is truncated because it is stored and shown on every console. */
+const MAX_REASON_LENGTH = 300;
 
 export const tellRefused = ({ name, reason }: RefusedCharts): string =>
   `k0s refuses add-on ${name} (${reason}), and until that is corrected no add-on of the cluster is installed, upgraded or removed`;

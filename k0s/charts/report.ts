@@ -1,4 +1,4 @@
-/** How it stands with each add-on of the cluster, for whoever asks for the node's status. Pure. */
+/** Pure logic that builds the status of each add-on for the node's status report. */
 import { type ChartState, isStuckLeaving } from "./parse.ts";
 import { isHeldUp } from "./pending.ts";
 import type { AskedChart } from "./progress.ts";
@@ -20,17 +20,17 @@ export interface AddonReport {
   readonly problem?: string;
 }
 
-/** Uninstalling takes seconds, and a minute when its objects are slow to go. */
-const LEAVING_LIMIT_MS = 10 * 60_000;
-/** Helm's words may quote whole manifests. */
-const WORDS_CHARACTERS = 500;
+/** An uninstall normally takes seconds, or a minute if its objects are slow to delete. */
+const UNINSTALL_LIMIT_MS = 10 * 60_000;
+/** Helm's error messages may quote whole manifests. */
+const MAX_ERROR_LENGTH = 500;
 
 export function reportAddons(
   charts: ReadonlyMap<string, ChartState>,
-  asked: ReadonlyMap<string, AskedChart>,
+  configured: ReadonlyMap<string, AskedChart>,
   { refused, nowMs }: { readonly refused: RefusedCharts | undefined; readonly nowMs: number },
 ): readonly AddonReport[] {
-  const names = new Set([...asked.keys(), ...charts.keys(), ...(refused === undefined ? [] : [refused.name])]);
+  const names = new Set([...configured.keys(), ...charts.keys(), ...(refused === undefined ? [] : [refused.name])]);
   return [...names].toSorted().map((name) => {
     const chart = charts.get(name);
     const { namespace, version } = chart?.released ?? {};
@@ -39,19 +39,19 @@ export function reportAddons(
       ...(version === undefined ? {} : { version }),
     };
     if (refused?.name === name) return { name, state: "refused", ...installed, problem: tellRefused(refused) };
-    return { name, ...installed, ...stateOf(chart, asked.get(name), nowMs) };
+    return { name, ...installed, ...stateOf(chart, configured.get(name), nowMs) };
   });
 }
 
 function stateOf(
   chart: ChartState | undefined,
-  asked: AskedChart | undefined,
+  configured: AskedChart | undefined,
   nowMs: number,
 ): Pick<AddonReport, "state" | "problem"> {
   if (chart === undefined) return { state: "pending" };
   const { leavingSinceMs, error, released, wanted } = chart;
   if (leavingSinceMs !== undefined) {
-    const isLate = nowMs - leavingSinceMs > LEAVING_LIMIT_MS && !isStuckLeaving(chart);
+    const isLate = nowMs - leavingSinceMs > UNINSTALL_LIMIT_MS && !isStuckLeaving(chart);
     const problem = `it was deleted ${new Date(leavingSinceMs).toISOString()} and helm can't uninstall it: \`cctl logs NODE --unit k0scontroller\` says why`;
     return { state: "leaving", ...(isLate ? { problem } : {}) };
   }
@@ -59,12 +59,12 @@ function stateOf(
     const problem = "an earlier upgrade of it is not over; if it was cut off, its record is cleared away by itself";
     return { state: "failing", problem };
   }
-  if (error !== "") return { state: "failing", problem: error.slice(0, WORDS_CHARACTERS) };
+  if (error !== "") return { state: "failing", problem: error.slice(0, MAX_ERROR_LENGTH) };
   if (released === undefined) return { state: "pending" };
   if (wanted !== undefined && released.namespace !== wanted.namespace) {
     const problem = `it is installed in ${released.namespace}, and helm moves nothing to ${wanted.namespace}: uninstall it first (kubectl delete chart -n kube-system k0s-addon-chart-${wanted.name}), then restart k0s`;
     return { state: "released", problem };
   }
-  const isTaken = asked === undefined || asked.release.version === wanted?.version;
-  return { state: isTaken ? "released" : "pending" };
+  const isSpecCurrent = configured === undefined || configured.release.version === wanted?.version;
+  return { state: isSpecCurrent ? "released" : "pending" };
 }

@@ -1,24 +1,30 @@
-/** The volumes of a helm release, and what becomes of each when it is uninstalled. */
+/** A volume claim of a Helm release, and what happens to it when the release is uninstalled. */
 import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
 import type { Release } from "./parse.ts";
 
 export interface ReleaseVolume {
-  /** `NAMESPACE/NAME` of its PersistentVolumeClaim. */
+  /** The PersistentVolumeClaim, as `NAMESPACE/NAME`. */
   readonly claim: string;
-  /** Helm deletes what it made; what has an owner goes if that does. */
+  /**
+   * What an uninstall does to the claim. Helm deletes the claims it created, and a claim with an owner is deleted if
+   * its owner is.
+   */
   readonly claimFate: "deleted" | "with-owner" | "kept";
-  /** Its PersistentVolume says `Retain`: the data outlasts the claim. */
+  /** True if the PersistentVolume's reclaim policy is `Retain`, so that the data outlives the claim. */
   readonly isRetained: boolean;
 }
 
-/** What `k0s kubectl get KIND -o json` lists; undefined for anything else. */
+/** Returns the items from `k0s kubectl get KIND -o json`, or undefined for any other output. */
 export function parseItems(stdout: string): readonly unknown[] | undefined {
   const items = valueAt(parseJson(stdout), ["items"]);
   return Array.isArray(items) ? items : undefined;
 }
 
-/** Helm marks what it made. The claims of a StatefulSet are not among that, and have only the labels of its pods. */
+/**
+ * Finds the volume claims of a release. Helm annotates the claims it creates. A StatefulSet's claims are not annotated
+ * and are recognized by their pods' labels.
+ */
 export function volumesOf(
   { name, namespace }: Pick<Release, "name" | "namespace">,
   claims: readonly unknown[],
@@ -26,12 +32,12 @@ export function volumesOf(
 ): readonly ReleaseVolume[] {
   return claims.flatMap((claim): ReleaseVolume[] => {
     const meta = (...path: string[]): unknown => valueAt(claim, ["metadata", ...path]);
-    const isHelms =
+    const isCreatedByHelm =
       meta("annotations", "meta.helm.sh/release-name") === name &&
       meta("annotations", "meta.helm.sh/release-namespace") === namespace;
     const isLabelled = ["app.kubernetes.io/instance", "release"].some((label) => meta("labels", label) === name);
-    if (!isHelms && !(isLabelled && meta("namespace") === namespace)) return [];
-    const isDeleted = isHelms && meta("annotations", "helm.sh/resource-policy") !== "keep";
+    if (!isCreatedByHelm && !(isLabelled && meta("namespace") === namespace)) return [];
+    const isDeleted = isCreatedByHelm && meta("annotations", "helm.sh/resource-policy") !== "keep";
     const bound = volumes.find(
       (each) => valueAt(each, ["metadata", "name"]) === valueAt(claim, ["spec", "volumeName"]),
     );
@@ -47,6 +53,6 @@ export function volumesOf(
 
 export function describeVolume({ claim, claimFate, isRetained }: ReleaseVolume): string {
   if (claimFate === "kept") return `volume claim ${claim} stays, with its data`;
-  const goes = claimFate === "deleted" ? "is deleted" : "is deleted if its owner is";
-  return `volume claim ${claim} ${goes}, and ${isRetained ? "its volume is retained" : "its data is then LOST FOR GOOD"}`;
+  const fate = claimFate === "deleted" ? "is deleted" : "is deleted if its owner is";
+  return `volume claim ${claim} ${fate}, and ${isRetained ? "its volume is retained" : "its data is then LOST FOR GOOD"}`;
 }

@@ -1,4 +1,4 @@
-/** Who else is a controller of this cluster, asked on a controller. */
+/** Queries the cluster's controllers and etcd members. Runs on a controller. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -8,48 +8,60 @@ import type { ControlPlane } from "./model.ts";
 import { type Member, ownMember, parseMembers, peerAddressOf } from "./members.ts";
 import { parseLeader } from "./parse.ts";
 
-/** A cold start of k0s, which is a program of 250 MB, from a slow disk, while etcd elects. cctl waits twice as long. */
-const ASK_TIMEOUT_MS = 25_000;
-/** A member that was restarted catches up with the others first. */
+/**
+ * Allows for a cold start of the 250 MB k0s binary from a slow disk during an etcd election. cctl waits twice as long.
+ */
+const QUERY_TIMEOUT_MS = 25_000;
+/** A restarted member must first catch up with the others. */
 const MEMBERS_TIMEOUT_MS = 5 * 60_000;
 
-/** Members that work, or did: one that has only begun to join has no name, no vote and no data. */
+/**
+ * Lists the etcd members that have finished joining. A member that is still joining has no name, no vote and no data.
+ */
 export async function readMembers(host: Host): Promise<Result<readonly Member[], AppError>> {
   const members = await listMembers(host);
   return members.ok ? ok(members.value.filter(({ name }) => name !== "")) : members;
 }
 
-/** Peer addresses of those that have begun to join and are not through: for a second or two, or for ever after a cut. */
+/**
+ * Lists the peer addresses of etcd members that have started joining and not finished. That lasts a second or two, or
+ * forever if the join was interrupted.
+ */
 export async function readUnfinished(host: Host): Promise<Result<readonly string[], AppError>> {
   const members = await listMembers(host);
   if (!members.ok) return members;
   const addresses = members.value.filter(({ name }) => name === "").map(({ url }) => peerAddressOf(url));
-  // Without an address k0s would take this very node out.
+  // Without an address, `k0s etcd leave` would remove this node itself.
   return ok(addresses.filter((address) => address !== ""));
 }
 
-/** Only for one of `readUnfinished`: etcd lets go of whomever it is told. */
+/**
+ * Removes a half-joined member from etcd. Pass only an address from `readJoiningEtcdPeers`, because etcd removes any
+ * member it is given.
+ */
 export async function freeUnfinished(host: Host, peerAddress: string): Promise<Result<void, AppError>> {
   const args = ["etcd", "leave", "--peer-address", peerAddress];
-  const ran = await callK0s(host, args, { timeoutMs: ASK_TIMEOUT_MS });
-  return ran.exitCode === 0 ? ok(undefined) : fail("etcd", `k0s etcd leave: ${failureOf(ran)}`);
+  const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS });
+  return result.exitCode === 0 ? ok(undefined) : fail("etcd", `k0s etcd leave: ${failureOf(result)}`);
 }
 
 async function listMembers(host: Host): Promise<Result<readonly Member[], AppError>> {
-  const result = await callK0s(host, ["etcd", "member-list"], { timeoutMs: ASK_TIMEOUT_MS });
+  const result = await callK0s(host, ["etcd", "member-list"], { timeoutMs: QUERY_TIMEOUT_MS });
   if (result.exitCode !== 0) return fail("etcd", `k0s etcd member-list: ${failureOf(result)}`);
   const members = parseMembers(result.stdout);
   return members === undefined ? fail("etcd", "k0s etcd member-list printed something else") : ok(members);
 }
 
-/** Those of the controllers, of their leader and of the kubelets, as kubectl prints them. */
+/** Returns kubectl's JSON for the Leases of the controllers, their leader and the kubelets. */
 export async function readLeases(host: Host): Promise<Result<string, AppError>> {
   const args = ["kubectl", "get", "leases", "-n", "kube-node-lease", "-o", "json"];
-  const ran = await callK0s(host, args, { timeoutMs: ASK_TIMEOUT_MS });
-  return ran.exitCode === 0 ? ok(ran.stdout) : fail("kubernetes", `k0s kubectl get leases: ${failureOf(ran)}`);
+  const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS });
+  return result.exitCode === 0 ? ok(result.stdout) : fail("kubernetes", `k0s kubectl get leases: ${failureOf(result)}`);
 }
 
-/** An error says why there is no answer, which may only mean that k0s is down. */
+/**
+ * Lists the controllers and identifies this node and the leader among them. An error may only mean that k0s is down.
+ */
 export async function readControlPlane(
   host: Host,
   own: { readonly hostname: string; readonly peerAddress?: string },
@@ -66,7 +78,7 @@ export async function readControlPlane(
   });
 }
 
-/** After a restart: etcd has all of the members that it had, and this node answers for it. */
+/** Waits after a restart until etcd, queried through this node, lists all the members that it had before. */
 export function waitForMembers(context: Waiting, wanted: readonly string[]): Promise<Result<void, AppError>> {
   return waitFor(context, {
     what: "etcd to have all of its members",

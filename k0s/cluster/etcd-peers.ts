@@ -1,6 +1,6 @@
 /**
- * Finds out which members of etcd are up, with one request to the peer port of each. No program is started, and unlike the
- * client port, the peer port responds without a quorum.
+ * Finds out which etcd members are up, with one request to each member's peer port. This starts no program, and unlike
+ * the client port, the peer port responds without a quorum.
  */
 import { X509Certificate } from "node:crypto";
 import { z } from "zod";
@@ -14,7 +14,7 @@ import { K0S_DATA } from "../paths.ts";
 import { type Member, peerAddressOf } from "./members.ts";
 import { PEER_PORT } from "./peer-url.ts";
 
-/** A voting member of etcd. */
+/** A voting member of etcd and whether it responded. */
 export interface PeerProbe {
   readonly name: string;
   readonly address: string;
@@ -37,8 +37,8 @@ const memberList = z
 const peerUrl = (address: string): string => `https://${formatAddress({ host: address, port: PEER_PORT })}`;
 
 /**
- * Returns the address of this node's member; undefined if k0s runs no etcd here. `k0s.yaml` often leaves the address to k0s, which
- * names its choice in the peer certificate.
+ * Returns the address of this node's etcd member, or undefined if k0s runs no etcd here. It is read from the peer
+ * certificate, because `k0s.yaml` often leaves the choice to k0s.
  */
 export async function readOwnPeerAddress(host: Host): Promise<string | undefined> {
   const pem = await host.files.readText(`${ETCD_PKI}/peer.crt`);
@@ -74,8 +74,8 @@ async function requestMembers(host: Host, url: string): Promise<Result<z.infer<t
 }
 
 /**
- * Returns the members by name as this node's etcd knows them, with those that are joining; undefined if it does not respond.
- * Without a quorum the list may be out of date, so use `readMembers` for decisions.
+ * Returns the members known to this node's etcd, including joining ones, sorted by name. Returns undefined if etcd does
+ * not respond. Without a quorum the list may be stale, so use `readEtcdMembers` for decisions.
  */
 export async function readLocalMembers(host: Host): Promise<readonly Member[] | undefined> {
   const address = await readOwnPeerAddress(host);
@@ -86,7 +86,10 @@ export async function readLocalMembers(host: Host): Promise<readonly Member[] | 
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Lists the voting members by name. Fails if the member at `ownAddress`, which has the list, does not respond. */
+/**
+ * Probes each voting etcd member and returns the results sorted by name. Fails if the member at `ownAddress`, which
+ * supplies the list, does not respond.
+ */
 export async function probePeers(host: Host, ownAddress: string): Promise<Result<readonly PeerProbe[], AppError>> {
   const members = await requestMembers(host, peerUrl(ownAddress));
   if (!members.ok) return members;

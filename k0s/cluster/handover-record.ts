@@ -18,10 +18,10 @@ export function parseHandoverRecord(json: string): string | undefined {
   return typeof stack === "string" && isLabel(stack) ? stack : undefined;
 }
 
-/** Creates the ConfigMap, unless it exists. */
+/** Creates the ConfigMap that records the handed-over stack, unless it already exists. */
 export async function publishHandover(host: Pick<Host, "exec">, stack: string): Promise<Result<void, AppError>> {
   const stdin = JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: METADATA, data: { stack } });
-  const ran = await callK0s(host, ["kubectl", "create", "-f", "-"], { stdin });
-  if (ran.exitCode === 0 || ran.stderr.includes("(AlreadyExists)")) return ok(undefined);
-  return fail("kubernetes", `failed to create the ConfigMap ${METADATA.name}: ${failureOf(ran)}`);
+  const result = await callK0s(host, ["kubectl", "create", "-f", "-"], { stdin });
+  if (result.exitCode === 0 || result.stderr.includes("(AlreadyExists)")) return ok(undefined);
+  return fail("kubernetes", `failed to create the ConfigMap ${METADATA.name}: ${failureOf(result)}`);
 }

@@ -1,7 +1,7 @@
 /**
- * The Lease that whoever upgrades a node of a cluster holds. It lives in the cluster and is held by a name, not by a process:
- * it outlasts the reboot of its holder, and any controller renews it or gives it back. Its end is judged by the clock of
- * the controller that is asked.
+ * Manages the Kubernetes Lease that locks a cluster while one of its nodes is upgraded. The holder is a name and not a
+ * process, so the Lease survives the holder's reboot and any controller can renew or release it. Expiry is checked
+ * against the clock of the controller that handles the request.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -14,51 +14,61 @@ import type { LeaseRecord, NodeTrial, UpgradeLease } from "./model.ts";
 
 const NAME = "corium-upgrade";
 const NAMESPACE = "kube-system";
-/** A write that lost against another one is followed by a new look, which usually finds the Lease held. */
-const TRIES = 3;
+/** A write that loses a race is followed by a new read, which usually finds the Lease held. */
+const MAX_ATTEMPTS = 3;
 const LOST_RACE = /\((?:Conflict|AlreadyExists|NotFound)\)/;
 
 const LAST_HOLDER = "corium/last-holder";
 const FAILED_ON = { controller: "corium/failed-on-controller", worker: "corium/failed-on-worker" } as const;
 
-type Caller = Pick<Host, "exec" | "clock">;
+type LeaseHost = Pick<Host, "exec" | "clock">;
 
-interface Found extends LeaseRecord {
-  /** Absent where there is no such object. */
+interface VersionedLeaseRecord extends LeaseRecord {
+  /** Absent if the Lease object does not exist. */
   readonly resourceVersion?: string;
 }
 
-interface Change {
+interface LeaseUpdate {
   readonly annotations: Readonly<Record<string, string>>;
-  /** Absent: it is given back. */
+  /** The Lease's new spec. Absent when the Lease is being released. */
   readonly spec?: object;
 }
 
-/** Who holds it now. */
-export async function readLease(host: Caller): Promise<Result<UpgradeLease | undefined, AppError>> {
+/** Returns the current holder of the upgrade Lease, or undefined if it is free. */
+export async function readLease(host: LeaseHost): Promise<Result<UpgradeLease | undefined, AppError>> {
   const found = await readLeaseRecord(host);
   return found.ok ? ok(found.value.lease) : found;
 }
 
-/** Takes it, or renews it for its holder, until `seconds` from now. `code`: `lease-held`, or `kubernetes`. */
+/**
+ * Acquires the upgrade Lease, or renews it for its holder, for `seconds` from now. Fails with the code `lease-held` or
+ * `kubernetes`.
+ */
 export async function takeLease(
-  host: Caller,
+  host: LeaseHost,
   holder: string,
   seconds: number,
 ): Promise<Result<UpgradeLease, AppError>> {
   const nowMs = host.clock.nowMs();
-  // Kubernetes takes this time with six decimals only.
+  // Kubernetes accepts this timestamp only with six decimal places.
   const renewTime = new Date(nowMs).toISOString().replace("Z", "000Z");
   const spec = { holderIdentity: holder, leaseDurationSeconds: seconds, renewTime };
-  const other = await swap(host, holder, { annotations: { [LAST_HOLDER]: holder }, spec });
+  const other = await compareAndSwap(host, holder, { annotations: { [LAST_HOLDER]: holder }, spec });
   if (!other.ok) return other;
   return other.value === undefined ? ok({ holder, untilMs: nowMs + seconds * 1000 }) : heldBy(other.value);
 }
 
-/** Nothing happens to one that somebody else holds. `failed` is noted in the same write, so whoever is next sees it. */
-export async function releaseLease(host: Caller, holder: string, failed?: NodeTrial): Promise<Result<void, AppError>> {
+/**
+ * Releases the upgrade Lease unless someone else holds it. A `failed` trial boot is recorded in the same write, so that
+ * the next holder sees it.
+ */
+export async function releaseLease(
+  host: LeaseHost,
+  holder: string,
+  failed?: NodeTrial,
+): Promise<Result<void, AppError>> {
   const annotations = failed === undefined ? {} : { [FAILED_ON[failed.role]]: `${failed.version} ${failed.node}` };
-  const other = await swap(host, holder, { annotations });
+  const other = await compareAndSwap(host, holder, { annotations });
   return other.ok ? ok(undefined) : other;
 }
 
@@ -69,23 +79,33 @@ export function heldBy({ holder, untilMs }: UpgradeLease): Result<never, AppErro
   });
 }
 
-/** Writes the change, unless the Lease has changed since it was read. Gives the other one who holds it. */
-async function swap(host: Caller, holder: string, change: Change): Promise<Result<UpgradeLease | undefined, AppError>> {
-  for (let tried = 1; ; tried += 1) {
+/**
+ * Writes the update unless the Lease has changed since it was read. If someone else holds the Lease, returns it without
+ * writing.
+ */
+async function compareAndSwap(
+  host: LeaseHost,
+  holder: string,
+  change: LeaseUpdate,
+): Promise<Result<UpgradeLease | undefined, AppError>> {
+  for (let attempt = 1; ; attempt += 1) {
     const found = await readLeaseRecord(host);
     if (!found.ok) return found;
     const { resourceVersion, lease } = found.value;
     if (lease === undefined ? change.spec === undefined : lease.holder !== holder) return ok(lease);
-    const ran = await write(host, resourceVersion, change);
-    if (ran.exitCode === 0) return ok(undefined);
-    if (tried === TRIES || !LOST_RACE.test(ran.stderr)) {
-      return fail("kubernetes", `the Lease ${NAME} can't be written: ${failureOf(ran)}`);
+    const result = await writeLease(host, resourceVersion, change);
+    if (result.exitCode === 0) return ok(undefined);
+    if (attempt === MAX_ATTEMPTS || !LOST_RACE.test(result.stderr)) {
+      return fail("kubernetes", `the Lease ${NAME} can't be written: ${failureOf(result)}`);
     }
   }
 }
 
-/** The API server refuses to create what is there, and a patch that names another version than the object has. */
-function write(host: Caller, resourceVersion: string | undefined, change: Change): Promise<ExecResult> {
+/**
+ * Creates or patches the Lease. The API server rejects creating one that exists and patching with a stale
+ * resourceVersion.
+ */
+function writeLease(host: LeaseHost, resourceVersion: string | undefined, change: LeaseUpdate): Promise<ExecResult> {
   const { annotations, spec = { holderIdentity: "" } } = change;
   if (resourceVersion === undefined) {
     const metadata = { name: NAME, namespace: NAMESPACE, annotations };
@@ -96,24 +116,24 @@ function write(host: Caller, resourceVersion: string | undefined, change: Change
   return callK0s(host, ["kubectl", "patch", "lease", NAME, "-n", NAMESPACE, "--type", "merge", "-p", patch]);
 }
 
-export async function readLeaseRecord(host: Caller): Promise<Result<Found, AppError>> {
-  const ran = await callK0s(host, ["kubectl", "get", "lease", NAME, "-n", NAMESPACE, "-o", "json"]);
-  if (ran.exitCode !== 0) {
-    const isAbsent = ran.stderr.includes(`"${NAME}" not found`);
-    return isAbsent ? ok({ failed: [] }) : fail("kubernetes", `the Lease ${NAME} can't be read: ${failureOf(ran)}`);
+export async function readLeaseRecord(host: LeaseHost): Promise<Result<VersionedLeaseRecord, AppError>> {
+  const result = await callK0s(host, ["kubectl", "get", "lease", NAME, "-n", NAMESPACE, "-o", "json"]);
+  if (result.exitCode !== 0) {
+    const isAbsent = result.stderr.includes(`"${NAME}" not found`);
+    return isAbsent ? ok({ failed: [] }) : fail("kubernetes", `the Lease ${NAME} can't be read: ${failureOf(result)}`);
   }
-  const object = parseJson(ran.stdout);
+  const object = parseJson(result.stdout);
   const resourceVersion = valueAt(object, ["metadata", "resourceVersion"]);
   if (typeof resourceVersion !== "string") return fail("kubernetes", "k0s kubectl get lease printed something else");
   const spec = (key: string): unknown => valueAt(object, ["spec", key]);
   const holder = spec("holderIdentity");
-  const note = (key: string): unknown => valueAt(object, ["metadata", "annotations", key]);
+  const annotation = (key: string): unknown => valueAt(object, ["metadata", "annotations", key]);
   const renewedMs = Date.parse(String(spec("renewTime")));
   const untilMs = renewedMs + Number(spec("leaseDurationSeconds")) * 1000;
   const isHeld = typeof holder === "string" && holder !== "" && untilMs > host.clock.nowMs();
-  const last = note(LAST_HOLDER);
+  const last = annotation(LAST_HOLDER);
   const failed = (["controller", "worker"] as const).flatMap((role) => {
-    const text = note(FAILED_ON[role]);
+    const text = annotation(FAILED_ON[role]);
     const [version, node] = typeof text === "string" ? text.split(" ") : [];
     return version === undefined || node === undefined ? [] : { role, version, node };
   });

@@ -1,24 +1,28 @@
-/** Members of etcd, as `k0s etcd member-list` prints them, and which of them a node is. */
+/** An etcd member as `k0s etcd member-list` prints it. */
 import { isMap, valueAt } from "../merge.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 export interface Member {
-  /** Empty while it has only begun to join. */
+  /** The member's name, which is empty while it is still joining. */
   readonly name: string;
-  /** `https://192.0.2.11:2380` */
+  /** The member's peer URL, such as `https://192.0.2.11:2380`. */
   readonly url: string;
 }
 
-/** By name; undefined when it printed something else. */
+/** Parses `k0s etcd member-list` into members sorted by name. Returns undefined for any other output. */
 export function parseMembers(stdout: string): readonly Member[] | undefined {
   const listed = valueAt(parseJson(stdout), ["members"]);
-  // Who answers is one itself: none at all is no answer, and would let a change through that is meant for a lone controller.
+  // The responding controller is itself a member, so an empty list is invalid. Accepting it would allow changes that
+  // are safe only for a lone controller.
   if (!isMap(listed) || Object.keys(listed).length === 0) return undefined;
   const members = Object.entries(listed).map(([name, url]) => ({ name, url: typeof url === "string" ? url : "" }));
   return members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** By the peer address where it is recorded: a member's name need not be the Node's. */
+/**
+ * Finds this node among the etcd members. It prefers the recorded peer address, because a member's name can differ from
+ * the Node's.
+ */
 export function ownMember(
   members: readonly Member[],
   own: { readonly hostname: string; readonly peerAddress?: string },
@@ -28,10 +32,13 @@ export function ownMember(
   return byAddress[0] ?? members.find(({ name }) => name === hostname);
 }
 
-/** Takes a controller that is gone for good out of etcd. A node has no shell: an operator does it, who has a kubeconfig. */
+/**
+ * Returns the kubectl command that removes a permanently lost controller from etcd. Nodes have no shell, so an operator
+ * runs it with a kubeconfig.
+ */
 export const leaveByHand = (member: string): string =>
   `kubectl patch etcdmember ${member} --type merge -p '{"spec":{"leave":true}}'`;
 
-/** Without brackets; empty where it is no URL. */
+/** Returns the host of a peer URL without IPv6 brackets, or an empty string if the URL is invalid. */
 export const peerAddressOf = (url: string): string =>
   URL.canParse(url) ? new URL(url).hostname.replaceAll(/[[\]]/g, "") : "";

@@ -1,15 +1,17 @@
-/** The controllers of a cluster, as etcd and the lease of k0s's leader name them. */
+/** The controllers of a cluster, according to etcd's member list and k0s's leader Lease. */
 export interface ControlPlane {
-  /** Names of etcd's members, sorted: host names, unless a patch gives others. */
+  /** The sorted names of the etcd members. These are hostnames unless k0s.patch sets other names. */
   readonly members: readonly string[];
-  /** Which of them this node is. */
+  /** The member name of this node. */
   readonly self?: string;
-  /** Host name of the controller whose charts and manifests count now; absent between two elections. */
+  /** The hostname of the leader, whose charts and manifests are applied. Absent during an election. */
   readonly leader?: string;
 }
 
 export interface UpgradeLease {
-  /** In words, for people: `operator ann`. Whoever comes with the same words is the same holder. */
+  /**
+   * A human-readable name for the holder, such as `operator ann`. Requests with the same name count as the same holder.
+   */
   readonly holder: string;
   readonly untilMs: number;
 }
@@ -20,53 +22,53 @@ export interface NodeTrial {
   readonly version: string;
 }
 
-/** What the Lease of upgrades says, and remembers of earlier turns. */
+/** The state of the upgrade Lease, with what it records about earlier upgrades. */
 export interface LeaseRecord {
-  /** Absent where it was given back or has run out. */
+  /** Absent if the Lease was released or has expired. */
   readonly lease?: UpgradeLease;
-  /** Who has it or had it last. */
+  /** The current or most recent holder. */
   readonly last?: { readonly holder: string; readonly renewedMs: number };
-  /** The last trial of a timer that failed on a controller, and the last on a worker. */
+  /** The most recent failed trial boots of automatic upgrades: at most one on a controller and one on a worker. */
   readonly failed: readonly NodeTrial[];
 }
 
-/** A worker asks for its turn to upgrade. */
+/** A worker's request for permission to upgrade. */
 export interface TurnRequest {
-  /** Random: an answer counts for one request only. */
+  /** A random ID, so that a response applies to only one request. */
   readonly id: string;
   readonly version: string;
-  /** The release's k0s, if that is newer than the worker's. */
+  /** The release's k0s version, if it is newer than the worker's. */
   readonly newerK0s?: string | undefined;
 }
 
 export const REFUSALS = ["lease", "cluster", "controllers", "drain", "failed-elsewhere"] as const;
 
 export type TurnVerdict =
-  /** `by`: the controllers that have the newer k0s, while not all have said so. */
+  /** `by` lists the controllers that have reported having the newer k0s, while the others have not yet. */
   | { readonly state: "seen"; readonly by: readonly string[] }
   | { readonly state: "draining" | "granted" }
   | { readonly state: "refused"; readonly reason: (typeof REFUSALS)[number]; readonly message: string };
 
 export type TurnAnswer = TurnVerdict & { readonly id: string };
 
-/** A Node that has asked. Its kubelet may have written all of this but the name. */
+/** A Node that has requested permission to upgrade. Its kubelet can write every field except the name. */
 export interface Asker {
   readonly name: string;
   readonly resourceVersion: string;
   readonly isReady: boolean;
-  /** Who cordoned it through Corium; empty for nobody. */
+  /** Who cordoned the Node through Corium, or an empty string if nobody did. */
   readonly cordonedBy: string;
-  /** Absent once the worker is through, or has given up. */
+  /** Absent once the worker has finished or given up. */
   readonly request?: TurnRequest | undefined;
   readonly answer?: TurnAnswer | undefined;
-  /** The version that has failed its trial in this turn. */
+  /** The version whose trial boot failed during this upgrade. */
   readonly failed?: string | undefined;
 }
 
-/** What a controller writes on such a Node. */
+/** The changes that a controller writes to a Node that requested an upgrade. */
 export interface AskerChange {
   readonly answer?: TurnAnswer;
   readonly isUncordoned?: true;
-  /** No controller needs to look at it again. */
+  /** Set when the request is finished and no controller needs to process it again. */
   readonly isSettled?: true;
 }

@@ -1,32 +1,37 @@
-/** Who leads and who is at work, as the leases of the controllers say it. */
+/** Parses the controllers' Leases to find the leader and the controllers that are alive. */
 import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
 
-/** Each controller renews a lease of its own. */
-const CONTROLLER_LEASE = "k0s-ctrl-";
-/** Who holds this one leads. The name is older than what it is used for now (k0s: cmd/controller). */
+/** Each controller renews its own Lease, named with this prefix and its hostname. */
+const CONTROLLER_LEASE_PREFIX = "k0s-ctrl-";
+/** The holder of this Lease is the leader. The name predates that use (k0s: cmd/controller). */
 const LEADER_LEASE = "k0s-endpoint-reconciler";
 
 /**
- * `kubectl get leases -n kube-node-lease -o json`: both kinds of lease are held by the id of a run of k0s, so that the
- * leader is the controller whose own lease has the same holder.
+ * Returns the leader's hostname from `kubectl get leases -n kube-node-lease -o json`. Both kinds of Lease are held by
+ * the ID of a k0s process, so the leader is the controller whose own Lease has the same holder as the leader Lease.
  */
 export function parseLeader(stdout: string): string | undefined {
-  const leases = leasesOf(stdout);
-  const leading = leases.find(({ name }) => name === LEADER_LEASE)?.holder;
-  if (leading === undefined) return undefined;
-  const own = leases.find(({ name, holder }) => name.startsWith(CONTROLLER_LEASE) && holder === leading);
-  return own?.name.slice(CONTROLLER_LEASE.length);
+  const leases = parseHeldLeases(stdout);
+  const leaderHolder = leases.find(({ name }) => name === LEADER_LEASE)?.holder;
+  if (leaderHolder === undefined) return undefined;
+  const leaderLease = leases.find(
+    ({ name, holder }) => name.startsWith(CONTROLLER_LEASE_PREFIX) && holder === leaderHolder,
+  );
+  return leaderLease?.name.slice(CONTROLLER_LEASE_PREFIX.length);
 }
 
-/** By host name, what changes whenever a controller renews its lease. One that stops gives it back, and is left out. */
+/**
+ * Maps each controller's hostname to its Lease's resourceVersion, which changes on every renewal. A controller that
+ * stops releases its Lease and is left out.
+ */
 export function parseHeartbeats(stdout: string): ReadonlyMap<string, string> {
-  const held = leasesOf(stdout).filter(({ name }) => name.startsWith(CONTROLLER_LEASE));
-  return new Map(held.map(({ name, version }) => [name.slice(CONTROLLER_LEASE.length), version]));
+  const held = parseHeldLeases(stdout).filter(({ name }) => name.startsWith(CONTROLLER_LEASE_PREFIX));
+  return new Map(held.map(({ name, version }) => [name.slice(CONTROLLER_LEASE_PREFIX.length), version]));
 }
 
-/** Those that have a holder. */
-function leasesOf(
+/** Returns the Leases that have a holder. */
+function parseHeldLeases(
   stdout: string,
 ): readonly { readonly name: string; readonly holder: string; readonly version: string }[] {
   const items = valueAt(parseJson(stdout), ["items"]);

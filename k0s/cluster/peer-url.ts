@@ -1,7 +1,7 @@
 /**
- * Where etcd says that this member is. A lone member runs at any address, but etcd keeps the URL that it was founded with, and
- * no controller can join while that is wrong. k0s has no command that changes it, so etcd's own JSON gateway is asked, with
- * the certificate that k0s makes for the API server.
+ * Reads and updates this member's peer URL in etcd. A lone member runs at any address, but etcd keeps its original URL,
+ * and no controller can join while that is wrong. k0s has no command to change it, so this calls etcd's JSON gateway
+ * with the client certificate that k0s creates for the API server.
  */
 import { z } from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -20,13 +20,17 @@ export const ETCD_FILES = {
 } as const;
 export const PEER_PORT = 2380;
 
-/** Numbers of 64 bits come as text. */
+/** etcd's JSON gateway encodes 64-bit numbers as strings. */
 const memberList = z.looseObject({
   header: z.looseObject({ member_id: z.string() }),
   members: z.array(z.looseObject({ ID: z.string() })).min(1),
 });
 
-async function askEtcd(host: Host, verb: "list" | "update", body: object): Promise<Result<unknown, AppError>> {
+async function callEtcdMemberApi(
+  host: Host,
+  verb: "list" | "update",
+  body: object,
+): Promise<Result<unknown, AppError>> {
   const pems: string[] = [];
   for (const path of [ETCD_FILES.authority, ETCD_FILES.certificate, ETCD_FILES.key]) {
     const text = await host.files.readText(path);
@@ -34,7 +38,7 @@ async function askEtcd(host: Host, verb: "list" | "update", body: object): Promi
     pems.push(text.value);
   }
   const [trust = "", certificate = "", key = ""] = pems;
-  const answer = await host.http({
+  const response = await host.http({
     url: `${ETCD_URL}/v3/cluster/member/${verb}`,
     post: JSON.stringify(body),
     trust,
@@ -43,28 +47,28 @@ async function askEtcd(host: Host, verb: "list" | "update", body: object): Promi
     timeoutMs: 15_000,
     maxBytes: 65_536,
   });
-  if (!answer.ok) return fail("etcd", `etcd can't be asked: ${answer.error.message}`);
-  const text = new TextDecoder().decode(answer.value.body);
-  if (answer.value.status === 200) return ok(parseJson(text));
-  return fail("etcd", `etcd answers ${answer.value.status} to member ${verb}: ${text.trim().slice(0, 200)}`);
+  if (!response.ok) return fail("etcd", `etcd can't be asked: ${response.error.message}`);
+  const text = new TextDecoder().decode(response.value.body);
+  if (response.value.status === 200) return ok(parseJson(text));
+  return fail("etcd", `etcd answers ${response.value.status} to member ${verb}: ${text.trim().slice(0, 200)}`);
 }
 
-/** The id of this member, and how many there are with it. */
+/** Returns the ID of this node's etcd member and the total number of members. */
 export async function readOwnMember(
   host: Host,
 ): Promise<Result<{ readonly id: string; readonly count: number }, AppError>> {
-  const answer = await askEtcd(host, "list", {});
-  if (!answer.ok) return answer;
-  const list = memberList.safeParse(answer.value).data;
+  const response = await callEtcdMemberApi(host, "list", {});
+  if (!response.ok) return response;
+  const list = memberList.safeParse(response.value).data;
   if (list === undefined) return fail("etcd", "etcd answered with something that is no list of members");
   return ok({ id: list.header.member_id, count: list.members.length });
 }
 
-/** May be run again. */
+/** Sets the peer URL of this node's etcd member. It is safe to run again. */
 export async function setPeerAddress(host: Host, address: string): Promise<Result<void, AppError>> {
   const own = await readOwnMember(host);
   if (!own.ok) return own;
   const peerURLs = [`https://${formatAddress({ host: address, port: PEER_PORT })}`];
-  const updated = await askEtcd(host, "update", { ID: own.value.id, peerURLs });
+  const updated = await callEtcdMemberApi(host, "update", { ID: own.value.id, peerURLs });
   return updated.ok ? ok(undefined) : updated;
 }

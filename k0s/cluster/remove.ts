@@ -1,4 +1,4 @@
-/** Taking a machine that is gone for good out of its cluster, on a controller that is still there. */
+/** Removes a permanently lost machine from its cluster. Runs on a surviving controller. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -9,19 +9,22 @@ import { readLeases, readMembers } from "./ask.ts";
 import { type Member, peerAddressOf } from "./members.ts";
 import { parseHeartbeats } from "./parse.ts";
 
-/** A controller renews its lease every five seconds. */
-const WATCH_MS = 45_000;
+/** How long to watch for heartbeats. A controller renews its Lease every five seconds. */
+const HEARTBEAT_WATCH_MS = 45_000;
 
-/** What the cluster still has of it. */
+/** The records that the cluster still has of a lost machine: its etcd member and its Node object. */
 export interface Remains {
   readonly name: string;
   readonly member?: Member;
   readonly hasNode: boolean;
-  /** The other members of etcd. */
+  /** The names of the other etcd members. */
   readonly others: readonly string[];
 }
 
-/** Changes nothing, and refuses whoever shows a sign of life. For a member of etcd it takes 45 seconds. */
+/**
+ * Finds the cluster's records of a lost machine without changing anything, and refuses if the machine is still alive.
+ * For an etcd member this takes 45 seconds.
+ */
 export async function findRemains(host: Host, name: string, hasEtcd: boolean): Promise<Result<Remains, AppError>> {
   const [members, nodes] = [hasEtcd ? await readMembers(host) : ok([]), await readNodes(host)];
   if (!members.ok) return members;
@@ -32,11 +35,11 @@ export async function findRemains(host: Host, name: string, hasEtcd: boolean): P
   const hint = "a node that runs leaves by `cctl reset`";
   if (node?.isReady === true) return fail("alive", `${name} is Ready`, { hint });
   if (member === undefined) return ok({ name, hasNode: node !== undefined, others });
-  // Without an address k0s would take this very node out.
+  // Without an address, `k0s etcd leave` would remove this node itself.
   if (peerAddressOf(member.url) === "") return fail("etcd", `etcd names no address of ${name}`);
-  const alive = await watchControllers(host);
+  const alive = await findLiveControllers(host);
   if (!alive.ok) return alive;
-  // Counted too, since a patch may give members other names than their hosts have.
+  // The counts are compared too, because k0s.patch may give members names that differ from their hostnames.
   if (alive.value.includes(name) || alive.value.length > others.length)
     return fail("alive", `${name} is at work`, { hint });
   if (alive.value.length < others.length) {
@@ -46,29 +49,32 @@ export async function findRemains(host: Host, name: string, hasEtcd: boolean): P
   return ok({ name, member, hasNode: node !== undefined, others });
 }
 
-/** Host names of those that renew their lease meanwhile. */
-async function watchControllers(host: Host): Promise<Result<readonly string[], AppError>> {
+/** Returns the hostnames of the controllers that renew their Lease during the watch period. */
+async function findLiveControllers(host: Host): Promise<Result<readonly string[], AppError>> {
   const first = await readLeases(host);
   if (!first.ok) return first;
-  await host.clock.sleep(WATCH_MS);
+  await host.clock.sleep(HEARTBEAT_WATCH_MS);
   const last = await readLeases(host);
   if (!last.ok) return last;
   const [before, after] = [parseHeartbeats(first.value), parseHeartbeats(last.value)];
   return ok([...after.keys()].filter((name) => after.get(name) !== before.get(name)));
 }
 
-/** The member goes last, so that what a cut has left is found again. */
+/**
+ * Deletes a lost machine's Node object and etcd member. The member goes last, so that a retry after an interruption
+ * finds what is left.
+ */
 export async function removeRemains(host: Host, { name, member, hasNode }: Remains): Promise<Result<void, AppError>> {
-  const forget = (...object: string[]): string[] => [
+  const deleteArgs = (...object: string[]): string[] => [
     "kubectl",
     "delete",
     ...object,
     "--ignore-not-found",
     "--wait=false",
   ];
-  const calls = hasNode ? [forget("node", name)] : [];
+  const calls = hasNode ? [deleteArgs("node", name)] : [];
   if (member !== undefined) {
-    calls.push(forget("etcdmembers.etcd.k0sproject.io", name), [
+    calls.push(deleteArgs("etcdmembers.etcd.k0sproject.io", name), [
       "etcd",
       "leave",
       "--peer-address",
@@ -76,8 +82,8 @@ export async function removeRemains(host: Host, { name, member, hasNode }: Remai
     ]);
   }
   for (const args of calls) {
-    const ran = await callK0s(host, args, { timeoutMs: 120_000 });
-    if (ran.exitCode !== 0) return fail("kubernetes", `k0s ${args.slice(0, 4).join(" ")}: ${failureOf(ran)}`);
+    const result = await callK0s(host, args, { timeoutMs: 120_000 });
+    if (result.exitCode !== 0) return fail("kubernetes", `k0s ${args.slice(0, 4).join(" ")}: ${failureOf(result)}`);
   }
   return ok(undefined);
 }

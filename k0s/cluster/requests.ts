@@ -1,6 +1,7 @@
 /**
- * A worker's request for its turn to upgrade, and the controllers' answer. Both stand on the worker's own Node, the one thing that
- * its kubelet may write. Other releases read them too: fields are only added. No program is started for any of this.
+ * Reads and writes a worker's request for permission to upgrade, and the controllers' response. Both are stored on the
+ * worker's own Node, the only object that its kubelet may write. Other releases read them too, so fields may only be
+ * added. All calls go directly to the Kubernetes API and start no program.
  */
 import { valid } from "semver";
 import { z } from "zod";
@@ -15,26 +16,29 @@ import { CORDONED_BY, isNodeReady } from "../nodes/parse.ts";
 import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../paths.ts";
 import { type Asker, type AskerChange, REFUSALS, type TurnAnswer, type TurnRequest } from "./model.ts";
 
-/** A label, so that the API server does the search. The worker sets it, and a controller takes it off when nothing is left to do. */
-const ASKING = "corium/upgrade-turn";
-const REQUEST = "corium/upgrade-request";
-const ANSWER = "corium/upgrade-answer";
-const FAILED = "corium/upgrade-failed";
+/**
+ * This is a label so that the API server can filter by it. The worker sets it, and a controller removes it when the
+ * request is finished.
+ */
+const REQUEST_LABEL = "corium/upgrade-turn";
+const REQUEST_ANNOTATION = "corium/upgrade-request";
+const RESPONSE_ANNOTATION = "corium/upgrade-answer";
+const FAILED_ANNOTATION = "corium/upgrade-failed";
 
 const TIMEOUT_MS = 15_000;
-const CODES: Readonly<Record<number, string>> = { 404: "no-node", 409: "changed" };
+const ERROR_CODES: Readonly<Record<number, string>> = { 404: "no-node", 409: "changed" };
 
 const id = z.string().max(64);
 const version = z.string().refine((text) => valid(text) !== null && !/\s/.test(text));
 const requestSchema = z.object({ id, version, newerK0s: version.optional() });
-const answerSchema = z.discriminatedUnion("state", [
+const responseSchema = z.discriminatedUnion("state", [
   z.object({ id, state: z.literal("seen"), by: z.array(z.string()) }),
   z.object({ id, state: z.enum(["draining", "granted"]) }),
   z.object({ id, state: z.literal("refused"), reason: z.enum(REFUSALS).catch("controllers"), message: z.string() }),
 ]);
 
-/** What can't be read counts as absent. */
-function askerOf(node: unknown): Asker {
+/** Parses the upgrade request on a Node object. Invalid fields count as absent. */
+function parseRequestingNode(node: unknown): Asker {
   const text = (...path: readonly string[]): string => {
     const found = valueAt(node, ["metadata", ...path]);
     return typeof found === "string" ? found : "";
@@ -44,70 +48,94 @@ function askerOf(node: unknown): Asker {
     resourceVersion: text("resourceVersion"),
     isReady: isNodeReady(node),
     cordonedBy: text("annotations", CORDONED_BY),
-    request: requestSchema.safeParse(parseJson(text("annotations", REQUEST))).data,
-    answer: answerSchema.safeParse(parseJson(text("annotations", ANSWER))).data,
-    failed: version.safeParse(text("annotations", FAILED)).data,
+    request: requestSchema.safeParse(parseJson(text("annotations", REQUEST_ANNOTATION))).data,
+    answer: responseSchema.safeParse(parseJson(text("annotations", RESPONSE_ANNOTATION))).data,
+    failed: version.safeParse(text("annotations", FAILED_ANNOTATION)).data,
   };
 }
 
-/** `error.code`: `no-node`, `changed` or `kubernetes`. */
-async function call(host: Host, kubeconfig: string, path: string, patch?: object): Promise<Result<unknown, AppError>> {
-  const answer = await askAs(host, kubeconfig, `/api/v1/nodes${path}`, {
+/** Calls the Nodes API. Fails with the code `no-node`, `changed` or `kubernetes`. */
+async function callNodesApi(
+  host: Host,
+  kubeconfig: string,
+  path: string,
+  patch?: object,
+): Promise<Result<unknown, AppError>> {
+  const response = await askAs(host, kubeconfig, `/api/v1/nodes${path}`, {
     timeoutMs: TIMEOUT_MS,
     maxBytes: NODES_BYTES,
     ...(patch && { post: JSON.stringify(patch), isPatch: true }),
   });
-  if (answer === undefined) return fail("kubernetes", `Kubernetes can't be asked: no credentials in ${kubeconfig}`);
-  if (!answer.ok) return fail("kubernetes", "Kubernetes does not answer", { cause: answer.error });
-  const { status, body } = answer.value;
+  if (response === undefined) return fail("kubernetes", `Kubernetes can't be asked: no credentials in ${kubeconfig}`);
+  if (!response.ok) return fail("kubernetes", "Kubernetes does not answer", { cause: response.error });
+  const { status, body } = response.value;
   const json = parseJson(new TextDecoder().decode(body));
   if (status === 200) return ok(json);
-  const said = valueAt(json, ["message"]);
+  const apiMessage = valueAt(json, ["message"]);
   return fail(
-    CODES[status] ?? "kubernetes",
-    `Kubernetes answers ${status}${typeof said === "string" ? `: ${said}` : ""}`,
+    ERROR_CODES[status] ?? "kubernetes",
+    `Kubernetes answers ${status}${typeof apiMessage === "string" ? `: ${apiMessage}` : ""}`,
   );
 }
 
-/** On a worker. */
+/** Reads the controllers' response to this worker's upgrade request. Runs on a worker. */
 export async function readAnswer(host: Host, node: string): Promise<Result<TurnAnswer | undefined, AppError>> {
-  const found = await call(host, KUBELET_KUBECONFIG, `/${node}`);
-  return found.ok ? ok(askerOf(found.value).answer) : found;
+  const found = await callNodesApi(host, KUBELET_KUBECONFIG, `/${node}`);
+  return found.ok ? ok(parseRequestingNode(found.value).answer) : found;
 }
 
-/** On a worker. An earlier answer goes, lest a controller take the new turn for one that is over. */
+/**
+ * Posts this worker's request to upgrade. It clears any earlier response, so that a controller does not mistake the new
+ * request for a finished one.
+ */
 export function postRequest(host: Host, node: string, request: TurnRequest): Promise<Result<unknown, AppError>> {
-  const annotations = { [REQUEST]: JSON.stringify(request), [ANSWER]: null, [FAILED]: null };
-  return call(host, KUBELET_KUBECONFIG, `/${node}`, { metadata: { labels: { [ASKING]: "asked" }, annotations } });
+  const annotations = {
+    [REQUEST_ANNOTATION]: JSON.stringify(request),
+    [RESPONSE_ANNOTATION]: null,
+    [FAILED_ANNOTATION]: null,
+  };
+  return callNodesApi(host, KUBELET_KUBECONFIG, `/${node}`, {
+    metadata: { labels: { [REQUEST_LABEL]: "asked" }, annotations },
+  });
 }
 
-/** On a worker, after its trial or without one. `failed`: the version that has failed it. */
+/**
+ * Withdraws this worker's upgrade request, whether or not a trial boot took place. `failed` is the version whose trial
+ * boot failed.
+ */
 export async function withdrawRequest(host: Host, node: string, failed?: string): Promise<Result<void, AppError>> {
-  const annotations = { [REQUEST]: null, [FAILED]: failed ?? null };
-  const patched = await call(host, KUBELET_KUBECONFIG, `/${node}`, { metadata: { annotations } });
+  const annotations = { [REQUEST_ANNOTATION]: null, [FAILED_ANNOTATION]: failed ?? null };
+  const patched = await callNodesApi(host, KUBELET_KUBECONFIG, `/${node}`, { metadata: { annotations } });
   return patched.ok || patched.error.code === "no-node" ? ok(undefined) : patched;
 }
 
-/** On a controller. */
+/** Lists the Nodes with an open upgrade request. Runs on a controller. */
 export async function readAskers(host: Host): Promise<Result<readonly Asker[], AppError>> {
-  const found = await call(host, ADMIN_KUBECONFIG, `?labelSelector=${encodeURIComponent(`${ASKING}=asked`)}`);
+  const found = await callNodesApi(
+    host,
+    ADMIN_KUBECONFIG,
+    `?labelSelector=${encodeURIComponent(`${REQUEST_LABEL}=asked`)}`,
+  );
   if (!found.ok) return found;
   const items = valueAt(found.value, ["items"]);
-  return ok(Array.isArray(items) ? items.map(askerOf) : []);
+  return ok(Array.isArray(items) ? items.map(parseRequestingNode) : []);
 }
 
-/** On a controller. With a `resourceVersion` it is refused as `changed` if the Node is no longer as it was read. */
+/**
+ * Writes a controller's response to a Node that requested an upgrade. With a `resourceVersion`, it fails with `changed`
+ * if the Node was modified since it was read.
+ */
 export function changeAsker(
   host: Host,
   { name, resourceVersion }: { readonly name: string; readonly resourceVersion?: string },
   { answer, isUncordoned, isSettled }: AskerChange,
 ): Promise<Result<unknown, AppError>> {
   const annotations = {
-    ...(answer && { [ANSWER]: JSON.stringify(answer) }),
+    ...(answer && { [RESPONSE_ANNOTATION]: JSON.stringify(answer) }),
     ...(isUncordoned && { [CORDONED_BY]: null }),
   };
-  return call(host, ADMIN_KUBECONFIG, `/${name}`, {
-    metadata: { resourceVersion, annotations, ...(isSettled && { labels: { [ASKING]: null } }) },
+  return callNodesApi(host, ADMIN_KUBECONFIG, `/${name}`, {
+    metadata: { resourceVersion, annotations, ...(isSettled && { labels: { [REQUEST_LABEL]: null } }) },
     ...(isUncordoned && { spec: { unschedulable: null } }),
   });
 }

@@ -1,7 +1,7 @@
 /**
- * Whether the cluster can spare a controller now. etcd's members answer on their own loopback only, and `member-list` names
- * the dead ones too. But each k0s renews a lease every 5 s through its own API server, which writes to its own member: a
- * lease that is seen to change proves all three, whatever the clocks say.
+ * Checks whether the cluster can afford to lose a controller now. etcd members accept clients only on loopback, and
+ * `member-list` also lists dead ones. But each k0s renews a Lease every 5 s through its own API server and etcd member,
+ * so a changing Lease proves that all three work, regardless of the clocks.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -11,11 +11,12 @@ import { leaveByHand } from "./members.ts";
 import { parseHeartbeats } from "./parse.ts";
 
 const WATCH_MS = 45_000;
-const LOOK_EVERY_MS = 2_000;
+const POLL_INTERVAL_MS = 2_000;
 
 /**
- * Asked on any controller, about itself or another one: are all the other members at work? Takes a few seconds, 45 when one
- * is not (`members-silent`). That a cluster of one or two has no API meanwhile is no reason against it.
+ * Checks that every etcd member other than `hostname` is alive. Runs on any controller. It takes a few seconds, or
+ * fails after 45 with `members-silent`. A cluster of one or two passes although its API will be down while the
+ * controller is away.
  */
 export async function maySpareController(host: Host, hostname: string): Promise<Result<void, AppError>> {
   const members = await readMembers(host);
@@ -27,10 +28,12 @@ export async function maySpareController(host: Host, hostname: string): Promise<
   for (;;) {
     const leases = await readLeases(host);
     if (!leases.ok) return leases;
-    const beats = parseHeartbeats(leases.value);
-    const before = (first ??= beats);
-    const alive = [...beats.keys()].filter((name) => name !== leaving && beats.get(name) !== before.get(name));
-    // Counted, since a patch may give members other names than their hosts have.
+    const heartbeats = parseHeartbeats(leases.value);
+    const before = (first ??= heartbeats);
+    const alive = [...heartbeats.keys()].filter(
+      (name) => name !== leaving && heartbeats.get(name) !== before.get(name),
+    );
+    // Counts are compared instead of names, because k0s.patch may give members names that differ from their hostnames.
     if (alive.length >= members.value.length - 1) return ok(undefined);
     if (host.clock.monotonicMs() >= untilMs) {
       const silent = members.value
@@ -40,6 +43,6 @@ export async function maySpareController(host: Host, hostname: string): Promise<
       const hint = `bring that back first; one that is gone for good leaves etcd by ${leaveByHand("NAME")}`;
       return fail("members-silent", message, { hint });
     }
-    await host.clock.sleep(LOOK_EVERY_MS);
+    await host.clock.sleep(POLL_INTERVAL_MS);
   }
 }

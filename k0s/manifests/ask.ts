@@ -1,4 +1,6 @@
-/** Manifest stacks as k0s takes them: what it refuses, whether they are in the cluster, and how it is made to try again. */
+/**
+ * Checks manifest stacks against the cluster: what k0s refuses, whether their objects exist, and how to make k0s retry.
+ */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -11,18 +13,21 @@ import { mayPass, parseRefusal, type Refusal, tellRefusal } from "./refusals.ts"
 
 const JOURNAL_TIMEOUT_MS = 20_000;
 const JOURNAL_LINES = 5_000;
-const FILE_BYTES = 2 * 1024 * 1024;
+const MAX_FILE_BYTES = 2 * 1024 * 1024;
 
 export const stackPath = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
 
-/** Read from the journal of this boot and after that moment: the latest refusal of each stack. Undefined where the journal can't be read. */
+/**
+ * Reads each stack's latest rejection after `afterMs` from this boot's journal. Returns undefined if the journal cannot
+ * be read.
+ */
 export async function readRefusals(host: Host, afterMs: number): Promise<ReadonlyMap<string, Refusal> | undefined> {
   const since = Math.max(0, Math.floor(afterMs / 1000));
   const argv = [
     "journalctl",
     "--no-pager",
     "--boot",
-    // A refusal quotes what is refused: more than 4 KiB would be left out.
+    // A rejection quotes the rejected object, and without --all journalctl omits messages over 4 KiB.
     "--all",
     "--output=json",
     "--output-fields=MESSAGE",
@@ -30,17 +35,17 @@ export async function readRefusals(host: Host, afterMs: number): Promise<Readonl
     `--since=@${since}`,
     `--lines=${JOURNAL_LINES}`,
   ];
-  const ran = await host.exec({ argv, timeoutMs: JOURNAL_TIMEOUT_MS });
-  if (ran.exitCode !== 0) return undefined;
-  const refusals = ran.stdout.split("\n").flatMap((line) => parseRefusal(line) ?? []);
+  const result = await host.exec({ argv, timeoutMs: JOURNAL_TIMEOUT_MS });
+  if (result.exitCode !== 0) return undefined;
+  const refusals = result.stdout.split("\n").flatMap((line) => parseRefusal(line) ?? []);
   return new Map(refusals.filter(({ atMs }) => atMs > afterMs).map((refusal) => [refusal.stack, refusal]));
 }
 
-/** What stands in the stack's folder now. */
+/** Reads the objects in a stack's manifest files on disk. */
 export async function readStack(host: Host, stack: string): Promise<readonly WantedObject[]> {
   const objects: WantedObject[] = [];
   for (const path of await yamlFiles(host, stack)) {
-    const text = await host.files.readText(path, { maxBytes: FILE_BYTES });
+    const text = await host.files.readText(path, { maxBytes: MAX_FILE_BYTES });
     if (text.ok) objects.push(...objectsIn(text.value));
   }
   return objects;
@@ -53,13 +58,16 @@ async function yamlFiles(host: Host, stack: string): Promise<readonly string[]> 
     : [];
 }
 
-/** When a file of it was written last, by the wall clock. */
+/** Returns the wall-clock time of the latest write to any of a stack's files. */
 export async function touchedAtMs(host: Host, stack: string): Promise<number> {
   const stats = await Promise.all((await yamlFiles(host, stack)).map((path) => host.files.stat(path)));
   return Math.max(0, ...stats.map((stat) => (stat.ok ? (stat.value?.mtimeMs ?? 0) : 0)));
 }
 
-/** k0s looks at a stack only when one of its files changes: the first is written again as it is. */
+/**
+ * Makes k0s retry a stack by rewriting its first file unchanged, because k0s reapplies a stack only when a file
+ * changes.
+ */
 export async function tryAgain(host: Host, stack: string): Promise<Result<void, AppError>> {
   const [path] = await yamlFiles(host, stack);
   if (path === undefined) return ok(undefined);
@@ -69,62 +77,67 @@ export async function tryAgain(host: Host, stack: string): Promise<Result<void, 
   return host.files.write(path, content.value, { mode: stat.value?.mode ?? 0o600 });
 }
 
-/** Whether the kinds that it stumbled over are there now; false where none was missing. */
+/** Returns true if the kinds that a rejection reported as missing now exist, and false if it reported none. */
 export async function hasKindsNow(host: Host, { reasons }: Refusal, wanted: readonly WantedObject[]): Promise<boolean> {
   const missing = new Set(reasons.flatMap(kindsNotFound));
-  const of = [...missing].flatMap((kind) => wanted.find((object) => kindKey(object) === kind) ?? []);
-  if (of.length === 0) return false;
-  const found = await findObjects(host, of);
+  const samples = [...missing].flatMap((kind) => wanted.find((object) => kindKey(object) === kind) ?? []);
+  if (samples.length === 0) return false;
+  const found = await findObjects(host, samples);
   return found.ok && found.value.unknownKinds.size === 0;
 }
 
-const CORRECT = "the document is applied and nothing was undone; correct what is refused, and apply again";
-/** k0s's ten tries take a minute, and after its start it leads only when another minute is over. */
+const MANIFESTS_REFUSED_HINT =
+  "the document is applied and nothing was undone; correct what is refused, and apply again";
+/** k0s's ten attempts take a minute, and after a restart it needs another minute to become the leader. */
 const STACKS_TIMEOUT_MS = 5 * 60_000;
 
-/** Until all that these stacks hold is in the cluster. An error names what k0s refuses, and why. */
+/** Waits until every object of these stacks is in the cluster. On failure, the error names what k0s refuses and why. */
 export async function waitForStacks(
   context: Waiting,
   { stacks, sinceMs }: { readonly stacks: readonly string[]; readonly sinceMs: number },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
   let afterMs = sinceMs;
-  /** Once is enough: a job may be over and gone in a moment. */
+  /** Seeing an object once is enough, because a Job may finish and be deleted quickly. */
   const seen = new Set<string>();
   return waitFor(context, {
     what: `k0s to apply the manifests ${stacks.join(", ")}`,
     timeoutMs: STACKS_TIMEOUT_MS,
     probe: async () => {
       const refusals = await readRefusals(host, afterMs);
-      const open: string[] = [];
+      const unfinished: string[] = [];
       for (const stack of stacks) {
         const wanted = await readStack(host, stack);
         const refusal = refusals?.get(stack);
-        const told = refusal === undefined ? undefined : tellRefusal(refusal, wanted);
+        const rejectionMessage = refusal === undefined ? undefined : tellRefusal(refusal, wanted);
         if (refusal?.isLast === true) {
           if (!mayPass(refusal) && !(await hasKindsNow(host, refusal, wanted))) {
-            return fail("manifests-refused", told ?? "", { hint: CORRECT });
+            return fail("manifests-refused", rejectionMessage ?? "", { hint: MANIFESTS_REFUSED_HINT });
           }
           afterMs = Math.max(afterMs, refusal.atMs);
-          const again = await tryAgain(host, stack);
-          if (!again.ok) return again;
+          const retried = await tryAgain(host, stack);
+          if (!retried.ok) return retried;
         }
         const keyOf = (object: WantedObject): string => `${stack} ${kindKey(object)} ${shownName(object)}`;
-        const asked = wanted.filter((object) => !seen.has(keyOf(object)));
-        const found = await findObjects(host, asked);
+        const unseen = wanted.filter((object) => !seen.has(keyOf(object)));
+        const found = await findObjects(host, unseen);
         if (!found.ok) return ok(found.error.message);
-        // A try that succeeds says nothing.
+        // k0s logs nothing when an attempt succeeds, so success is inferred from silence.
         const isSettled = host.clock.nowMs() - Math.max(sinceMs, refusal?.atMs ?? 0) >= SETTLED_MS;
-        for (const object of asked) {
+        for (const object of unseen) {
           if (isTaken(object, copyOf(object, found.value), isSettled)) seen.add(keyOf(object));
         }
-        const missing = asked.filter((object) => !seen.has(keyOf(object)));
-        if (missing.length > 0) open.push(told ?? `${missing.slice(0, 5).map(shownName).join(", ")} not there yet`);
+        const missing = unseen.filter((object) => !seen.has(keyOf(object)));
+        if (missing.length > 0)
+          unfinished.push(rejectionMessage ?? `${missing.slice(0, 5).map(shownName).join(", ")} not there yet`);
       }
-      return ok(open.length === 0 ? undefined : open.join("; "));
+      return ok(unfinished.length === 0 ? undefined : unfinished.join("; "));
     },
   });
 }
 
-/** Longer than k0s waits between two tries; what it reads otherwise than we do is as new as it gets by then. */
+/**
+ * This is longer than k0s's pause between attempts. After it, an existing object counts as current even if k0s parsed
+ * its manifest differently.
+ */
 const SETTLED_MS = 30_000;

@@ -20,8 +20,8 @@ const wanted = [
   "{apiVersion: v1, kind: ConfigMap, metadata: {name: good, namespace: shop}}",
 ].flatMap(objectsIn);
 
-describe("what k0s says of a stack that it can't apply", () => {
-  test("each object by itself, and whether it has given up", () => {
+describe("parsing k0s's errors for a stack that it cannot apply", () => {
+  test("gives one reason per object and tells whether k0s has given up", () => {
     expect(parsed(TRY)).toEqual({
       stack: "site",
       atMs: 5_000,
@@ -34,41 +34,45 @@ describe("what k0s says of a stack that it can't apply", () => {
     expect(parsed(LAST).isLast).toBe(true);
   });
 
-  test("k0s went silent after a minute, and nobody knew which object it had refused", () => {
-    const told = tellRefusal(parsed(LAST), wanted);
-    expect(told).toStartWith("k0s refuses of the manifests site: ConfigMap/c-nons (it names no metadata.namespace); ");
-    expect(told).toContain("Widget/shop/w (the cluster has no kind Widget in widgets.example.org/v1 yet");
-    expect(told).not.toContain("good");
+  test("names each refused object", () => {
+    const message = tellRefusal(parsed(LAST), wanted);
+    expect(message).toStartWith(
+      "k0s refuses of the manifests site: ConfigMap/c-nons (it names no metadata.namespace); ",
+    );
+    expect(message).toContain("Widget/shop/w (the cluster has no kind Widget in widgets.example.org/v1 yet");
+    expect(message).not.toContain("good");
   });
 
-  test("an object that can't be changed is told in the cluster's words, whatever follows them", () => {
-    const said = String.raw`msg="Failed to apply manifests" component=applier-site error="can't update resource: failed to patch resource: Deployment.apps \"web\" is invalid: spec.selector: Invalid value: {\n  a: b\n}: field is immutable" stack=x`;
-    const refusal = parsed(said);
+  test("keeps the cluster's multi-line message for an immutable field", () => {
+    const logLine = String.raw`msg="Failed to apply manifests" component=applier-site error="can't update resource: failed to patch resource: Deployment.apps \"web\" is invalid: spec.selector: Invalid value: {\n  a: b\n}: field is immutable" stack=x`;
+    const refusal = parsed(logLine);
     expect(refusal.reasons).toHaveLength(1);
     expect(tellRefusal(refusal, wanted)).toContain('Deployment.apps "web" is invalid');
     expect(mayPass(refusal)).toBe(false);
   });
 
-  test("a password of a manifest stood in the words of the cluster, which whoever may look at the node reads", () => {
-    const own = [
+  test("masks a manifest's secrets in the cluster's message", () => {
+    const manifests = [
       "{apiVersion: db/v1, kind: Db, metadata: {name: d, namespace: shop}, spec: {password: tide-42}}",
       "{apiVersion: v1, kind: Secret, metadata: {name: s, namespace: shop}, stringData: {pin: ebb-7}}",
     ];
     const refusal = parsed(
       String.raw`msg="Failed to apply manifests" component=applier-site error="cannot create resource d: Db.db \"d\" is invalid: spec.password: Invalid value: \"tide-42\": too short\ncannot create resource s: Secret \"s\" in v1: ebb-7 is no number"`,
     );
-    const told = tellRefusal(refusal, own.flatMap(objectsIn));
-    expect(told).toContain('Db/shop/d (Db.db "d" is invalid: spec.password: Invalid value: "<secret:');
-    expect(told).toContain('Secret/shop/s (Secret "s" in v1: <secret:');
-    expect(told).not.toMatch(/tide-42|ebb-7/);
+    const message = tellRefusal(refusal, manifests.flatMap(objectsIn));
+    expect(message).toContain('Db/shop/d (Db.db "d" is invalid: spec.password: Invalid value: "<secret:');
+    expect(message).toContain('Secret/shop/s (Secret "s" in v1: <secret:');
+    expect(message).not.toMatch(/tide-42|ebb-7/);
   });
 
-  test("another part of the cluster that is not there yet is no fault of the object", () => {
-    const of = (why: string): boolean =>
+  test("treats a missing webhook or namespace as transient", () => {
+    const isTransient = (why: string): boolean =>
       mayPass(parsed(`msg="Failed to apply manifests" component=applier-a error="${why}"`));
-    expect(of("cannot create resource p: Internal error occurred: failed calling webhook x: no endpoints")).toBe(true);
-    expect(of(String.raw`cannot create resource p: namespaces \"shop\" not found`)).toBe(true);
-    expect(of("cannot create resource p: is forbidden")).toBe(false);
+    expect(
+      isTransient("cannot create resource p: Internal error occurred: failed calling webhook x: no endpoints"),
+    ).toBe(true);
+    expect(isTransient(String.raw`cannot create resource p: namespaces \"shop\" not found`)).toBe(true);
+    expect(isTransient("cannot create resource p: is forbidden")).toBe(false);
   });
 
   test.each([
@@ -77,7 +81,7 @@ describe("what k0s says of a stack that it can't apply", () => {
     entry('level=info msg="Applying manifests" component=applier-site'),
     entry('level=error msg="Failed to apply helm stack" component=extensions_controller error="x"'),
     JSON.stringify({ MESSAGE: [1, 2] }),
-  ])("no refusal: %s", (line) => {
+  ])("is not a rejection: %s", (line) => {
     expect(parseRefusal(line)).toBeUndefined();
   });
 });

@@ -1,40 +1,48 @@
-/** What is known of a stack that k0s has refused something of, from one look at the journal to the next. Pure. */
+/** The state of a manifest stack with rejected objects, kept between polls of the journal. */
 import type { Refusal } from "./refusals.ts";
 
 export interface RefusedStack {
   readonly refusal: Refusal;
-  /** In words; there once k0s has given up. */
+  /** The formatted rejection. Set once k0s has given up. */
   readonly message?: string;
-  /** How often k0s was made to try again for these reasons, and when it was last; by the wall clock. */
+  /** How many retries were triggered for these reasons. `triedMs` is the wall-clock time of the last one. */
   readonly tries: number;
   readonly triedMs?: number;
 }
 
-/** k0s waits less than half a minute between two of its tries. */
+/** After this much silence k0s has stopped retrying, because it waits less than half a minute between attempts. */
 const QUIET_MS = 60_000;
-const LONGEST_MS = 32 * 60_000;
+const MAX_RETRY_DELAY_MS = 32 * 60_000;
 
-const key = ({ reasons }: Refusal): string => [...reasons].toSorted().join("\n");
+const reasonsKey = ({ reasons }: Refusal): string => [...reasons].toSorted().join("\n");
 
 export function noteRefusal(before: RefusedStack | undefined, refusal: Refusal): RefusedStack {
-  return before !== undefined && key(before.refusal) === key(refusal) ? { ...before, refusal } : { refusal, tries: 0 };
+  return before !== undefined && reasonsKey(before.refusal) === reasonsKey(refusal)
+    ? { ...before, refusal }
+    : { refusal, tries: 0 };
 }
 
 export type Next =
-  /** k0s is at it, or has just been made to try again. */
+  /** k0s is still retrying, or a retry has just been triggered. */
   | "wait"
-  /** Silence after a try is all that k0s says when it has succeeded. */
+  /** The cluster should be queried, because k0s logs nothing when an attempt succeeds. */
   | "ask"
-  /** k0s has given up, and looks at nothing before a file is touched. */
+  /** k0s has given up and does nothing until one of the stack's files changes. */
   | "given-up";
 
-/** `touchedMs`: when a file of the stack was written last, or k0s started. */
+/**
+ * Decides what to do next about a rejected stack. `touchedMs` is when one of its files was last written, or when k0s
+ * started.
+ */
 export function nextOf({ refusal, triedMs = 0 }: RefusedStack, touchedMs: number, nowMs: number): Next {
   const lastMs = Math.max(triedMs, touchedMs);
   if (refusal.isLast && lastMs <= refusal.atMs) return "given-up";
   return nowMs - Math.max(lastMs, refusal.atMs) < QUIET_MS ? "wait" : "ask";
 }
 
-/** Whatever else was in the way may be gone after a while: a webhook that had no pod yet, a namespace. */
+/**
+ * Returns true when the exponential backoff has passed. The obstacle, such as a webhook without a pod or a missing
+ * namespace, may be gone by then.
+ */
 export const isDue = ({ refusal, tries }: RefusedStack, nowMs: number): boolean =>
-  nowMs - refusal.atMs >= Math.min(2 ** tries * QUIET_MS, LONGEST_MS);
+  nowMs - refusal.atMs >= Math.min(2 ** tries * QUIET_MS, MAX_RETRY_DELAY_MS);

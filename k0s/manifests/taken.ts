@@ -1,18 +1,21 @@
-/** Whether k0s has brought an object into the cluster as its file has it now. Pure. */
+/** Decides whether k0s has applied the current version of a manifest object to the cluster. */
 import { isDeepStrictEqual } from "node:util";
 import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
 import type { WantedObject } from "../objects/wanted.ts";
 
-/** What it was made of, as k0s notes it at each object. */
-const LAST = "k0s.k0sproject.io/last-applied-configuration";
+/** The annotation in which k0s stores the manifest that it last applied to an object. */
+const LAST_APPLIED_ANNOTATION = "k0s.k0sproject.io/last-applied-configuration";
 
-/** `isSettled`: k0s has had the time to write it anew, so that one that is there is the one. */
-export function isTaken({ whole }: WantedObject, copy: unknown, isSettled: boolean): boolean {
-  if (copy === undefined || valueAt(copy, ["metadata", "deletionTimestamp"]) !== undefined) return false;
-  const last = valueAt(copy, ["metadata", "annotations", LAST]);
-  return isSettled || (typeof last === "string" && isDeepStrictEqual(parseJson(last), plain(whole)));
+/**
+ * Returns true if the live object matches its manifest. With `isSettled`, k0s has had time to update it, so any
+ * existing object counts.
+ */
+export function isTaken({ whole }: WantedObject, liveObject: unknown, isSettled: boolean): boolean {
+  if (liveObject === undefined || valueAt(liveObject, ["metadata", "deletionTimestamp"]) !== undefined) return false;
+  const last = valueAt(liveObject, ["metadata", "annotations", LAST_APPLIED_ANNOTATION]);
+  return isSettled || (typeof last === "string" && isDeepStrictEqual(parseJson(last), toJsonValue(whole)));
 }
 
-/** Dates and the like as JSON has them. */
-const plain = (value: unknown): unknown => parseJson(JSON.stringify(value));
+/** Converts values such as dates to their JSON form. */
+const toJsonValue = (value: unknown): unknown => parseJson(JSON.stringify(value));

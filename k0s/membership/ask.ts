@@ -1,4 +1,7 @@
-/** Asks the cluster as this node's kubelet does: for its own Node, and what else it may read. No program is started. */
+/**
+ * Queries the Kubernetes API with the credentials of this node's kubelet, for its own Node and whatever else it may
+ * read. No program is started.
+ */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host, Http, HttpRequest } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -18,33 +21,39 @@ import {
 import { type NodePod, readPodPage } from "./pods.ts";
 
 const MEMBERSHIP_TIMEOUT_MS = 10_000;
-/** Somebody waits for the answer. */
+/** This timeout is short because a client is waiting for the response. */
 const READINESS_TIMEOUT_MS = 4_000;
-/** The default duration of a kubelet's Lease. A status that is younger needs no second request. */
+/** The default duration of a kubelet's Lease. A more recent Node status needs no Lease check. */
 const RECENT_STATUS_MS = 40_000;
-/** A hundred pods of a usual size are more than a mebibyte. */
+/** A page of a hundred typical pods exceeds the default limit of 1 MiB. */
 const POD_PAGE_BYTES = 16 * 1024 * 1024;
-/** Pods that have ended are listed too, and Kubernetes keeps 12,500 of them. */
-const POD_PAGES = 150;
+/** Terminated pods are listed too, and Kubernetes keeps up to 12,500 of them. */
+const MAX_POD_PAGES = 150;
 
-type Answer = Awaited<ReturnType<Http>>;
+type ApiResponse = Awaited<ReturnType<Http>>;
 
-/** Undefined where it can't be told: no kubelet here, nobody who answers, or one who says something else. */
+/**
+ * Asks the cluster whether it still accepts this node. Returns undefined if that is unknown: there is no kubelet here,
+ * no response, or an unexpected one.
+ */
 export async function askMembership(host: Host, node: string): Promise<Membership | undefined> {
-  const answer = await askAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
-  if (answer === undefined) return undefined;
-  if (answer.ok) return readMembership(answer.value.status);
-  return answer.error.code === "tls" ? "foreign" : undefined;
+  const response = await askAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
+  if (response === undefined) return undefined;
+  if (response.ok) return readMembership(response.value.status);
+  return response.error.code === "tls" ? "foreign" : undefined;
 }
 
-/** Returns whether the Node is ready now, in the boot `bootId`; undefined if no kubelet here has joined. */
+/**
+ * Reports whether the Node is ready in the boot `bootId`. Returns undefined if no kubelet here has joined a cluster.
+ */
 export async function askReadiness(host: Host, node: string, bootId: string): Promise<NodeReport | undefined> {
-  const answer = await askAsKubelet(host, nodePath(node), READINESS_TIMEOUT_MS);
-  if (answer === undefined) return undefined;
-  if (!answer.ok) return { why: answer.error.message };
-  const report = readNodeReport(answer.value.status, new TextDecoder().decode(answer.value.body), bootId);
+  const response = await askAsKubelet(host, nodePath(node), READINESS_TIMEOUT_MS);
+  if (response === undefined) return undefined;
+  if (!response.ok) return { why: response.error.message };
+  const report = readNodeReport(response.value.status, new TextDecoder().decode(response.value.body), bootId);
   if (report.postedAtMs === undefined || host.clock.nowMs() - report.postedAtMs < RECENT_STATUS_MS) return report;
-  // An unchanged status is posted only every five minutes, and nobody marks it as stale while no controller manager leads.
+  // The Lease is checked because an unchanged status is posted only every five minutes, and nothing marks it stale
+  // while no controller manager is the leader.
   const path = `/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/${node}`;
   const lease = await askAsKubelet(host, path, READINESS_TIMEOUT_MS);
   const expiryMs = lease?.ok === true ? readLeaseExpiryMs(new TextDecoder().decode(lease.value.body)) : undefined;
@@ -55,15 +64,15 @@ export async function askReadiness(host: Host, node: string, bootId: string): Pr
   };
 }
 
-/** Lists the node's pods, which its kubelet may do; undefined if that fails. */
+/** Lists the node's pods with the kubelet's credentials. Returns undefined if that fails. */
 export async function askPods(host: Host, node: string): Promise<readonly NodePod[] | undefined> {
   const first = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node}`)}&limit=100`;
   const request = { timeoutMs: READINESS_TIMEOUT_MS, maxBytes: POD_PAGE_BYTES };
   const pods: NodePod[] = [];
-  for (let pages = 0, path = first; pages < POD_PAGES; pages += 1) {
-    const answer = await askAs(host, KUBELET_KUBECONFIG, path, request);
-    if (answer?.ok !== true) break;
-    const page = readPodPage(answer.value.status, new TextDecoder().decode(answer.value.body));
+  for (let pages = 0, path = first; pages < MAX_POD_PAGES; pages += 1) {
+    const response = await askAs(host, KUBELET_KUBECONFIG, path, request);
+    if (response?.ok !== true) break;
+    const page = readPodPage(response.value.status, new TextDecoder().decode(response.value.body));
     if (page === undefined) break;
     pods.push(...page.pods);
     if (page.next === "") return pods;
@@ -72,29 +81,35 @@ export async function askPods(host: Host, node: string): Promise<readonly NodePo
   return undefined;
 }
 
-/** The addresses that the cluster has for it. */
+/** Returns the internal IP addresses on the cluster's Node object for this node. */
 export async function askNodeAddresses(host: Host, node: string): Promise<Result<readonly string[], AppError>> {
-  const answer = await askAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
-  if (answer === undefined) return fail("kubernetes", "the kubelet has not joined");
-  if (!answer.ok) return answer;
-  const { status, body } = answer.value;
+  const response = await askAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
+  if (response === undefined) return fail("kubernetes", "the kubelet has not joined");
+  if (!response.ok) return response;
+  const { status, body } = response.value;
   if (status !== 200) return fail("kubernetes", `the API server answered with status ${status}`);
   return ok(readInternalIps(new TextDecoder().decode(body)));
 }
 
 const nodePath = (node: string): string => `/api/v1/nodes/${node}`;
 
-/** Undefined: there is no kubelet here that has joined. */
-export const askAsKubelet = (host: Host, path: string, timeoutMs: number): Promise<Answer | undefined> =>
+/**
+ * Sends a GET to the Kubernetes API with the kubelet's credentials. Returns undefined if no kubelet here has joined a
+ * cluster.
+ */
+export const askAsKubelet = (host: Host, path: string, timeoutMs: number): Promise<ApiResponse | undefined> =>
   askAs(host, KUBELET_KUBECONFIG, path, { timeoutMs });
 
-/** Undefined: there is no such kubeconfig, or it has no certificate. */
+/**
+ * Sends a request to the Kubernetes API with a kubeconfig's credentials. Returns undefined if the kubeconfig is missing
+ * or has no certificate.
+ */
 export async function askAs(
   host: Host,
   kubeconfig: string,
   path: string,
   request: Pick<HttpRequest, "timeoutMs" | "post" | "isPatch"> & { readonly maxBytes?: number },
-): Promise<Answer | undefined> {
+): Promise<ApiResponse | undefined> {
   const text = await host.files.readText(kubeconfig, { maxBytes: 65_536 });
   const config = text.ok ? parseKubeletConfig(text.value) : undefined;
   if (config === undefined) return undefined;

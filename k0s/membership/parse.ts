@@ -1,26 +1,31 @@
-/** The kubelet's own kubeconfig, and what an answer to it says of this node's place in the cluster. Pure. */
+/**
+ * Parses the kubelet's kubeconfig and the API responses that show whether this node is a ready member of its cluster.
+ */
 import { parse } from "yaml";
 import { z } from "zod";
 import { getAt } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-/** `deleted`: no Node of this name. `refused`: its certificate counts no more. `foreign`: another cluster answers. */
+/**
+ * Whether the cluster still accepts this node. `deleted`: it has no Node of this name. `refused`: the kubelet
+ * certificate has expired or is no longer trusted. `foreign`: a different cluster responds.
+ */
 export type Membership = "known" | "deleted" | "refused" | "foreign";
 
-/** PEM, or the path of it. */
+/** PEM text, or the path of a file that holds it. */
 export type Pem = { readonly text: string } | { readonly path: string };
 
-/** Whether Kubernetes counts on this node. */
+/** Whether Kubernetes considers this node ready, and if not, why. */
 export interface Readiness {
-  /** Its Node is `Ready` by a report from this boot; absent where the Node could not be read. */
+  /** True if the Node is `Ready` according to a status from this boot. Absent if the Node could not be read. */
   readonly isReady?: boolean;
-  /** Why not, or what hindered the question. */
+  /** The reason why the Node is not ready, or why the query failed. */
   readonly why?: string;
   /** The cluster has no Node of this name. */
   readonly isAbsent?: true;
 }
 
-/** A Node's status, with what tells how current it is. */
+/** A Node's readiness, with the time of its last status update. */
 export interface NodeReport extends Readiness {
   /** When the kubelet last posted the status, by this node's clock. Absent unless that was in this boot. */
   readonly postedAtMs?: number;
@@ -41,8 +46,8 @@ export function parseKubeletConfig(text: string): KubeletConfig | undefined {
     return undefined;
   }
   const server = getAt(config, ["clusters", 0, "cluster", "server"]);
-  const pem = (place: readonly (string | number)[], key: string): Pem | undefined => {
-    const [data, path] = [`${key}-data`, key].map((name) => getAt(config, [...place, name]));
+  const pem = (parentPath: readonly (string | number)[], key: string): Pem | undefined => {
+    const [data, path] = [`${key}-data`, key].map((name) => getAt(config, [...parentPath, name]));
     if (typeof data === "string") return { text: Buffer.from(data, "base64").toString("utf8") };
     return typeof path === "string" ? { path } : undefined;
   };
@@ -55,11 +60,14 @@ export function parseKubeletConfig(text: string): KubeletConfig | undefined {
   return { server, authority, certificate, key };
 }
 
-/** From one file, which the kubelet's is, the part that is asked for. */
+/** Extracts the certificate or the key from PEM text. The kubelet keeps both in one file. */
 export const pemPart = (text: string, label: "CERTIFICATE" | "KEY"): string =>
   text.match(new RegExp(`-----BEGIN [A-Z ]*${label}-----[\\s\\S]*?-----END [A-Z ]*${label}-----`))?.[0] ?? "";
 
-/** `GET /api/v1/nodes/NAME` by the node itself. Undefined: it says nothing about that. */
+/**
+ * Derives cluster membership from the HTTP status of the node's own `GET /api/v1/nodes/NAME`. Returns undefined for an
+ * inconclusive status.
+ */
 export function readMembership(status: number): Membership | undefined {
   if (status === 200) return "known";
   if (status === 404) return "deleted";
@@ -86,8 +94,9 @@ const nodeObject = z.looseObject({
 });
 
 /**
- * Parses `GET /api/v1/nodes/NAME`. After a reboot a Node stays `Ready` for more than a minute without any kubelet, so a status
- * with another boot ID does not count. A kubelet that fell silent has the condition `Unknown`, which is not ready.
+ * Parses `GET /api/v1/nodes/NAME`. After a reboot a Node stays `Ready` for more than a minute without any kubelet, so a
+ * status with another boot ID does not count. A kubelet that stopped reporting has the condition `Unknown`, which is
+ * not ready.
  */
 export function readNodeReport(status: number, text: string, bootId: string): NodeReport {
   if (status === 404) {
@@ -103,13 +112,20 @@ export function readNodeReport(status: number, text: string, bootId: string): No
   const posted = ready?.status === "Unknown" ? undefined : ready?.lastHeartbeatTime;
   const current = posted ? { postedAtMs: Date.parse(posted) } : {};
   if (ready?.status === "True") return { isReady: true, ...current };
-  const said = ready?.message.trim() ?? "";
-  return { isReady: false, why: said === "" ? "the kubelet has not said why" : said, ...current };
+  const conditionMessage = ready?.message.trim() ?? "";
+  return {
+    isReady: false,
+    why: conditionMessage === "" ? "the kubelet has not said why" : conditionMessage,
+    ...current,
+  };
 }
 
 const leaseObject = z.looseObject({ spec: z.looseObject({ renewTime: z.string(), leaseDurationSeconds: z.number() }) });
 
-/** Parses the kubelet's Lease, and returns when it expires by this node's clock; undefined for any other response. */
+/**
+ * Parses the kubelet's Lease and returns its expiry time by this node's clock. Returns undefined for any other
+ * response.
+ */
 export function readLeaseExpiryMs(text: string): number | undefined {
   const spec = leaseObject.safeParse(parseJson(text)).data?.spec;
   return spec && Date.parse(spec.renewTime) + spec.leaseDurationSeconds * 1000;

@@ -1,13 +1,13 @@
-/** Parses the API server's list of one node's pods. Pure. */
+/** Parses the API server's list of one node's pods. */
 import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
 
 /** One run of a container. The times are from the clock of the pod's node. */
 export interface ContainerRun {
   readonly startedAtMs: number;
-  /** Absent while it runs. */
+  /** Absent while the container is running. */
   readonly finishedAtMs?: number;
-  /** The container exited by itself, as opposed to being found dead after a reboot. */
+  /** True if the container exited by itself, as opposed to being found dead after a reboot. */
   readonly hasExited: boolean;
 }
 
@@ -16,9 +16,9 @@ export interface NodeContainer {
   readonly isRunning: boolean;
   readonly isReady: boolean;
   readonly restarts: number;
-  /** Set while the container waits, for example to `CrashLoopBackOff`. */
+  /** The reason why the container is waiting, such as `CrashLoopBackOff`. Absent if it is not waiting. */
   readonly waitingReason?: string;
-  /** The current run and the one before it, as far as they exist. */
+  /** The container's current and previous runs, if they exist. */
   readonly runs: readonly ContainerRun[];
 }
 
@@ -26,17 +26,17 @@ export interface NodePod {
   readonly uid: string;
   readonly namespace: string;
   readonly name: string;
-  /** `NAMESPACE/KIND/NAME` of what keeps the pod running. A pod and its replacement have the same. */
+  /** The pod's owning workload as `NAMESPACE/KIND/NAME`. A pod and its replacement have the same value. */
   readonly workload: string;
-  /** The pod is meant to finish, as a Job's is. */
+  /** True if the pod is meant to run to completion, like a Job's pod. */
   readonly isBatch: boolean;
-  /** The pod is being deleted, or was evicted. */
+  /** True if the pod is being deleted or was evicted. */
   readonly isLeaving: boolean;
-  /** Set when the phase is `Failed`: the kubelet never starts this pod again. */
+  /** The failure reason of a pod in the phase `Failed`. The kubelet never starts such a pod again. */
   readonly failure?: string;
-  /** When a kubelet first accepted the pod. A reboot does not change it. */
+  /** The time when a kubelet first accepted the pod. A reboot does not change it. */
   readonly acceptedAtMs?: number;
-  /** Set while the condition `Ready` is not true. */
+  /** The time since which the pod's `Ready` condition has not been true. Absent while the pod is ready. */
   readonly notReadySinceMs?: number;
   readonly initContainers: readonly NodeContainer[];
   readonly containers: readonly NodeContainer[];
@@ -91,7 +91,7 @@ const podList = z.object({
 
 export interface PodPage {
   readonly pods: readonly NodePod[];
-  /** The token for the next page; empty on the last. */
+  /** The continue token for the next page, or an empty string on the last page. */
   readonly next: string;
 }
 
@@ -112,7 +112,7 @@ function toPod({ metadata, spec, status }: z.infer<typeof podObject>): NodePod {
     namespace,
     name,
     workload: `${namespace}/${ownerOf(metadata)}`,
-    // Kubernetes allows a Job no other policy than Never or OnFailure.
+    // Kubernetes allows only the restart policies Never and OnFailure for a Job.
     isBatch: (spec?.restartPolicy ?? "Always") !== "Always",
     isLeaving: typeof metadata.deletionTimestamp === "string" || EVICTED.has(status.reason ?? ""),
     ...(status.phase === "Failed" && { failure: status.reason ?? "Failed" }),
@@ -152,7 +152,7 @@ function toContainer({ image, ready, restartCount, state, lastState }: z.infer<t
   };
 }
 
-/** The reasons of a container that is on its way: most often its image is being pulled. */
+/** The waiting reasons of a container that is starting normally, most often while its image is pulled. */
 const STARTING = new Set(["ContainerCreating", "PodInitializing", ""]);
 
 /** Describes the pod's first waiting container, beginning with the pod's name; undefined if none waits. */

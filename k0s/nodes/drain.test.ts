@@ -7,7 +7,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeKube } from "../../test/support/fake-kube.ts";
 import { drainNode, readNodes } from "./drain.ts";
 
-test("the drain of a machine that was switched off ended with advice about budgets", async () => {
+test("draining a powered-off node suggests deleting it instead of blaming budgets", async () => {
   const kube = fakeKube("w1", "w2");
   kube.nodes.set("w2", { isReady: false, annotations: {} });
   kube.pods = [{ namespace: "shop", name: "web-1", node: "w2", labels: { app: "web" } }];
@@ -21,9 +21,9 @@ test("the drain of a machine that was switched off ended with advice about budge
   });
 });
 
-test("of five hundred nodes none could be cordoned: their list was cut off", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "corium-nodes-"));
-  const file = join(folder, "nodes.json");
+test("reads a list of five hundred nodes without truncating it", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "corium-nodes-"));
+  const file = join(directory, "nodes.json");
   const images = Array.from({ length: 50 }, (_, index) => ({
     names: [
       `registry.example.com/team/image-${index}@sha256:${"0".repeat(64)}`,
@@ -46,6 +46,6 @@ test("of five hundred nodes none could be cordoned: their list was cut off", asy
     const nodes = await readNodes(host);
     expect(nodes.ok && nodes.value.length).toBe(500);
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 });

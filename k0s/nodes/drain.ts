@@ -1,4 +1,4 @@
-/** Nodes of the cluster, cordoned and drained through `k0s kubectl` on a controller; never by force. */
+/** Lists, cordons and drains cluster nodes through `k0s kubectl` on a controller. A drain is never forced. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -7,35 +7,42 @@ import { failureOf, type Waiting } from "../service/control.ts";
 import type { ClusterNode, DrainRun, HeldPod } from "./model.ts";
 import { CORDONED_BY, parseBudgets, parseDrain, parseNodes, parsePods, selects } from "./parse.ts";
 
-const ASK_TIMEOUT_MS = 15_000;
-/** A Node lists the images that are there, in 20 kB and more: enough for a few thousand nodes. */
+const QUERY_TIMEOUT_MS = 15_000;
+/** A Node object lists its images and takes 20 kB or more. This limit is enough for a few thousand nodes. */
 export const NODES_BYTES = 128 * 1024 * 1024;
-/** One run of kubectl's drain: short, so that what it waits for can be said. */
-const RUN_SECONDS = 20;
+/** Each `kubectl drain` attempt is short, so that progress can be reported between attempts. */
+const DRAIN_ATTEMPT_SECONDS = 20;
 const DRAIN_TIMEOUT_MS = 10 * 60_000;
 
-const kubectl = (host: Host, argv: readonly string[], timeoutMs = ASK_TIMEOUT_MS): Promise<ExecResult> =>
+const kubectl = (host: Host, argv: readonly string[], timeoutMs = QUERY_TIMEOUT_MS): Promise<ExecResult> =>
   callK0s(host, ["kubectl", ...argv], { timeoutMs });
 
 export async function readNodes(host: Host): Promise<Result<readonly ClusterNode[], AppError>> {
   const args = ["kubectl", "get", "nodes", "-o", "json"];
-  const result = await callK0s(host, args, { timeoutMs: ASK_TIMEOUT_MS, maxOutputBytes: NODES_BYTES });
+  const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS, maxOutputBytes: NODES_BYTES });
   if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get nodes: ${failureOf(result)}`);
   const nodes = parseNodes(result.stdout);
   return nodes === undefined ? fail("kubernetes", "k0s kubectl get nodes printed something else") : ok(nodes);
 }
 
-/** Both in one patch, so that a node is never cordoned by us without a note of it. `by`: undefined uncordons. */
-export async function setCordon(host: Host, node: string, by: string | undefined): Promise<Result<void, AppError>> {
+/**
+ * Cordons a node and annotates who did it, or uncordons it if `cordonedBy` is undefined. A single patch does both, so
+ * Corium never leaves a cordon without its annotation.
+ */
+export async function setCordon(
+  host: Host,
+  node: string,
+  cordonedBy: string | undefined,
+): Promise<Result<void, AppError>> {
   const patch = {
-    metadata: { annotations: { [CORDONED_BY]: by ?? null } },
-    spec: { unschedulable: by === undefined ? null : true },
+    metadata: { annotations: { [CORDONED_BY]: cordonedBy ?? null } },
+    spec: { unschedulable: cordonedBy === undefined ? null : true },
   };
   const result = await kubectl(host, ["patch", "node", node, "--type", "merge", "-p", JSON.stringify(patch)]);
   return result.exitCode === 0 ? ok(undefined) : fail("kubernetes", `k0s kubectl patch node: ${failureOf(result)}`);
 }
 
-/** Evicts what runs there and waits until it is gone, saying what holds it up; ten minutes at most, unless told otherwise. */
+/** Evicts a node's pods and waits until they are gone, reporting what blocks them. The default limit is ten minutes. */
 export async function drainNode(
   context: Waiting,
   node: string,
@@ -54,19 +61,22 @@ export async function drainNode(
     if (run.kind === "refused") {
       return fail("drain-refused", `${node} is not drained: ${run.said}`, { hint: run.cure });
     }
-    const isSilent = run.pods.length > 0 && (await isNotReady(host, node));
-    const held = [...(await whatHolds(host, run.pods)), ...(isSilent ? [`the kubelet of ${node} is not ready`] : [])];
-    const what = held.length === 0 ? run.said : held.join("; ");
+    const isKubeletDown = run.pods.length > 0 && (await isNotReady(host, node));
+    const blockers = [
+      ...(await describeEvictionBlockers(host, run.pods)),
+      ...(isKubeletDown ? [`the kubelet of ${node} is not ready`] : []),
+    ];
+    const what = blockers.length === 0 ? run.said : blockers.join("; ");
     report(`waiting for the pods of ${node} to go: ${what}`);
     if (host.clock.monotonicMs() >= until) {
       return fail("drain-blocked", `${node} still has pods after ${limitMs / 60_000} min: ${run.said}`, {
-        details: held,
-        hint: isSilent
+        details: blockers,
+        hint: isKubeletDown
           ? `without its kubelet no pod ends there: bring it back or, if that machine is gone for good, \`kubectl delete node ${node}\``
           : "give the budget's application another replica, or loosen the budget, and drain again; nothing is forced",
       });
     }
-    // The fake and a kubectl that fails at once must not spin.
+    // The pause avoids a busy loop when kubectl, or its fake, fails immediately.
     await host.clock.sleep(1000);
   }
 }
@@ -77,13 +87,13 @@ async function isNotReady(host: Host, name: string): Promise<boolean> {
 }
 
 async function drainOnce(host: Host, node: string): Promise<DrainRun> {
-  // What is in an emptyDir ends with its pod in any case, and DaemonSets ignore a cordon.
-  const flags = ["--ignore-daemonsets", "--delete-emptydir-data", `--timeout=${RUN_SECONDS}s`];
-  return parseDrain(await kubectl(host, ["drain", node, ...flags], (RUN_SECONDS + 20) * 1000));
+  // An emptyDir is deleted with its pod anyway, and DaemonSets ignore a cordon.
+  const flags = ["--ignore-daemonsets", "--delete-emptydir-data", `--timeout=${DRAIN_ATTEMPT_SECONDS}s`];
+  return parseDrain(await kubectl(host, ["drain", node, ...flags], (DRAIN_ATTEMPT_SECONDS + 20) * 1000));
 }
 
-/** Each pod with what keeps it, in words. */
-async function whatHolds(host: Host, pods: readonly HeldPod[]): Promise<readonly string[]> {
+/** Describes why each pod has not been evicted yet, naming any disruption budget that blocks it. */
+async function describeEvictionBlockers(host: Host, pods: readonly HeldPod[]): Promise<readonly string[]> {
   if (pods.length === 0) return [];
   const listed = await kubectl(host, ["get", "poddisruptionbudgets", "-A", "-o", "json"]);
   const budgets = listed.exitCode === 0 ? parseBudgets(listed.stdout) : [];

@@ -1,11 +1,11 @@
-/** Nodes as Kubernetes has them, as far as cordoning and draining need. */
+/** The fields of a Kubernetes Node that cordoning and draining need. */
 export interface ClusterNode {
   readonly name: string;
   readonly isReady: boolean;
   readonly isCordoned: boolean;
-  /** By us: only then may we uncordon it. */
+  /** True if Corium cordoned the node. Corium uncordons only such nodes. */
   readonly isOurs: boolean;
-  /** By us and for an upgrade, whose end takes it back. */
+  /** Set if Corium cordoned the node for an upgrade, which uncordons it when it ends. */
   readonly isForUpgrade?: true;
 }
 
@@ -18,25 +18,25 @@ export interface Pod extends PodName {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** A PodDisruptionBudget that allows nothing now. */
+/** A PodDisruptionBudget that currently allows no evictions. */
 export interface Budget extends PodName {
-  /** `spec.selector`, as it came. */
+  /** The budget's raw `spec.selector`. */
   readonly selector: unknown;
-  /** In numbers, for people: `2 of 2 healthy`. */
+  /** A human-readable summary of the budget's counts, such as `2 of 2 healthy`. */
   readonly state: string;
 }
 
 export interface HeldPod extends PodName {
-  /** Kubernetes's own words, where something else than a budget forbids it to go. */
+  /** The Kubernetes error message, if something other than a budget forbids the eviction. */
   readonly why?: string;
 }
 
-/** What one run of `kubectl drain` came to. */
+/** The result of one `kubectl drain` attempt. */
 export type DrainRun =
   | { readonly kind: "drained" }
-  /** Pods that could not be evicted yet, or have not ended yet. */
+  /** Some pods could not be evicted yet or have not terminated yet. */
   | { readonly kind: "blocked"; readonly pods: readonly HeldPod[]; readonly said: string }
-  /** The cluster has no such node: nothing runs there that could be waited for. */
+  /** The cluster has no such node, so there is nothing to wait for. */
   | { readonly kind: "gone" }
-  /** The pod will not go, however long one waits; `cure`: what its operator can do. */
+  /** A pod can never be evicted, however long the drain waits. `cure` is a hint for the operator. */
   | { readonly kind: "refused"; readonly said: string; readonly cure: string };

@@ -4,17 +4,18 @@ import { parseBudgets, parseDrain, parseNodes, parsePods, selects } from "./pars
 const failed = (...lines: readonly string[]): ReturnType<typeof parseDrain> =>
   parseDrain({ exitCode: 1, stderr: `${lines.join("\n")}\n` });
 
-/** As kubectl 1.3x prints it, with the word twice where it does. */
-const BARE = "cannot delete cannot delete Pods that declare no controller (use --force to override): default/hr-app";
+/** This is the message as kubectl 1.3x prints it, including the repeated "cannot delete". */
+const UNMANAGED_POD_ERROR =
+  "cannot delete cannot delete Pods that declare no controller (use --force to override): default/hr-app";
 
 describe("kubectl drain", () => {
-  test("that is through", () => {
+  test("is drained when it exits with 0", () => {
     expect(parseDrain({ exitCode: 0, stderr: "Warning: ignoring DaemonSet-managed Pods: kube-system/x\n" })).toEqual({
       kind: "drained",
     });
   });
 
-  test("a budget keeps pods: each is named once, in whatever of its two sentences", () => {
+  test("lists a pod blocked by a budget once, whichever message names it", () => {
     const run = failed(
       "Warning: ignoring DaemonSet-managed Pods: kube-system/kube-proxy-8l9k4",
       `error when evicting pods/"web-1" -n "shop" (will retry after 5s): Cannot evict pod as it would violate the pod's disruption budget.`,
@@ -30,19 +31,19 @@ describe("kubectl drain", () => {
     });
   });
 
-  test("a pod that takes its time to end", () => {
+  test("is blocked by a pod that is slow to terminate", () => {
     expect(
       failed(`error: error when waiting for pod "db-0" in namespace "shop" to terminate: global timeout reached: 20s`),
     ).toMatchObject({ kind: "blocked", pods: [{ namespace: "shop", name: "db-0" }] });
   });
 
-  test("what only force would overcome is refused at once, with the pods and without the advice to force it", () => {
+  test("is refused for pods that need --force, naming them without suggesting it", () => {
     expect(
       failed(
-        `error: unable to drain node "n1" due to error: ${BARE}, continuing command...`,
+        `error: unable to drain node "n1" due to error: ${UNMANAGED_POD_ERROR}, continuing command...`,
         "There are pending nodes to be drained:",
         " n1",
-        BARE,
+        UNMANAGED_POD_ERROR,
       ),
     ).toEqual({
       kind: "refused",
@@ -51,7 +52,7 @@ describe("kubectl drain", () => {
     });
   });
 
-  test("a pod that two budgets choose was waited for, though it is never evicted", () => {
+  test("is refused for a pod that two budgets select", () => {
     const why = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.";
     expect(
       failed(
@@ -66,7 +67,7 @@ describe("kubectl drain", () => {
     });
   });
 
-  test("a pod that a policy keeps was said to be ending", () => {
+  test("reports the admission policy that blocks an eviction", () => {
     const why = `pods "db-0" is forbidden: ValidatingAdmissionPolicy 'db' denied request: it moves by itself`;
     const said = `error when evicting pods/"db-0" -n "shop": ${why}`;
     expect(
@@ -74,11 +75,11 @@ describe("kubectl drain", () => {
     ).toEqual({ kind: "blocked", pods: [{ namespace: "shop", name: "db-0", why }], said });
   });
 
-  test("a node that is gone was waited for as if its pods were there still", () => {
+  test("reports a node that no longer exists as gone", () => {
     expect(failed(`Error from server (NotFound): nodes "n1" not found`)).toEqual({ kind: "gone" });
   });
 
-  test("an API that is gone names no pods", () => {
+  test("is blocked without any pods when the API is unreachable", () => {
     expect(failed("The connection to the server was refused")).toEqual({
       kind: "blocked",
       pods: [],
@@ -87,7 +88,7 @@ describe("kubectl drain", () => {
   });
 });
 
-test("nodes: ready, cordoned, and by whom", () => {
+test("parses whether a node is ready and cordoned, and whether Corium cordoned it", () => {
   const node = (name: string, spec: object, annotations?: object): object => ({
     kind: "Node",
     metadata: { name, ...(annotations === undefined ? {} : { annotations }) },
@@ -109,7 +110,7 @@ test("nodes: ready, cordoned, and by whom", () => {
   expect(parseNodes("nonsense")).toBeUndefined();
 });
 
-test("only budgets that let nothing go now hold anything up", () => {
+test("returns only the budgets that allow no disruptions", () => {
   const budget = (name: string, disruptionsAllowed: number): object => ({
     metadata: { namespace: "shop", name },
     spec: { selector: { matchLabels: { app: name } } },
@@ -125,7 +126,7 @@ test("only budgets that let nothing go now hold anything up", () => {
   ]);
 });
 
-test("one pod is one object, several are a list", () => {
+test("parses both a single pod object and a list of pods", () => {
   const pod = { kind: "Pod", metadata: { namespace: "shop", name: "web-1", labels: { app: "web" } } };
   const parsed = [{ namespace: "shop", name: "web-1", labels: { app: "web" } }];
   expect(parsePods(JSON.stringify(pod))).toEqual(parsed);

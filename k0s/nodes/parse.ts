@@ -1,11 +1,11 @@
-/** What kubectl prints of nodes, budgets and pods, and what its drain says. */
+/** Parses kubectl's output for nodes, disruption budgets, pods and drains. */
 import { parseJson } from "../../lib/core/json.ts";
 import { isMap, valueAt } from "../merge.ts";
 import type { Budget, ClusterNode, DrainRun, HeldPod, Pod, PodName } from "./model.ts";
 
-/** On a Node that was cordoned through Corium; the value says who asked. */
+/** The annotation on a Node that Corium cordoned. Its value names who requested the cordon. */
 export const CORDONED_BY = "corium/cordoned-by";
-/** What that value ends in when the cordon is an upgrade's. */
+/** The suffix of the `corium/cordoned-by` annotation when an upgrade cordoned the node. */
 export const FOR_UPGRADE = ", for an upgrade";
 
 function itemsOf(stdout: string): readonly unknown[] | undefined {
@@ -32,21 +32,21 @@ export function isNodeReady(item: unknown): boolean {
   return textAt(ready, ["status"]) === "True";
 }
 
-/** `kubectl get nodes -o json`; undefined for anything else. */
+/** Parses `kubectl get nodes -o json`. Returns undefined for any other output. */
 export function parseNodes(stdout: string): readonly ClusterNode[] | undefined {
   return itemsOf(stdout)?.map((item) => {
-    const by = textAt(item, ["metadata", "annotations", CORDONED_BY]);
+    const cordonedBy = textAt(item, ["metadata", "annotations", CORDONED_BY]);
     return {
       name: nameOf(item).name,
       isReady: isNodeReady(item),
       isCordoned: valueAt(item, ["spec", "unschedulable"]) === true,
-      isOurs: by !== "",
-      ...(by.endsWith(FOR_UPGRADE) ? { isForUpgrade: true } : {}),
+      isOurs: cordonedBy !== "",
+      ...(cordonedBy.endsWith(FOR_UPGRADE) ? { isForUpgrade: true } : {}),
     };
   });
 }
 
-/** `kubectl get pdb -A -o json`: those that let no pod go now. */
+/** Parses `kubectl get pdb -A -o json` and returns the budgets that currently allow no evictions. */
 export function parseBudgets(stdout: string): readonly Budget[] {
   return (itemsOf(stdout) ?? []).flatMap((item) => {
     if (valueAt(item, ["status", "disruptionsAllowed"]) !== 0) return [];
@@ -59,7 +59,7 @@ export function parseBudgets(stdout: string): readonly Budget[] {
   });
 }
 
-/** `kubectl get pods -n NAMESPACE NAME… -o json` */
+/** Parses `kubectl get pods -n NAMESPACE NAME… -o json`. */
 export function parsePods(stdout: string): readonly Pod[] {
   return (itemsOf(stdout) ?? []).map((item) => {
     const labels = valueAt(item, ["metadata", "labels"]);
@@ -68,7 +68,10 @@ export function parsePods(stdout: string): readonly Pod[] {
   });
 }
 
-/** A label selector of policy/v1: an empty one takes every pod of its namespace, an absent one none. */
+/**
+ * Matches labels against a policy/v1 selector. An empty selector matches every pod in its namespace, and an absent one
+ * matches none.
+ */
 export function selects(selector: unknown, labels: Readonly<Record<string, string>>): boolean {
   if (!isMap(selector)) return false;
   const wanted = selector["matchLabels"];
@@ -93,41 +96,46 @@ export function selects(selector: unknown, labels: Readonly<Record<string, strin
   });
 }
 
-/** Refusals that only `--force` and its like would overcome. */
-const REFUSED = /cannot delete (?:cannot delete )?((?:Pods|DaemonSet-managed Pods)[^\n]*)/;
-const REFUSED_CURE =
+/** Matches the drain errors that only `--force` or a similar flag would overcome. */
+const NEEDS_FORCE = /cannot delete (?:cannot delete )?((?:Pods|DaemonSet-managed Pods)[^\n]*)/;
+const NEEDS_FORCE_HINT =
   "nothing would start these again elsewhere, and a drain is never forced: move or delete them yourself";
-/** Whatever the budgets allow, Kubernetes never evicts such a pod. */
-const TWICE = "This pod has more than one PodDisruptionBudget";
-const GONE = /^Error from server \(NotFound\): nodes "[^"]*" not found$/m;
+/** Kubernetes never evicts a pod with several budgets, whatever they allow. */
+const MULTIPLE_BUDGETS_ERROR = "This pod has more than one PodDisruptionBudget";
+const NODE_NOT_FOUND = /^Error from server \(NotFound\): nodes "[^"]*" not found$/m;
 const EVICTING = /error when evicting pods\/"([^"]+)" -n "([^"]+)"/g;
-/** Not tried again: what forbids it may let it go later, as one does that moves its pods itself. */
+/**
+ * Matches an eviction error that kubectl does not retry. It is not final: a controller that moves its own pods, for
+ * example, may allow the eviction later.
+ */
 const FORBIDDEN = /^error when evicting pods\/"([^"]+)" -n "([^"]+)": (?!global timeout reached)(.+)$/gm;
-const ENDING = /error when waiting for pod "([^"]+)" (?:in namespace|-n) "([^"]+)"/g;
+const TERMINATING = /error when waiting for pod "([^"]+)" (?:in namespace|-n) "([^"]+)"/g;
 
-/** `kubectl drain`, which retries for as long as it may and then exits with 1. */
+/** Parses the result of `kubectl drain`, which retries until its timeout and then exits with 1. */
 export function parseDrain(result: { readonly exitCode: number | null; readonly stderr: string }): DrainRun {
   if (result.exitCode === 0) return { kind: "drained" };
-  if (GONE.test(result.stderr)) return { kind: "gone" };
-  const refused = REFUSED.exec(result.stderr)?.[1];
+  if (NODE_NOT_FOUND.test(result.stderr)) return { kind: "gone" };
+  const refused = NEEDS_FORCE.exec(result.stderr)?.[1];
   if (refused !== undefined) {
     return {
       kind: "refused",
       said: refused.replace(/ \(use [^)]*\)/g, "").replace(/\]?, continuing command\.\.\.$/, ""),
-      cure: REFUSED_CURE,
+      cure: NEEDS_FORCE_HINT,
     };
   }
   const pods = new Map<string, HeldPod>();
-  for (const pattern of [EVICTING, ENDING, FORBIDDEN]) {
+  for (const pattern of [EVICTING, TERMINATING, FORBIDDEN]) {
     for (const [, name = "", namespace = "", why] of result.stderr.matchAll(pattern)) {
       pods.set(`${namespace}/${name}`, { namespace, name, ...(why === undefined ? {} : { why }) });
     }
   }
-  const twice = [...pods].filter(([, { why }]) => why?.startsWith(TWICE) === true).map(([pod]) => pod);
-  if (twice.length > 0) {
+  const multiBudgetPods = [...pods]
+    .filter(([, { why }]) => why?.startsWith(MULTIPLE_BUDGETS_ERROR) === true)
+    .map(([pod]) => pod);
+  if (multiBudgetPods.length > 0) {
     return {
       kind: "refused",
-      said: `Kubernetes evicts no pod that more than one PodDisruptionBudget is for: ${twice.join(", ")}`,
+      said: `Kubernetes evicts no pod that more than one PodDisruptionBudget is for: ${multiBudgetPods.join(", ")}`,
       cure: "change or delete budgets so that one alone is for each pod, and drain again",
     };
   }

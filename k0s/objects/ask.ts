@@ -1,4 +1,4 @@
-/** Asks the cluster, on a controller, for single objects. */
+/** Queries the cluster for specific objects. Runs on a controller. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -15,17 +15,20 @@ import {
   type WantedObject,
 } from "./wanted.ts";
 
-const ASK_TIMEOUT_MS = 10_000;
+const QUERY_TIMEOUT_MS = 10_000;
 
-export async function readObject(host: Host, ref: ObjectRef, timeoutMs = ASK_TIMEOUT_MS): Promise<FoundObject> {
+export async function readObject(host: Host, ref: ObjectRef, timeoutMs = QUERY_TIMEOUT_MS): Promise<FoundObject> {
   const { resource, namespace, name } = ref;
   const args = ["kubectl", "get", resource, name, "-n", namespace, "-o", "json"];
   return parseObject(ref, await callK0s(host, args, { timeoutMs }));
 }
 
-const MANY_TIMEOUT_MS = 30_000;
+const BATCH_TIMEOUT_MS = 30_000;
 
-/** Those of them that there are; many in one question, for each costs the start of a large program. */
+/**
+ * Returns those of the objects that exist in the cluster. They are queried in batches, because each query starts the
+ * large k0s binary.
+ */
 export async function findObjects(
   host: Host,
   wanted: readonly (ObjectId | WantedObject)[],
@@ -33,27 +36,30 @@ export async function findObjects(
   const args = ["kubectl", "get", "-f", "-", "-o", "json", "--ignore-not-found"];
   const found: unknown[] = [];
   const unknownKinds = new Set<string>();
-  for (const portion of portionsOf(wanted)) {
-    const ran = await callK0s(host, args, { timeoutMs: MANY_TIMEOUT_MS, stdin: questionFor(portion) });
-    const answer = parseFoundObjects(ran);
-    if (answer === undefined) return fail("kubernetes", `k0s kubectl get: ${failureOf(ran)}`);
-    found.push(...answer.found);
-    for (const kind of answer.unknownKinds) unknownKinds.add(kind);
+  for (const batch of portionsOf(wanted)) {
+    const result = await callK0s(host, args, { timeoutMs: BATCH_TIMEOUT_MS, stdin: questionFor(batch) });
+    const parsed = parseFoundObjects(result);
+    if (parsed === undefined) return fail("kubernetes", `k0s kubectl get: ${failureOf(result)}`);
+    found.push(...parsed.found);
+    for (const kind of parsed.unknownKinds) unknownKinds.add(kind);
   }
   return ok({ found, unknownKinds });
 }
 
-/** By name. When one can't be told, the cluster is not asked for the others. */
+/**
+ * Checks whether each named chart exists in the cluster. After the first inconclusive result, the remaining charts get
+ * the same result without a query.
+ */
 export async function readChartStandings(
   host: Host,
   names: readonly string[],
 ): Promise<ReadonlyMap<string, ChartStanding>> {
-  const standings = new Map<string, ChartStanding>();
+  const presences = new Map<string, ChartStanding>();
   let unknown: ChartStanding | undefined;
   for (const name of names) {
-    const standing = unknown ?? chartStanding(await readObject(host, chartRef(name)));
-    if (standing.is === "unknown") unknown = standing;
-    standings.set(name, standing);
+    const presence = unknown ?? chartStanding(await readObject(host, chartRef(name)));
+    if (presence.is === "unknown") unknown = presence;
+    presences.set(name, presence);
   }
-  return standings;
+  return presences;
 }

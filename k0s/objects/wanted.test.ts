@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { objectsIn, parseFoundObjects, portionsOf } from "./wanted.ts";
 
-const ran = { exitCode: 0, stdout: "", stderr: "", truncated: false };
+const emptyResult = { exitCode: 0, stdout: "", stderr: "", truncated: false };
 
-test("a stack of hundreds, or of large definitions, is asked for in portions: one answer would be cut", () => {
+test("splits many or large objects into batches so that no response is truncated", () => {
   const map = (name: string, text = ""): string =>
     JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, namespace: "a" }, data: { text } });
   const many = Array.from({ length: 120 }, (_, index) => map(`c${index}`)).flatMap(objectsIn);
@@ -13,11 +13,11 @@ test("a stack of hundreds, or of large definitions, is asked for in portions: on
   expect(portionsOf([])).toEqual([]);
 });
 
-test("an answer that was cut, or is none, proves nothing of any object", () => {
-  expect(parseFoundObjects({ ...ran, stdout: '{"kind": "List"', truncated: true })).toBeUndefined();
+test("a truncated or failed response is inconclusive", () => {
+  expect(parseFoundObjects({ ...emptyResult, stdout: '{"kind": "List"', truncated: true })).toBeUndefined();
   expect(
-    parseFoundObjects({ ...ran, exitCode: 1, stderr: "The connection to the server was refused\n" }),
+    parseFoundObjects({ ...emptyResult, exitCode: 1, stderr: "The connection to the server was refused\n" }),
   ).toBeUndefined();
-  expect(parseFoundObjects({ ...ran, exitCode: null })).toBeUndefined();
-  expect(parseFoundObjects(ran)).toEqual({ found: [], unknownKinds: new Set() });
+  expect(parseFoundObjects({ ...emptyResult, exitCode: null })).toBeUndefined();
+  expect(parseFoundObjects(emptyResult)).toEqual({ found: [], unknownKinds: new Set() });
 });

@@ -1,4 +1,4 @@
-/** Objects as manifests have them, and as the cluster answers for many of them at once. Pure. */
+/** Parses the objects in manifests, and builds and parses the batch queries for them. */
 import { readManifest } from "../../config/manifest.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -7,13 +7,13 @@ import { isMap, valueAt } from "../merge.ts";
 export interface ObjectId {
   readonly apiVersion: string;
   readonly kind: string;
-  /** Empty where it names none. */
+  /** The namespace, or an empty string if the manifest names none. */
   readonly namespace: string;
   readonly name: string;
 }
 
 export interface WantedObject extends ObjectId {
-  /** As it stands in its file. */
+  /** The complete object as parsed from its file. */
   readonly whole: unknown;
 }
 
@@ -22,27 +22,30 @@ const textAt = (value: unknown, ...path: readonly string[]): string => {
   return typeof found === "string" ? found : "";
 };
 
-function wantedIn(value: unknown): readonly WantedObject[] {
+function flattenObjects(value: unknown): readonly WantedObject[] {
   const kind = textAt(value, "kind");
   const items = valueAt(value, ["items"]);
-  if (kind.endsWith("List") && Array.isArray(items)) return items.flatMap(wantedIn);
+  if (kind.endsWith("List") && Array.isArray(items)) return items.flatMap(flattenObjects);
   const name = textAt(value, "metadata", "name");
   if (kind === "" || name === "") return [];
   const namespace = textAt(value, "metadata", "namespace");
   return [{ apiVersion: textAt(value, "apiVersion"), kind, namespace, name, whole: value }];
 }
 
-/** The objects of a file that parses; others have none. */
+/** Returns the objects in a manifest file, or none if it does not parse. */
 export function objectsIn(content: string): readonly WantedObject[] {
   const manifest = readManifest(content);
-  return manifest.kind === "objects" ? manifest.objects.flatMap(wantedIn) : [];
+  return manifest.kind === "objects" ? manifest.objects.flatMap(flattenObjects) : [];
 }
 
-/** `KIND/[NAMESPACE/]NAME` */
+/** Formats an object's identity as `KIND/[NAMESPACE/]NAME`. */
 export const shownName = ({ kind, namespace, name }: ObjectId): string =>
   [kind, namespace, name].filter((part) => part !== "").join("/");
 
-/** What `kubectl get -f -` reads: one document each, for in a list a kind that is not there hides all others. */
+/**
+ * Formats the input for `kubectl get -f -`. Each object is its own YAML document, because in a List one unknown kind
+ * hides all other results.
+ */
 export const questionFor = (wanted: readonly ObjectId[]): string =>
   wanted
     .map(({ apiVersion, kind, namespace, name }) =>
@@ -50,64 +53,70 @@ export const questionFor = (wanted: readonly ObjectId[]): string =>
     )
     .join("\n---\n");
 
-const PORTION_OBJECTS = 50;
-const PORTION_CHARACTERS = 512 * 1024;
+const MAX_BATCH_OBJECTS = 50;
+const MAX_BATCH_CHARACTERS = 512 * 1024;
 
-/** So that an answer, which has each object twice and indented, does not outgrow what is read of a program. */
+/**
+ * Splits objects into batches whose responses fit the output limit. A response holds each object twice, with
+ * indentation.
+ */
 export function portionsOf<T extends ObjectId>(wanted: readonly T[]): readonly (readonly T[])[] {
-  const portions: T[][] = [];
+  const batches: T[][] = [];
   let size = Infinity;
   for (const object of wanted) {
-    const own = "whole" in object ? JSON.stringify(object.whole).length : 0;
-    const last = portions.at(-1);
-    if (last === undefined || last.length >= PORTION_OBJECTS || size + own > PORTION_CHARACTERS) {
-      portions.push([object]);
-      size = own;
+    const objectSize = "whole" in object ? JSON.stringify(object.whole).length : 0;
+    const last = batches.at(-1);
+    if (last === undefined || last.length >= MAX_BATCH_OBJECTS || size + objectSize > MAX_BATCH_CHARACTERS) {
+      batches.push([object]);
+      size = objectSize;
     } else {
       last.push(object);
-      size += own;
+      size += objectSize;
     }
   }
-  return portions;
+  return batches;
 }
 
 export interface FoundObjects {
   readonly found: readonly unknown[];
-  /** `APIVERSION KIND` of those that the cluster does not know. */
+  /** The kinds that the cluster does not know, each as `APIVERSION KIND`. */
   readonly unknownKinds: ReadonlySet<string>;
 }
 
 export const kindKey = ({ apiVersion, kind }: Pick<ObjectId, "apiVersion" | "kind">): string => `${apiVersion} ${kind}`;
 
 const UNKNOWN_KIND = /no matches for kind "([^"]+)" in version "([^"]+)"/g;
-/** What stands around it, and says nothing else. */
-const ADVICE = /^ensure CRDs are installed first\]?$/;
+/** Matches the advice that kubectl prints after an unknown kind, which carries no information. */
+const CRD_ADVICE = /^ensure CRDs are installed first\]?$/;
 
-/** In what Kubernetes' client says, as kubectl and k0s print it. */
+/** Extracts the unknown kinds from a Kubernetes client error, as kubectl and k0s print it. */
 export const kindsNotFound = (text: string): readonly string[] =>
   [...text.matchAll(UNKNOWN_KIND)].map(([, kind = "", apiVersion = ""]) => kindKey({ apiVersion, kind }));
 
-/** `kubectl get -f - -o json --ignore-not-found`. Undefined: it says something else, which proves nothing. */
+/**
+ * Parses `kubectl get -f - -o json --ignore-not-found`. Returns undefined for truncated or unexpected output, which is
+ * inconclusive.
+ */
 export function parseFoundObjects(
-  ran: Pick<ExecResult, "exitCode" | "stdout" | "stderr" | "truncated">,
+  result: Pick<ExecResult, "exitCode" | "stdout" | "stderr" | "truncated">,
 ): FoundObjects | undefined {
   const unknownKinds = new Set<string>();
-  if (ran.exitCode === null || ran.truncated) return undefined;
-  if (ran.exitCode !== 0) {
-    for (const line of ran.stderr.trim().split("\n")) {
+  if (result.exitCode === null || result.truncated) return undefined;
+  if (result.exitCode !== 0) {
+    for (const line of result.stderr.trim().split("\n")) {
       const unknown = kindsNotFound(line);
-      if (unknown.length === 0 && !ADVICE.test(line)) return undefined;
+      if (unknown.length === 0 && !CRD_ADVICE.test(line)) return undefined;
       for (const kind of unknown) unknownKinds.add(kind);
     }
   }
-  if (ran.stdout.trim() === "") return { found: [], unknownKinds };
-  const answer = parseJson(ran.stdout);
-  if (!isMap(answer)) return undefined;
-  const items = valueAt(answer, ["items"]);
-  return { found: answer["kind"] === "List" && Array.isArray(items) ? items : [answer], unknownKinds };
+  if (result.stdout.trim() === "") return { found: [], unknownKinds };
+  const parsed = parseJson(result.stdout);
+  if (!isMap(parsed)) return undefined;
+  const items = valueAt(parsed, ["items"]);
+  return { found: parsed["kind"] === "List" && Array.isArray(items) ? items : [parsed], unknownKinds };
 }
 
-/** The cluster's own copy of it, whatever version of its group it answers with. */
+/** Finds an object in a batch lookup's result, whichever version of its API group the cluster returned. */
 export function copyOf(wanted: ObjectId, { found }: FoundObjects): unknown {
   const group = (apiVersion: string): string => (apiVersion.includes("/") ? (apiVersion.split("/")[0] ?? "") : "");
   return found.find((object) => {
@@ -116,7 +125,7 @@ export function copyOf(wanted: ObjectId, { found }: FoundObjects): unknown {
       textAt(object, "kind") === wanted.kind &&
       group(textAt(object, "apiVersion")) === group(wanted.apiVersion) &&
       textAt(object, "metadata", "name") === wanted.name &&
-      // One of the whole cluster has none, whatever its file says.
+      // A cluster-scoped object has no namespace, even if its manifest names one.
       (namespace === "" || namespace === wanted.namespace)
     );
   });

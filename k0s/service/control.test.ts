@@ -19,28 +19,28 @@ const TRY = `E1224 19:36:07.081023 24109 memcache.go:265] "Unhandled Error" err=
 const REFUSED = "The connection to the server 127.0.0.1:6443 was refused - did you specify the right host or port?";
 
 test.each([
-  ["kubectl's tries were told in place of what it says", [TRY, TRY, REFUSED], REFUSED],
+  ["reports kubectl's final error instead of its retries", [TRY, TRY, REFUSED], REFUSED],
   [
-    "a warning is not what failed",
+    "skips warnings",
     ["Warning: v1 Endpoints is deprecated", "Error from server (Forbidden): no"],
     "Error from server (Forbidden): no",
   ],
   [
-    "etcd's client warns in JSON",
+    "skips the etcd client's JSON warnings",
     [`{"level":"warn","msg":"retrying"}`, "Error: etcdserver: request timed out"],
     "etcdserver: request timed out",
   ],
   [
-    "k0s that only logs says why at its end",
+    "uses the last line if k0s printed only log lines",
     [`time="1" level=info msg="a"`, `time="2" level=fatal msg="b"`],
     `time="2" level=fatal msg="b"`,
   ],
-  ["it says nothing", [], "it exited with 1"],
-])("%s", (_name, lines, said) => {
-  expect(failed(...lines)).toBe(said);
+  ["reports the exit code if there is no output", [], "it exited with 1"],
+])("%s", (_name, lines, expected) => {
+  expect(failed(...lines)).toBe(expected);
 });
 
-test("an API server that waits for one thing was quoted with the thirty that are fine", async () => {
+test("names only the failing checks of an API server that is not ready", async () => {
   const status = await Bun.file(join(import.meta.dir, "../testdata/status-controller.json")).text();
   const checks = ["[+]ping ok", "[-]etcd failed: reason withheld", "[+]informer-sync ok"];
   const more = [

@@ -1,7 +1,6 @@
 /**
- * k0s as a running service: is it up, does it answer, and if not, why.
- *
- * k0s is driven through systemd only: `k0s start` and `k0s stop` refuse a failed unit and wait for nothing.
+ * Controls and monitors the k0s service: whether it is up, whether it responds, and if not, why.
+ * k0s is controlled only through systemd, because `k0s start` and `k0s stop` refuse a failed unit and do not wait.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host, UnitStatus } from "../../lib/core/ports.ts";
@@ -16,15 +15,15 @@ import { explainJoin, joinProblem } from "../join-problem.ts";
 
 export const PROBE_TIMEOUT_MS = 10_000;
 const POLL_MS = 2_000;
-/** Images are pulled and etcd may have to be joined before k0s answers. */
+/** k0s may have to pull images and join etcd before it responds. */
 const READY_TIMEOUT_MS = 15 * 60_000;
 const JOURNAL_LINES = 20;
-/** k0s writes a lot when it starts; why it ended the time before is further up. */
+/** k0s logs a lot at startup, so the reason for its previous exit is far back in the journal. */
 const LAST_RUN_LINES = 300;
-/** A token may be known to one controller a moment later than to another. */
-const REFUSED_MS = 60_000;
+/** A refused token is tolerated this long, because one controller may learn of it later than another. */
+const JOIN_REFUSAL_GRACE_MS = 60_000;
 
-/** What an effect may use that only waits and reports. */
+/** What a function needs in order to wait for something and report its progress. */
 export type Waiting = Pick<StepContext, "host" | "report">;
 
 export const service = (unit: K0sUnit): string => `${unit}.service`;
@@ -32,24 +31,26 @@ export const service = (unit: K0sUnit): string => `${unit}.service`;
 export const isUp = (status: UnitStatus): boolean =>
   status.activeState === "active" || status.activeState === "activating";
 
-/** Kills what a stopped unit has left running. In a unit of k0s, that includes the shims of containerd. */
+/** Kills the processes that a stopped unit left running. For a k0s unit, that includes containerd's shims. */
 export async function killUnit(host: Host, unit: string): Promise<void> {
   // The exit code is ignored, because systemctl also fails when no process is left.
   await host.exec({ argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", unit], timeoutMs: 30_000 });
 }
 
-/** Above their last words k0s and kubectl log each try that failed, and warn of other things. */
-const LOGGED = /^(?:[IWEF]\d{4} |time=|\{|Warning: )/;
+/** Matches the log lines and warnings that k0s and kubectl print before their final error. */
+const LOG_LINE = /^(?:[IWEF]\d{4} |time=|\{|Warning: )/;
 
+/** Returns the one line that best explains why a k0s or kubectl command failed. */
 export const failureOf = (result: ExecResult): string => {
   if (result.failure !== undefined) return `${result.argv[0]} could not be run (${result.failure})`;
   if (result.timedOut) return `it gave no answer within ${Math.round(result.durationMs / 1000)} s`;
   const lines = result.stderr.trim().split("\n");
-  const said = lines.find((line) => /^error\b/i.test(line)) ?? lines.find((line) => !LOGGED.test(line)) ?? lines.at(-1);
-  return said?.replace(/^error: /i, "") || `it exited with ${result.exitCode}`;
+  const errorLine =
+    lines.find((line) => /^error\b/i.test(line)) ?? lines.find((line) => !LOG_LINE.test(line)) ?? lines.at(-1);
+  return errorLine?.replace(/^error: /i, "") || `it exited with ${result.exitCode}`;
 };
 
-/** Why k0s gave up is among its last lines; further up there may be what an earlier token met. */
+/** The reason why k0s gave up is in its last few lines. Older lines may be about an earlier token. */
 const LAST_LINES = 5;
 
 const readJournal = async (host: Host, unit: K0sUnit, lines = JOURNAL_LINES): Promise<readonly string[]> => {
@@ -57,38 +58,46 @@ const readJournal = async (host: Host, unit: K0sUnit, lines = JOURNAL_LINES): Pr
   return tail.ok ? tail.value : [];
 };
 
-/** Why k0s ended last, in its own words. */
+/** Reads the error message of k0s's most recent exit from its journal. */
 export const readLastError = async (host: Host, unit: K0sUnit): Promise<string | undefined> =>
   lastError(await readJournal(host, unit, LAST_RUN_LINES));
 
-/** `how`: what became of the unit, which does not come up by itself. `isJoining`: by a token, which may be refused. */
+/**
+ * Returns the failure for a k0s unit that will not come up by itself, with the reason from its journal. `how` describes
+ * the unit's state. With `isJoining`, known join problems are recognized.
+ */
 export async function unitFails(
   host: Host,
   unit: K0sUnit,
   { how, reason, isJoining = false }: { readonly how: string; readonly reason?: string; readonly isJoining?: boolean },
 ): Promise<Result<never, AppError>> {
   const journal = await readJournal(host, unit, LAST_RUN_LINES);
-  const said = reason ?? lastError(journal);
-  const problem = isJoining ? joinProblem([...journal.slice(-LAST_LINES), said ?? ""]) : undefined;
+  const errorLine = reason ?? lastError(journal);
+  const problem = isJoining ? joinProblem([...journal.slice(-LAST_LINES), errorLine ?? ""]) : undefined;
   if (problem !== undefined) {
     const { code, message, hint } = problem;
-    return fail(code, message, { details: said === undefined ? [] : [said], hint });
+    return fail(code, message, { details: errorLine === undefined ? [] : [errorLine], hint });
   }
-  return fail("k0s-fails", `${unit} ${how}${said === undefined ? "" : `: ${said}`}`, { hint: logsOf(unit) });
+  return fail("k0s-fails", `${unit} ${how}${errorLine === undefined ? "" : `: ${errorLine}`}`, {
+    hint: logsHint(unit),
+  });
 }
 
-const logsOf = (unit: K0sUnit): string => `\`cctl logs NODE --unit ${unit}\` has the rest`;
+const logsHint = (unit: K0sUnit): string => `\`cctl logs NODE --unit ${unit}\` has the rest`;
 
 export interface Wait {
-  /** Completes "waiting for …". */
+  /** The text that completes "waiting for …". */
   readonly what: string;
   readonly timeoutMs: number;
-  /** Whose journal may say more when the time is over. */
+  /** The unit whose logs the timeout error points to. */
   readonly unit?: K0sUnit;
-  /** `undefined` when it is there, else why not yet, in words; an error ends the wait. */
+  /**
+   * Returns undefined once the condition holds, or otherwise the reason why it does not yet. An error ends the wait.
+   */
   readonly probe: () => Promise<Result<string | undefined, AppError>>;
 }
 
+/** Polls a condition until it holds or times out, reporting after each poll what is still missing. */
 export async function waitFor(context: Waiting, wait: Wait): Promise<Result<void, AppError>> {
   const { clock } = context.host;
   const until = clock.monotonicMs() + wait.timeoutMs;
@@ -100,13 +109,13 @@ export async function waitFor(context: Waiting, wait: Wait): Promise<Result<void
     if (clock.monotonicMs() >= until) {
       const minutes = Math.max(1, Math.round(wait.timeoutMs / 60_000));
       const message = `waited ${minutes} min for ${wait.what}: ${state.value}`;
-      return fail("timeout", message, wait.unit === undefined ? {} : { hint: logsOf(wait.unit) });
+      return fail("timeout", message, wait.unit === undefined ? {} : { hint: logsHint(wait.unit) });
     }
     await clock.sleep(POLL_MS);
   }
 }
 
-/** `k0s status` under a timeout. An error says why there is none, which may only mean "not yet". */
+/** Runs `k0s status` with a timeout. An error may only mean that k0s is not up yet. */
 export async function readStatus(host: Host): Promise<Result<K0sStatus, AppError>> {
   const result = await callK0s(host, ["status", "-o", "json"], { timeoutMs: PROBE_TIMEOUT_MS });
   if (result.exitCode !== 0) return fail("k0s-silent", `k0s status: ${failureOf(result)}`);
@@ -119,7 +128,7 @@ export async function readVersion(host: Host): Promise<Result<string, AppError>>
   return parseVersion(result.stdout);
 }
 
-/** Why k0s does not answer yet; `undefined` when status and API do. */
+/** Returns why k0s is not ready yet, or undefined once both its status and the Kubernetes API respond. */
 export async function whatIsMissing(host: Host): Promise<string | undefined> {
   const status = await readStatus(host);
   if (!status.ok) return status.error.message;
@@ -129,14 +138,14 @@ export async function whatIsMissing(host: Host): Promise<string | undefined> {
   }
   const api = await callK0s(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: PROBE_TIMEOUT_MS });
   if (api.exitCode === 0) return undefined;
-  // The server answers with all of its checks, some thirty, each of which is of the kind `[+]NAME ok` or `[-]NAME failed: …`.
+  // The API server lists all of its thirty or so checks, each as `[+]NAME ok` or `[-]NAME failed: …`.
   const failing = [...api.stderr.matchAll(/\[-\](?:poststarthook\/)?(\S+) failed/g)].map(([, name]) => name);
   return `the API server is not ready: ${failing.length === 0 ? failureOf(api) : `it waits for ${failing.join(", ")}`}`;
 }
 
 /**
- * Waits until k0s answers: its unit is up, then its status, then the API. Says what it waits for. That k0s ends and is
- * started again is part of it; the same reason again and again is a failure (exits.ts).
+ * Waits until the k0s unit is up and its status and API respond, reporting progress. k0s may exit and be restarted
+ * meanwhile, but repeated exits for the same reason are a failure (see exits.ts).
  */
 export async function waitUntilReady(
   context: Waiting,
@@ -147,9 +156,9 @@ export async function waitUntilReady(
   const first = await host.systemd.status(service(unit));
   if (!first.ok) return first;
   const join = isJoining ? await watchJoin(host, unit) : undefined;
-  const told = (said: string): string => (isJoining ? explainJoin(said) : said);
+  const explain = (errorLine: string): string => (isJoining ? explainJoin(errorLine) : errorLine);
   let exits = noExits(first.value, host.clock.monotonicMs());
-  /** Read while it is between two runs: afterwards the next one may have written a lot. */
+  /** The exit reason is read between two runs, before the next run fills the journal. */
   let reason: string | undefined;
   return waitFor(context, {
     what: "k0s to answer",
@@ -166,28 +175,31 @@ export async function waitUntilReady(
       }
       const isBetween = isBetweenRuns(now.value);
       if (isBetween || now.value.restarts > exits.restarts) {
-        const said = lastError(await readJournal(host, unit, LAST_RUN_LINES));
-        reason = isBetween ? said : (said ?? reason);
+        const errorLine = lastError(await readJournal(host, unit, LAST_RUN_LINES));
+        reason = isBetween ? errorLine : (errorLine ?? reason);
       }
       const atMs = host.clock.monotonicMs();
       exits = countExits(exits, now.value, reason, atMs);
-      // k0s joins by itself as soon as the cluster lets it.
+      // A transient join problem is not a crash loop: k0s joins as soon as the cluster allows it.
       const mayJoin = isJoining && reason !== undefined && joinProblem([reason])?.isPassing === true;
       if (isLoop(exits, atMs) && !mayJoin) {
         const how = "ends and is started again and again";
         return unitFails(host, unit, { how, isJoining, ...(reason === undefined ? {} : { reason }) });
       }
-      if (isBetween) return ok(`it ended and is started again${reason === undefined ? "" : ` (${told(reason)})`}`);
+      if (isBetween) return ok(`it ended and is started again${reason === undefined ? "" : ` (${explain(reason)})`}`);
       if (!isUp(now.value)) return ok(`${unit} is ${now.value.activeState}`);
       const missing = await whatIsMissing(host);
       if (missing === undefined) return ok(undefined);
-      const before = exits.count === 0 || reason === undefined ? "" : `; before, it ended (${told(reason)})`;
+      const before = exits.count === 0 || reason === undefined ? "" : `; before, it ended (${explain(reason)})`;
       return ok(refusal?.value ?? `${missing}${before}`);
     },
   });
 }
 
-/** Each call: whether the journal has a problem that was not there at first; an error when it goes on for a minute. */
+/**
+ * Creates a check for join problems that appear in the journal from now on. A permanent problem becomes an error after
+ * a minute.
+ */
 async function watchJoin(host: Host, unit: K0sUnit): Promise<() => Promise<Result<string, AppError> | undefined>> {
   const before = await readJournal(host, unit);
   let sinceMs: number | undefined;
@@ -198,12 +210,12 @@ async function watchJoin(host: Host, unit: K0sUnit): Promise<() => Promise<Resul
     const { code, message, hint, line, isPassing } = problem;
     if (isPassing === true) return ok(`${message}; ${hint}`);
     sinceMs ??= host.clock.monotonicMs();
-    if (host.clock.monotonicMs() - sinceMs < REFUSED_MS) return ok(message);
+    if (host.clock.monotonicMs() - sinceMs < JOIN_REFUSAL_GRACE_MS) return ok(message);
     return fail(code, message, { details: [line], hint });
   };
 }
 
-/** Stops and starts it with the files that are there now, and waits until it answers. */
+/** Restarts k0s with the current files and waits until it responds. */
 export async function restartAndWait(
   context: Waiting,
   options: { readonly unit: K0sUnit; readonly timeoutMs?: number },

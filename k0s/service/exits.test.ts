@@ -3,8 +3,8 @@ import { countExits, isLoop, lastError, noExits } from "./exits.ts";
 
 const MINUTE = 60_000;
 
-/** Each exit as the minute in which it is seen, and its reason. */
-function seen(exits: readonly (readonly [minute: number, reason: string | undefined])[]): boolean {
+/** Returns true if these exits count as a crash loop. Each is the minute in which it was observed and its reason. */
+function isCrashLoopAfter(exits: readonly (readonly [minute: number, reason: string | undefined])[]): boolean {
   let memory = noExits({ restarts: 4 }, 0);
   let restarts = 4;
   for (const [minute, reason] of exits) {
@@ -14,10 +14,10 @@ function seen(exits: readonly (readonly [minute: number, reason: string | undefi
   return isLoop(memory, (exits.at(-1)?.[0] ?? 0) * MINUTE);
 }
 
-describe("exits are a loop", () => {
+describe("crash loop detection", () => {
   test.each([
     [
-      "three in a row for the same reason, over two minutes",
+      "three exits for the same reason over two minutes are a loop",
       [
         [0, "a"],
         [1, "a"],
@@ -26,7 +26,7 @@ describe("exits are a loop", () => {
       true,
     ],
     [
-      "but for a port or a time in it",
+      "reasons that differ only in a port or a time are the same",
       [
         [0, "dial :40112"],
         [1, "dial :40113"],
@@ -35,7 +35,7 @@ describe("exits are a loop", () => {
       true,
     ],
     [
-      "also when it never says why",
+      "exits without any reason are a loop",
       [
         [0, undefined],
         [1, undefined],
@@ -43,9 +43,9 @@ describe("exits are a loop", () => {
       ],
       true,
     ],
-    ["not one", [[5, "a"]], false],
+    ["one exit is not a loop", [[5, "a"]], false],
     [
-      "not two, however far apart",
+      "two exits are not a loop, however far apart",
       [
         [0, "a"],
         [9, "a"],
@@ -53,7 +53,7 @@ describe("exits are a loop", () => {
       false,
     ],
     [
-      "not within a minute, however many",
+      "many exits within one minute are not a loop",
       [
         [0, "a"],
         [0.2, "a"],
@@ -64,7 +64,7 @@ describe("exits are a loop", () => {
       false,
     ],
     [
-      "not for several reasons",
+      "exits for alternating reasons are not a loop",
       [
         [0, "a"],
         [2, "b"],
@@ -74,11 +74,11 @@ describe("exits are a loop", () => {
       ],
       false,
     ],
-  ] as const)("%s", (_name, exits, is) => {
-    expect(seen(exits)).toBe(is);
+  ] as const)("%s", (_name, exits, expected) => {
+    expect(isCrashLoopAfter(exits)).toBe(expected);
   });
 
-  test("a start by hand lets systemd count anew, and is none", () => {
+  test("a manual start resets systemd's counter and is not counted as an exit", () => {
     const before = countExits(noExits({ restarts: 0 }, 0), { restarts: 2 }, "a", 0);
     const after = countExits(before, { restarts: 0 }, "a", 3 * MINUTE);
     expect(after.count).toBe(2);
@@ -86,7 +86,7 @@ describe("exits are a loop", () => {
   });
 });
 
-test("k0s's last words are its own, not those of its parts or of systemd", () => {
+test("the exit reason is k0s's own error, not that of a component or of systemd", () => {
   const journal = [
     "Error: an earlier run",
     'time="2026-12-24" level=error msg="Error: of a part" component=etcd',

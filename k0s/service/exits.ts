@@ -1,17 +1,17 @@
 /**
- * What exits of k0s mean. It gives each of its parts two minutes, ends when one was not ready in time, and relies on being
- * started again: on a slow disk, without a quorum, after a join that was cut off. So one exit says nothing; the same reason
- * again and again does. Pure.
+ * Detects a k0s crash loop. k0s gives each component two minutes to become ready, exits if one does not, and relies on
+ * being restarted: on a slow disk, without a quorum, or after an interrupted join. A single exit therefore means
+ * nothing, but repeated exits for the same reason do.
  */
 import type { UnitStatus } from "../../lib/core/ports.ts";
 
-/** What was seen of a unit since a wait for it began. */
+/** The exits of a k0s unit observed since a wait for it began. */
 export interface Exits {
-  /** systemd's own count at the last look. */
+  /** systemd's restart counter at the last poll. */
   readonly restarts: number;
-  /** What k0s said last, each time that it ended. */
+  /** The error message of the most recent exit. */
   readonly reason?: string;
-  /** How often in a row for this reason, and since when. */
+  /** The number of consecutive exits for this reason. `sinceMs` is the time of the first. */
   readonly count: number;
   readonly sinceMs: number;
 }
@@ -25,36 +25,41 @@ export const noExits = ({ restarts }: Pick<UnitStatus, "restarts">, atMs: number
   sinceMs: atMs,
 });
 
-/** k0s has ended, and systemd waits before it starts it again: its last words are the journal's last. */
+/**
+ * Returns true while systemd waits to restart a unit that exited. The exit reason is then at the end of the journal.
+ */
 export const isBetweenRuns = ({ activeState, subState }: UnitStatus): boolean =>
   activeState === "activating" && subState.startsWith("auto-restart");
 
-/** k0s ends each failed run with one such line; its parts write theirs with a time and a name before it. */
-const LAST_WORDS = /^(?:Error|panic|fatal error): (.+)/;
-/** The line of systemd, about a run that could say nothing: memory ran out, or somebody killed it. */
+/** k0s ends each failed run with such a line. Its components' lines start with a time and a name instead. */
+const FATAL_LINE = /^(?:Error|panic|fatal error): (.+)/;
+/** Matches systemd's line for a process that was killed, by hand or for lack of memory, and so logged no error. */
 const KILLED = /: Main process exited, code=(?:killed|dumped), status=(\S+)/;
 
-/** Why k0s ended, when it did last. */
+/** Finds the reason for k0s's most recent exit in its journal. */
 export function lastError(journal: readonly string[]): string | undefined {
-  const line = journal.findLast((each) => LAST_WORDS.test(each) || KILLED.test(each)) ?? "";
+  const line = journal.findLast((each) => FATAL_LINE.test(each) || KILLED.test(each)) ?? "";
   const killed = KILLED.exec(line)?.[1];
-  return killed === undefined ? LAST_WORDS.exec(line)?.[1]?.trim() : `it was killed (${killed})`;
+  return killed === undefined ? FATAL_LINE.exec(line)?.[1]?.trim() : `it was killed (${killed})`;
 }
 
-/** Ports, times and counters differ from one try to the next. */
-const isSame = (one: string | undefined, other: string | undefined): boolean =>
+/** Compares exit reasons without their numbers, because ports, times and counters differ between attempts. */
+const isSameReason = (one: string | undefined, other: string | undefined): boolean =>
   one?.replaceAll(/\d+/g, "0") === other?.replaceAll(/\d+/g, "0");
 
-/** `reason`: of the exit that this look shows; undefined also where k0s was killed and said nothing. */
+/**
+ * Adds the exits since the last poll to the history. `reason` is the latest exit's error, or undefined if k0s logged
+ * none.
+ */
 export function countExits(
   before: Exits,
   { restarts }: Pick<UnitStatus, "restarts">,
   reason: string | undefined,
   atMs: number,
 ): Exits {
-  // Somebody started it by hand: systemd counts anew.
+  // Either nothing has exited, or a manual start has reset systemd's counter.
   if (restarts <= before.restarts) return { ...before, restarts };
-  const isAgain = before.count > 0 && isSame(before.reason, reason);
+  const isAgain = before.count > 0 && isSameReason(before.reason, reason);
   return {
     restarts,
     ...(reason === undefined ? {} : { reason }),

@@ -1,50 +1,54 @@
-/** Asks a link about the virtual address. Bounded: a few packets, a few seconds. */
+/** Probes a network link for the virtual IP. Each probe sends a few packets and takes a few seconds. */
 import type { Host } from "../../lib/core/ports.ts";
 import type { Advertisement } from "./parse.ts";
 import { isLocal, parseAnswered, parseArping, parseHeard } from "./parse.ts";
 
-/** The image's own; what only raw sockets tell is a program of its own (supervisor/node/link.main.ts). */
-const CORIUM = "/usr/bin/corium";
-/** Adverts come every second, a slow master's every three; shorter than that nothing would be sure. */
-const HEAR_SECONDS = 4;
+/** Probes that need raw sockets run as a separate program, the image's corium binary (supervisor/node/link.main.ts). */
+const CORIUM_BINARY = "/usr/bin/corium";
+/** VRRP advertisements come every second, or every three from a slow master, so a shorter capture could miss them. */
+const LISTEN_SECONDS = 4;
 
 /**
- * The link addresses of other machines that answer for it, whether this one has it or not: none, one, or too many.
- * `own`: an address of this machine on that link. Undefined where the link can't be asked.
+ * Returns the MAC addresses of other machines that respond for an IP address, whether or not this machine has it. `own`
+ * is an address of this machine on that link. Returns undefined if the link cannot be probed.
  */
 export async function whoAnswers(
   host: Host,
   { device, address, own }: { readonly device: string; readonly address: string; readonly own?: string },
 ): Promise<readonly string[] | undefined> {
   if (address.includes(":")) {
-    const ran = await host.exec({ argv: [CORIUM, "link", "ask", device, address], timeoutMs: 30_000 });
-    return ran.exitCode === 0 ? parseAnswered(ran.stdout) : undefined;
+    const result = await host.exec({ argv: [CORIUM_BINARY, "link", "ask", device, address], timeoutMs: 30_000 });
+    return result.exitCode === 0 ? parseAnswered(result.stdout) : undefined;
   }
-  // Without an address of its own it asks as duplicate address detection does, and hears only the first answer.
-  const how = own === undefined ? ["-D"] : ["-b", "-s", own];
-  const argv = ["arping", ...how, "-c", "2", "-w", "3", "-I", device, address];
-  const ran = await host.exec({ argv, timeoutMs: 20_000 });
-  // 0 and 1 tell of the number of answers; 2 of a link that is not there (arping(8)).
-  return ran.exitCode === 0 || ran.exitCode === 1 ? parseArping(ran.stdout) : undefined;
+  // Without its own address, arping uses duplicate address detection and reports only the first reply.
+  const modeFlags = own === undefined ? ["-D"] : ["-b", "-s", own];
+  const argv = ["arping", ...modeFlags, "-c", "2", "-w", "3", "-I", device, address];
+  const result = await host.exec({ argv, timeoutMs: 20_000 });
+  // Exit codes 0 and 1 reflect the number of replies. 2 means that the link does not exist (arping(8)).
+  return result.exitCode === 0 || result.exitCode === 1 ? parseArping(result.stdout) : undefined;
 }
 
 /**
- * Has every neighbour send to this machine what is for the address. keepalived does so only when it takes it: where two held
- * it, those who were with the one that went would go on sending there until their entry is old, which takes a router hours.
+ * Sends a gratuitous ARP so that all neighbours direct the address's traffic to this machine. keepalived does that only
+ * when it takes over the address. After two machines held it, neighbours of the one that gave it up would keep sending
+ * there until their ARP entry expires, which takes hours on a router.
  */
 export async function announce(host: Pick<Host, "exec">, device: string, address: string): Promise<boolean> {
-  const ran = await host.exec({ argv: ["arping", "-U", "-c", "1", "-I", device, address], timeoutMs: 20_000 });
-  return ran.exitCode === 0;
+  const result = await host.exec({ argv: ["arping", "-U", "-c", "1", "-I", device, address], timeoutMs: 20_000 });
+  return result.exitCode === 0;
 }
 
-/** Who announces virtual addresses on the link. Undefined where that can't be heard. */
+/** Listens for VRRP advertisements on a link for a few seconds. Returns undefined if the capture fails. */
 export async function hearAdvertisements(host: Host, device: string): Promise<readonly Advertisement[] | undefined> {
-  const argv = [CORIUM, "link", "vrrp", device, String(HEAR_SECONDS)];
-  const ran = await host.exec({ argv, timeoutMs: (HEAR_SECONDS + 20) * 1_000 });
-  return ran.exitCode === 0 ? parseHeard(ran.stdout) : undefined;
+  const argv = [CORIUM_BINARY, "link", "vrrp", device, String(LISTEN_SECONDS)];
+  const result = await host.exec({ argv, timeoutMs: (LISTEN_SECONDS + 20) * 1_000 });
+  return result.exitCode === 0 ? parseHeard(result.stdout) : undefined;
 }
 
-/** Has this machine the address, on whichever link? One read, no program; undefined where it can't be read. */
+/**
+ * Returns true if this machine has the address on any link, or undefined if that cannot be read. It reads one file and
+ * starts no program.
+ */
 export async function isHeldHere(host: Host, address: string): Promise<boolean | undefined> {
   const text = await host.files.readText(address.includes(":") ? "/proc/net/if_inet6" : "/proc/net/fib_trie");
   return text.ok ? isLocal(address, text.value) : undefined;

@@ -12,17 +12,17 @@ const sample = (name: string): string => readFileSync(join(import.meta.dir, "tes
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text.replaceAll(" ", ""), "hex"));
 const vip = "10.0.0.50";
 
-describe("what a link says", () => {
-  test("arping: every machine that answers, each once, whatever the exit status", () => {
+describe("parsing link probes", () => {
+  test("arping: returns each responding machine once", () => {
     expect(parseArping(sample("arping-two-holders.txt"))).toEqual(["aa:78:ba:5f:16:28", "22:c2:e7:3f:89:3f"]);
     expect(parseArping(sample("arping-one-other.txt"))).toEqual(["aa:78:ba:5f:16:28"]);
     expect(parseArping(sample("arping-detection.txt"))).toEqual(["aa:78:ba:5f:16:28"]);
     expect(parseArping(sample("arping-nobody.txt"))).toEqual([]);
   });
 
-  /** As a raw socket gives it: a header of 20 bytes, then VRRP of version 2. */
+  /** A raw socket returns this 20-byte IP header before the VRRP version 2 packet. */
   const ipv4 = "45c0 0028 0001 0000 ff70 0000 0a00 0002 e000 0012";
-  test("an advertisement of each version, with who sent it", () => {
+  test("parses VRRP advertisements of both versions with their sender", () => {
     expect(parseAdvertisement(bytes(`${ipv4} 2133c801 0101 0000 0a000032`))).toEqual({
       from: "10.0.0.2",
       virtualRouterId: 51,
@@ -36,7 +36,7 @@ describe("what a link says", () => {
     });
   });
 
-  test("what is no advertisement is none: another protocol, another type, a packet that is cut off", () => {
+  test("ignores other protocols, other types and truncated packets", () => {
     expect(parseAdvertisement(bytes(`${ipv4.replace("ff70", "ff06")} 2133c801`))).toBeUndefined();
     expect(parseAdvertisement(bytes(`${ipv4} 2233c801`))).toBeUndefined();
     expect(parseAdvertisement(bytes(ipv4))).toBeUndefined();
@@ -48,7 +48,7 @@ describe("what a link says", () => {
     );
   });
 
-  test("IPv6: the question goes to the group of the address, and only an answer about it counts", () => {
+  test("IPv6: solicits the address's multicast group and accepts only a reply about that address", () => {
     const { group, message } = solicitation("fd00::ab:cd12:3450", "52:54:00:00:00:01");
     expect(Buffer.from(group).toString("hex")).toBe("ff0200000000000000000001ff123450");
     expect(message).toEqual(bytes("8700 0000 0000 0000 fd00 0000 0000 0000 0000 00ab cd12 3450 0101 5254 0000 0001"));
@@ -59,7 +59,7 @@ describe("what a link says", () => {
     expect(parseNeighbour(bytes(`8800 0000 6000 0000 ${target} 0200`), "fd00::50")).toBeUndefined();
   });
 
-  test("the kernel's own list says whether the address is here; a prefix of it is another address", () => {
+  test("finds a local address in the kernel's tables and does not match a prefix of it", () => {
     const trie = sample("fib-trie.txt");
     for (const address of ["10.0.0.50", "10.0.0.2", "127.0.0.1"])
       expect([address, isLocal(address, trie)]).toEqual([address, true]);
@@ -71,8 +71,8 @@ describe("what a link says", () => {
   });
 });
 
-describe("asking", () => {
-  test("with an own address every holder is heard; without, as duplicate address detection does", async () => {
+describe("probing a link", () => {
+  test("probes from its own address if it has one, and otherwise uses duplicate address detection", async () => {
     const host = fakeHost({ programs: { arping: () => ({ exitCode: 1, stdout: sample("arping-two-holders.txt") }) } });
     expect(await whoAnswers(host, { device: "eth0", address: vip, own: "10.0.0.2" })).toHaveLength(2);
     await whoAnswers(host, { device: "eth0", address: vip });
@@ -82,7 +82,7 @@ describe("asking", () => {
     ]);
   });
 
-  test("a link that can't be asked, or a program that fails, is not an answer", async () => {
+  test("returns undefined if the link cannot be probed or the program fails", async () => {
     const host = fakeHost({
       programs: {
         arping: () => ({ exitCode: 2, stderr: "arping: Device nope not available.\n" }),
@@ -98,52 +98,63 @@ describe("asking", () => {
   });
 });
 
-/** Look after look; the events by kind. */
-function live(...looks: readonly (VipLook | boolean)[]): { readonly kinds: string[]; readonly last: VipDecision } {
+/** Feeds a series of observations to the watch and returns the kinds of the events that it emits. */
+function runWatch(...observations: readonly (VipLook | boolean)[]): {
+  readonly kinds: string[];
+  readonly last: VipDecision;
+} {
   let last: VipDecision = { memory: {}, events: [] };
   const kinds: string[] = [];
-  for (const look of looks) {
-    last = typeof look === "boolean" ? noteHolding(last.memory, look, vip) : noteAnswers(last.memory, look, vip);
+  for (const observation of observations) {
+    last =
+      typeof observation === "boolean"
+        ? noteHolding(last.memory, observation, vip)
+        : noteAnswers(last.memory, observation, vip);
     kinds.push(...last.events.map(({ kind }) => kind));
   }
   return { kinds, last };
 }
 const here = { isHeld: true, others: [] };
-const there = { isHeld: false, others: ["52:54:00:00:00:02"] };
+const elsewhere = { isHeld: false, others: ["52:54:00:00:00:02"] };
 const both = { isHeld: true, others: ["52:54:00:00:00:02"] };
 const nobody = { isHeld: false, others: [] };
 
-describe("holders", () => {
-  test("a second holder is an error when two looks see it, and its end is said", () => {
-    const { kinds, last } = live(true, here, here, both, both, both, here, here);
+describe("watching the virtual IP's holders", () => {
+  test("reports a second holder as an error after two observations, and reports the recovery", () => {
+    const { kinds, last } = runWatch(true, here, here, both, both, both, here, here);
     expect(kinds).toEqual(["vip-held", "vip-contested", "vip-settled"]);
     expect(last.events[0]?.message).toContain("one holder again: this node");
-    expect(live(true, both, both).last.events[0]).toMatchObject({
+    expect(runWatch(true, both, both).last.events[0]).toMatchObject({
       severity: "error",
       message: expect.stringContaining("this node and 52:54:00:00:00:02"),
     });
   });
 
-  test("two other machines that have it are seen from a third", () => {
+  test("a third machine detects two other holders", () => {
     const others = ["52:54:00:00:00:02", "52:54:00:00:00:03"];
-    const look = { isHeld: false, others };
-    expect(live(false, look, look).last.events[0]?.message).toContain("52:54:00:00:00:02 and 52:54:00:00:00:03");
+    const observation = { isHeld: false, others };
+    expect(runWatch(false, observation, observation).last.events[0]?.message).toContain(
+      "52:54:00:00:00:02 and 52:54:00:00:00:03",
+    );
   });
 
-  test("a failover is an event of who takes it and who leaves it, and of nothing else", () => {
-    expect(live(true, here, here, false, nobody, there, there, there).kinds).toEqual(["vip-held", "vip-left"]);
-    expect(live(false, there, there, true, both, here, here).kinds).toEqual(["vip-held"]);
+  test("a failover emits only the events for taking and releasing the address", () => {
+    expect(runWatch(true, here, here, false, nobody, elsewhere, elsewhere, elsewhere).kinds).toEqual([
+      "vip-held",
+      "vip-left",
+    ]);
+    expect(runWatch(false, elsewhere, elsewhere, true, both, here, here).kinds).toEqual(["vip-held"]);
   });
 
-  test("nobody answers: a warning, once", () => {
-    expect(live(false, nobody, nobody, nobody).kinds).toEqual(["vip-unheld"]);
+  test("warns once when nobody holds the address", () => {
+    expect(runWatch(false, nobody, nobody, nobody).kinds).toEqual(["vip-unheld"]);
   });
 
-  test("the link is asked once a minute while all is well, never more often than each three seconds", () => {
-    expect(askAgainMs(live(true, here, here).last.memory)).toBe(60_000);
-    expect(askAgainMs(live(true, both, both).last.memory)).toBe(15_000);
-    for (const looks of [[], [true], [true, here], [false, there, there, nobody]] as const) {
-      expect(askAgainMs(live(...looks).last.memory)).toBeLessThan(60_000);
+  test("probes once a minute while healthy, and sooner after a change or a problem", () => {
+    expect(askAgainMs(runWatch(true, here, here).last.memory)).toBe(60_000);
+    expect(askAgainMs(runWatch(true, both, both).last.memory)).toBe(15_000);
+    for (const observations of [[], [true], [true, here], [false, elsewhere, elsewhere, nobody]] as const) {
+      expect(askAgainMs(runWatch(...observations).last.memory)).toBeLessThan(60_000);
     }
   });
 });

@@ -1,4 +1,4 @@
-/** Who holds the virtual address: look after look → what is so, and what to say. Pure. */
+/** Pure logic that turns successive observations of the virtual IP into a state and events. */
 
 /**
  * - `held`: by this node alone. `elsewhere`: by one other machine. `contested`: by more than one.
@@ -8,19 +8,19 @@ export type VipState = "held" | "elsewhere" | "contested" | "unheld";
 
 export interface VipLook {
   readonly isHeld: boolean;
-  /** Link addresses of other machines that answered for it. */
+  /** The MAC addresses of other machines that responded for the virtual IP. */
   readonly others: readonly string[];
 }
 
-/** Kept over restarts of the daemon, not over boots. */
+/** The state of the virtual IP watch. It survives daemon restarts but not reboots. */
 export interface VipMemory {
-  /** Whether this node had it when last looked; said as it changes. */
+  /** True if this node held the virtual IP at the last check. Each change emits an event. */
   readonly isHeld?: boolean;
-  /** The other holders at the last time that the link was asked. */
+  /** The other holders found by the last probe. */
   readonly others?: readonly string[];
-  /** The state seen the last time; what two of them agree on is so. */
+  /** The state at the last probe. A state counts only when two consecutive probes agree. */
   readonly seen?: VipState;
-  /** So, and said. */
+  /** The last state that was confirmed and reported. */
   readonly told?: VipState;
 }
 
@@ -35,16 +35,19 @@ export interface VipDecision {
   readonly events: readonly VipEvent[];
 }
 
-/** Cheap, every few seconds: did it come or go here? Then the link is asked soon. */
+/**
+ * Records whether this node holds the virtual IP. This cheap check runs every few seconds, and a change brings the next
+ * link probe forward.
+ */
 export function noteHolding(memory: VipMemory, isHeld: boolean, vip: string): VipDecision {
   if (memory.isHeld === isHeld) return { memory, events: [] };
-  const isNews = memory.isHeld !== undefined || isHeld;
+  const shouldReport = memory.isHeld !== undefined || isHeld;
   const event: VipEvent = isHeld
     ? { kind: "vip-held", severity: "info", message: `this node holds the virtual address ${vip} now` }
     : { kind: "vip-left", severity: "info", message: `this node does not hold the virtual address ${vip} any more` };
-  // What the others said was said of the time before.
+  // The earlier probe results are stale after the change.
   const { others: _, seen: __, ...rest } = memory;
-  return { memory: { ...rest, isHeld }, events: isNews ? [event] : [] };
+  return { memory: { ...rest, isHeld }, events: shouldReport ? [event] : [] };
 }
 
 export function stateOf({ isHeld, others }: VipLook): VipState {
@@ -54,20 +57,28 @@ export function stateOf({ isHeld, others }: VipLook): VipState {
   return isHeld ? "held" : "elsewhere";
 }
 
-/** While it moves there may be two holders, or none, for a moment: only what two looks agree on is said. */
-export function noteAnswers(memory: VipMemory, look: VipLook, vip: string): VipDecision {
-  const seen = stateOf(look);
-  const next: VipMemory = { ...memory, isHeld: look.isHeld, others: look.others, seen };
+/**
+ * Records a link probe. A state is reported only when two consecutive probes agree, because a failover may briefly show
+ * two holders or none.
+ */
+export function noteAnswers(memory: VipMemory, observation: VipLook, vip: string): VipDecision {
+  const seen = stateOf(observation);
+  const next: VipMemory = { ...memory, isHeld: observation.isHeld, others: observation.others, seen };
   if (seen !== memory.seen || seen === memory.told) return { memory: next, events: [] };
-  const events = newsOf(seen, memory.told, look, vip);
+  const events = eventsForChange(seen, memory.told, observation, vip);
   return { memory: { ...next, told: seen }, events };
 }
 
-function newsOf(now: VipState, before: VipState | undefined, look: VipLook, vip: string): readonly VipEvent[] {
-  const machines = look.others.join(" and ");
+function eventsForChange(
+  now: VipState,
+  before: VipState | undefined,
+  observation: VipLook,
+  vip: string,
+): readonly VipEvent[] {
+  const machines = observation.others.join(" and ");
   const what = `the virtual address ${vip}`;
   if (now === "contested") {
-    const who = look.isHeld ? `this node and ${machines}` : machines;
+    const who = observation.isHeld ? `this node and ${machines}` : machines;
     const message = `${what} has more than one holder: ${who}; VRRP does not pass between them, or somebody else uses the address`;
     return [{ kind: "vip-contested", severity: "error", message }];
   }
@@ -79,7 +90,10 @@ function newsOf(now: VipState, before: VipState | undefined, look: VipLook, vip:
   return [{ kind: "vip-settled", severity: "info", message: `${what} has one holder again: ${holder}` }];
 }
 
-/** How long until the link is asked again: soon after a change and while something is wrong, else once a minute. */
+/**
+ * Returns the delay until the next link probe: short after a change or while there is a problem, and otherwise a
+ * minute.
+ */
 export function askAgainMs({ seen, told }: VipMemory): number {
   if (seen === undefined) return 2_000;
   if (seen !== told) return 3_000;

@@ -1,43 +1,44 @@
 /**
- * Determines which Nodes and workloads of a cluster do not run. Pure. Restored data carries the statuses of the moment of its
- * backup, so a status counts only if its kubelet has reported since, and replicas are counted from the pods themselves.
+ * Determines which Nodes and workloads of a cluster are not running. Restored data holds the statuses from the time of
+ * its backup, so a status counts only if its kubelet has reported since, and replicas are counted from the pods
+ * themselves.
  */
 import { getAt } from "../../config/path.ts";
 
-/** The little that is kept of one Kubernetes object while a large cluster is listed. */
-interface Summary {
-  /** `KIND [NAMESPACE/]NAME` */
+/** The few fields kept of each Kubernetes object, so that listing a large cluster needs little memory. */
+interface ObjectSummary {
+  /** The object's identity, as `KIND [NAMESPACE/]NAME`. */
   readonly id: string;
   readonly createdAtMs: number;
-  /** The `id` of its controlling owner. */
+  /** The `id` of the object's controlling owner. */
   readonly owner: string | undefined;
 }
 
-export interface NodeSummary extends Summary {
+export interface NodeSummary extends ObjectSummary {
   readonly name: string;
   readonly address: string | undefined;
   readonly isReady: boolean;
   readonly heartbeatMs: number;
 }
 
-export interface PodSummary extends Summary {
+export interface PodSummary extends ObjectSummary {
   readonly node: string | undefined;
-  /** A pod that has ended, is being deleted or belongs to a Job is not expected to run. */
+  /** False for a pod that has terminated, is being deleted or belongs to a Job, because it is not expected to run. */
   readonly isExpected: boolean;
   readonly isReady: boolean;
-  /** When its newest container started. */
+  /** The start time of the pod's newest container. */
   readonly startedAtMs: number;
   readonly reason: string;
 }
 
-/** A ReplicaSet, StatefulSet or DaemonSet. */
-export interface SetSummary extends Summary {
+/** The summary of a ReplicaSet, StatefulSet or DaemonSet. */
+export interface SetSummary extends ObjectSummary {
   readonly replicas: number;
 }
 
 export interface ClusterSnapshot {
   readonly nodes: readonly NodeSummary[];
-  /** When each Node's lease was renewed, by name. */
+  /** The last renewal time of each Node's Lease, by Node name. */
   readonly leases: ReadonlyMap<string, number>;
   readonly pods: readonly PodSummary[];
   readonly sets: readonly SetSummary[];
@@ -48,7 +49,10 @@ export interface Expectation {
   readonly sinceMs: number;
   /** Objects created after this time are ignored. */
   readonly untilMs: number;
-  /** The `recordOf` of what was missing before. Those are not waited for, or only until one of their pods is ready. */
+  /**
+   * The `missingWorkloadKey` of each object that was already missing before. These are not waited for, or only until
+   * one of their pods is ready.
+   */
   readonly ignored: readonly string[];
   /** A Node that must exist. On a new machine its containers must also have started after `sinceMs`. */
   readonly ownNode?: { readonly name: string; readonly isNewMachine: boolean } | undefined;
@@ -63,7 +67,7 @@ export interface Missing {
   readonly silentNode?: Pick<NodeSummary, "name" | "address">;
 }
 
-/** Names what is missing for `Expectation.ignored`. Backups store this text. */
+/** Returns the key of a missing object for `WorkloadExpectation.ignored`. Backups store this text. */
 export const recordOf = ({ id, isPartial }: Missing): string => (isPartial === true ? `${id} (partly)` : id);
 
 function textAt(object: unknown, ...path: readonly string[]): string | undefined {
@@ -81,7 +85,7 @@ const timeAt = (object: unknown, ...path: readonly string[]): number => Date.par
 const conditionOf = (object: unknown, type: string): unknown =>
   listAt(object, "status", "conditions").find((condition) => textAt(condition, "type") === type);
 
-function summarize(kind: string, object: unknown): Summary {
+function summarize(kind: string, object: unknown): ObjectSummary {
   const namespace = textAt(object, "metadata", "namespace");
   const idOf = (ofKind = "", name = ""): string => `${ofKind} ${namespace === undefined ? "" : `${namespace}/`}${name}`;
   const owner = listAt(object, "metadata", "ownerReferences").find((each) => getAt(each, ["controller"]) === true);
@@ -131,11 +135,14 @@ export function summarizeSet(kind: "ReplicaSet" | "StatefulSet" | "DaemonSet", s
   return { ...summarize(kind, set), replicas: typeof replicas === "number" && !isLeaving ? replicas : 0 };
 }
 
-/** Lists the Nodes first, because a Node that is down explains the workloads after it. */
+/**
+ * Lists the Nodes and workloads that are not running. Nodes come first, because a Node that is down explains the
+ * workloads after it.
+ */
 export function findMissing({ nodes, leases, pods, sets }: ClusterSnapshot, expected: Expectation): readonly Missing[] {
   const { sinceMs, untilMs, ownNode } = expected;
   const ignored = new Set(expected.ignored);
-  const isCounted = ({ createdAtMs }: Summary): boolean => createdAtMs <= untilMs;
+  const isCounted = ({ createdAtMs }: ObjectSummary): boolean => createdAtMs <= untilMs;
   const reporting = new Set(
     nodes.flatMap(({ name, heartbeatMs }) => (Math.max(heartbeatMs, leases.get(name) ?? 0) > sinceMs ? [name] : [])),
   );

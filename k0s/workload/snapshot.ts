@@ -17,7 +17,11 @@ import {
 
 const PAGE = { timeoutMs: 10_000, maxBytes: 16 * 1024 * 1024 } as const;
 
-async function list<T>(host: Host, path: string, summarize: (item: unknown) => T): Promise<Result<T[], AppError>> {
+async function listAllPages<T>(
+  host: Host,
+  path: string,
+  summarize: (item: unknown) => T,
+): Promise<Result<T[], AppError>> {
   const summaries: T[] = [];
   for (let query = ""; ;) {
     const response = await askAs(host, ADMIN_KUBECONFIG, `${path}?limit=100${query}`, PAGE);
@@ -35,17 +39,21 @@ async function list<T>(host: Host, path: string, summarize: (item: unknown) => T
 }
 
 export async function readClusterSnapshot(host: Host): Promise<Result<ClusterSnapshot, AppError>> {
-  const nodes = await list(host, "/api/v1/nodes", summarizeNode);
+  const nodes = await listAllPages(host, "/api/v1/nodes", summarizeNode);
   if (!nodes.ok) return nodes;
-  const leases = await list(host, "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases", summarizeLease);
+  const leases = await listAllPages(
+    host,
+    "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases",
+    summarizeLease,
+  );
   if (!leases.ok) return leases;
   const sets: SetSummary[][] = [];
   for (const kind of ["ReplicaSet", "StatefulSet", "DaemonSet"] as const) {
-    const listed = await list(host, `/apis/apps/v1/${kind.toLowerCase()}s`, (set) => summarizeSet(kind, set));
+    const listed = await listAllPages(host, `/apis/apps/v1/${kind.toLowerCase()}s`, (set) => summarizeSet(kind, set));
     if (!listed.ok) return listed;
     sets.push(listed.value);
   }
-  const pods = await list(host, "/api/v1/pods", summarizePod);
+  const pods = await listAllPages(host, "/api/v1/pods", summarizePod);
   return pods.ok
     ? ok({ nodes: nodes.value, leases: new Map(leases.value), sets: sets.flat(), pods: pods.value })
     : pods;

@@ -1,7 +1,10 @@
-/** How a bundle is put together from the pieces that a node has, and what is left to send or fetch. */
+/**
+ * Plans how to assemble a bundle from the chunks that a node already has, and which byte ranges remain to be
+ * transferred.
+ */
 import type { Piece } from "./pieces.ts";
 
-/** A file or device whose pieces are known. */
+/** A file or device on the node whose chunks are known and can be copied from. */
 export interface Source {
   readonly path: string;
   readonly pieces: readonly Piece[];
@@ -16,32 +19,34 @@ export interface Copy extends Stretch {
   readonly from: { readonly path: string; readonly offset: number };
 }
 
-export const lengthOf = (stretches: readonly Stretch[]): number =>
-  stretches.reduce((sum, { length }) => sum + length, 0);
+export const lengthOf = (ranges: readonly Stretch[]): number => ranges.reduce((sum, { length }) => sum + length, 0);
 
-/** A copy is held in memory. */
-const LONGEST_COPY_BYTES = 4 * 1024 * 1024;
+/** Each copy is limited in size because it is held in memory. */
+const MAX_COPY_BYTES = 4 * 1024 * 1024;
 
-function placed(pieces: readonly Piece[]): readonly (Stretch & { readonly name: string })[] {
+function withOffsets(pieces: readonly Piece[]): readonly (Stretch & { readonly name: string })[] {
   let end = 0;
   return pieces.map(([length, name]) => ({ offset: (end += length) - length, length, name }));
 }
 
-/** `present`: the pieces of the file as it is now; those that are in their place already are left alone. */
+/**
+ * Plans which ranges of a bundle can be copied from local sources and which are missing. `present` lists the target
+ * file's current chunks. Those already at the right offset are left alone.
+ */
 export function planFill(
   wanted: readonly Piece[],
   present: readonly Piece[],
   sources: readonly Source[],
 ): { readonly copies: readonly Copy[]; readonly missing: readonly Stretch[] } {
-  const inPlace = new Map(placed(present).map(({ offset, name }) => [offset, name]));
+  const inPlace = new Map(withOffsets(present).map(({ offset, name }) => [offset, name]));
   const known = new Map(
     sources.flatMap(({ path, pieces }) =>
-      placed(pieces).map(({ offset, length, name }) => [`${length} ${name}`, { path, offset }] as const),
+      withOffsets(pieces).map(({ offset, length, name }) => [`${length} ${name}`, { path, offset }] as const),
     ),
   );
   const copies: Copy[] = [];
   const missing: Stretch[] = [];
-  for (const { offset, length, name } of placed(wanted)) {
+  for (const { offset, length, name } of withOffsets(wanted)) {
     if (inPlace.get(offset) === name) continue;
     const from = known.get(`${length} ${name}`);
     if (from === undefined) append(missing, { offset, length }, () => true);
@@ -49,14 +54,14 @@ export function planFill(
       const continues = (last: Copy): boolean =>
         last.from.path === from.path &&
         last.from.offset + last.length === from.offset &&
-        last.length + length <= LONGEST_COPY_BYTES;
+        last.length + length <= MAX_COPY_BYTES;
       append(copies, { offset, length, from }, continues);
     }
   }
   return { copies, missing };
 }
 
-/** Joined to the last one where it begins at that one's end, and may be. */
+/** Appends a range, merging it into the previous one if they are adjacent and `mayJoin` allows it. */
 function append<T extends Stretch>(list: T[], next: T, mayJoin: (last: T) => boolean): void {
   const last = list.at(-1);
   if (last === undefined || last.offset + last.length !== next.offset || !mayJoin(last)) list.push(next);

@@ -1,27 +1,32 @@
-/** The index: which releases a source offers, since when and until when (docs/automatic-upgrades.md). */
+/**
+ * The release index: the releases that an upgrade source offers, and the period for which that list is valid
+ * (docs/automatic-upgrades.md).
+ */
 import * as z from "zod";
 import { parseJson } from "../core/json.ts";
 import { type Release, releaseSchema } from "./model.ts";
 
-/** Its name in the folder of the bundles. */
+/** The file name of the release index, in the same directory as the bundles. */
 export const INDEX_FILE = "index.json";
-/** Room for more than a thousand releases. */
+/** The size limit of a release index, which is enough for more than a thousand releases. */
 export const MAX_INDEX_BYTES = 1024 * 1024;
 
 export interface Listed extends Release {
-  /** The name of its bundle, in the folder of the index. */
+  /** The bundle's file name, in the same directory as the index. */
   readonly file: string;
 }
 
 export interface ReleaseIndex {
   readonly format: 1;
-  /** Orders the indexes of one source: a node never goes back to an earlier one. */
+  /** The issue time, which orders a source's indexes. A node never accepts an index older than its last one. */
   readonly issuedAt: string;
   readonly expiresAt: string;
   readonly releases: readonly Listed[];
 }
 
-/** No path and no URL: an index leads nowhere but into its own folder. */
+/**
+ * Matches a plain bundle file name. Paths and URLs are not allowed, so an index can only refer to its own directory.
+ */
 export const BUNDLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._+-]*\.raucb$/;
 
 export const indexSchema = z.object({
@@ -31,18 +36,18 @@ export const indexSchema = z.object({
   releases: z.array(releaseSchema.extend({ file: z.string().regex(BUNDLE_NAME) })),
 });
 
-/** What a node keeps of the last index that it accepted: of the releases only those that were newer than its own. */
+/** The last release index that a node accepted, reduced to the releases that were newer than its own. */
 export interface KeptIndex extends ReleaseIndex {
   readonly source: string;
   readonly fetchedAt: string;
 }
 
-const keptSchema = indexSchema.extend({ source: z.string(), fetchedAt: z.iso.datetime() });
+const cachedSchema = indexSchema.extend({ source: z.string(), fetchedAt: z.iso.datetime() });
 
 export const parseKeptIndex = (text: string | undefined): KeptIndex | undefined =>
-  keptSchema.safeParse(parseJson(text ?? "")).data;
+  cachedSchema.safeParse(parseJson(text ?? "")).data;
 
-/** A file in the folder that `source` names, with or without a slash at its end. */
+/** Returns the URL of a file in the directory `source`, which may or may not end in a slash. */
 export function urlIn(source: string, file: string): string {
   const { origin, pathname } = new URL(source);
   return `${origin}${pathname.replace(/\/$/, "")}/${encodeURIComponent(file)}`;

@@ -19,14 +19,14 @@ const release = fc
   })
   .map((more) => listed(more.version, more));
 const index = fc.array(release, { maxLength: 25, size: "max" });
-const standing = fc.record({
+const nodeState = fc.record({
   running: version.map((name) => listed(name)),
   failed: fc.array(version.map((name) => ({ version: name, reason: "k0s loops" }))),
 });
-type Standing = typeof standing extends fc.Arbitrary<infer T> ? T : never;
+type NodeState = typeof nodeState extends fc.Arbitrary<infer T> ? T : never;
 
-/** The rules as docs/automatic-upgrades.md states them, written without the judge. */
-const mayTake = (one: Listed, { running, failed }: Standing): boolean =>
+/** Restates the rules from docs/automatic-upgrades.md independently of the code under test. */
+const isEligible = (one: Listed, { running, failed }: NodeState): boolean =>
   one.architecture === "amd64" &&
   one.compatible === "corium-amd64" &&
   gt(one.version, running.version) &&
@@ -34,11 +34,11 @@ const mayTake = (one: Listed, { running, failed }: Standing): boolean =>
   one.k0sVersion.startsWith("v1.36.") &&
   failed.every((tried) => tried.version !== one.version);
 
-test("the choice may be taken, and nothing newer may", () => {
+test("selects the newest eligible release", () => {
   let chosen = 0;
-  const property = fc.property(index, standing, (releases, node) => {
+  const property = fc.property(index, nodeState, (releases, node) => {
     const { release: choice, withheld } = selectRelease(releases, node);
-    const allowed = releases.filter((one) => mayTake(one, node));
+    const allowed = releases.filter((one) => isEligible(one, node));
     if (choice === undefined) return expect(allowed).toEqual([]);
     chosen += 1;
     expect(allowed).toContain(choice);
@@ -50,17 +50,17 @@ test("the choice may be taken, and nothing newer may", () => {
 });
 
 test("the order of the index does not matter", () => {
-  const property = fc.property(index, standing, (releases, node) =>
+  const property = fc.property(index, nodeState, (releases, node) =>
     expect(selectRelease(releases.toReversed(), node)).toEqual(selectRelease(releases, node)),
   );
   fc.assert(property, SEEDED);
 });
 
-test("step by step a node gets as far as any way leads", () => {
-  const property = fc.property(index, standing, (releases, node) => {
+test("repeated selection reaches the newest release that any upgrade path can reach", () => {
+  const property = fc.property(index, nodeState, (releases, node) => {
     const reachable = new Set([node.running]);
     for (const running of reachable) {
-      for (const one of releases) if (mayTake(one, { ...node, running })) reachable.add(one);
+      for (const one of releases) if (isEligible(one, { ...node, running })) reachable.add(one);
     }
     let { running } = node;
     for (let next; (next = selectRelease(releases, { ...node, running }).release);) running = next;
@@ -69,7 +69,7 @@ test("step by step a node gets as far as any way leads", () => {
   fc.assert(property, SEEDED);
 });
 
-test("a release that is too far ahead is named beside the step towards it", () => {
+test("a release that is too far ahead is reported along with the intermediate release", () => {
   const [step, far] = [listed("1.4.0"), listed("2.0.0", { minFrom: "1.3.0" })];
   expect(selectRelease([step, far], { running: listed("1.0.0"), failed: [] })).toEqual({
     release: step,

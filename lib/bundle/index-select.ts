@@ -1,4 +1,4 @@
-/** Which release of an index a node takes by itself. */
+/** Selects the release from an index that a node upgrades to automatically. */
 import { compareBuild, gt, valid } from "semver";
 import type { Listed } from "./index-model.ts";
 import { judgeRelease } from "./judge.ts";
@@ -6,20 +6,23 @@ import type { Installed } from "./model.ts";
 
 export interface Standing {
   readonly running: Installed;
-  /** Releases that failed their trial here, or were rolled back from. */
+  /** The releases that failed their trial boot on this node or were rolled back. */
   readonly failed: readonly { readonly version: string; readonly reason: string }[];
 }
 
 export interface Choice {
   readonly release?: Listed;
-  /** The newest release for this machine, where that is not the one chosen. */
+  /** The newest release for this machine and why it was not selected. Absent if it was. */
   readonly withheld?: { readonly version: string; readonly reason: string };
 }
 
 export const compareK0s = (a: string, b: string): number =>
   valid(a) && valid(b) ? compareBuild(a, b) : a.localeCompare(b);
 
-/** The newest first, in an order that does not depend on that of the index. */
+/**
+ * Lists the releases for this machine that are newer than the running one, newest first. The order does not depend on
+ * that of the index.
+ */
 export function newerReleases(listed: readonly Listed[], running: Installed): readonly Listed[] {
   return listed
     .filter(
@@ -36,17 +39,18 @@ export function newerReleases(listed: readonly Listed[], running: Installed): re
 }
 
 /**
- * The newest release that needs nobody's consent. Where `minFrom` rules out a later one, this is the longest step towards it.
- * A version that failed is left alone in any build: who went back from it does not want it again overnight.
+ * Selects the newest release that needs no operator's consent. If `minFrom` rules out a later release, this is the
+ * biggest step towards it. A failed version is skipped in every build, because an operator who rolled it back does not
+ * want it reinstalled overnight.
  */
 export function selectRelease(listed: readonly Listed[], { running, failed }: Standing): Choice {
   let withheld: Choice["withheld"];
   for (const offered of newerReleases(listed, running)) {
     const { version, digest } = offered;
-    const tried = failed.filter((one) => one.version === version).map(({ reason }) => ({ digest, reason }));
-    const judged = judgeRelease({ running, offered, failed: tried, consent: {} });
-    if (judged.ok) return { release: offered, ...(withheld && { withheld }) };
-    withheld ??= { version, reason: judged.error.message };
+    const failures = failed.filter((one) => one.version === version).map(({ reason }) => ({ digest, reason }));
+    const checked = judgeRelease({ running, offered, failed: failures, consent: {} });
+    if (checked.ok) return { release: offered, ...(withheld && { withheld }) };
+    withheld ??= { version, reason: checked.error.message };
   }
   return withheld === undefined ? {} : { withheld };
 }

@@ -1,4 +1,7 @@
-/** An index as its file: `{ index, signature }`. One file, so that no mirror ever holds the one without the other. */
+/**
+ * Signs and verifies the release index file, `{ index, signature }`. Both are in one file so that a mirror never has
+ * one without the other.
+ */
 import { sign, verify, X509Certificate } from "node:crypto";
 import * as z from "zod";
 import { type AppError, fail } from "../core/app-error.ts";
@@ -9,26 +12,32 @@ import { indexSchema, type ReleaseIndex } from "./index-model.ts";
 /** The clocks of publisher and node may differ by this much. */
 const SKEW_MS = 86_400_000;
 
-/** The same key signs bundles: the prefix keeps a signature of theirs from counting here. */
+/** The same key signs bundles, so the prefix keeps a bundle's signature from being valid for an index. */
 const signedBytes = (index: unknown): Buffer => Buffer.from(`corium index\n${JSON.stringify(index)}`);
 
-/** `privateKey`: PEM. The signature is ECDSA with SHA-256, in DER, as base64. */
+/**
+ * Returns the text of a signed index file. `privateKey` is PEM, and the signature is base64-encoded DER of ECDSA with
+ * SHA-256.
+ */
 export function signIndex(index: ReleaseIndex, privateKey: string): string {
   const signature = sign("sha256", signedBytes(index), privateKey).toString("base64");
   return `${JSON.stringify({ index, signature }, undefined, 2)}\n`;
 }
 
 export interface IndexTrust {
-  /** The certificates, PEM, whose keys may have signed it. */
+  /** The PEM certificates whose keys are trusted to sign the index. */
   readonly keyring: string;
   readonly nowMs: number;
-  /** `issuedAt` of the last index that was accepted from this source. */
+  /** The `issuedAt` of the last index that was accepted from this source. */
   readonly lastIssuedAt?: string | undefined;
 }
 
 const envelopeSchema = z.object({ index: z.unknown(), signature: z.string().min(1) });
 
-/** Nothing of an index is read before its signature is known to be good. */
+/**
+ * Verifies a signed index file and returns the index. Its content is interpreted only after the signature has been
+ * checked.
+ */
 export function openIndex(text: string, trust: IndexTrust): Result<ReleaseIndex, AppError> {
   const envelope = envelopeSchema.safeParse(parseJson(text)).data;
   if (envelope === undefined) {
@@ -53,7 +62,7 @@ function isSignedBy(keyring: string, { index, signature }: z.infer<typeof envelo
     try {
       return verify("sha256", signedBytes(index), new X509Certificate(pem).publicKey, Buffer.from(signature, "base64"));
     } catch {
-      // JSON that is nested too deeply to be written again, or a signature that is no DER.
+      // The JSON is nested too deeply to serialize, or the signature is not valid DER.
       return false;
     }
   });
@@ -64,7 +73,8 @@ function checkTimes(index: ReleaseIndex, { nowMs, lastIssuedAt }: IndexTrust): R
   if (Date.parse(expiresAt) <= nowMs) {
     return fail("index-expired", `it ended at ${expiresAt}`, { hint: "publish a new one, or check the node's clock" });
   }
-  // Once accepted, it would make every index until then look like a replay.
+  // An index from the future is refused because, once accepted, it would make every index until then look like a
+  // replay.
   if (Date.parse(issuedAt) > nowMs + SKEW_MS) {
     return fail("index-early", `it was issued at ${issuedAt}, which is yet to come`, {
       hint: "check the clocks of the node and of the publisher",

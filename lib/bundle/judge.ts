@@ -1,4 +1,4 @@
-/** Which release may follow which. */
+/** The rules for which release a node may upgrade to. */
 import { lt, valid } from "semver";
 import { type AppError, fail } from "../core/app-error.ts";
 import { ok, type Result } from "../core/result.ts";
@@ -13,23 +13,26 @@ export interface Consent {
 export interface Succession {
   readonly running: Installed;
   readonly offered: Installed;
-  /** The newest k0s that has written this node's datastore; absent on a worker. */
+  /** The newest k0s version that has written this node's datastore. Absent on a worker. */
   readonly datastoreK0s?: string | undefined;
   readonly failed: readonly { readonly digest: string; readonly reason: string }[];
   readonly consent: Consent;
 }
 
-/** What no consent changes comes first, so that nobody is asked for one in vain. */
-export function judgeRelease(succession: Succession): Result<void, AppError> {
-  const { running, offered, failed, consent } = succession;
-  const fits = judgeFit(succession);
-  if (!fits.ok) return fits;
+/**
+ * Checks whether a node may install the offered release. The checks that no consent can override come first, so that an
+ * operator is never asked in vain.
+ */
+export function judgeRelease(candidate: Succession): Result<void, AppError> {
+  const { running, offered, failed, consent } = candidate;
+  const compatibility = checkCompatibility(candidate);
+  if (!compatibility.ok) return compatibility;
   const hint = "`cctl rollback` goes to the previous release; --allow-downgrade takes this one";
-  const isLater = judgeOrder(offered.version, running.version, hint);
-  if (!isLater.ok && consent.allowDowngrade !== true) return isLater;
-  const before = failed.find(({ digest }) => digest === offered.digest);
-  if (before !== undefined && consent.retryFailed !== true) {
-    return fail("failed-before", `release ${offered.version} was tried on this node before: ${before.reason}`, {
+  const orderCheck = judgeOrder(offered.version, running.version, hint);
+  if (!orderCheck.ok && consent.allowDowngrade !== true) return orderCheck;
+  const earlierFailure = failed.find(({ digest }) => digest === offered.digest);
+  if (earlierFailure !== undefined && consent.retryFailed !== true) {
+    return fail("failed-before", `release ${offered.version} was tried on this node before: ${earlierFailure.reason}`, {
       hint: "--retry-failed tries it again",
     });
   }
@@ -43,7 +46,7 @@ export function judgeRelease(succession: Succession): Result<void, AppError> {
   return ok(undefined);
 }
 
-function judgeFit({ running, offered, datastoreK0s }: Succession): Result<void, AppError> {
+function checkCompatibility({ running, offered, datastoreK0s }: Succession): Result<void, AppError> {
   const { version } = offered;
   if (offered.architecture !== running.architecture) {
     return fail("architecture", `the bundle is for ${offered.architecture}, and this node is ${running.architecture}`, {
@@ -64,28 +67,34 @@ function judgeFit({ running, offered, datastoreK0s }: Succession): Result<void, 
   return judgeK0s(offered, running, datastoreK0s === undefined ? undefined : { what: "a datastore", by: datastoreK0s });
 }
 
-/** What is no version is neither older nor newer. */
+/** Returns true if `a` is an older semantic version than `b`. An invalid version is neither older nor newer. */
 export function isOlder(a: string | undefined, b: string | undefined): boolean {
   const [first, second] = [valid(a), valid(b)];
   return first !== null && second !== null && lt(first, second);
 }
 
-/** For a bundle and for a medium alike. `has`: the node's release, where that is known. */
-export const judgeOrder = (version: string, has: string | undefined, hint: string): Result<void, AppError> =>
-  isOlder(version, has)
-    ? fail("older", `release ${version} is older than ${has}, which the node has`, { hint })
+/**
+ * Fails if a release, from a bundle or from boot media, is older than the node's `current` one. An unknown current
+ * release passes.
+ */
+export const judgeOrder = (version: string, current: string | undefined, hint: string): Result<void, AppError> =>
+  isOlder(version, current)
+    ? fail("older", `release ${version} is older than ${current}, which the node has`, { hint })
     : ok(undefined);
 
-/** For a bundle and for a medium alike. `written`: what no older k0s may open, and the k0s that wrote it. */
+/**
+ * Fails if a release's k0s is more than one minor version ahead of the node's, or an older minor version than the k0s
+ * that wrote the data in `written`. Applies to bundles and boot media alike.
+ */
 export function judgeK0s(
   offered: Pick<Installed, "k0sVersion">,
-  has: Pick<Installed, "k0sVersion">,
+  current: Pick<Installed, "k0sVersion">,
   written: { readonly what: string; readonly by: string } | undefined,
 ): Result<void, AppError> {
   const { k0sVersion } = offered;
-  if (k0sStep(has, offered) > 1) {
-    return fail("k0s-leap", `k0s ${k0sVersion} is more than one minor version ahead of ${has.k0sVersion}`, {
-      hint: `take a release with k0s v1.${(k0sMinorOf(has.k0sVersion) ?? 0) + 1} first`,
+  if (k0sStep(current, offered) > 1) {
+    return fail("k0s-leap", `k0s ${k0sVersion} is more than one minor version ahead of ${current.k0sVersion}`, {
+      hint: `take a release with k0s v1.${(k0sMinorOf(current.k0sVersion) ?? 0) + 1} first`,
     });
   }
   if (written === undefined || k0sStep({ k0sVersion: written.by }, offered) >= 0) return ok(undefined);

@@ -1,24 +1,29 @@
-/** What a release says of itself: in its image, and signed in its bundle. Later releases only add fields. */
+/** A release's metadata, which is stored in its image and signed in its bundle. Later releases may only add fields. */
 import { valid } from "semver";
 import { z } from "zod";
 
-/** In the image. */
+/** The file in the image that holds the release's metadata. */
 export const RELEASE_FILE = "/usr/share/corium/release.json";
-/** The certificates whose bundles the image takes, PEM. */
+/** The PEM file with the certificates whose signed bundles this image accepts. */
 export const KEYRING_FILE = "/usr/share/corium/keyring.pem";
 
 const version = z.string().refine((text) => valid(text) === text);
 const count = z.int().nonnegative();
 
-/** All that an image can know of itself: its hash and size are those of a file that holds this. */
+/**
+ * The metadata that an image holds about itself. It cannot include the image's hash or size, which depend on this data.
+ */
 export const ownReleaseSchema = z.object({
   version,
   /** The oldest release that may be upgraded to this one. */
   minFrom: version,
   architecture: z.string(),
-  /** RAUC's word for the machines that a bundle is for: development builds have another than releases. */
+  /**
+   * RAUC's `compatible` string, which says what machines a bundle is for. It differs between development builds and
+   * releases.
+   */
   compatible: z.string(),
-  /** As `k0s version` prints it. */
+  /** The k0s version as `k0s version` prints it. */
   k0sVersion: z.string(),
   renderVersion: count,
   stateSchema: count,
@@ -28,7 +33,7 @@ export const releaseSchema = ownReleaseSchema.extend({
   /** The dm-verity root hash. */
   digest: z.string().regex(/^[0-9a-f]{64}$/),
   hashOffsetBytes: count,
-  /** What it needs of the two partitions of a slot. */
+  /** The size that the release needs in a slot's root partition. `bootBytes` is the same for the boot partition. */
   rootBytes: count,
   bootBytes: count,
 });
@@ -36,25 +41,25 @@ export const releaseSchema = ownReleaseSchema.extend({
 export type OwnRelease = Readonly<z.output<typeof ownReleaseSchema>>;
 export type Release = Readonly<z.output<typeof releaseSchema>>;
 
-/** A release that is on a disk. */
+/** A release that is installed on a disk, identified by its dm-verity root hash. */
 export type Installed = OwnRelease & Pick<Release, "digest">;
 
 export interface Manifest {
   readonly release: Release;
-  /** JSON Schema of the document, without its explanations. */
+  /** The JSON Schema of the node document, without descriptions. */
   readonly documentSchema: Readonly<Record<string, unknown>>;
 }
 
 export const compatibleOf = (architecture: string, isRelease: boolean): string =>
   isRelease ? `corium-${architecture}` : `corium-development-${architecture}`;
 
-/** 36 of `v1.36.4+k0s.1`; undefined for an image without k0s. */
+/** Returns the minor version, such as 36 for `v1.36.4+k0s.1`, or undefined for an image without k0s. */
 export function k0sMinorOf(k0sVersion: string): number | undefined {
   const minor = /^v1\.(\d+)\./.exec(k0sVersion)?.[1];
   return minor === undefined ? undefined : Number(minor);
 }
 
-/** How many minor versions of k0s lie between two releases; negative when `to` has the older one. */
+/** Returns the number of k0s minor versions between two releases. It is negative if `to` has the older k0s. */
 export function k0sStep(from: Pick<Release, "k0sVersion">, to: Pick<Release, "k0sVersion">): number {
   const [before, after] = [k0sMinorOf(from.k0sVersion), k0sMinorOf(to.k0sVersion)];
   return before === undefined || after === undefined ? 0 : after - before;

@@ -1,6 +1,7 @@
 /**
- * The manifest of a bundle, and what RAUC says of it. Ours travels in RAUC's free field `build`, as JSON under gzip and base64:
- * that is signed, is read without mounting anything, and is kept by Debian 12's RAUC 1.8, which drops `[meta.*]` when it signs.
+ * Encodes and parses a bundle's manifest, and interprets RAUC's output. Corium's manifest is stored in RAUC's free-form
+ * `build` field as gzipped, base64-encoded JSON. That field is signed, can be read without mounting anything, and
+ * survives Debian 12's RAUC 1.8, which drops `[meta.*]` when it signs.
  */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { z } from "zod";
@@ -9,7 +10,7 @@ import { parseJson } from "../core/json.ts";
 import { ok, type Result } from "../core/result.ts";
 import { type Manifest, releaseSchema } from "./model.ts";
 
-const MANIFEST_BYTES = 4 * 1024 * 1024;
+const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 
 const manifestSchema = z.object({ release: releaseSchema, documentSchema: z.record(z.string(), z.unknown()) });
 
@@ -17,7 +18,7 @@ export const encodeManifest = (manifest: Manifest): string => gzipSync(JSON.stri
 
 function decodeManifest(build: string): Manifest | undefined {
   try {
-    const text = gunzipSync(Buffer.from(build, "base64"), { maxOutputLength: MANIFEST_BYTES }).toString();
+    const text = gunzipSync(Buffer.from(build, "base64"), { maxOutputLength: MAX_MANIFEST_BYTES }).toString();
     return manifestSchema.safeParse(parseJson(text)).data;
   } catch {
     return undefined;
@@ -31,11 +32,11 @@ const infoSchema = z.object({
 });
 
 export interface BundleInfo extends Manifest {
-  /** The hash tree over the bundle's payload; it lies between that and the signature. */
+  /** The hash tree over the bundle's payload, stored between the payload and the signature. */
   readonly tree: { readonly sizeBytes: number; readonly salt: string; readonly rootHash: string };
 }
 
-/** `rauc info --output-format=json-2` of a bundle whose signature holds. */
+/** Parses `rauc info --output-format=json-2` for a bundle with a valid signature. */
 export function parseInfo(stdout: string): Result<BundleInfo, AppError> {
   const info = infoSchema.safeParse(parseJson(stdout)).data;
   const manifest = info && decodeManifest(info.update.build);
@@ -48,24 +49,25 @@ export function parseInfo(stdout: string): Result<BundleInfo, AppError> {
   return ok({ ...manifest, tree: { sizeBytes, salt, rootHash } });
 }
 
-const FETCH_AGAIN = "fetch the file again, and send it again";
+const DOWNLOAD_AGAIN_HINT = "fetch the file again, and send it again";
 
 export const changedBundle = (details: readonly string[]): AppError =>
-  appError("damaged", "the bundle was changed after it was signed", { details, hint: FETCH_AGAIN });
+  appError("damaged", "the bundle was changed after it was signed", { details, hint: DOWNLOAD_AGAIN_HINT });
 
-/** RAUC exits with 1 whatever it refuses; its last line tells. */
+/** Classifies why RAUC rejected a bundle from its last line of output, because it exits with 1 for every error. */
 export function refusalOf(stderr: string): AppError {
-  const said = stderr.trim().split("\n").at(-1) ?? "";
-  const details = [`rauc: ${said}`];
-  if (/Signature size is 0/.test(said)) {
-    return appError("unsigned", "the file has no signature at its end", { details, hint: FETCH_AGAIN });
+  const lastLine = stderr.trim().split("\n").at(-1) ?? "";
+  const details = [`rauc: ${lastLine}`];
+  if (/Signature size is 0/.test(lastLine)) {
+    return appError("unsigned", "the file has no signature at its end", { details, hint: DOWNLOAD_AGAIN_HINT });
   }
-  if (/Signature size|Invalid bundle format|identifier/i.test(said)) {
-    return appError("truncated", "the file is cut off, or is no bundle", { details, hint: FETCH_AGAIN });
+  if (/Signature size|Invalid bundle format|identifier/i.test(lastLine)) {
+    return appError("truncated", "the file is cut off, or is no bundle", { details, hint: DOWNLOAD_AGAIN_HINT });
   }
-  // OpenSSL says `Verify error` of the signer; all else is about what was signed.
-  if (/^signature verification failed(?!.*(Verify error|certificate))/.test(said)) return changedBundle(details);
-  if (/signature|cms|certificate/i.test(said)) {
+  // OpenSSL reports `Verify error` for a problem with the signer. Any other verification failure means that the content
+  // changed.
+  if (/^signature verification failed(?!.*(Verify error|certificate))/.test(lastLine)) return changedBundle(details);
+  if (/signature|cms|certificate/i.test(lastLine)) {
     return appError("signature", "the bundle is not signed with a key that this node trusts", {
       details,
       hint: "a node takes bundles from whoever built its image; `cctl upgrade --status` says which release that is",

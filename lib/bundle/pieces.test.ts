@@ -9,15 +9,15 @@ import { planFill } from "./fill.ts";
 import { cutPieces, LONGEST_PIECE_BYTES, type Piece, piecesSchema, sizeOfPieces } from "./pieces.ts";
 import { readPieces } from "./read-pieces.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const SEEDED = { seed: testSeed(601), numRuns: 25 };
 const NOISE = createHash("shake128", { outputLength: 9_000_000 }).update("noise").digest();
-const piecesOf = (bytes: Uint8Array): readonly Piece[] => cutPieces(bytes, true);
+const chunksOf = (bytes: Uint8Array): readonly Piece[] => cutPieces(bytes, true);
 const upTo = (max: number) => fc.noBias(fc.nat(max));
 
-/** Noise, zeros and nothing but markers, one after the other. */
+/** Generates files made of runs of random bytes, zeros and chunk markers. */
 const files = fc
   .array(fc.tuple(fc.constantFrom("noise", "noise", "00", "c071"), upTo(5_000_000), upTo(500_000)), { maxLength: 4 })
   .map((parts) =>
@@ -28,44 +28,53 @@ const files = fc
     ),
   );
 
-test("any edit of a file is rebuilt exactly, whatever lay in its place", () => {
+test("any edited file is rebuilt exactly, whatever the target held before", () => {
   fc.assert(
-    fc.property(files, files, upTo(1_000_000), upTo(300_000), upTo(2_000_000), (old, put, at, gone, came) => {
-      const wanted = Buffer.concat([old.subarray(0, at), put, old.subarray(at + gone)]);
-      const file = Buffer.alloc(wanted.length, old.subarray(7).length > 0 ? old.subarray(7) : 1);
-      wanted.copy(file, 0, 0, came);
-      const { copies, missing } = planFill(piecesOf(wanted), piecesOf(file), [{ path: "old", pieces: piecesOf(old) }]);
-      for (const { from, offset, length } of copies) old.copy(file, offset, from.offset, from.offset + length);
-      for (const { offset, length } of missing) wanted.copy(file, offset, offset, offset + length);
-      expect(file.equals(wanted)).toBe(true);
-      expect(wanted.length === 0 || piecesSchema.safeParse(piecesOf(wanted)).success).toBe(true);
-    }),
+    fc.property(
+      files,
+      files,
+      upTo(1_000_000),
+      upTo(300_000),
+      upTo(2_000_000),
+      (old, inserted, at, removedLength, receivedLength) => {
+        const wanted = Buffer.concat([old.subarray(0, at), inserted, old.subarray(at + removedLength)]);
+        const file = Buffer.alloc(wanted.length, old.subarray(7).length > 0 ? old.subarray(7) : 1);
+        wanted.copy(file, 0, 0, receivedLength);
+        const { copies, missing } = planFill(chunksOf(wanted), chunksOf(file), [
+          { path: "old", pieces: chunksOf(old) },
+        ]);
+        for (const { from, offset, length } of copies) old.copy(file, offset, from.offset, from.offset + length);
+        for (const { offset, length } of missing) wanted.copy(file, offset, offset, offset + length);
+        expect(file.equals(wanted)).toBe(true);
+        expect(wanted.length === 0 || piecesSchema.safeParse(chunksOf(wanted)).success).toBe(true);
+      },
+    ),
     SEEDED,
   );
 });
 
-test("an insertion changes at most three pieces of fifty", () => {
+test("an insertion changes at most three chunks out of fifty", () => {
   const old = NOISE.subarray(0, 4_000_000);
-  const known = new Set(piecesOf(old).map(([, name]) => name));
+  const known = new Set(chunksOf(old).map(([, name]) => name));
   fc.assert(
-    fc.property(upTo(old.length), fc.uint8Array({ minLength: 1 }), (at, put) => {
-      const pieces = piecesOf(Buffer.concat([old.subarray(0, at), put, old.subarray(at)]));
-      // More than one where the cut before the next marker was for length alone.
-      expect(pieces.filter(([, name]) => !known.has(name)).length).toBeLessThanOrEqual(3);
+    fc.property(upTo(old.length), fc.uint8Array({ minLength: 1 }), (at, inserted) => {
+      const chunks = chunksOf(Buffer.concat([old.subarray(0, at), inserted, old.subarray(at)]));
+      // More than one chunk changes if a chunk before the next marker ended only because it reached the maximum length.
+      expect(chunks.filter(([, name]) => !known.has(name)).length).toBeLessThanOrEqual(3);
     }),
     SEEDED,
   );
 });
 
-test("the pieces do not depend on how the file is read", () => {
+test("the chunks do not depend on the read size", () => {
   fc.assert(
     fc.property(files, upTo(400_000), (file, more) => {
-      const pieces: Piece[] = [];
-      for (let at = 0; at < file.length; at = sizeOfPieces(pieces)) {
+      const chunks: Piece[] = [];
+      for (let at = 0; at < file.length; at = sizeOfPieces(chunks)) {
         const end = at + LONGEST_PIECE_BYTES + more;
-        pieces.push(...cutPieces(file.subarray(at, end), end >= file.length));
+        chunks.push(...cutPieces(file.subarray(at, end), end >= file.length));
       }
-      expect(pieces).toEqual([...piecesOf(file)]);
+      expect(chunks).toEqual([...chunksOf(file)]);
     }),
     SEEDED,
   );
@@ -73,11 +82,11 @@ test("the pieces do not depend on how the file is read", () => {
 
 test.each([0, 1, 4 * 1024 * 1024, 4 * 1024 * 1024 + 1, undefined])("a device is read up to %p", async (limit) => {
   const large = largeFilesOn(fakeHost({ files: { "/dev/slot": NOISE } }), () => 0);
-  expect(await readPieces(large, "/dev/slot", limit)).toEqual(ok(piecesOf(NOISE.subarray(0, limit))));
+  expect(await readPieces(large, "/dev/slot", limit)).toEqual(ok(chunksOf(NOISE.subarray(0, limit))));
 });
 
 test("no copy is longer than 4 MiB, since it is held in memory", () => {
-  const pieces = piecesOf(NOISE);
-  const { copies } = planFill(pieces, [], [{ path: "old", pieces }]);
+  const chunks = chunksOf(NOISE);
+  const { copies } = planFill(chunks, [], [{ path: "old", pieces: chunks }]);
   expect([copies.length, copies.every(({ length }) => length <= 4 * 1024 * 1024)]).toEqual([3, true]);
 });

@@ -1,51 +1,57 @@
 /**
- * A file cut where its content says so, and not at fixed places: bytes that were put in or taken out change the pieces
- * around them and no others. So a node finds most of a new bundle in the release that it runs (docs/adr/0601-upgrades.md).
- * A piece ends behind the first marker after its least length. Images are compressed, so any two bytes come every 64 KiB
- * or so, and looking for them is the runtime's own search: no loop of ours runs over each byte.
+ * Content-defined chunking. Inserting or removing bytes changes only the chunks around them, so a node finds most of a
+ * new bundle in the release that it already runs (docs/adr/0601-upgrades.md). A chunk ends after the first two-byte
+ * marker past its minimum length. Images are compressed, so any two bytes occur about every 64 KiB, and the runtime's
+ * native search finds them without a JavaScript loop over each byte.
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
 
-/** Above what any slot takes. */
+/** The size limit for a bundle, which is more than any slot can hold. */
 export const LARGEST_BUNDLE_BYTES = 4 * 1024 ** 3;
 
-/** Its length in bytes, and the first 128 bits of its SHA-256 in hex. */
+/** A chunk of a file: its length in bytes and the first 128 bits of its SHA-256 in hex. */
 export type Piece = readonly [number, string];
 
 const MARKER = Buffer.from([0xc0, 0x71]);
-const LEAST_PIECE_BYTES = 16 * 1024;
+const MIN_CHUNK_BYTES = 16 * 1024;
 export const LONGEST_PIECE_BYTES = 256 * 1024;
 
 export const piecesSchema = z
   .array(z.tuple([z.int().min(1).max(LONGEST_PIECE_BYTES), z.string().regex(/^[0-9a-f]{32}$/)]))
   .min(1);
-/** As JSON; those of a bundle of 4 GiB take 2.3 MiB. */
+/** The size limit for a chunk list as JSON. The list for a 4 GiB bundle takes 2.3 MiB. */
 export const MOST_PIECES_BYTES = 4 * 1024 * 1024;
 
 export const nameOfPiece = (bytes: Uint8Array): string => createHash("sha256").update(bytes).digest("hex").slice(0, 32);
 
-/** The pieces that `bytes` begins with. Unless `isEnd`, a rest is left that has to come again with what follows it. */
+/**
+ * Splits bytes into chunks. Unless `isEnd` is set, a remainder is left over, which the caller must pass again together
+ * with the following bytes.
+ */
 export function cutPieces(bytes: Uint8Array, isEnd: boolean): readonly Piece[] {
   const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const pieces: Piece[] = [];
+  const chunks: Piece[] = [];
   for (let at = 0; all.length - at >= (isEnd ? 1 : LONGEST_PIECE_BYTES);) {
-    const most = all.subarray(at, at + LONGEST_PIECE_BYTES);
-    const found = most.indexOf(MARKER, LEAST_PIECE_BYTES);
-    const piece = found < 0 ? most : most.subarray(0, found + MARKER.length);
-    pieces.push([piece.length, nameOfPiece(piece)]);
-    at += piece.length;
+    const window = all.subarray(at, at + LONGEST_PIECE_BYTES);
+    const found = window.indexOf(MARKER, MIN_CHUNK_BYTES);
+    const chunk = found < 0 ? window : window.subarray(0, found + MARKER.length);
+    chunks.push([chunk.length, nameOfPiece(chunk)]);
+    at += chunk.length;
   }
-  return pieces;
+  return chunks;
 }
 
-export const sizeOfPieces = (pieces: readonly Piece[]): number => pieces.reduce((sum, [length]) => sum + length, 0);
+export const sizeOfPieces = (chunks: readonly Piece[]): number => chunks.reduce((sum, [length]) => sum + length, 0);
 
-/** The length of a list, big-endian, behind it. */
+/** The size of the big-endian length field that follows a chunk list in an image. */
 export const LIST_LENGTH_BYTES = 4;
 const BLOCK_BYTES = 4096;
 
-/** What follows a squashfs in its image, up to the end of a block: its pieces, so that a node need not search for them. */
+/**
+ * Builds the block-aligned trailer that follows a squashfs in its image. It lists the squashfs's chunks so that a node
+ * does not have to compute them.
+ */
 export function listBehind(squashfs: Uint8Array): Uint8Array {
   const list = Buffer.from(JSON.stringify(cutPieces(squashfs, true)));
   const length = Buffer.alloc(LIST_LENGTH_BYTES);

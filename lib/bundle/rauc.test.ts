@@ -1,4 +1,6 @@
-/** testdata/small.raucb was made by RAUC 1.8; what is said of it, and of changed copies, was captured from 1.13. */
+/**
+ * testdata/small.raucb was built with RAUC 1.8. The output for it and for damaged copies was captured from RAUC 1.13.
+ */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,15 +12,15 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { parseInfo, refusalOf } from "./parse.ts";
 import { checkBundle } from "./rauc.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const captured = (name: string): Buffer => readFileSync(join(import.meta.dir, "testdata", name));
 const [BUNDLE, INFO] = [captured("small.raucb"), captured("rauc-1.13-info.txt").toString()];
-const folder = mkdtempSync(join(tmpdir(), "corium-bundle-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "corium-bundle-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
-test("what a bundle says of its release is read", () => {
+test("parses the release metadata of a bundle", () => {
   expect(parseInfo(INFO)).toMatchObject({
     value: {
       release: { version: "1.1.0", rootBytes: 5000 },
@@ -30,7 +32,7 @@ test("what a bundle says of its release is read", () => {
     expect(parseInfo(other)).toMatchObject({ error: { code: "no-release" } });
 });
 
-test("each refusal has its name; a changed signature was taken for another key", () => {
+test("classifies each RAUC error, and tells a damaged signature from an untrusted key", () => {
   const cases = captured("rauc-1.13-refusals.txt").toString().split(/^== /m).slice(1);
   expect(Object.fromEntries(cases.map((text) => [text.split("\n")[0], refusalOf(text).code]))).toEqual({
     unsigned: "unsigned",
@@ -45,8 +47,8 @@ test("each refusal has its name; a changed signature was taken for another key",
   });
 });
 
-async function checked(bytes: Buffer, veritysetup: Exec): Promise<string> {
-  const [path, rauc] = [join(folder, "bundle"), fakeHost({ programs: { rauc: () => INFO } }).exec];
+async function checkOutcome(bytes: Buffer, veritysetup: Exec): Promise<string> {
+  const [path, rauc] = [join(directory, "bundle"), fakeHost({ programs: { rauc: () => INFO } }).exec];
   writeFileSync(path, bytes);
   const exec: Exec = (request) => (request.argv[0] === "rauc" ? rauc : veritysetup)(request);
   const found = await checkBundle({ exec }, realLargeFiles, { path, sizeBytes: bytes.length });
@@ -54,19 +56,19 @@ async function checked(bytes: Buffer, veritysetup: Exec): Promise<string> {
 }
 
 test.skipIf(Bun.which("veritysetup") === null)(
-  "one bit anywhere before the signature is found [needs veritysetup]",
+  "detects a flipped bit anywhere before the signature [needs veritysetup]",
   async () => {
     const { exec } = realHost();
-    expect(await checked(BUNDLE, exec)).toBe("whole");
-    // Two blocks of payload, the second mostly padding; then the tree: two hashes and zeros.
+    expect(await checkOutcome(BUNDLE, exec)).toBe("whole");
+    // The offsets cover two payload blocks, the second mostly padding, and then the tree: two hashes followed by zeros.
     for (const at of [0, 4095, 4096, 8191, 8192, 8255, 8256, 12_287]) {
       const changed = Buffer.from(BUNDLE);
       changed.writeUInt8(BUNDLE.readUInt8(at) ^ 1, at);
-      expect([at, await checked(changed, exec)]).toEqual([at, "damaged"]);
+      expect([at, await checkOutcome(changed, exec)]).toEqual([at, "damaged"]);
     }
   },
 );
 
-test("a veritysetup that could not be run had the bundle called damaged", async () => {
-  expect(await checked(BUNDLE, fakeHost().exec)).toBe("veritysetup");
+test("does not call a bundle damaged when veritysetup cannot be run", async () => {
+  expect(await checkOutcome(BUNDLE, fakeHost().exec)).toBe("veritysetup");
 });

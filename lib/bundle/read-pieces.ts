@@ -1,4 +1,4 @@
-/** The pieces of a file or a device of any size, with a few MiB of it in memory. */
+/** Reads the chunk list of a file or device of any size, using only a few MiB of memory. */
 import type { AppError } from "../core/app-error.ts";
 import { parseJson } from "../core/json.ts";
 import type { LargeFiles } from "../core/ports.ts";
@@ -7,25 +7,28 @@ import { cutPieces, LIST_LENGTH_BYTES, MOST_PIECES_BYTES, type Piece, piecesSche
 
 const READ_BYTES = 4 * 1024 * 1024;
 
-/** `limitBytes`: where a device's content ends. */
+/** Computes the chunks of a file or device. `limitBytes` is where a device's content ends. */
 export async function readPieces(
   files: LargeFiles,
   path: string,
   limitBytes = Number.POSITIVE_INFINITY,
 ): Promise<Result<readonly Piece[], AppError>> {
-  const pieces: Piece[] = [];
+  const chunks: Piece[] = [];
   for (let offset = 0; ;) {
     const read = await files.readAt(path, offset, Math.min(READ_BYTES, limitBytes - offset));
     if (!read.ok) return read;
     const isEnd = read.value.length < READ_BYTES;
-    const cut = cutPieces(read.value, isEnd);
-    pieces.push(...cut);
-    if (isEnd) return ok(pieces);
-    offset += sizeOfPieces(cut);
+    const newChunks = cutPieces(read.value, isEnd);
+    chunks.push(...newChunks);
+    if (isEnd) return ok(chunks);
+    offset += sizeOfPieces(newChunks);
   }
 }
 
-/** Those that the build of a root image has listed in it (`listBehind`). Whether the disk still holds them is not looked at. */
+/**
+ * Reads the chunk list that the build stored in a root image (see `buildChunkListTrailer`). It does not check that the
+ * disk still holds those chunks.
+ */
 export async function readListedPieces(
   files: LargeFiles,
   path: string,

@@ -1,7 +1,7 @@
 // budget: 180 s
 /**
- * Add-ons as k0s's Chart objects and helm's own records have them, and what is changed there to help k0s on; objects of
- * manifests, many in one question; and what is no answer.
+ * Tests against a real Kubernetes API server: reading and repairing add-ons through Chart objects and Helm's records,
+ * batch queries for manifest objects, and failed queries.
  */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { readCharts } from "../../k0s/charts/ask.ts";
@@ -24,7 +24,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 const objectOf = (name: string): readonly string[] => [CHARTS, `k0s-addon-chart-${name}`, "-n", "kube-system"];
-const say = (name: string, status: object): Promise<void> =>
+const setChartStatus = (name: string, status: object): Promise<void> =>
   cluster.patchStatus(CHARTS, `k0s-addon-chart-${name}`, status, "kube-system");
 
 async function stateOf(name: string): Promise<ChartState> {
@@ -34,12 +34,12 @@ async function stateOf(name: string): Promise<ChartState> {
   return state;
 }
 
-async function standings(...names: readonly string[]): Promise<readonly string[]> {
+async function presences(...names: readonly string[]): Promise<readonly string[]> {
   return [...(await readChartStandings(cluster.host, names)).values()].map(({ is }) => is);
 }
 
 describe("an add-on", () => {
-  testNeeding(KUBERNETES, "is not gone before k0s has made the kind of its object", async () => {
+  testNeeding(KUBERNETES, "is not reported as gone before k0s has created the Chart resource type", async () => {
     const unknown = await readChartStandings(cluster.host, ["web"]);
     expect(unknown.get("web")).toEqual({ is: "unknown", why: "the cluster knows no charts" });
     expect(await readCharts(cluster.host)).toMatchObject({ ok: false });
@@ -47,9 +47,15 @@ describe("an add-on", () => {
     await until("the kind", async () => (await readCharts(cluster.host)).ok);
   });
 
-  testNeeding(KUBERNETES, "is read with what helm made of it", async () => {
+  testNeeding(KUBERNETES, "is read with its Helm release", async () => {
     await cluster.apply(chart("web"));
-    await say("web", { releaseName: "web", namespace: "apps", version: "0.1.0", revision: 3, updated: "now" });
+    await setChartStatus("web", {
+      releaseName: "web",
+      namespace: "apps",
+      version: "0.1.0",
+      revision: 3,
+      updated: "now",
+    });
     const release = { name: "web", namespace: "apps", version: "0.1.0" };
     expect(await stateOf("web")).toMatchObject({
       revision: 3,
@@ -58,26 +64,26 @@ describe("an add-on", () => {
       wanted: release,
       released: release,
     });
-    expect(await standings("web", "db")).toEqual(["there", "gone"]);
+    expect(await presences("web", "db")).toEqual(["there", "gone"]);
   });
 
-  testNeeding(KUBERNETES, "that never was installed is given the name that k0s uninstalls it by", async () => {
+  testNeeding(KUBERNETES, "that was never installed gets the release name that k0s needs to uninstall it", async () => {
     await cluster.apply(chart("never"));
-    await say("never", { error: "helm never made it", updated: "now" });
+    await setChartStatus("never", { error: "helm never made it", updated: "now" });
     await cluster.kubectl("delete", ...objectOf("never"), "--wait=false");
-    expect(await standings("never")).toEqual(["leaving"]);
+    expect(await presences("never")).toEqual(["leaving"]);
     const stuck = await stateOf("never");
     expect(isStuckLeaving(stuck)).toBe(true);
     expect(await letGo(cluster.host, "never", stuck)).toMatchObject({ ok: true });
-    const told = await stateOf("never");
-    expect(told).toMatchObject({ released: { name: "never", namespace: "apps" }, error: "helm never made it" });
-    expect(isStuckLeaving(told)).toBe(false);
-    // As k0s does once helm is through.
+    const repaired = await stateOf("never");
+    expect(repaired).toMatchObject({ released: { name: "never", namespace: "apps" }, error: "helm never made it" });
+    expect(isStuckLeaving(repaired)).toBe(false);
+    // k0s removes the finalizer like this once Helm has finished.
     await cluster.kubectl("patch", ...objectOf("never"), "--type=merge", "-p", '{"metadata":{"finalizers":null}}');
-    expect(await standings("never")).toEqual(["gone"]);
+    expect(await presences("never")).toEqual(["gone"]);
   });
 
-  testNeeding(KUBERNETES, "whose upgrade was cut off loses the record of that, and no other one", async () => {
+  testNeeding(KUBERNETES, "with an interrupted upgrade has only that Helm record deleted", async () => {
     const record = (release: string, version: number, status: string): object => ({
       apiVersion: "v1",
       kind: "Secret",
@@ -94,21 +100,21 @@ describe("an add-on", () => {
       record("web", 4, "pending-upgrade"),
       record("other", 2, "pending-upgrade"),
     );
-    await say("web", { error: "another operation (install/upgrade/rollback) is in progress" });
-    const held = await stateOf("web");
+    await setChartStatus("web", { error: "another operation (install/upgrade/rollback) is in progress" });
+    const blocked = await stateOf("web");
     expect(await readPending(cluster.host)).toMatchObject({ value: { length: 2 } });
-    expect(await freeHeldUp(cluster.host, "web", held)).toEqual({ ok: true, value: false });
+    expect(await freeHeldUp(cluster.host, "web", blocked)).toEqual({ ok: true, value: false });
     const { clock } = cluster.host;
     const later: Host = { ...cluster.host, clock: { ...clock, nowMs: () => clock.nowMs() + 20 * 60_000 } };
-    expect(await freeHeldUp(later, "web", held)).toEqual({ ok: true, value: true });
+    expect(await freeHeldUp(later, "web", blocked)).toEqual({ ok: true, value: true });
     const left = await cluster.kubectl("get", "secrets", "-n", "apps", "-o", "name");
     expect(left.stdout).toBe("secret/sh.helm.release.v1.other.v2\nsecret/sh.helm.release.v1.web.v3\n");
-    // Another way to write the same time: k0s looks at it again.
-    expect((await stateOf("web")).timeout).not.toBe(held.timeout);
+    // The timeout is respelled so that k0s reconciles the chart again.
+    expect((await stateOf("web")).timeout).not.toBe(blocked.timeout);
   });
 });
 
-describe("objects of manifests", () => {
+describe("manifest objects", () => {
   const MANIFEST = `
 apiVersion: v1
 kind: ConfigMap
@@ -137,7 +143,7 @@ kind: Gadget
 metadata: {name: one}
 `;
 
-  testNeeding(KUBERNETES, "are found among those that are missing and those of kinds that do not exist", async () => {
+  testNeeding(KUBERNETES, "are found in a batch that also has missing objects and unknown kinds", async () => {
     const configMap = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "there", namespace: "kube-system" } };
     const fleet = { apiVersion: "v1", kind: "Namespace", metadata: { name: "fleet" } };
     await cluster.apply(configMap, fleet);
@@ -148,7 +154,7 @@ metadata: {name: one}
       [MANIFEST, both, []],
       [MANIFEST + WIDGETS, both, kinds],
       [WIDGETS, [], kinds],
-      // One alone is answered without a list, none with nothing.
+      // kubectl prints a single object without a List, and nothing at all for no objects.
       [first, both.slice(0, 1), []],
       [second, [], []],
     ] as const) {
@@ -161,20 +167,20 @@ metadata: {name: one}
     }
   });
 
-  testNeeding(KUBERNETES, "are not missing because nobody answers", async () => {
+  testNeeding(KUBERNETES, "are not reported as missing when the query fails", async () => {
     const stranger = cluster.hostWith(await cluster.kubeconfig({ commonName: "somebody" }));
     expect(await findObjects(stranger, objectsIn(MANIFEST))).toMatchObject({ ok: false });
   });
 });
 
-describe("an answer that is none", () => {
+describe("a failed query", () => {
   const ref = { resource: "configmaps", namespace: "kube-system", name: "none" };
   const elsewhere = async (): Promise<Host> => {
     const config = await cluster.kubeconfig({ commonName: "admin", organization: "system:masters" });
     return cluster.hostWith(config.replace(cluster.server, `https://127.0.0.1:${await freePort()}`));
   };
 
-  testNeeding(KUBERNETES, "is told in kubectl's own words, not by the tries that it logs above them", async () => {
+  testNeeding(KUBERNETES, "reports kubectl's final error and not the retries that it logs", async () => {
     const host = await elsewhere();
     const charts = await readCharts(host);
     expect(charts).toMatchObject({
@@ -185,19 +191,19 @@ describe("an answer that is none", () => {
     expect(await readObject(host, ref)).toEqual({ is: "unknown", why: expect.stringMatching(/^The connection/) });
   });
 
-  testNeeding(KUBERNETES, "proves nothing of an object that one may not see", async () => {
+  testNeeding(KUBERNETES, "is inconclusive for an object that the client may not read", async () => {
     const stranger = cluster.hostWith(await cluster.kubeconfig({ commonName: "somebody" }));
     expect(await readObject(stranger, ref)).toEqual({ is: "unknown", why: expect.stringContaining("forbidden") });
     expect(await readObject(cluster.host, ref)).toEqual({ is: "absent" });
   });
 
-  testNeeding(KUBERNETES, "of an API that somebody added hides no other object", async () => {
+  testNeeding(KUBERNETES, "to an unavailable aggregated API does not affect other objects", async () => {
     const group = "metrics.example.org";
     await cluster.apply({
       apiVersion: "apiregistration.k8s.io/v1",
       kind: "APIService",
       metadata: { name: `v1.${group}` },
-      // There is no such service.
+      // This Service does not exist.
       spec: {
         group,
         version: "v1",
@@ -207,14 +213,14 @@ describe("an answer that is none", () => {
       },
     });
     await until("the API to count as gone", async () => {
-      const ran = await cluster.kubectl(
+      const result = await cluster.kubectl(
         "get",
         "apiservice",
         `v1.${group}`,
         "-o",
         "jsonpath={.status.conditions[0].status}",
       );
-      return ran.stdout === "False";
+      return result.stdout === "False";
     });
     expect(await readObject(cluster.host, ref)).toEqual({ is: "absent" });
     expect(await readObject(cluster.host, { ...ref, resource: "widgets.example.org" })).toEqual({ is: "no-such-kind" });

@@ -1,6 +1,6 @@
 /**
- * Kubernetes as it is, as far as it runs without a kubelet: etcd, the API server and those of its controllers that the
- * tests need, all on the loopback. The product asks it through `k0s.sh`, which stands as k0s.
+ * Runs a real Kubernetes control plane without a kubelet: etcd, the API server and the controllers that the tests need,
+ * all on loopback. Corium's code reaches it through `k0s.sh`, which replaces the k0s binary.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,21 +14,21 @@ import { freePort } from "../../sandbox/qemu/vm.ts";
 import { kubernetesPath } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 
-/** What `./dev test` installs; etcdctl comes with etcd. */
+/** The programs that these tests need, which `./dev test` installs. etcdctl comes with etcd. */
 export const KUBERNETES = ["kube-apiserver", "kube-controller-manager", "kubectl", "etcd"] as const;
 
 export interface Kubernetes {
-  /** The machine as it is, but for k0s. */
+  /** The real host, with calls of k0s redirected to this cluster. */
   readonly host: Host;
-  /** The same machine with another kubeconfig: as somebody else, or to a server that is not there. */
+  /** Returns the same host with another kubeconfig, to act as another user or to reach a server that is down. */
   hostWith(kubeconfig: string): Host;
   readonly server: string;
   readonly authority: Pair;
   etcdctl(...argv: readonly string[]): Promise<ExecResult>;
   kubectl(...argv: readonly string[]): Promise<ExecResult>;
-  /** Creates or changes objects; throws what kubectl says against it. */
+  /** Creates or updates objects, and throws kubectl's error on failure. */
   apply(...objects: readonly object[]): Promise<void>;
-  /** What only a kubelet or a controller would write. */
+  /** Patches an object's status, as a kubelet or a controller would. */
   patchStatus(resource: string, name: string, status: object, namespace?: string): Promise<void>;
   kubeconfig(subject: Subject): Promise<string>;
   stop(): Promise<void>;
@@ -42,9 +42,9 @@ const CONTROLLERS = [
 ];
 
 export async function startKubernetes(): Promise<Kubernetes> {
-  const folder = mkdtempSync(join(tmpdir(), "corium-kubernetes-"));
+  const directory = mkdtempSync(join(tmpdir(), "corium-kubernetes-"));
   const file = (name: string, text = ""): string => {
-    const path = join(folder, name);
+    const path = join(directory, name);
     if (text !== "") writeFileSync(path, text, { mode: 0o600 });
     return path;
   };
@@ -52,27 +52,29 @@ export async function startKubernetes(): Promise<Kubernetes> {
   const etcd = `http://127.0.0.1:${etcdPort}`;
   const peer = `http://127.0.0.1:${peerPort}`;
   const server = `https://127.0.0.1:${port}`;
-  const env = { PATH: kubernetesPath, HOME: folder, KUBECONFIG: file("admin.conf"), ETCDCTL_ENDPOINTS: etcd };
+  const env = { PATH: kubernetesPath, HOME: directory, KUBECONFIG: file("admin.conf"), ETCDCTL_ENDPOINTS: etcd };
 
   const children: Bun.Subprocess[] = [];
   const start = (program: string, flags: Readonly<Record<string, string>>): void => {
-    const given = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    // Also where a test is killed before it stops them.
-    const argv = ["setpriv", "--pdeathsig", "KILL", program, ...given];
+    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+    // setpriv kills the child even if the test process is killed before it can stop it.
+    const argv = ["setpriv", "--pdeathsig", "KILL", program, ...args];
     const log = Bun.file(file(`${program}.log`));
-    children.push(Bun.spawn(argv, { cwd: folder, env, stdin: "ignore", stdout: log, stderr: log }));
+    children.push(Bun.spawn(argv, { cwd: directory, env, stdin: "ignore", stdout: log, stderr: log }));
   };
 
   const authority = await createAuthority("kubernetes-ca");
   const serving = await issue(authority, { commonName: "kube-apiserver", sans: ["127.0.0.1"] });
   const kubeconfig = async (subject: Subject): Promise<string> => {
-    const own = await issue(authority, subject);
+    const client = await issue(authority, subject);
     const data = (text: string): string => Buffer.from(text).toString("base64");
     return stringify({
       apiVersion: "v1",
       kind: "Config",
       clusters: [{ name: "k0s", cluster: { server, "certificate-authority-data": data(authority.cert) } }],
-      users: [{ name: "own", user: { "client-certificate-data": data(own.cert), "client-key-data": data(own.key) } }],
+      users: [
+        { name: "own", user: { "client-certificate-data": data(client.cert), "client-key-data": data(client.key) } },
+      ],
       contexts: [{ name: "k0s", context: { cluster: "k0s", user: "own" } }],
       "current-context": "k0s",
     });
@@ -106,24 +108,24 @@ export async function startKubernetes(): Promise<Kubernetes> {
     "authorization-mode": "Node,RBAC",
     "enable-bootstrap-token-auth": "true",
     "enable-admission-plugins": "NodeRestriction",
-    // Nobody here makes the accounts that pods would need.
+    // No controller here creates the service accounts that pods would need.
     "disable-admission-plugins": "ServiceAccount",
   });
   const k0s = join(import.meta.dir, "k0s.sh");
   const real = realHost({ path: kubernetesPath });
-  const hostIn = (its: Readonly<Record<string, string>>): Host => ({
+  const hostIn = (hostEnv: Readonly<Record<string, string>>): Host => ({
     ...real,
     exec: (request) => {
       const [program, ...rest] = request.argv;
       if (program !== K0S_BINARY) throw new Error(`only k0s is asked here, not ${program}`);
-      return real.exec({ ...request, argv: [k0s, ...rest], env: { ...request.env, ...its } });
+      return real.exec({ ...request, argv: [k0s, ...rest], env: { ...request.env, ...hostEnv } });
     },
   });
   const host = hostIn(env);
   const kubectl: Kubernetes["kubectl"] = (...argv) => host.exec({ argv: [K0S_BINARY, "kubectl", ...argv] });
-  const said = async (...argv: readonly string[]): Promise<void> => {
-    const ran = await kubectl(...argv);
-    if (ran.exitCode !== 0) throw new Error(`kubectl ${argv.join(" ")}: ${ran.stderr}`);
+  const runKubectlOrThrow = async (...argv: readonly string[]): Promise<void> => {
+    const result = await kubectl(...argv);
+    if (result.exitCode !== 0) throw new Error(`kubectl ${argv.join(" ")}: ${result.stderr}`);
   };
 
   const stop = async (): Promise<void> => {
@@ -131,16 +133,16 @@ export async function startKubernetes(): Promise<Kubernetes> {
       child.kill("SIGKILL");
       await child.exited;
     }
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   };
 
-  const ended = (): string | undefined => {
+  const crashLog = (): string | undefined => {
     const dead = children.find((child) => child.exitCode !== null);
-    return dead && readFileSync(join(folder, "kube-apiserver.log"), "utf8").split("\n").slice(-20).join("\n");
+    return dead && readFileSync(join(directory, "kube-apiserver.log"), "utf8").split("\n").slice(-20).join("\n");
   };
   try {
     await until("the API server is ready", async () => {
-      const why = ended();
+      const why = crashLog();
       if (why !== undefined) throw new Error(why);
       return (await kubectl("get", "--raw", "/readyz")).exitCode === 0;
     });
@@ -166,11 +168,21 @@ export async function startKubernetes(): Promise<Kubernetes> {
     kubectl,
     apply: (...objects) => {
       const text = objects.map((object) => stringify(object)).join("---\n");
-      return said("apply", "-f", file(`${(count += 1)}.yaml`, text));
+      return runKubectlOrThrow("apply", "-f", file(`${(count += 1)}.yaml`, text));
     },
     patchStatus: (resource, name, status, namespace = "default") => {
       const patch = JSON.stringify({ status });
-      return said("patch", resource, name, "-n", namespace, "--subresource=status", "--type=merge", "-p", patch);
+      return runKubectlOrThrow(
+        "patch",
+        resource,
+        name,
+        "-n",
+        namespace,
+        "--subresource=status",
+        "--type=merge",
+        "-p",
+        patch,
+      );
     },
     kubeconfig,
     stop,

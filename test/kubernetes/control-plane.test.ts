@@ -1,5 +1,5 @@
 // budget: 180 s
-/** What a node asks of its cluster beside its nodes and add-ons: members, its own place, who may join. */
+/** Tests a node's queries against a real control plane: etcd members, its own membership, and joining. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { gzipSync } from "node:zlib";
 import { lacksBalancer } from "../../k0s/ask-balancer.ts";
@@ -45,12 +45,12 @@ describe("the control plane", () => {
     spec: { holderIdentity },
   });
 
-  testNeeding(KUBERNETES, "is known as one by a founder that has neither its CA nor a token", async () => {
+  testNeeding(KUBERNETES, "is detected by a first controller that has neither its CA nor a token", async () => {
     expect(await isKubernetesAt(cluster.host, cluster.server)).toBe(true);
     expect(await isKubernetesAt(cluster.host, `https://127.0.0.1:${await freePort()}`)).toBe(false);
   });
 
-  testNeeding(KUBERNETES, "has the members that etcd has, and the leader that the leases name", async () => {
+  testNeeding(KUBERNETES, "lists etcd's members and the leader named by the Leases", async () => {
     await until(
       "the namespace of leases",
       async () => (await cluster.kubectl("get", "ns", "kube-node-lease")).exitCode === 0,
@@ -60,7 +60,7 @@ describe("the control plane", () => {
     expect(plane).toEqual({ ok: true, value: { members: ["c1"], self: "c1", leader: "c1" } });
   });
 
-  testNeeding(KUBERNETES, "tells a member that never started from those that work, and lets it go", async () => {
+  testNeeding(KUBERNETES, "tells a half-joined member from working ones and removes it", async () => {
     await cluster.etcdctl("member", "add", "c2", "--learner", `--peer-urls=http://127.0.0.2:${await freePort()}`);
     expect(await readMembers(cluster.host)).toMatchObject({ value: [{ name: "c1" }] });
     expect(await readUnfinished(cluster.host)).toEqual({ ok: true, value: ["127.0.0.2"] });
@@ -70,24 +70,20 @@ describe("the control plane", () => {
     expect(again).toMatchObject({ error: { message: expect.stringContaining("peer not found") } });
   });
 
-  testNeeding(
-    KUBERNETES,
-    "forgets the objects of a controller that leaves, also when they are gone already",
-    async () => {
-      await cluster.apply(member("c9"));
-      for (const object of [
-        [MEMBERS, "c9"],
-        [MEMBERS, "c9"],
-        ["node", "c9"],
-      ]) {
-        const ran = await cluster.kubectl("delete", ...object, "--ignore-not-found", "--wait=false");
-        expect([ran.exitCode, ran.stderr]).toEqual([0, ""]);
-      }
-    },
-  );
+  testNeeding(KUBERNETES, "deletes a departing controller's objects, even if they are already gone", async () => {
+    await cluster.apply(member("c9"));
+    for (const object of [
+      [MEMBERS, "c9"],
+      [MEMBERS, "c9"],
+      ["node", "c9"],
+    ]) {
+      const result = await cluster.kubectl("delete", ...object, "--ignore-not-found", "--wait=false");
+      expect([result.exitCode, result.stderr]).toEqual([0, ""]);
+    }
+  });
 });
 
-describe("a node asks as its kubelet", () => {
+describe("with its kubelet's credentials a node finds out", () => {
   const onNode = async (change = (config: string) => config): Promise<Host> => {
     const text = change(await cluster.kubeconfig(kubelet));
     const { files } = cluster.host;
@@ -111,25 +107,21 @@ describe("a node asks as its kubelet", () => {
     expect(await askReadiness(host, "w1", "boot-2")).toEqual({ isReady: false, why });
   });
 
-  testNeeding(
-    KUBERNETES,
-    "and learns that its certificate counts no more, or that the cluster is another one",
-    async () => {
-      const other = await createAuthority("kubernetes-ca");
-      const line = (key: string, text: string): string => `${key}: ${Buffer.from(text).toString("base64")}`;
-      const expired = await issue(cluster.authority, kubelet, -1 / 1440);
-      const refused = await onNode((config) =>
-        config
-          .replace(/client-certificate-data: .*/, line("client-certificate-data", expired.cert))
-          .replace(/client-key-data: .*/, line("client-key-data", expired.key)),
-      );
-      expect(await askMembership(refused, "w1")).toBe("refused");
-      const foreign = await onNode((config) =>
-        config.replace(/certificate-authority-data: .*/, line("certificate-authority-data", other.cert)),
-      );
-      expect(await askMembership(foreign, "w1")).toBe("foreign");
-    },
-  );
+  testNeeding(KUBERNETES, "that its certificate has expired, or that the cluster is a different one", async () => {
+    const other = await createAuthority("kubernetes-ca");
+    const line = (key: string, text: string): string => `${key}: ${Buffer.from(text).toString("base64")}`;
+    const expired = await issue(cluster.authority, kubelet, -1 / 1440);
+    const refused = await onNode((config) =>
+      config
+        .replace(/client-certificate-data: .*/, line("client-certificate-data", expired.cert))
+        .replace(/client-key-data: .*/, line("client-key-data", expired.key)),
+    );
+    expect(await askMembership(refused, "w1")).toBe("refused");
+    const foreign = await onNode((config) =>
+      config.replace(/certificate-authority-data: .*/, line("certificate-authority-data", other.cert)),
+    );
+    expect(await askMembership(foreign, "w1")).toBe("foreign");
+  });
 
   testNeeding(KUBERNETES, "which of its pods have not started yet, and never those of another node", async () => {
     const host = await onNode();
@@ -151,9 +143,9 @@ describe("a node asks as its kubelet", () => {
     expect(await askPods(host, "w2")).toBeUndefined();
   });
 
-  testNeeding(KUBERNETES, "whether there is to be a load balancer on it", async () => {
+  testNeeding(KUBERNETES, "whether it should run a node-local load balancer", async () => {
     const host = await onNode();
-    // As k0s lets workers read their settings.
+    // This grants workers access to their settings, as k0s does.
     const named = { name: "worker-config-default-1.36", namespace: "kube-system" };
     expect(await lacksBalancer(host, "v1.36.3+k0s.2")).toBeUndefined();
     const rules = [{ apiGroups: [""], resources: ["configmaps"], resourceNames: [named.name], verbs: ["get"] }];
@@ -173,13 +165,13 @@ describe("a node asks as its kubelet", () => {
   });
 });
 
-testNeeding(KUBERNETES, "a kubeconfig that was given another server lets its owner in there", async () => {
-  const made = await cluster.kubeconfig({ commonName: "admin", organization: "system:masters" });
-  const elsewhere = new Secret("kubeconfig", made.replace(cluster.server, "https://localhost:6443"));
-  const given = withServer(elsewhere, () => new URL(cluster.server));
-  if (!given.ok) throw new Error(formatError(given.error));
-  const ran = await readNodes(cluster.hostWith(given.value.kubeconfig.reveal()));
-  expect(ran).toMatchObject({ ok: true });
+testNeeding(KUBERNETES, "a kubeconfig with a replaced server works against that server", async () => {
+  const created = await cluster.kubeconfig({ commonName: "admin", organization: "system:masters" });
+  const misdirected = new Secret("kubeconfig", created.replace(cluster.server, "https://localhost:6443"));
+  const rewritten = withServer(misdirected, () => new URL(cluster.server));
+  if (!rewritten.ok) throw new Error(formatError(rewritten.error));
+  const result = await readNodes(cluster.hostWith(rewritten.value.kubeconfig.reveal()));
+  expect(result).toMatchObject({ ok: true });
 });
 
 testNeeding(KUBERNETES, "with the cluster's CA a joining controller may read its nodes and members", async () => {
@@ -191,8 +183,13 @@ testNeeding(KUBERNETES, "with the cluster's CA a joining controller may read its
     ["/api/v1/nodes/none", 404],
     ["/apis/etcd.k0sproject.io/v1beta1/etcdmembers", 200],
   ] as const) {
-    const about = { url: `${cluster.server}${path}`, timeoutMs: 10_000, maxBytes: 65_536, isTrustAlone: true } as const;
-    const answer = await http({ ...about, trust: authority.certificate, identity });
+    const request = {
+      url: `${cluster.server}${path}`,
+      timeoutMs: 10_000,
+      maxBytes: 65_536,
+      isTrustAlone: true,
+    } as const;
+    const answer = await http({ ...request, trust: authority.certificate, identity });
     expect([path, answer.ok && answer.value.status]).toEqual([path, status]);
   }
 });
@@ -223,32 +220,34 @@ describe("with a worker's join token", () => {
       contexts: [{ name: "k0s", context: { cluster: "k0s", user: "kubelet-bootstrap" } }],
       "current-context": "k0s",
     });
-    // As one is made for a cluster whose address is another than its controller's.
-    const made = withJoinServer(
+    // This is how a token is made for a cluster whose endpoint differs from its controller's address.
+    const created = withJoinServer(
       new Secret("join.token", gzipSync(config).toString("base64")),
       () => new URL(cluster.server),
     );
-    if (!made.ok) throw new Error(formatError(made.error));
-    return made.value;
+    if (!created.ok) throw new Error(formatError(created.error));
+    return created.value;
   };
-  const ask = async (given: Secret, name: string): Promise<string> => {
-    const about = { token: given, joining: { node: name, machineId: "own" } };
-    const asked = await askCluster(cluster.host, about, () => undefined);
-    return asked.ok ? (asked.value ?? "free") : formatError(asked.error);
+  const checkJoin = async (joinToken: Secret, name: string): Promise<string> => {
+    const request = { token: joinToken, joining: { node: name, machineId: "own" } };
+    const result = await askCluster(cluster.host, request, () => undefined);
+    return result.ok ? (result.value ?? "free") : formatError(result.error);
   };
 
   testNeeding(
     KUBERNETES,
-    "one learns whether a name is free, and that a token was revoked",
+    "a node can check whether its name is free, and detects a revoked token",
     async () => {
       const roles = ["system:node-bootstrapper", "system:certificates.k8s.io:certificatesigningrequests:nodeclient"];
       await cluster.apply(node("w7"), ...roles.map((role, index) => bind(`bootstrap-${index}`, role)));
       await cluster.patchStatus("node", "w7", { nodeInfo: { machineID: "another" } });
-      const given = await token("abcdef");
-      expect(await ask(given, "w8")).toBe("free");
-      expect(await ask(given, "w7")).toContain("the cluster has a node 'w7' already: machine another");
+      const joinToken = await token("abcdef");
+      expect(await checkJoin(joinToken, "w8")).toBe("free");
+      expect(await checkJoin(joinToken, "w7")).toContain("the cluster has a node 'w7' already: machine another");
       await cluster.kubectl("delete", "secret", "-n", "kube-system", "bootstrap-token-abcdef");
-      await until("the token to be forgotten", async () => (await ask(given, "w8")).includes("refuses the join token"));
+      await until("the token to be forgotten", async () =>
+        (await checkJoin(joinToken, "w8")).includes("refuses the join token"),
+      );
     },
     60_000,
   );

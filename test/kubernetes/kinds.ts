@@ -1,7 +1,7 @@
-/** The kinds that k0s adds to a cluster, as far as the product reads them, and objects of them. */
+/** Minimal definitions of k0s's custom resources, with the fields that Corium reads, and builders for test objects. */
 const text = { type: "string" };
 
-const kind = (
+const defineCrd = (
   { name, plural, group, scope }: { readonly [key in "name" | "plural" | "group" | "scope"]: string },
   spec: object,
   status: object,
@@ -36,7 +36,7 @@ const kind = (
 export const CHARTS = "charts.helm.k0sproject.io";
 export const MEMBERS = "etcdmembers.etcd.k0sproject.io";
 
-export const chartKind = kind(
+export const chartKind = defineCrd(
   { name: "Chart", plural: "charts", group: "helm.k0sproject.io", scope: "Namespaced" },
   { chartName: text, releaseName: text, namespace: text, version: text, values: text, timeout: text },
   {
@@ -50,13 +50,13 @@ export const chartKind = kind(
   },
 );
 
-export const memberKind = kind(
+export const memberKind = defineCrd(
   { name: "EtcdMember", plural: "etcdmembers", group: "etcd.k0sproject.io", scope: "Cluster" },
   { leave: { type: "boolean" } },
   { peerAddress: text, memberID: text },
 );
 
-/** k0s takes this off once helm has uninstalled the release. */
+/** k0s removes this finalizer once Helm has uninstalled the release. */
 const FINALIZER = "helm.k0sproject.io/uninstall-helm-release";
 
 export const chart = (name: string): object => ({

@@ -1,5 +1,5 @@
 // budget: 180 s
-/** Cordoning and draining, against a real API server and its disruption controller. */
+/** Tests cordoning and draining against a real API server and its disruption controller. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { drainNode, readNodes, setCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
@@ -25,13 +25,13 @@ async function find(name: string): Promise<ClusterNode | undefined> {
 const silent = (): void => undefined;
 
 describe("a node", () => {
-  testNeeding(KUBERNETES, "is ready once its kubelet says so", async () => {
+  testNeeding(KUBERNETES, "is ready once its kubelet reports it", async () => {
     expect(await find("w1")).toEqual({ name: "w1", isReady: false, isCordoned: false, isOurs: false });
     await cluster.patchStatus("node", "w1", { conditions: [{ type: "Ready", status: "True" }] });
     expect(await find("w1")).toMatchObject({ isReady: true });
   });
 
-  testNeeding(KUBERNETES, "is cordoned with a note of who did, which goes with it", async () => {
+  testNeeding(KUBERNETES, "is cordoned with an annotation of who did it, which uncordoning removes", async () => {
     expect(await setCordon(cluster.host, "w1", "operator ann")).toMatchObject({ ok: true });
     expect(await find("w1")).toMatchObject({ isCordoned: true, isOurs: true });
     expect(await setCordon(cluster.host, "w1", undefined)).toMatchObject({ ok: true });
@@ -40,7 +40,7 @@ describe("a node", () => {
     expect(await find("w1")).toMatchObject({ isCordoned: true, isOurs: false });
   });
 
-  testNeeding(KUBERNETES, "that the cluster does not have is neither cordoned nor drained", async () => {
+  testNeeding(KUBERNETES, "that does not exist can be neither cordoned nor drained", async () => {
     const cordoned = await setCordon(cluster.host, "w9", "operator ann");
     expect(cordoned).toMatchObject({ error: { message: expect.stringContaining('nodes "w9" not found') } });
     const drained = await drainNode({ host: cluster.host, report: silent }, "w9");
@@ -51,7 +51,7 @@ describe("a node", () => {
 describe("a drain", () => {
   testNeeding(
     KUBERNETES,
-    "says which budget keeps a pod and which pod takes its time, and ends when they let go",
+    "reports blocking budgets and slow pods, and finishes when they are gone",
     async () => {
       await cluster.apply(budget("web", "web", 1));
       await runPod(cluster, { name: "web-1", on: "w2", app: "web" }, { owner: "ReplicaSet", hasScratch: true });
@@ -63,7 +63,8 @@ describe("a drain", () => {
           host: cluster.host,
           report: (message) => {
             reports.push(message);
-            // What an operator and a kubelet do then; a further report would say why it did not help.
+            // Act as the operator and the kubelet would, on the first report only. Later reports would show why that
+            // did not help.
             if (reports.length > 1) return;
             void cluster.apply(budget("web", "web", 0));
             void cluster.kubectl("delete", "pod", "slow-1", "-n", NAMESPACE, "--force", "--grace-period=0");
@@ -83,43 +84,47 @@ describe("a drain", () => {
     120_000,
   );
 
-  testNeeding(KUBERNETES, "says what else forbids a pod to go, and goes on once it is allowed", async () => {
-    const policy = { name: "db-moves-itself" };
-    const group = "admissionregistration.k8s.io/v1";
-    const evictions = { apiGroups: [""], apiVersions: ["v1"], operations: ["CREATE"], resources: ["pods/eviction"] };
-    await cluster.apply(
-      {
-        apiVersion: group,
-        kind: "ValidatingAdmissionPolicy",
-        metadata: policy,
-        spec: {
-          matchConstraints: { resourceRules: [evictions] },
-          validations: [{ expression: "request.name != 'db-0'", message: "the database moves by itself" }],
+  testNeeding(
+    KUBERNETES,
+    "reports an admission policy that forbids an eviction, and continues once it is removed",
+    async () => {
+      const policy = { name: "db-moves-itself" };
+      const group = "admissionregistration.k8s.io/v1";
+      const evictions = { apiGroups: [""], apiVersions: ["v1"], operations: ["CREATE"], resources: ["pods/eviction"] };
+      await cluster.apply(
+        {
+          apiVersion: group,
+          kind: "ValidatingAdmissionPolicy",
+          metadata: policy,
+          spec: {
+            matchConstraints: { resourceRules: [evictions] },
+            validations: [{ expression: "request.name != 'db-0'", message: "the database moves by itself" }],
+          },
         },
-      },
-      {
-        apiVersion: group,
-        kind: "ValidatingAdmissionPolicyBinding",
-        metadata: policy,
-        spec: { policyName: policy.name, validationActions: ["Deny"] },
-      },
-    );
-    await runPod(cluster, { name: "db-0", on: "w5", app: "db" }, { owner: "ReplicaSet" });
-    await until("the policy to count", async () => {
-      const tried = await cluster.kubectl("drain", "w5", "--dry-run=server");
-      return tried.exitCode !== 0;
-    });
-    const reports: string[] = [];
-    const report = (message: string): void => {
-      reports.push(message);
-      if (reports.length === 1) void cluster.kubectl("delete", "validatingadmissionpolicybinding", policy.name);
-    };
-    expect(await drainNode({ host: cluster.host, report }, "w5")).toMatchObject({ ok: true });
-    expect(reports[0]).toContain(`pod ${NAMESPACE}/db-0 may not go: `);
-    expect(reports[0]).toContain("the database moves by itself");
-  });
+        {
+          apiVersion: group,
+          kind: "ValidatingAdmissionPolicyBinding",
+          metadata: policy,
+          spec: { policyName: policy.name, validationActions: ["Deny"] },
+        },
+      );
+      await runPod(cluster, { name: "db-0", on: "w5", app: "db" }, { owner: "ReplicaSet" });
+      await until("the policy to count", async () => {
+        const tried = await cluster.kubectl("drain", "w5", "--dry-run=server");
+        return tried.exitCode !== 0;
+      });
+      const reports: string[] = [];
+      const report = (message: string): void => {
+        reports.push(message);
+        if (reports.length === 1) void cluster.kubectl("delete", "validatingadmissionpolicybinding", policy.name);
+      };
+      expect(await drainNode({ host: cluster.host, report }, "w5")).toMatchObject({ ok: true });
+      expect(reports[0]).toContain(`pod ${NAMESPACE}/db-0 may not go: `);
+      expect(reports[0]).toContain("the database moves by itself");
+    },
+  );
 
-  testNeeding(KUBERNETES, "refuses what nothing would start again elsewhere, by name", async () => {
+  testNeeding(KUBERNETES, "refuses and names a pod that has no controller", async () => {
     await runPod(cluster, { name: "naked", on: "w3", app: "naked" });
     expect(await drainNode({ host: cluster.host, report: silent }, "w3")).toMatchObject({
       error: {
@@ -129,7 +134,7 @@ describe("a drain", () => {
     });
   });
 
-  testNeeding(KUBERNETES, "of a pod that two budgets choose waited ten minutes for what never comes", async () => {
+  testNeeding(KUBERNETES, "refuses immediately for a pod that two budgets select", async () => {
     await cluster.apply(budget("one", "twice", 0), budget("two", "twice", 0));
     await runPod(cluster, { name: "twice-1", on: "w4", app: "twice" }, { owner: "ReplicaSet" });
     expect(await drainNode({ host: cluster.host, report: silent }, "w4")).toMatchObject({

@@ -1,4 +1,4 @@
-/** Objects as the tests put them into the cluster. What a kubelet would say of them is said by the tests. */
+/** Builders for the objects that the tests create. There is no kubelet, so the tests set their status themselves. */
 import type { Kubernetes } from "./cluster.ts";
 
 export const NAMESPACE = "shop";
@@ -27,14 +27,17 @@ export const budget = (name: string, app: string, minAvailable: number): object 
 });
 
 export interface PodOptions {
-  /** Whose it is; without one nothing would start it again elsewhere. */
+  /** The kind of the pod's controller. A pod without one would not be recreated elsewhere. */
   readonly owner?: "ReplicaSet" | "DaemonSet";
   readonly hasScratch?: boolean;
-  /** The pod goes at once unless it is given time: there is no kubelet to end it. */
+  /**
+   * The termination grace period, 0 by default. With a longer one the pod lingers, because there is no kubelet to stop
+   * it.
+   */
   readonly graceSeconds?: number;
 }
 
-/** Runs, as its status says. */
+/** Creates a pod and sets its status to running and ready. */
 export async function runPod(
   cluster: Kubernetes,
   { name, on, app }: { readonly name: string; readonly on: string; readonly app: string },

@@ -1,5 +1,7 @@
 // budget: 120 s
-/** A lone member of the real etcd, with certificates and flags like those that k0s gives it, moves to another address. */
+/**
+ * Tests moving a lone member of a real etcd to another address, with certificates and flags like those that k0s uses.
+ */
 import { afterAll, expect } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +14,7 @@ import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
 import { kubernetesPath, testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "corium-etcd-"));
+const directory = mkdtempSync(join(tmpdir(), "corium-etcd-"));
 const env = { PATH: kubernetesPath };
 let etcd: Bun.Subprocess | undefined;
 
@@ -20,17 +22,17 @@ async function stop(): Promise<void> {
   etcd?.kill("SIGKILL");
   await etcd?.exited;
 }
-afterAll(() => stop().then(() => rmSync(folder, { recursive: true })));
+afterAll(() => stop().then(() => rmSync(directory, { recursive: true })));
 
 function file(path: string, text?: string): string {
-  const own = join(folder, basename(path));
+  const own = join(directory, basename(path));
   if (text !== undefined) writeFileSync(own, text, { mode: 0o600 });
   return own;
 }
 
 testNeeding(
   ["etcd"],
-  "it runs at another address with the old URL in its list, and has the new one for good once it is told",
+  "a moved etcd member keeps its old peer URL until it is updated, and then keeps the new one",
   async () => {
     const authority = await createAuthority("etcd-ca");
     const server = await issue(authority, { commonName: "etcd-server", sans: ["127.0.0.1"] });
@@ -59,19 +61,19 @@ testNeeding(
       etcd = Bun.spawn(argv, { env, stdout: "ignore", stderr: "ignore" });
       await until("etcd answers", async () => (await readOwnMember(host)).ok);
     };
-    const listed = (): Promise<string> =>
+    const listMembers = (): Promise<string> =>
       Bun.spawn(["etcdctl", "--endpoints", url, "--cacert", ca, ...own, "member", "list"], { env }).stdout.text();
 
     await startAt("127.0.0.1");
     await startAt("127.0.0.2");
     expect(await readOwnMember(host)).toMatchObject({ value: { count: 1 } });
-    expect(await listed()).toContain(`n1, https://127.0.0.1:${peerPort},`);
+    expect(await listMembers()).toContain(`n1, https://127.0.0.1:${peerPort},`);
     expect([await setPeerAddress(host, "127.0.0.2"), await setPeerAddress(host, "127.0.0.2")]).toMatchObject([
       { ok: true },
       { ok: true },
     ]);
     await startAt("127.0.0.2");
-    expect(await listed()).toContain("n1, https://127.0.0.2:2380,");
+    expect(await listMembers()).toContain("n1, https://127.0.0.2:2380,");
   },
   100_000,
 );

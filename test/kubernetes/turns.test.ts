@@ -1,5 +1,5 @@
 // budget: 400 s
-/** The turns of upgrade timers, against a real API server. */
+/** Tests how automatic upgrades take turns through the upgrade lock, against a real API server. */
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,11 +22,11 @@ import { until } from "../../sandbox/until.ts";
 import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
 import { namespace, NAMESPACE, node, runPod } from "./objects.ts";
 
-/** For what hangs; no measure of a loaded machine, which is many times slower. */
+/** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(240_000);
 
 const NAMES = ["c1", "c2", "c3"];
-const folder = mkdtempSync(join(tmpdir(), "corium-turns-"));
+const directory = mkdtempSync(join(tmpdir(), "corium-turns-"));
 let cluster: Kubernetes;
 
 beforeAll(async () => {
@@ -41,16 +41,16 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(async () => {
   await cluster?.stop();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
-/** A node whose slots and database are in memory, with this cluster. */
+/** Creates a node with in-memory slots and database that uses this cluster. */
 function timerOn(name: string, role: string, host: Host): Automatic & Pick<ReturnType<typeof timerNode>, "slots"> {
   const { automatic, slots } = timerNode(documentWith("automatic: apply", role), undefined, undefined, name);
-  return { ...automatic, slots, host, paths: { stateDir: join(folder, name) } };
+  return { ...automatic, slots, host, paths: { stateDir: join(directory, name) } };
 }
 
-/** A machine with one kubeconfig: that kubelet's, or the admin's. */
+/** Returns a host with a single kubeconfig: the named kubelet's, or else the admin's. */
 async function hostOf(kubelet?: string): Promise<Host> {
   const { host } = cluster;
   const [path, subject] =
@@ -73,18 +73,18 @@ async function cordoned(): Promise<readonly string[]> {
 
 testNeeding(
   KUBERNETES,
-  "of three timers that fire at once, one at a time is drained, and each gets its turn",
+  "three upgrade timers that fire together drain one node at a time, and all get the lock",
   async () => {
     const document = makeDocument({ role: "controller+worker" });
     const waiting = new Map(NAMES.map((name) => [name, timerOn(name, "controller+worker", cluster.host)]));
     while (waiting.size > 0) {
       const timers = [...waiting];
       const turns = await Promise.all(timers.map(([name, ports]) => takeTurn(ports, document, name, "1.1.0")));
-      const ends = turns.map((turn) => (turn.ok ? "goes" : turn.error.reason));
-      expect(ends.toSorted()).toEqual(["goes", ...timers.slice(1).map(() => "lease" as const)]);
-      const [name = "", ports] = timers[ends.indexOf("goes")] ?? [];
+      const outcomes = turns.map((turn) => (turn.ok ? "goes" : turn.error.reason));
+      expect(outcomes.toSorted()).toEqual(["goes", ...timers.slice(1).map(() => "lease" as const)]);
+      const [name = "", ports] = timers[outcomes.indexOf("goes")] ?? [];
       waiting.delete(name);
-      // One that lost the race gives back nothing of the winner's.
+      // A node that lost the race must not release the winner's lock or cordon.
       for (const other of waiting.values()) await finishTurn(other);
       expect(await readLease(cluster.host)).toMatchObject({ value: { holder: `the timer of ${name}` } });
       expect(await cordoned()).toEqual([name]);
@@ -96,7 +96,7 @@ testNeeding(
   },
 );
 
-testNeeding(KUBERNETES, "of two workers that ask three controllers at once, one at a time gets its turn", async () => {
+testNeeding(KUBERNETES, "two workers that request the lock from three controllers get it one at a time", async () => {
   const names = ["w1", "w2"];
   await cluster.apply(...names.map(node));
   const waiting = new Map<string, ReturnType<typeof timerOn>>();
@@ -112,14 +112,14 @@ testNeeding(KUBERNETES, "of two workers that ask three controllers at once, one 
   const release = listed("1.1.0");
   while (waiting.size > 0) {
     const timers = [...waiting];
-    const asking = Promise.all(timers.map(([name, ports]) => askForTurn(ports, name, release)));
+    const requests = Promise.all(timers.map(([name, ports]) => askForTurn(ports, name, release)));
     await until("all are answered", async () => {
       await grant();
-      return Bun.peek.status(asking) !== "pending";
+      return Bun.peek.status(requests) !== "pending";
     });
-    const ends = (await asking).map((turn) => (turn.ok ? "goes" : turn.error.reason));
-    expect(ends.toSorted()).toEqual(["goes", ...timers.slice(1).map(() => "lease" as const)]);
-    const [name = "", ports] = timers[ends.indexOf("goes")] ?? [];
+    const outcomes = (await requests).map((turn) => (turn.ok ? "goes" : turn.error.reason));
+    expect(outcomes.toSorted()).toEqual(["goes", ...timers.slice(1).map(() => "lease" as const)]);
+    const [name = "", ports] = timers[outcomes.indexOf("goes")] ?? [];
     waiting.delete(name);
     for (const other of waiting.values()) await finishTurn(other);
     await grant();
@@ -128,7 +128,7 @@ testNeeding(KUBERNETES, "of two workers that ask three controllers at once, one 
     const pods = await cluster.kubectl("get", "pods", "-n", NAMESPACE, "-o", "jsonpath={.items[*].spec.nodeName}");
     expect(pods.stdout).toBe([...waiting.keys()].join(" "));
     if (ports === undefined) throw new Error("nobody goes");
-    // The last one fails its trial.
+    // The last worker fails its trial boot.
     const failed = waiting.size > 0 ? [] : [{ role: "worker" as const, node: name, version: release.version }];
     ports.slots.failed = failed.map(() => ({ ...release, at: "", reason: "a panic" }));
     await finishTurn(ports);
@@ -138,7 +138,7 @@ testNeeding(KUBERNETES, "of two workers that ask three controllers at once, one 
   }
 });
 
-testNeeding(KUBERNETES, "a worker can ask for no turn but its own", async () => {
+testNeeding(KUBERNETES, "a worker can request the lock only for itself", async () => {
   const worker = await hostOf("c1");
   const request = { id: "1", version: "1.1.0" };
   expect(await postRequest(worker, "c2", request)).toMatchObject({
@@ -149,11 +149,11 @@ testNeeding(KUBERNETES, "a worker can ask for no turn but its own", async () => 
   expect(await readAskers(await hostOf())).toEqual(ok([]));
 });
 
-testNeeding(KUBERNETES, "a worker whose Node was deleted has nothing to take back", async () => {
+testNeeding(KUBERNETES, "withdrawing a request succeeds if the worker's Node was deleted", async () => {
   expect(await withdrawRequest(await hostOf("gone"), "gone")).toEqual(ok(undefined));
 });
 
-testNeeding(KUBERNETES, "no role would let a worker take the Lease, which is why it has to ask", async () => {
+testNeeding(KUBERNETES, "a worker cannot take the Lease itself, even with an RBAC role", async () => {
   const worker = cluster.hostWith(
     await cluster.kubeconfig({ commonName: "system:node:c1", organization: "system:nodes" }),
   );

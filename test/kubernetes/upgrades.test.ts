@@ -1,5 +1,5 @@
 // budget: 120 s
-/** The Lease of upgrades and the signs of life of controllers, against a real API server. */
+/** Tests the upgrade Lease and controller heartbeats against a real API server. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { readLease, releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
 import { maySpareController } from "../../k0s/cluster/spare.ts";
@@ -20,10 +20,11 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => cluster?.stop());
 
-const forget = () => cluster.kubectl("delete", "lease", "-n", "kube-system", "corium-upgrade", "--ignore-not-found");
+const deleteLease = () =>
+  cluster.kubectl("delete", "lease", "-n", "kube-system", "corium-upgrade", "--ignore-not-found");
 
-describe("the Lease of upgrades", () => {
-  testNeeding(KUBERNETES, "is one holder's until that one gives it back", async () => {
+describe("the upgrade Lease", () => {
+  testNeeding(KUBERNETES, "belongs to one holder until that holder releases it", async () => {
     const { host } = cluster;
     expect(await releaseLease(host, "ann")).toEqual(ok(undefined));
     expect(await readLease(host)).toEqual(ok(undefined));
@@ -38,8 +39,8 @@ describe("the Lease of upgrades", () => {
     expect(await takeLease(host, "bob", 600)).toMatchObject({ value: { holder: "bob" } });
   });
 
-  testNeeding(KUBERNETES, "runs out unless it is renewed", async () => {
-    await forget();
+  testNeeding(KUBERNETES, "expires unless it is renewed", async () => {
+    await deleteLease();
     const at = (minutes: number): Host => ({
       ...cluster.host,
       clock: { ...cluster.host.clock, nowMs: () => Date.UTC(2026, 0, 1, 0, minutes) },
@@ -50,7 +51,7 @@ describe("the Lease of upgrades", () => {
     expect(await takeLease(at(19), "bob", 600)).toMatchObject({ value: { holder: "bob" } });
   });
 
-  testNeeding(KUBERNETES, "is not taken by one who saw it free a moment before another took it", async () => {
+  testNeeding(KUBERNETES, "is not acquired by a client that loses a race for it", async () => {
     const overtaken: Host = {
       ...cluster.host,
       exec: async (request) => {
@@ -58,8 +59,8 @@ describe("the Lease of upgrades", () => {
         return cluster.host.exec(request);
       },
     };
-    await forget();
-    // First there is no object, then one without a holder.
+    await deleteLease();
+    // The first round races to create the object, and the second to take one that has no holder.
     for (let round = 0; round < 2; round += 1) {
       expect(await takeLease(overtaken, "bob", 600)).toMatchObject({ error: { code: "lease-held" } });
       expect(await readLease(cluster.host)).toMatchObject({ value: { holder: "ann" } });
@@ -67,13 +68,13 @@ describe("the Lease of upgrades", () => {
     }
   });
 
-  testNeeding(KUBERNETES, "does not count as free for one who may not read it", async () => {
+  testNeeding(KUBERNETES, "is not reported as free to a client that may not read it", async () => {
     const stranger = cluster.hostWith(await cluster.kubeconfig({ commonName: "nobody", organization: "none" }));
     expect(await readLease(stranger)).toMatchObject({ error: { code: "kubernetes" } });
   });
 });
 
-describe("a controller may be spared", () => {
+describe("taking a controller out of service", () => {
   let renewals = 0;
   const renew = (name: string, holderIdentity = `run-of-${name}`): Promise<void> =>
     cluster.apply({
@@ -83,14 +84,17 @@ describe("a controller may be spared", () => {
       spec: { holderIdentity, leaseTransitions: (renewals += 1) },
     });
 
-  /** The test's etcd has one member; here it is said to have three, whose k0s do `meanwhile` between two looks. */
-  function ofThree(meanwhile: () => Promise<unknown>): Host {
+  /**
+   * Pretends that the test's one-member etcd has three members. `betweenPolls` simulates what their k0s processes do
+   * between two polls.
+   */
+  function hostWithThreeMembers(betweenPolls: () => Promise<unknown>): Host {
     const { host } = cluster;
     let nowMs = 0;
     const stdout = JSON.stringify({ members: { C1: "https://c1:2380", c2: "https://c2:2380", c3: "https://c3:2380" } });
     const sleep = async (): Promise<void> => {
       nowMs += 30_000;
-      await meanwhile();
+      await betweenPolls();
     };
     return {
       ...host,
@@ -99,21 +103,21 @@ describe("a controller may be spared", () => {
     };
   }
 
-  testNeeding(KUBERNETES, "when it is the only one", async () => {
+  testNeeding(KUBERNETES, "is allowed when it is the only one", async () => {
     expect(await maySpareController(cluster.host, "c1")).toEqual(ok(undefined));
   });
 
-  testNeeding(KUBERNETES, "while all the others renew their leases, however it is itself", async () => {
+  testNeeding(KUBERNETES, "is allowed while all the others renew their Leases, whatever its own state", async () => {
     for (const name of ["c1", "c2", "c3"]) await renew(name);
-    const host = ofThree(() => Promise.all([renew("c1"), renew("c2")]));
+    const host = hostWithThreeMembers(() => Promise.all([renew("c1"), renew("c2")]));
     expect(await maySpareController(host, "c3")).toEqual(ok(undefined));
     expect(await maySpareController(host, "C1")).toMatchObject({
       error: { code: "members-silent", message: "the cluster can't spare C1 now: no sign of life from c3 for 45 s" },
     });
   });
 
-  testNeeding(KUBERNETES, "not when another one has just given its lease back", async () => {
-    const host = ofThree(() => Promise.all([renew("c2"), renew("c3", "")]));
+  testNeeding(KUBERNETES, "is refused when another controller has just released its Lease", async () => {
+    const host = hostWithThreeMembers(() => Promise.all([renew("c2"), renew("c3", "")]));
     expect(await maySpareController(host, "c1")).toMatchObject({ error: { code: "members-silent" } });
   });
 });
